@@ -203,6 +203,8 @@ impl Heartbeating {
         };
         match error {
             ErrorCode::FencedMemberEpoch | ErrorCode::UnknownMemberId => Next::Lost { keeps_id: true },
+            // It was removed as the last of its kind, and the group has gone back to the classic protocol.
+            ErrorCode::GroupIdNotFound if self.has_joined() => Next::Lost { keeps_id: true },
             error if error.is_retriable() => {
                 self.sent = None;
                 Next::HeartbeatLater(error)

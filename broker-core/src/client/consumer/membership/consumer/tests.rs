@@ -107,6 +107,11 @@ fn answers_to_a_heartbeat() {
             Next::Lost { keeps_id: true },
         ),
         (
+            "the group is a classic one again",
+            answer(E::GroupIdNotFound, None),
+            Next::Lost { keeps_id: true },
+        ),
+        (
             "another coordinator",
             answer(E::NotCoordinator, None),
             Next::HeartbeatLater(E::NotCoordinator),
