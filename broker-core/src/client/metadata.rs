@@ -11,6 +11,9 @@ use crate::sorted::{SortedMap, SortedSet};
 use crate::topic_pattern::TopicPattern;
 use crate::types::{Endpoint, LeaderEpoch, LeaderIdAndEpoch, Listener, NodeId, TopicId, TopicName, TopicPartition};
 
+/// So many answers in a row with the id of a deleted topic may come from brokers that are behind.
+const CONTRADICTIONS: u32 = 3;
+
 /// What is known of the cluster, merged from answers of brokers that may be behind one another: a partition's leader
 /// is replaced only by one of the same or a later leader epoch (KIP-320). A topic that was deleted and made anew has another
 /// id, and with it other partitions, whose epochs begin anew (KIP-516).
@@ -64,6 +67,8 @@ struct Wanted {
     topic: Option<Topic>,
     /// The latest id of a topic of this name.
     latest_id: Option<TopicId>,
+    /// How many answers in a row have named an id that this one was taken to replace.
+    contradictions: u32,
     /// Some broker has described it, or that it does not exist.
     is_answered: bool,
 }
@@ -307,6 +312,23 @@ impl Metadata {
             return false;
         };
         wanted.is_answered = true;
+        // Ids do not say which is the newer. A client that first heard of the new topic, and then of the old one from a broker that was
+        // behind, has them the wrong way round: it finds out when brokers insist, and the one that it has is of no use.
+        let again = answer.id.filter(|id| self.replaced.contains(id));
+        wanted.contradictions = again.map_or(0, |_| wanted.contradictions + 1);
+        let is_leaderless = |id: TopicId| {
+            self.leaders
+                .iter()
+                .all(|(of, known)| of.topic != id || known.leader.is_none())
+        };
+        if let Some(again) = again.filter(|_| wanted.contradictions > CONTRADICTIONS)
+            && wanted
+                .latest_id
+                .is_some_and(|id| self.doubted.contains(&id) || is_leaderless(id))
+        {
+            self.replaced.remove(&again);
+            self.doubted.remove(&again);
+        }
         let id = answer.id.filter(|id| !self.replaced.contains(id));
         let (Some(id), ErrorCode::None) = (id, answer.error) else {
             self.stale = true;

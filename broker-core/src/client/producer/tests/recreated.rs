@@ -101,3 +101,29 @@ fn brokers_that_are_behind_lead_nobody_astray() {
         assert_eq!(goes_to(&mut bench), topic, "after {learnt:?}");
     }
 }
+
+#[test]
+fn ids_that_were_learnt_the_wrong_way_round_are_put_right() {
+    let mut bench = Bench::warm(config(), 1);
+    bench.producer.metadata.request_update();
+    learn(&mut bench, Some(50));
+    bench.send("a");
+    let mut sent = bench.requests();
+    for _ in 0..8 {
+        for sent in sent.iter().filter(|sent| matches!(sent.body, Request::Produce(_))) {
+            let (partition, batch) = &sent.produce().partitions[0];
+            if partition.topic == TOPIC {
+                assert_eq!(
+                    (batch.producer_epoch().0, batch.base_sequence().0),
+                    (1, 0),
+                    "its leader knows the old numbers"
+                );
+                return;
+            }
+            bench.answer(sent, ErrorCode::UnknownTopicId, None);
+        }
+        bench.producer.metadata.request_update();
+        sent = learn(&mut bench, Some(TOPIC.0));
+    }
+    panic!("it keeps to the topic that was deleted");
+}
