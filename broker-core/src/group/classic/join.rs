@@ -194,7 +194,8 @@ impl ClassicGroup {
             member: old.clone(),
             cause: RemovalCause::Replaced,
         });
-        if self.state == GroupState::Stable && same_subscription && self.vote() == self.protocol {
+        let is_settled = self.state == GroupState::Stable && !self.withholds(&before);
+        if is_settled && same_subscription && self.vote() == self.protocol {
             turn.trace_when_written(replaced);
             return self.replace_without_rebalance(turn, to, old, new);
         }
@@ -202,6 +203,27 @@ impl ClassicGroup {
         self.rename(old, &new);
         self.members.get_mut(&new).expect("it was renamed to this").joining = Some(to);
         self.rebalance_or_complete(turn);
+    }
+
+    /// Whether a partition that this subscription claims is assigned to nobody. Its member was to give it up and to start the second
+    /// round of a cooperative rebalance (KIP-429); a new process of that member knows nothing of it.
+    fn withholds(&self, subscription: &[u8]) -> bool {
+        let assignments = self
+            .members
+            .values()
+            .filter_map(|member| Assignment::decode(&member.assignment).ok());
+        let assigned: Vec<_> = assignments.flat_map(|assignment| assignment.partitions).collect();
+        let has_owner = |topic, index| {
+            assigned
+                .iter()
+                .any(|(of, indexes)| of == topic && indexes.contains(index))
+        };
+        let claimed = Subscription::decode(subscription)
+            .map(|decoded| decoded.owned)
+            .unwrap_or_default();
+        claimed
+            .iter()
+            .any(|(topic, indexes)| indexes.iter().any(|index| !has_owner(topic, index)))
     }
 
     fn replace_without_rebalance(&mut self, turn: &mut Turn<'_, '_>, to: ReplyTo, old: &MemberId, new: MemberId) {

@@ -29,7 +29,7 @@ use crate::protocol::{
 use crate::sorted::{SortedMap, SortedSet};
 use crate::trace::{self, Event, GroupState, RemovalCause};
 use crate::types::{
-    AssignorName, GroupEpoch, GroupId, GroupInstanceId, MemberId, Timestamp, TopicName, TopicPartition,
+    AssignorName, GroupEpoch, GroupId, GroupInstanceId, MemberId, PartitionIndex, Timestamp, TopicName, TopicPartition,
 };
 
 mod join;
@@ -285,7 +285,22 @@ impl ClassicGroup {
             };
             Ok((id.clone(), wishes, partitions(topics, &member.assignment)))
         };
-        self.members.iter().map(describe).collect()
+        let mut members: Vec<UpgradedMember> = self.members.iter().map(describe).collect::<Result<_, _>>()?;
+        // In a cooperative rebalance what a member has to give up is assigned to nobody. It may not have done so yet.
+        let mut taken: SortedSet<TopicPartition> = members
+            .iter()
+            .flat_map(|(.., assigned)| assigned.iter().copied())
+            .collect();
+        for ((.., assigned), member) in members.iter_mut().zip(self.members.values()) {
+            let subscriptions = member
+                .protocols
+                .iter()
+                .filter_map(|(_, bytes)| Subscription::decode(bytes).ok());
+            let claimed = subscriptions.flat_map(|subscription| by_ids(topics, subscription.owned));
+            assigned.extend(claimed.filter(|partition| taken.insert(*partition)));
+            assigned.sort();
+        }
+        Ok(members)
     }
 
     /// Whether there is nothing to be known about it: nobody has joined it, or is about to.
@@ -458,8 +473,12 @@ fn subscription(protocol: Option<&AssignorName>, member: &Member) -> Bytes {
 
 /// The partitions of an assignment; bytes of another protocol, and topics that are gone, mean none.
 fn partitions(topics: &dyn Topics, assignment: &[u8]) -> Vec<TopicPartition> {
+    by_ids(topics, Assignment::decode(assignment).unwrap_or_default().partitions)
+}
+
+fn by_ids(topics: &dyn Topics, named: Vec<(TopicName, Vec<PartitionIndex>)>) -> Vec<TopicPartition> {
     let mut partitions = Vec::new();
-    for (name, indexes) in Assignment::decode(assignment).unwrap_or_default().partitions {
+    for (name, indexes) in named {
         if let Some((topic, _)) = topics.topic(&name) {
             partitions.extend(indexes.into_iter().map(|partition| TopicPartition { topic, partition }));
         }

@@ -495,3 +495,25 @@ fn members_vote_for_an_assignor_that_all_support() {
         }
     }
 }
+
+#[test]
+fn a_static_member_that_restarts_between_cooperative_rounds_starts_the_second() {
+    for (kept, generation) in [(&[0, 1][..], 1), (&[0], 2)] {
+        let mut club = Club::new();
+        let mut request = club.join_request("s");
+        let mut claims = Subscription::decode(&request.protocols[0].1).expect("it was encoded");
+        claims.owned = Assignment::decode(&assignment(&[0, 1]))
+            .expect("it was encoded")
+            .partitions;
+        request.protocols[0].1 = claims.encode();
+        let join = club.join_with("s", request);
+        club.bench.pass_ms(6_000);
+        club.joined("s", join);
+        let sync = club.sync("s", &[("s", kept)]);
+        assert_eq!(club.synced(sync), Ok(kept.into()));
+
+        club.ids.remove("s");
+        let join = club.join("s");
+        assert_eq!(club.joined("s", join).generation.0, generation, "it had kept {kept:?}");
+    }
+}

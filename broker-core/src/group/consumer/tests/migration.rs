@@ -394,3 +394,24 @@ fn an_upgrade_that_does_not_get_into_the_log_changes_nothing() {
     }
     assert_eq!(crew.join("n1", "t").error, ErrorCode::None);
 }
+
+#[test]
+fn what_a_cooperative_member_has_yet_to_give_up_stays_its_own_in_an_upgrade() {
+    let mut crew = Crew::new();
+    let mut old = Old {
+        owned: [0, 1, 2, 3].into(),
+        ..Old::new()
+    };
+    let sent = crew.send_join(&mut old);
+    crew.bench.pass_ms(6_000);
+    crew.take_join(&mut old, sent);
+    let kept = [(
+        old.id(),
+        Assignment {
+            partitions: of_t(&[0, 1]),
+        }
+        .encode(),
+    )];
+    assert_eq!(crew.sync_with(&mut old, kept.into()), ErrorCode::None);
+    assert_eq!(crew.join("n1", "t").assignment, Some(Vec::new()));
+}
