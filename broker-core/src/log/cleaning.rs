@@ -279,8 +279,11 @@ impl Pass {
         if log.cuts != self.cuts || log.is_offline() {
             return Next::Nothing;
         }
-        // Retention may have deleted some of it meanwhile.
-        if let Some(group) = self.full.take().filter(|group| log.has_all(group)) {
+        // Retention has deleted some segments of a group meanwhile. Its others are read again: no later pass knows these keys.
+        if self.full.iter().chain(&self.group).any(|group| !log.has_all(group)) {
+            (self.full, self.group, self.next) = (None, None, Offset::ZERO);
+        }
+        if let Some(group) = self.full.take() {
             // A crash must not leave the old index with the new segment.
             if let Some(emptied) = log.empty_index(ctx, group.base_offset) {
                 self.full = Some(group);
@@ -307,7 +310,7 @@ impl Pass {
                 cuts: log.cuts,
             });
         }
-        self.full = self.group.take().filter(|group| group.is_changed && log.has_all(group));
+        self.full = self.group.take().filter(|group| group.is_changed);
         if self.full.is_some() {
             return self.next(ctx, log);
         }

@@ -375,3 +375,30 @@ fn producers_are_known_when_newer_batches_are_cut() {
     assert_eq!(known.last_sequence(), Sequence(2));
     assert_eq!(known.batches().len(), 3);
 }
+
+#[test]
+fn a_segment_that_is_deleted_during_a_pass_leaves_no_other_unclean() {
+    for steps in 0..11 {
+        let mut rig = Rig::new(LogConfig {
+            segment_bytes: 4 * keyed("a").size(),
+            ..COMPACTED
+        });
+        for key in ["a", "b", "c", "d"].repeat(6) {
+            rig.lead(&keyed(key), 0).expect("it is taken");
+        }
+        rig.call(|log, ctx| log.flush(ctx));
+        rig.answer_all();
+        let end = rig.log.log_end_offset();
+        let mut pass = Pass::new(&rig.log, end, rig.wall);
+        for _ in 0..steps {
+            rig.clean_once(&mut pass, true);
+        }
+        rig.call(|log, ctx| {
+            log.raise_start(ctx, Offset(4), end, crate::trace::StartCause::Age);
+            log.delete_old_segments(ctx, end, crate::trace::ReplicaRole::Leader)
+        });
+        rig.answer_all();
+        while rig.clean_once(&mut pass, true) {}
+        assert_eq!(rig.offsets(), Vec::from_iter(16..24), "after {steps} steps");
+    }
+}
