@@ -395,6 +395,11 @@ impl Partition {
             if batch.next_offset() <= self.log.log_end_offset() {
                 continue;
             }
+            // The leader's log may start in the middle of a batch, which can only be copied whole (KAFKA-6975).
+            let end = self.log.log_end_offset();
+            if batch.base_offset() < end && self.log.log_start_offset() == end {
+                self.restart_at(ctx, batch.base_offset());
+            }
             if self.log.append_as_follower(ctx, batch).is_err() {
                 return false;
             }
@@ -416,8 +421,12 @@ impl Partition {
             Some(own) => own.end_offset,
             None => self.log.log_start_offset(),
         };
-        let to = own_end.min(diverging.end_offset).max(self.log.log_start_offset());
-        self.truncate(ctx, to, TruncationCause::DivergingEpoch)
+        // After a loss they may part before this log starts: then it starts anew there.
+        let start = self.log.log_start_offset();
+        match own_end.max(start).min(diverging.end_offset) {
+            to if to < start => self.truncate(ctx, to, TruncationCause::OutOfRange),
+            to => self.truncate(ctx, to, TruncationCause::DivergingEpoch),
+        }
     }
 
     /// The leader's log ends before this one, and no epochs say where they part: cut to what the leader has committed. `Some` says
@@ -595,5 +604,36 @@ impl Partition {
             isr: leader.proposal().expect("a proposal was just made").to_vec(),
             maximal_isr: leader.maximal_isr().collect(),
         }));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::log::LogConfig;
+    use crate::machine::{Instant, Now, Outbox};
+    use crate::random::Random;
+    use crate::types::TopicId;
+
+    #[test]
+    fn a_log_that_parts_from_its_leader_before_its_start_starts_anew() {
+        for (parts_at, start) in [(18, 18), (20, 20), (25, 20)] {
+            let (mut rng, mut out) = (Random::new(1, "partition"), Outbox::default());
+            let mut ctx = Context::new(Now::at(Instant(0)), &mut rng, &mut out);
+            let (id, config) = (TopicPartition::new(TopicId(100), 0), TopicConfig::default());
+            let log = Log::new(id, LogConfig::of_topic(&config, 0, Quirks::NONE), Offset(20));
+            let mut partition = Partition::new(id, config, Quirks::NONE, log, Offset(20));
+            partition.truncate_at_divergence(
+                &mut ctx,
+                EpochEndOffset {
+                    leader_epoch: LeaderEpoch(0),
+                    end_offset: Offset(parts_at),
+                },
+            );
+            assert_eq!(
+                (partition.log.log_start_offset(), partition.high_watermark),
+                (Offset(start), Offset(start))
+            );
+        }
     }
 }
