@@ -2,8 +2,8 @@
 
 use core::time::Duration;
 
-use super::kind_keys::kind;
-use super::{Applied, Entry, Fault, FaultKind, Objection, Primitives, Surroundings, Target};
+use super::kind_keys::{kind, weight};
+use super::{Applied, Drawn, Entry, Fault, FaultKind, Objection, Primitives, Surroundings, Target, Victims, below};
 use crate::toml_file::keys::{Default::*, Section, Type, key};
 use crate::toml_file::reader::Value;
 use crate::toml_file::writer::text;
@@ -16,7 +16,18 @@ pub const ENTRY: Entry = Entry {
              before it looked there (`poll-skip`)",
     examples: &["{ topic = \"audit\", partitions = 8 }"],
     read,
-    drawn: &[],
+    drawn: &[Drawn {
+        weight: weight("create_partitions", "0", "give a topic up to four more partitions"),
+        of: Victims::Others,
+        draw: |draw| {
+            let topic = draw.topic()?;
+            let more = CreatePartitions {
+                partitions: topic.partitions + 1 + below(draw.other, 4) as u32,
+                topic: topic.name,
+            };
+            Some(more.into())
+        },
+    }],
 };
 
 const SECTION: Section = Section {

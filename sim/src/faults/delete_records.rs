@@ -2,8 +2,8 @@
 
 use core::time::Duration;
 
-use super::kind_keys::kind;
-use super::{Applied, Entry, Fault, FaultKind, Objection, Primitives, Surroundings, Target};
+use super::kind_keys::{kind, weight};
+use super::{Applied, Drawn, Entry, Fault, FaultKind, Objection, Primitives, Surroundings, Target, Victims};
 use crate::toml_file::keys::{Default::*, Section, Type, key};
 use crate::toml_file::reader::Value;
 use crate::toml_file::writer::text;
@@ -14,7 +14,14 @@ pub const ENTRY: Entry = Entry {
     allows: "records are gone, read or not: whoever had still to read them goes on behind them (`deleted-unread`)",
     examples: &["{ topic = \"orders\" }", "{ topic = \"orders\", before = 500 }"],
     read,
-    drawn: &[],
+    drawn: &[Drawn {
+        weight: weight("delete_records", "0", "delete the committed records of a topic"),
+        of: Victims::Others,
+        draw: |draw| {
+            let topic = draw.topic().filter(|topic| topic.deletes)?.name;
+            Some(DeleteRecords { topic, before: None }.into())
+        },
+    }],
 };
 
 const SECTION: Section = Section {

@@ -2,8 +2,8 @@
 
 use core::time::Duration;
 
-use super::kind_keys::kind;
-use super::{Applied, Entry, Fault, FaultKind, Lasting, Objection, Primitives, Surroundings, Target};
+use super::kind_keys::{kind, weight};
+use super::{Applied, Drawn, Entry, Fault, FaultKind, Lasting, Objection, Primitives, Surroundings, Target, Victims};
 use crate::toml_file::keys::Type;
 use crate::toml_file::reader::Value;
 use crate::toml_file::writer::text;
@@ -21,7 +21,14 @@ pub const ENTRY: Entry = Entry {
              `delivery.timeout.ms` or `max.block.ms` at most",
     examples: &["\"orders\""],
     read,
-    drawn: &[],
+    drawn: &[Drawn {
+        weight: weight("delete_topic", "0", "delete a topic, and make it anew after a while"),
+        of: Victims::Others,
+        draw: |draw| {
+            let topic = draw.topic()?.name;
+            Some(DeleteTopic { topic }.into())
+        },
+    }],
 };
 
 /// Deletes a topic. In the end there is a new one of the same name.

@@ -2,7 +2,7 @@
 
 use broker_core::protocol::ApiKey;
 
-use super::{Ends, Messages, Surroundings, Target};
+use super::{Ends, Messages, Programs, Surroundings, Target, TopicShape};
 
 /// The draws of one fault, and the nodes that it may affect.
 pub struct Draw<'a> {
@@ -102,11 +102,33 @@ impl Draw<'_> {
     /// A worker.
     #[must_use]
     pub fn worker(&self) -> Option<Target> {
-        let workers = self.scenario.workers.iter().flat_map(|group| {
+        self.program(self.scenario.workers.iter())
+    }
+
+    /// A producer, a consumer or a worker.
+    #[must_use]
+    pub fn client(&self) -> Option<Target> {
+        self.program(self.scenario.clients.iter().chain(&self.scenario.workers))
+    }
+
+    /// A topic.
+    #[must_use]
+    pub fn topic(&self) -> Option<TopicShape> {
+        self.one_of(&self.scenario.topics)
+    }
+
+    /// One of these, unless there are none.
+    #[must_use]
+    pub fn one_of<T: Clone>(&self, all: &[T]) -> Option<T> {
+        pick(all, self.who)
+    }
+
+    fn program<'a>(&self, groups: impl Iterator<Item = &'a Programs>) -> Option<Target> {
+        let programs = groups.flat_map(|group| {
             let name = |number: u32| Target::Client(format!("{}/{number}", group.name));
             (1..=group.count).map(name)
         });
-        pick(&workers.collect::<Vec<_>>(), self.who)
+        self.one_of(&programs.collect::<Vec<_>>())
     }
 }
 

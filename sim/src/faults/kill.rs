@@ -28,6 +28,16 @@ pub const ENTRY: Entry = Entry {
             of: Victims::Workers,
             draw: |draw| draw.worker().map(|worker| Kill(worker).into()),
         },
+        Drawn {
+            weight: weight("kill_coordinator", "0", "end a group's coordinator for a while"),
+            of: Victims::Nodes,
+            draw: |draw| Some(Kill(Target::CoordinatorOf(draw.one_of(&draw.scenario.groups)?)).into()),
+        },
+        Drawn {
+            weight: weight("kill_client", "0", "end a producer, consumer or worker for a while"),
+            of: Victims::Others,
+            draw: |draw| Some(Kill(draw.client()?).into()),
+        },
     ],
 };
 

@@ -27,11 +27,22 @@ pub const ENTRY: Entry = Entry {
         "{ from = \"client app/1\", to = \"broker 2\", stall = true }",
     ],
     read,
-    drawn: &[Drawn {
-        weight: weight("link", "1", "lose and delay messages between two nodes"),
-        of: Victims::Nodes,
-        draw,
-    }],
+    drawn: &[
+        Drawn {
+            weight: weight("link", "1", "lose and delay messages between two nodes"),
+            of: Victims::Nodes,
+            draw: |draw| Some(between(draw, draw.two_nodes()?)),
+        },
+        Drawn {
+            weight: weight(
+                "link_client",
+                "0",
+                "lose and delay messages between a client and all nodes",
+            ),
+            of: Victims::Others,
+            draw: |draw| Some(between(draw, (draw.client()?, Target::All))),
+        },
+    ],
 };
 
 const SECTION: Section = Section {
@@ -194,13 +205,12 @@ fn read(value: &reader::Value<'_>) -> Option<Fault> {
     Some(link.into())
 }
 
-fn draw(draw: &Draw<'_>) -> Option<Fault> {
-    let (from, to) = draw.two_nodes()?;
+fn between(draw: &Draw<'_>, (from, to): (Target, Target)) -> Fault {
     let link = Link {
         ends: Ends { from, to },
         drop: draw.degree * 0.2,
         delay: Duration::from_micros(below(draw.other, 50_000)),
         stall: false,
     };
-    Some(link.into())
+    link.into()
 }

@@ -100,6 +100,8 @@ pub enum Victims {
     Nodes,
     /// Workers, which are no nodes of the cluster.
     Workers,
+    /// Clients of any kind, or topics.
+    Others,
 }
 
 /// What a fault is and does.

@@ -4,10 +4,11 @@ use core::time::Duration;
 
 use broker_core::protocol::{ErrorCode, Response};
 
-use super::kind_keys::kind;
+use super::kind_keys::{kind, weight};
 use super::lasting::Filtering;
 use super::{
-    Applied, Entry, Fate, Fault, FaultKind, Filter, Node, Objection, Passing, Primitives, Surroundings, Target, target,
+    Applied, Drawn, Entry, Fate, Fault, FaultKind, Filter, Node, Objection, Passing, Primitives, Surroundings, Target,
+    Victims, target,
 };
 use crate::toml_file::keys::{Default::*, Section, Type, key};
 use crate::toml_file::reader;
@@ -19,7 +20,18 @@ pub const ENTRY: Entry = Entry {
     allows: "nothing: clients wait until the topic is there again, and a send that waits for too long fails",
     examples: &["{ topic = \"orders\", on = \"broker 1\" }"],
     read,
-    drawn: &[],
+    drawn: &[Drawn {
+        weight: weight(
+            "omit_topic",
+            "0",
+            "leave a topic out of all metadata answers for a while",
+        ),
+        of: Victims::Others,
+        draw: |draw| {
+            let topic = draw.topic()?.name;
+            Some(OmitTopic { topic, on: Target::All }.into())
+        },
+    }],
 };
 
 const SECTION: Section = Section {

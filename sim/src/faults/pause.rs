@@ -28,6 +28,15 @@ pub const ENTRY: Entry = Entry {
             of: Victims::Workers,
             draw: |draw| draw.worker().map(|worker| Pause(worker).into()),
         },
+        Drawn {
+            weight: weight(
+                "pause_client",
+                "0",
+                "let a producer, consumer or worker stand still for a while",
+            ),
+            of: Victims::Others,
+            draw: |draw| Some(Pause(draw.client()?).into()),
+        },
     ],
 };
 

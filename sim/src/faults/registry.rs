@@ -94,11 +94,11 @@ pub const WEIGHT_COUNT: usize = {
     count
 };
 
-/// Everything that the nemesis can draw: faults of nodes in the order of the registry, then those of workers.
+/// Everything that the nemesis can draw: faults of nodes in the order of the registry, then those of workers, then the others.
 pub const DRAWN: [&Drawn; WEIGHT_COUNT] = {
     let mut drawn = [&REGISTRY[0].drawn[0]; WEIGHT_COUNT];
     let mut count = 0;
-    let victims = [Victims::Nodes, Victims::Workers];
+    let victims = [Victims::Nodes, Victims::Workers, Victims::Others];
     let mut turn = 0;
     while turn < victims.len() {
         let mut place = 0;

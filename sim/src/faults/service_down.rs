@@ -2,8 +2,8 @@
 
 use core::time::Duration;
 
-use super::kind_keys::kind;
-use super::{Applied, Entry, FaultKind, Lasting, Objection, Primitives, Surroundings, Target};
+use super::kind_keys::{kind, weight};
+use super::{Applied, Drawn, Entry, FaultKind, Lasting, Objection, Primitives, Surroundings, Target, Victims};
 use crate::toml_file::keys::Type;
 use crate::toml_file::writer::text;
 
@@ -18,7 +18,11 @@ pub const ENTRY: Entry = Entry {
              of their key (`retry-key-order`)",
     examples: &["\"ledger\""],
     read: |value| Some(ServiceDown(value.text()?.to_owned()).into()),
-    drawn: &[],
+    drawn: &[Drawn {
+        weight: weight("service_down", "0", "let a service refuse all calls for a while"),
+        of: Victims::Workers,
+        draw: |draw| Some(ServiceDown(draw.one_of(&draw.scenario.services)?).into()),
+    }],
 };
 
 /// Every call of a service fails without effect.

@@ -2,8 +2,8 @@
 
 use core::time::Duration;
 
-use super::kind_keys::kind;
-use super::{Applied, Entry, FaultKind, Objection, Primitives, Surroundings, Target, slowed};
+use super::kind_keys::{kind, weight};
+use super::{Applied, Drawn, Entry, FaultKind, Objection, Primitives, Surroundings, Target, Victims, slowed};
 use crate::toml_file::keys::{Section, Type};
 
 /// See [`SlowProgram`].
@@ -13,7 +13,11 @@ pub const ENTRY: Entry = Entry {
              its records again (`reprocessed`). Work that cannot keep up with what comes in is an `overload`",
     examples: &["{ target = \"client billing/1\", factor = 10 }"],
     read: |value| slowed::read(value).map(|(target, factor)| SlowProgram(target, factor).into()),
-    drawn: &[],
+    drawn: &[Drawn {
+        weight: weight("slow_worker", "0", "make a worker up to 50 times slower"),
+        of: Victims::Workers,
+        draw: |draw| Some(SlowProgram(draw.worker()?, libm::round(2.0 + 48.0 * draw.degree)).into()),
+    }],
 };
 
 const SECTION: Section = Section {

@@ -19,15 +19,26 @@ pub const ENTRY: Entry = Entry {
              committed by then is processed again (`reprocessed`)",
     examples: &["\"client billing/2\""],
     read: |value| target::read(value).map(|target| Stop(target).into()),
-    drawn: &[Drawn {
-        weight: weight(
-            "stop",
-            "0",
-            "ask a node to end in good order, and start it after a while",
-        ),
-        of: Victims::Nodes,
-        draw: |draw| draw.node().map(|node| Stop(node).into()),
-    }],
+    drawn: &[
+        Drawn {
+            weight: weight(
+                "stop",
+                "0",
+                "ask a node to end in good order, and start it after a while",
+            ),
+            of: Victims::Nodes,
+            draw: |draw| draw.node().map(|node| Stop(node).into()),
+        },
+        Drawn {
+            weight: weight(
+                "stop_worker",
+                "0",
+                "ask a worker to end in good order, and start it after a while",
+            ),
+            of: Victims::Workers,
+            draw: |draw| Some(Stop(draw.worker()?).into()),
+        },
+    ],
 };
 
 /// Asks a program, a broker or a controller to end in good order, as SIGTERM does. When the fault ends, it starts again.

@@ -2,9 +2,9 @@
 
 use core::time::Duration;
 
-use super::kind_keys::kind;
+use super::kind_keys::{kind, weight};
 use super::stop::stop;
-use super::{Applied, Entry, FaultKind, Objection, Primitives, Surroundings, Target, target};
+use super::{Applied, Drawn, Entry, FaultKind, Objection, Primitives, Surroundings, Target, Victims, target};
 use crate::toml_file::keys::Type;
 
 /// See [`StopInSync`].
@@ -17,7 +17,11 @@ pub const ENTRY: Entry = Entry {
     allows: "what `stop` allows",
     examples: &["\"leader of orders/0\""],
     read: |value| target::read(value).map(|target| StopInSync(target).into()),
-    drawn: &[],
+    drawn: &[Drawn {
+        weight: weight("stop_in_sync", "0", "stop a node once every ISR is complete"),
+        of: Victims::Nodes,
+        draw: |draw| Some(StopInSync(draw.node()?).into()),
+    }],
 };
 
 /// Asks a broker or controller to end in good order as soon as no server is down or about to be, and every ISR is

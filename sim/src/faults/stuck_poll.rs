@@ -2,8 +2,10 @@
 
 use core::time::Duration;
 
-use super::kind_keys::kind;
-use super::{Applied, Entry, FaultKind, Lasting, Node, Objection, Primitives, Surroundings, Target, target};
+use super::kind_keys::{kind, weight};
+use super::{
+    Applied, Drawn, Entry, FaultKind, Lasting, Node, Objection, Primitives, Surroundings, Target, Victims, target,
+};
 use crate::history::Effect;
 use crate::toml_file::keys::Type;
 
@@ -18,7 +20,11 @@ pub const ENTRY: Entry = Entry {
              again (`reprocessed`)",
     examples: &["\"client billing/1\""],
     read: |value| target::read(value).map(|target| StuckPoll(target).into()),
-    drawn: &[],
+    drawn: &[Drawn {
+        weight: weight("stuck_poll", "0", "keep a worker from polling for a while"),
+        of: Victims::Workers,
+        draw: |draw| Some(StuckPoll(draw.worker()?).into()),
+    }],
 };
 
 /// A program stands still while its libraries live on: heartbeats go out, and nobody polls.

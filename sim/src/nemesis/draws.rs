@@ -69,7 +69,7 @@ impl Draws {
             degree: self.degree,
         };
         match drawn.of {
-            Victims::Workers => (drawn.draw)(&draw),
+            Victims::Workers | Victims::Others => (drawn.draw)(&draw),
             Victims::Nodes if room == 0 => None,
             Victims::Nodes => {
                 let fault = (drawn.draw)(&draw)?;

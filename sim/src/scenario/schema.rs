@@ -143,7 +143,7 @@ fn of_type(takes: Type) -> Value {
             let names: Vec<&str> = Quirks::ALL.iter().map(|(name, _)| *name).collect();
             json!({ "type": "string", "enum": names })
         }
-        Type::Api => json!({ "type": "string", "enum": APIS.map(|api| format!("{api:?}")) }),
+        Type::Api => json!({ "type": "string", "enum": APIS.iter().map(|api| format!("{api:?}")).collect::<Vec<_>>() }),
         Type::Target => json!({ "type": "string", "pattern": target::pattern() }),
         Type::Measured => json!({ "type": "string", "pattern": that_pattern() }),
         Type::Boolean => json!({ "type": "boolean" }),

@@ -86,6 +86,7 @@ fn fault_text(entry: &Entry) -> String {
             let whose = match drawn.of {
                 Victims::Nodes => "nodes",
                 Victims::Workers => "workers",
+                Victims::Others => "clients or topics",
             };
             format!(
                 "`{}` (of {whose}; default {})",
