@@ -72,6 +72,7 @@ impl<'a> Lint<'a> {
         let calm = !has_faults
             && scenario.quirks.is_empty()
             && scenario.workers.is_empty()
+            && !scenario.producers.iter().any(has_large_records)
             && scenario.cluster.hardware.disk_size.is_none();
         if matches!(scenario.expect, Expectation::Finds(_)) && calm {
             self.add(
@@ -210,7 +211,7 @@ impl<'a> Lint<'a> {
                     "give a rate above 0",
                 );
             }
-            if group.record_size >= group.config.max_request_size {
+            if has_large_records(group) && matches!(self.scenario.expect, Expectation::Pass) {
                 let message = format!(
                     "a record of {} bytes does not fit into a request",
                     show_count(group.record_size.into())
@@ -379,4 +380,9 @@ impl<'a> Lint<'a> {
             );
         }
     }
+}
+
+/// Whether its records do not fit into a request.
+fn has_large_records(group: &ProducerGroup) -> bool {
+    group.record_size >= group.config.max_request_size
 }

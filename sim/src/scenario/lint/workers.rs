@@ -50,6 +50,12 @@ impl Lint<'_> {
             .workers
             .iter()
             .filter(|other| other.group == group.group)
+            // Members with further topics may find their partitions there.
+            .filter(|other| {
+                other
+                    .subscription()
+                    .all(|name| group.subscription().any(|own| own == name))
+            })
             .map(|other| other.count)
             .sum();
         if members > partitions {
