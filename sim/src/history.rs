@@ -9,9 +9,11 @@ use core::time::Duration;
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use broker_core::config::{AcksSetting, ProducerConfig};
+use broker_core::client::consumer::Rebalance;
+use broker_core::config::{AcksSetting, ConsumerConfig, ProducerConfig};
 use broker_core::digest::DigestHasher;
-use broker_core::protocol::{Acks, ApiKey, ErrorCode, Header, OffsetSpec, Response};
+use broker_core::machine::RequestId;
+use broker_core::protocol::{Acks, ApiKey, ErrorCode, Header, OffsetSpec, Request, Response};
 use broker_core::trace::Event;
 use broker_core::types::{GroupId, LeaderEpoch, NodeId, Offset, TopicName, TopicPartition};
 use bytes::Bytes;
@@ -28,6 +30,12 @@ impl SimTime {
         SimTime(duration.as_nanos() as u64)
     }
 
+    /// How long after `earlier` it is; zero if it is before.
+    #[must_use]
+    pub fn since(self, earlier: SimTime) -> Duration {
+        Duration::from_nanos(self.0.saturating_sub(earlier.0))
+    }
+
     /// Seconds since the beginning.
     #[must_use]
     pub fn seconds(self) -> f64 {
@@ -39,6 +47,7 @@ impl ops::Add<Duration> for SimTime {
     type Output = SimTime;
 
     /// Saturates at the end of time.
+    #[inline]
     fn add(self, later: Duration) -> SimTime {
         let nanos = u64::try_from(later.as_nanos()).unwrap_or(u64::MAX);
         SimTime(self.0.saturating_add(nanos))
@@ -120,8 +129,14 @@ pub enum What {
     SendFailed(SendFailed),
     /// The send may have taken effect, or may still.
     SendUnknown(SendUnknown),
-    /// A producer was opened, whose sends are promised this.
-    ProducerOpened(SendPromise),
+    /// A producer was opened with these settings.
+    ProducerOpened(Arc<ProducerConfig>),
+    /// A consumer was opened with these settings.
+    ConsumerOpened(Arc<ConsumerConfig>),
+    /// A program has closed its consumer, which took so long.
+    ConsumerClosed(Duration),
+    /// A program's listener was notified of a rebalance.
+    Notified(Rebalance),
     /// A consumer cannot go on by itself: its program's next poll ends with an error.
     ConsumerFailed(ConsumerFailure),
     /// A poll returned records, in this order.
@@ -270,6 +285,8 @@ pub struct SendPromise {
     pub may_double: bool,
     /// A batch may be overtaken by a later one.
     pub may_reorder: bool,
+    /// The parts of a batch that was too large may be overtaken, also without retries.
+    pub may_reorder_parts: bool,
     /// A batch is given up after this time (`delivery.timeout.ms`).
     pub within: Duration,
     /// The pause before a batch is sent again to the same leader for the first time, and the longest there is
@@ -292,6 +309,7 @@ impl SendPromise {
             },
             may_double,
             may_reorder: may_double && in_flight > 1,
+            may_reorder_parts: !idempotent && in_flight > 1,
             within: Duration::from_millis(config.delivery_timeout_ms),
             pauses: (
                 Duration::from_millis(config.retry_backoff_ms),
@@ -535,6 +553,56 @@ pub enum Neglect {
     GivenUpEarly(ApiKey, Duration, Duration),
 }
 
+/// A connection and its ends.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Link {
+    /// Counts the connections of a trial from 0.
+    pub number: usize,
+    /// Who has opened it, and sends requests.
+    pub client: NodeId,
+    /// Who answers them.
+    pub server: NodeId,
+}
+
+/// What happens on a connection.
+#[derive(Clone, Copy, Debug)]
+pub enum Traffic<'a> {
+    /// Its client begins to open it.
+    Opened,
+    /// Its client sends a request.
+    Asked(RequestId, &'a Request),
+    /// Its server reads the request.
+    Received(RequestId),
+    /// Its server sends an answer.
+    Answered(RequestId, &'a Response),
+    /// Its client gets the answer.
+    Returned(RequestId, &'a Response),
+    /// Its client closes it.
+    Closed,
+    /// Its client learns that it is broken.
+    Lost,
+    /// Its server closes it, or learns that it is gone.
+    Abandoned,
+}
+
+impl Traffic<'_> {
+    /// Whether it has no content, or is about records that are written or read without an error: most of all traffic.
+    #[must_use]
+    #[inline]
+    pub fn is_routine(self) -> bool {
+        match self {
+            Traffic::Received(_) | Traffic::Abandoned => true,
+            Traffic::Asked(_, request) => matches!(request, Request::Produce(_) | Request::Fetch(_)),
+            Traffic::Returned(_, response) => matches!(response, Response::Produce(_) | Response::Fetch(_)),
+            Traffic::Answered(_, Response::Produce(body)) => body.partitions.iter().all(|of| of.error.is_ok()),
+            Traffic::Answered(_, Response::Fetch(body)) => {
+                body.error.is_ok() && body.partitions.iter().all(|of| of.error.is_ok())
+            }
+            Traffic::Answered(..) | Traffic::Opened | Traffic::Closed | Traffic::Lost => false,
+        }
+    }
+}
+
 /// Who wants to know what happens, as it happens.
 pub trait Observer {
     /// A machine stated a fact.
@@ -545,16 +613,23 @@ pub trait Observer {
     /// A machine has just stated that these offsets of a log are durable, and its disk has not synced them.
     fn not_durable(&mut self, _at: At, _node: NodeId, _partition: TopicPartition, _offsets: ops::Range<Offset>) {}
 
+    /// A machine wants to be woken again and again at one instant. The trial ends.
+    fn spins(&mut self, _at: At, _node: NodeId) {}
+
     /// A node treated a request of a client in a way that clients do not expect.
     fn neglected(&mut self, _at: At, _node: NodeId, _client: NodeId, _how: Neglect) {}
 
-    /// An answer came to the node that had asked.
-    fn answered(&mut self, _response: &Response) {}
+    /// Something happened on a connection. What [is routine](Traffic::is_routine) may be seen ahead of earlier facts.
+    fn traffic(&mut self, _at: At, _link: Link, _traffic: Traffic<'_>) {}
+
+    /// About a second has passed, and no machine is in the middle of a step. These consumers are waited for by their programs, and
+    /// have nothing for them.
+    fn look(&mut self, _at: At, _awaited: &[NodeId]) {}
 
     /// The files of a node take up this many bytes of its disk from now on; so many of them are segments.
     fn stored(&mut self, _at: At, _node: NodeId, _bytes: u64, _segments: u64) {}
 
-    /// A message takes more than a moment to get through a network card: that has more to carry than it can.
+    /// A network card, a processor or a disk has more to do than it can: what comes to it waits, until this time at least.
     fn congested(&mut self, _at: At) {}
 
     /// Whether the healed cluster has settled; if not, what is still missing, line by line. Asked now and then

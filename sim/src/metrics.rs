@@ -296,6 +296,9 @@ impl Observer for Metrics {
             }
             What::Environment(event) => self.environment(time, entry.process, event),
             What::ProducerOpened(_)
+            | What::ConsumerOpened(_)
+            | What::ConsumerClosed(_)
+            | What::Notified(_)
             | What::ConsumerFailed(_)
             | What::SendFailed(_)
             | What::SendUnknown(_)

@@ -4,7 +4,6 @@ use core::ops::Range;
 use core::time::Duration;
 use std::path::PathBuf;
 
-use broker_core::protocol::Response;
 use broker_core::sorted::SortedMap;
 use broker_core::trace::Event;
 use broker_core::types::{NodeId, Offset, TopicPartition};
@@ -14,7 +13,7 @@ use reports::record::{FindingLine, Measured, NodeUsage, RunRecord, SCHEMA_VERSIO
 use crate::check::{Checks, Finish, Judged};
 use crate::faults::FaultPlan;
 use crate::gauge::Gauge;
-use crate::history::{At, Entry, Neglect, Observer, SimTime};
+use crate::history::{At, Entry, Link, Neglect, Observer, SimTime, Traffic};
 use crate::journey::{Journey, NoSuchRecord, RecordSelector, Station};
 use crate::metrics::{Length, Metrics, Series, Timer};
 use crate::nemesis;
@@ -298,10 +297,19 @@ impl Observer for Watch {
         }
     }
 
-    fn answered(&mut self, response: &Response) {
-        if let Some(reached) = &mut self.reached {
+    fn traffic(&mut self, at: At, link: Link, traffic: Traffic<'_>) {
+        self.checks.traffic(at, link, traffic);
+        if let (Some(reached), Traffic::Returned(_, response)) = (&mut self.reached, traffic) {
             reached.answer(response);
         }
+    }
+
+    fn look(&mut self, at: At, awaited: &[NodeId]) {
+        self.checks.look(at, awaited);
+    }
+
+    fn spins(&mut self, at: At, node: NodeId) {
+        self.checks.spins(at, node);
     }
 
     fn stored(&mut self, at: At, node: NodeId, bytes: u64, segments: u64) {

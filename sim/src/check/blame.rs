@@ -163,8 +163,10 @@ impl Partition {
             .filter(|loss| loss.slot == slot && loss.from <= offset);
         // It may have got the record again after the first of them.
         let first = losses.find(|loss| loss.struck >= commit.at.time);
-        let struck = first.map_or(nodes.ended_at(self.replicas[slot].node).time, |loss| loss.struck);
-        struck.0.saturating_sub(commit.at.time.0) > within.as_nanos() as u64
+        let node = self.replicas[slot].node;
+        let struck = first.map_or(nodes.ended_at(node).time, |loss| loss.struck);
+        let due = commit.at.time + within;
+        struck > due && nodes.could_work(node, commit.at.time, due)
     }
 
     /// What follows from a loss between the two moments, if there was one that the contract allows: with the records

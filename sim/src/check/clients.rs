@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use broker_core::protocol::ErrorCode;
-use broker_core::sorted::SortedMap;
+use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{NodeId, TopicPartition};
 
 use super::flow::BUSY;
@@ -25,11 +25,16 @@ pub(super) struct Clients {
     /// Since the heal: how many records each consumer got of each partition, and when the last.
     read: SortedMap<NodeId, SortedMap<TopicPartition, (u64, SimTime)>>,
     healed: Option<SimTime>,
+    /// Those that only came before the sessions of their former processes had ended. While they run, they may try again.
+    early: SortedSet<NodeId>,
 }
 
 impl Clients {
-    /// A consumer cannot go on by itself.
-    pub fn failed(&mut self, scene: &Scene<'_>, failure: &ConsumerFailure) {
+    /// A consumer cannot go on by itself; it may be known that no other has its instance id.
+    pub fn failed(&mut self, scene: &Scene<'_>, failure: &ConsumerFailure, has_own_instance: bool) {
+        if has_own_instance && matches!(failure, ConsumerFailure::NoPlace(_, ErrorCode::UnreleasedInstanceId)) {
+            self.early.insert(scene.node);
+        }
         let known = self.failed.get(&scene.node);
         if known.is_none() || matches!(failure, ConsumerFailure::NoPlace(..)) {
             self.failed.insert(scene.node, (scene.at, failure.clone()));
@@ -49,6 +54,7 @@ impl Clients {
 
     /// A new process of this client starts with nothing.
     pub fn started(&mut self, node: NodeId) {
+        self.early.remove(&node);
         self.failed.remove(&node);
     }
 
@@ -100,7 +106,11 @@ impl Clients {
 
     /// thrown-out, dead-worker and failed-sends, once nothing more will happen.
     pub fn finish(&self, sends: &Sends, model: &Model, nodes: &Nodes, findings: &mut Findings) {
-        for (node, (at, failure)) in &self.failed {
+        for (node, (at, failure)) in self
+            .failed
+            .iter()
+            .filter(|(node, _)| !(self.early.contains(node) && nodes.is_up(**node)))
+        {
             findings.add(gave_up(&nodes.named(*node), *at, failure, model));
         }
         for (node, (ever, since_heal)) in sends.counts() {

@@ -7,6 +7,7 @@ use broker_core::protocol::{RecordBatch, RecordView};
 use broker_core::trace::{LogCleaned, SegmentCleaned};
 use broker_core::types::{Offset, ProducerId};
 use codecs::CODECS;
+use twox_hash::XxHash3_64;
 
 use super::mirror::{Batch, count_below, originals, span};
 use super::model::{Partition, Scene};
@@ -50,6 +51,35 @@ impl Partition {
             self.check_cleaned(scene, batch);
             self.check_horizon(scene, slot, batch);
             self.check_producers(scene, slot, batch);
+            self.check_left(scene, slot, batch);
+        }
+    }
+
+    /// L10: a pass leaves one record of each key, and no tombstone whose time is over.
+    fn check_left(&mut self, scene: &mut Scene<'_>, slot: usize, batch: &RecordBatch) {
+        let (end, keys) = &mut self.replicas[slot].pass;
+        if core::mem::replace(end, batch.next_offset()) != batch.base_offset() {
+            keys.clear();
+        }
+        let began = SimTime(scene.at.time.0.saturating_sub(PASSES.as_nanos() as u64));
+        let is_due = batch
+            .delete_horizon()
+            .is_some_and(|horizon| horizon.0 + CLOCKS < wall(began).0)
+            && scene.is_steady_since(began);
+        let plain = batch.decompressed(CODECS);
+        for record in plain.iter().flat_map(RecordBatch::views).map_while(Result::ok) {
+            let shape = match record.key {
+                Some(key) if !keys.insert(XxHash3_64::oneshot(key)) => "compaction left two records of one key",
+                _ if is_due && record.value.is_none() => "compaction left a tombstone whose time is over",
+                _ => continue,
+            };
+            let name = scene.name();
+            scene.violation(Check::L10, shape, &self.notes, || {
+                format!(
+                    "{name} cleaned {}, and left that at offset {}",
+                    self.label, record.offset
+                )
+            });
         }
     }
 
@@ -85,13 +115,14 @@ impl Partition {
     pub fn log_cleaned(&mut self, scene: &mut Scene<'_>, fact: &LogCleaned) {
         let slot = self.speaker(scene);
         self.replicas[slot].mirror.cleaned_end = fact.end;
+        self.replicas[slot].pass.1.clear();
     }
 
     /// L10: the cleaner comes to every log, if nothing disturbs it.
     pub fn check_uncleaned(&self, scene: &mut Scene<'_>, backoff: Duration) {
         let patience = backoff * 2 + PASSES;
         let is_calm = scene.nodes.calm_for(scene.at.time).is_some_and(|calm| calm > patience);
-        if !self.promise.cleans_at_once || !is_calm || self.deleted.is_some() {
+        if !is_calm || self.deleted.is_some() {
             return;
         }
         let since = SimTime(scene.at.time.0 - patience.as_nanos() as u64);

@@ -21,6 +21,7 @@ impl Model {
                 .filter(|before| before.epoch == epoch)
                 .map_or(scene.at, |before| before.since),
             fenced: fact.fenced,
+            changed: scene.at,
         };
         self.brokers.insert(broker, registration);
         if fact.fenced {
@@ -215,6 +216,21 @@ impl Partition {
         self.check_dropped(scene, slot, isr);
         let replica = &mut self.replicas[slot];
         let Some(leading) = &mut replica.leading else { return };
+        if leading
+            .proposal
+            .is_some_and(|open| open.partition_epoch == fact.partition_epoch && open.isr != isr)
+        {
+            let (name, shape) = (
+                scene.name(),
+                "a leader asked for an ISR while another may still be committed",
+            );
+            scene.violation(Check::R5, shape, &self.notes, || {
+                format!(
+                    "{name} made two proposals for {} on state {}",
+                    self.label, fact.partition_epoch
+                )
+            });
+        }
         leading.maximal_isr = maximal;
         leading.proposal = Some(Proposal {
             at: scene.at,

@@ -1,6 +1,7 @@
 //! What happens to a replica's log: R2, R9, R10 and R11, D2 with [`storage`], D3 with [`format`], and at the end
 //! replica-divergence.
 
+use broker_core::protocol::RecordBatch;
 use broker_core::trace::{Appended, Flushed, LogRecovered, ReplicaRole, SegmentBegun, Truncated, TruncationCause};
 use broker_core::types::{LeaderEpoch, NodeId, Offset, PartitionEpoch};
 
@@ -30,15 +31,20 @@ impl Partition {
         let has_new_folder = self.has_new_folder(slot, scene.nodes);
         let replica = &mut self.replicas[slot];
         replica.has_new_folder = has_new_folder;
+        // Runs that ended before they had opened the log did nothing for it.
+        let life = replica.mirror.life;
+        let ended = scene.nodes.end_of_run(scene.node, life).unwrap_or_default();
+        let was_stopped = scene.nodes.was_stopped(scene.node) && life + 1 == scene.nodes.life(scene.node);
         let lost = storage::recovered(scene, &self.label, &mut self.notes, &mut replica.mirror, found);
         // The last checkpoint is written a moment before the process ends.
-        let before = SimTime(scene.nodes.ended_at(scene.node).time.0.saturating_sub(1_000_000_000));
-        replica.checkpointed = match scene.nodes.was_stopped(scene.node) && !has_new_folder {
+        let before = SimTime(ended.0.saturating_sub(1_000_000_000));
+        replica.checkpointed = match was_stopped && !has_new_folder {
             true => replica.high_watermark_at(before),
             false => Offset::ZERO,
         };
         replica.moved = (scene.at.time, Offset::ZERO);
         replica.past.clear();
+        replica.active = None;
         replica.high_watermark = Offset::ZERO;
         replica.epoch = LeaderEpoch::NONE;
         replica.partition_epoch = PartitionEpoch(-1);
@@ -47,7 +53,7 @@ impl Partition {
         replica.mirror.forget_records(&self.ledger.batches);
         if let Some(lost) = lost {
             self.losses.push(Loss {
-                struck: scene.nodes.ended_at(scene.node).time,
+                struck: ended,
                 at: scene.at,
                 slot,
                 from: lost.start,
@@ -69,12 +75,14 @@ impl Partition {
     pub fn segment_begun(&mut self, scene: &mut Scene<'_>, fact: &SegmentBegun) {
         let slot = self.speaker(scene);
         self.replicas[slot].mirror.segment_begun(fact.base_offset);
+        self.replicas[slot].active = Some((0, None));
     }
 
     /// A batch was appended.
     pub fn appended(&mut self, scene: &mut Scene<'_>, Appended { role, batch, .. }: &Appended) {
         let slot = self.speaker(scene);
         let node = scene.name();
+        self.check_limits(scene, slot, *role, batch);
         let leader = self.leaders.get(&self.replicas[slot].epoch).copied();
         let leader_start = leader.map_or(Offset::ZERO, |leader| self.replicas[leader].mirror.start);
         let replica = &mut self.replicas[slot];
@@ -169,6 +177,36 @@ impl Partition {
         self.check_pace(scene, slot);
     }
 
+    /// setting-not-kept: a batch and its segment keep to the topic's settings. A first batch fits into any segment.
+    fn check_limits(&mut self, scene: &mut Scene<'_>, slot: usize, role: ReplicaRole, batch: &RecordBatch) {
+        let (promise, time) = (&self.promise, batch.max_timestamp());
+        let active = &mut self.replicas[slot].active;
+        let before = *active;
+        *active = before.map(|(bytes, first)| (bytes + batch.size(), first.or(Some(time))));
+        let setting = match (role, before) {
+            (ReplicaRole::Leader, _) if batch.size() > promise.max_batch_bytes => "max.message.bytes",
+            (ReplicaRole::Leader, _) if promise.timestamps.is_some_and(|of| of != batch.timestamp_type()) => {
+                "message.timestamp.type"
+            }
+            (_, Some((bytes, Some(_)))) if bytes + batch.size() > promise.segment_bytes => "segment.bytes",
+            (_, Some((_, Some(first))))
+                if first.0 > 0 && time > first && time.0.abs_diff(first.0) > promise.segment_ms =>
+            {
+                "segment.ms"
+            }
+            _ => return,
+        };
+        let node = scene.name();
+        scene.setting_not_kept(setting, || {
+            format!(
+                "{node} appended {} to {}, {} bytes",
+                span(batch),
+                self.label,
+                batch.size()
+            )
+        });
+    }
+
     /// R10: what a follower appends continues the same log as at its leader. So it cut enough before.
     fn check_copied(&self, scene: &mut Scene<'_>, slot: usize) {
         let replica = &self.replicas[slot];
@@ -215,6 +253,7 @@ impl Partition {
             self.begun_anew.push((scene.at, slot, to));
         }
         let stay = replica.mirror.truncate(to);
+        replica.active = None;
         replica.mirror.start = replica.mirror.start.min(to);
         replica.high_watermark = replica.high_watermark.min(to);
         self.notes

@@ -244,7 +244,10 @@ impl Mirror {
 
     /// The offset after its last record.
     pub fn end(&self) -> Offset {
-        self.batches.last().map_or(self.start, |batch| batch.next)
+        // A log may begin anew in the middle of a batch that it does not have yet.
+        self.batches
+            .last()
+            .map_or(self.start, |batch| batch.next.max(self.start))
     }
 
     /// Adds a batch. Returns false if it does not begin at the end; the log is then cut to make room.

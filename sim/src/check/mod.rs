@@ -4,6 +4,7 @@
 //! partition, a ledger of what was committed ([`ledger`]) that no later event can change. Invariants of replication,
 //! quorum and storage are checked at each fact, for what it changed; what clients saw is judged at the end, when every
 //! unknown outcome has shown itself. Only violations and what the contract allows come out: [`blame`] knows which.
+//! Requests and answers are judged by [`wire`], and [`stalls`] looks once a second for what does not get on.
 //!
 //! The cost of a fact does not depend on the length of any log.
 
@@ -30,6 +31,7 @@ mod nodes;
 mod numbering;
 mod overdue;
 mod pace;
+mod partitioners;
 mod places;
 mod placing;
 mod producers;
@@ -41,26 +43,29 @@ mod retention;
 mod roles;
 mod send_counts;
 mod sends;
+mod stalls;
 mod storage;
 #[cfg(test)]
 mod tests;
 mod votes;
 mod wait;
 mod watermark;
+mod wire;
 mod witness;
 
 use core::ops::Range;
 use core::time::Duration;
 
 use broker_core::config::AutoOffsetReset;
+use broker_core::protocol::ErrorCode;
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::Event;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 use reports::record::{GroupTotals, Totals};
 
-use crate::history::{At, Entry, Environment, Neglect, Observer, What};
+use crate::history::{At, Entry, Environment, Link, Neglect, Observer, SendPromise, Traffic, What};
 use crate::scenario::Scenario;
-use crate::verdict::Findings;
+use crate::verdict::{Check, Findings};
 use answers::Answers;
 use clients::Clients;
 use groups::Groups;
@@ -71,8 +76,9 @@ use producers::ProducerIds;
 use quorum::Quorum;
 use reads::Reads;
 use resends::Resends;
-use retention::Periods;
 use sends::Sends;
+use stalls::Stalls;
+use wire::Wire;
 use witness::Noted;
 
 /// All checks of one trial.
@@ -91,6 +97,8 @@ pub struct Checks {
     readers: Vec<Reader>,
     groups: Groups,
     clients: Clients,
+    wire: Wire,
+    stalls: Stalls,
     findings: Findings,
     now: At,
     /// When a fault last began or ended.
@@ -160,6 +168,8 @@ impl Checks {
                 .collect(),
             groups: Groups::new(scenario, names),
             clients: Clients::default(),
+            wire: Wire::default(),
+            stalls: Stalls::default(),
             findings: Findings::default(),
             now: At::default(),
             quiet_since: At::default(),
@@ -182,8 +192,6 @@ impl Checks {
     /// The findings, once nothing more will happen.
     #[must_use]
     pub fn finish(mut self, end: Finish<'_>) -> Judged {
-        let periods = Periods::of(&self.model.config);
-        let cleaner_backoff = Duration::from_millis(self.model.config.log_cleaner_backoff_ms);
         for partition in &mut self.model.partitions {
             let scene = &mut Scene {
                 at: self.now,
@@ -192,8 +200,7 @@ impl Checks {
                 findings: &mut self.findings,
             };
             partition.check_divergence(scene);
-            partition.check_overdue(scene, periods);
-            partition.check_uncleaned(scene, cleaner_backoff);
+
             partition.check_followers(scene);
             if end.settled {
                 partition.check_left_over(scene, end.logs);
@@ -218,6 +225,7 @@ impl Checks {
             nodes: &self.nodes,
             findings: &mut self.findings,
         };
+        self.model.check_upkeep(scene);
         self.groups.finish(scene, &self.model, &self.sends);
         if end.cut_off.is_none() {
             self.groups.check_idle(scene, &self.model, self.quiet_since);
@@ -251,7 +259,7 @@ impl Checks {
                 nodes: &self.nodes,
                 findings: &mut self.findings,
             };
-            self.model.check_shutdown(scene);
+            self.model.check_shutdown(scene, self.wire.heartbeats.is_starting(node));
         }
         if let Environment::BatchDamaged { partition, offset } = event {
             self.model.partition(*partition).damaged(node, *offset);
@@ -263,6 +271,7 @@ impl Checks {
         let Some(loss) = self.nodes.environment_changed(at, node, event) else {
             return;
         };
+        self.wire.libraries.forget(node);
         let crashed = match event {
             Environment::DiskFailed { .. } | Environment::DiskFull { .. } => Noted::WentOffline,
             _ => Noted::Crashed(loss),
@@ -328,7 +337,9 @@ impl Observer for Checks {
             Event::IsrProposalRejected(fact) => model.partition(fact.partition).isr_settled(scene, None),
             Event::ProduceAnswered(fact) => {
                 self.answers.given(fact);
-                model.partition(fact.partition).produce_answered(scene, fact);
+                let partition = model.partition(fact.partition);
+                partition.has_refused_large |= fact.error == ErrorCode::MessageTooLarge;
+                partition.produce_answered(scene, fact);
             }
             Event::FetchServed(fact) => reads::served(scene, model.partition(fact.partition), fact),
             Event::OffsetListed(fact) => reads::listed(scene, model.partition(fact.partition), fact),
@@ -338,6 +349,7 @@ impl Observer for Checks {
             Event::VoteGranted(fact) => quorum.vote_granted(scene, fact),
             Event::MetadataApplied(fact) => {
                 quorum.applied(scene, fact);
+                self.wire.applied.note(scene, fact.end, fact.digest);
                 model.metadata_applied(scene);
             }
 
@@ -353,7 +365,10 @@ impl Observer for Checks {
             Event::PartitionChanged(fact) if quorum.is_stated(scene, fact.offset, fact) => {}
             Event::PartitionChanged(fact) => model.partition_changed(scene, fact),
             Event::BrokerChanged(fact) if quorum.is_stated(scene, fact.offset, fact) => {}
-            Event::BrokerChanged(fact) => model.broker_changed(scene, fact),
+            Event::BrokerChanged(fact) => {
+                self.wire.heartbeats.broker_changed(scene, model, fact);
+                model.broker_changed(scene, fact);
+            }
 
             Event::CoordinatorLoading(fact) => groups.coordinator_loading(scene, fact),
             Event::CoordinatorLoaded(fact) => groups.coordinator_loaded(scene, model, fact),
@@ -391,8 +406,21 @@ impl Observer for Checks {
             Event::BatchSent(fact) => {
                 let promise = self.sends.promise_of(node);
                 self.resends.sent(scene, fact, promise);
+                self.wire.libraries.batch_sent(scene, fact);
             }
             Event::BatchCompleted(fact) => {
+                if fact.error.is_retriable()
+                    && !model.is_deleted(fact.partition)
+                    && !model.partition(fact.partition).has_refused_large
+                    && let Some(oldest) = self.sends.oldest_of_each().get(&node)
+                {
+                    self.wire.libraries.batch_failed(
+                        scene,
+                        fact.error,
+                        fact.attempts,
+                        self.sends.sends[*oldest].invoked.time,
+                    );
+                }
                 let promise = self.sends.promise_of(node);
                 let within = promise.map(|promise| promise.within);
                 self.resends.completed(scene, model, fact, within, quorum.led_since());
@@ -427,9 +455,19 @@ impl Observer for Checks {
             }
             What::SendFailed(failed) => sends.failed(entry.at, failed),
             What::SendUnknown(unknown) => sends.unknown(entry.at, unknown),
-            What::ProducerOpened(promise) => sends.opened(entry.process, *promise),
-            What::ConsumerFailed(failure) => self.clients.failed(scene, failure),
+            What::ProducerOpened(config) => {
+                sends.opened(entry.process, SendPromise::of(config));
+                self.wire.libraries.producers.insert(entry.process, config.clone());
+            }
+            What::ConsumerOpened(config) => self.wire.libraries.consumer_opened(entry.process, config),
+            What::Notified(rebalance) => self.wire.libraries.notified(scene, model, rebalance),
+            What::ConsumerClosed(took) => self.wire.consumer_closed(scene, *took),
+            What::ConsumerFailed(failure) => {
+                self.clients
+                    .failed(scene, failure, self.wire.libraries.has_own_instance(entry.process))
+            }
             What::Polled(records) => {
+                self.wire.libraries.polled(scene, records.len());
                 self.reads.polled(scene, model, entry, records);
                 self.clients.polled(entry.process, records, entry.at.time);
                 groups.polled(scene, model, records);
@@ -443,8 +481,14 @@ impl Observer for Checks {
             What::Paused(paused) => self.reads.paused(scene, model, paused),
             What::ProcessBegun(processing) => groups.process_begun(scene, model, processing),
             What::ProcessEnded(ended) => groups.process_ended(scene, model, sends, ended),
-            What::CommitInvoked(commit) => groups.commit_invoked(scene, model, commit),
-            What::CommitEnded(commit) => groups.commit_ended(scene, model, commit),
+            What::CommitInvoked(commit) => {
+                self.wire.libraries.commits(scene, true);
+                groups.commit_invoked(scene, model, commit);
+            }
+            What::CommitEnded(commit) => {
+                self.wire.libraries.commits(scene, false);
+                groups.commit_ended(scene, model, commit);
+            }
             What::ServiceCalled(_) => {}
             What::Environment(Environment::Healed) => {
                 sends.healed(entry.at);
@@ -453,6 +497,42 @@ impl Observer for Checks {
             }
             What::Environment(event) => self.environment_changed(entry.at, entry.process, event),
         }
+    }
+
+    fn traffic(&mut self, at: At, link: Link, traffic: Traffic<'_>) {
+        let scene = &mut Scene {
+            at,
+            node: link.client,
+            nodes: &self.nodes,
+            findings: &mut self.findings,
+        };
+        self.wire.traffic(scene, &self.model, &mut self.groups, link, traffic);
+    }
+
+    fn look(&mut self, at: At, awaited: &[NodeId]) {
+        let scene = &mut Scene {
+            at,
+            node: NodeId::default(),
+            nodes: &self.nodes,
+            findings: &mut self.findings,
+        };
+        self.wire.look(scene, &self.model, &self.quorum);
+        self.model.check_upkeep(scene);
+        self.groups.look(scene, &self.model);
+        self.look_for_stalls(at, awaited);
+    }
+
+    fn spins(&mut self, at: At, node: NodeId) {
+        let scene = &mut Scene {
+            at,
+            node,
+            nodes: &self.nodes,
+            findings: &mut self.findings,
+        };
+        let name = scene.name();
+        scene.finds(Check::L11, "a node spins", || {
+            format!("{name} is woken for its deadline again and again, and that stays in the past")
+        });
     }
 
     fn congested(&mut self, at: At) {

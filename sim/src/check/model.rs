@@ -1,13 +1,15 @@
 //! What the checks know about the cluster: nodes, partitions, replicas, and the controller's committed state.
 
 use core::time::Duration;
+use std::collections::BTreeSet;
 
 use broker_core::config::{BrokerConfig, CleanupPolicy, Limit, NEVER, Ratio, TopicConfig};
 use broker_core::protocol::{OffsetSpec, RecordBatch};
 use broker_core::sorted::SortedMap;
 use broker_core::trace::{TopicCreated, TopicDeleted};
 use broker_core::types::{
-    BrokerEpoch, Compression, LeaderEpoch, NodeId, Offset, PartitionEpoch, TopicId, TopicName, TopicPartition,
+    BrokerEpoch, Compression, LeaderEpoch, NodeId, Offset, PartitionEpoch, Timestamp, TimestampType, TopicId,
+    TopicName, TopicPartition,
 };
 
 use super::ledger::Ledger;
@@ -44,6 +46,16 @@ pub(super) struct Promise {
     pub cleans_at_once: bool,
     /// `compression.type`, unless producers choose the codec.
     pub codec: Option<Compression>,
+    /// `max.message.bytes`.
+    pub max_batch_bytes: u64,
+    /// `segment.bytes`.
+    pub segment_bytes: u64,
+    /// `segment.ms`.
+    pub segment_ms: u64,
+    /// `flush.messages`.
+    pub flush_messages: u64,
+    /// `message.timestamp.type`, if it is known.
+    pub timestamps: Option<TimestampType>,
 }
 
 impl Promise {
@@ -61,11 +73,16 @@ impl Promise {
             min_compaction_lag_ms: 0,
             cleans_at_once: false,
             codec: None,
+            max_batch_bytes: NEVER,
+            segment_bytes: NEVER,
+            segment_ms: NEVER,
+            flush_messages: NEVER,
+            timestamps: None,
         }
     }
 
     fn of(topic: &TopicConfig, broker: &BrokerConfig) -> Promise {
-        let kept_by = |limit| match topic.cleanup_policy.deletes() {
+        let kept_by = |limit| match topic.cleanup_policy != CleanupPolicy::Compact {
             true => limit,
             false => Limit::NONE,
         };
@@ -80,8 +97,13 @@ impl Promise {
             delete_retention_ms: topic.delete_retention_ms,
             min_compaction_lag_ms: topic.min_compaction_lag_ms,
             codec: topic.compression_type.codec(),
+            max_batch_bytes: topic.max_message_bytes.into(),
+            segment_bytes: topic.segment_bytes,
+            segment_ms: topic.segment_ms,
+            flush_messages: topic.flush_messages,
+            timestamps: Some(topic.message_timestamp_type),
             cleans_at_once: broker.log_cleaner_enable
-                && topic.cleanup_policy.compacts()
+                && topic.cleanup_policy != CleanupPolicy::Delete
                 && topic.min_cleanable_dirty_ratio < Ratio::ONE
                 && topic.min_compaction_lag_ms == 0,
         }
@@ -114,6 +136,8 @@ pub(super) struct Partition {
     pub promise: Promise,
     /// Every node that ever said something about a log of the partition.
     pub replicas: Vec<Replica>,
+    /// When the controller first committed a state of it.
+    pub created: Option<SimTime>,
     /// When its topic was deleted. What was committed stays in the ledger, and nothing more is expected of it.
     pub deleted: Option<At>,
     /// The newest state that the controller committed.
@@ -148,6 +172,8 @@ pub(super) struct Partition {
     pub begun_anew: Vec<(At, usize, Offset)>,
     /// Some replica has cleaned a segment.
     pub is_cleaned: bool,
+    /// Some leader has refused a batch as too large, which its producer may have split.
+    pub has_refused_large: bool,
     /// What a person may want to see.
     pub notes: Notes,
 }
@@ -211,6 +237,8 @@ pub(super) struct ControllerState {
     pub isr: ReplicaSet,
     /// The leader.
     pub leader: Option<usize>,
+    /// The first of the replicas, which should lead.
+    pub preferred: Option<usize>,
     /// Its epoch.
     pub leader_epoch: LeaderEpoch,
     /// The state's epoch.
@@ -241,6 +269,10 @@ pub(super) struct Replica {
     pub lacking: bool,
     /// It is in a new folder since it was last in sync: its node has a new disk, or the old one was damaged.
     pub has_new_folder: bool,
+    /// The bytes of its active segment and the time of the first batch in it, unless the log was cut or recovered since that began.
+    pub active: Option<(u64, Option<Timestamp>)>,
+    /// How far the cleaner's pass has come, and the hashes of the keys that it has left.
+    pub pass: (Offset, BTreeSet<u64>),
 }
 
 /// What a leader knows.
@@ -358,6 +390,7 @@ impl Partition {
             promise: topic.map_or_else(|| Promise::least(config), |(_, topic)| topic.promise),
             replicas: Vec::new(),
             deleted: None,
+            created: None,
             state: None,
             isrs: SortedMap::new(),
             lag_time_max: Duration::from_millis(config.replica_lag_time_max_ms),
@@ -366,7 +399,7 @@ impl Partition {
             leaders: SortedMap::new(),
             unclean_pending: false,
             is_bereft: false,
-            ledger: Ledger::of(topic.is_some_and(|(_, topic)| topic.promise.cleanup.compacts())),
+            ledger: Ledger::of(topic.is_some_and(|(_, topic)| topic.promise.cleanup != CleanupPolicy::Delete)),
             losses: Vec::new(),
             leader_acks: Vec::new(),
             leader_appends: Vec::new(),
@@ -374,6 +407,7 @@ impl Partition {
             deleted_below: Offset::ZERO,
             begun_anew: Vec::new(),
             is_cleaned: false,
+            has_refused_large: false,
         }
     }
 
@@ -399,6 +433,8 @@ impl Partition {
             lacking: false,
             checkpointed: Offset::ZERO,
             has_new_folder: false,
+            active: Some((0, None)),
+            pass: Default::default(),
         });
         self.replicas.len() - 1
     }
@@ -435,6 +471,13 @@ impl Partition {
     pub fn has_new_folder(&self, slot: usize, nodes: &Nodes) -> bool {
         let replica = &self.replicas[slot];
         replica.has_new_folder || nodes.has_new_folder_since(replica.node, replica.mirror.life)
+    }
+
+    /// The replica on this node, if it has led in one epoch since before that time.
+    pub fn led_by(&self, node: NodeId, since: SimTime, nodes: &Nodes) -> Option<(&Replica, &Leading)> {
+        let slot = self.replicas.iter().position(|replica| replica.node == node)?;
+        let leading = self.replicas[slot].leading.as_ref()?;
+        (leading.pace.since < since && self.is_live(slot, nodes)).then_some((&self.replicas[slot], leading))
     }
 
     /// Whether the replica has every committed record.
@@ -508,9 +551,12 @@ pub(super) struct Model {
     pub brokers: SortedMap<NodeId, Registration>,
     /// Brokers that were fenced by metadata of which nobody has said yet that all of it is applied.
     pub newly_fenced: Vec<NodeId>,
+    /// The id of the offsets topic, once it is there.
+    pub offsets_topic: Option<TopicId>,
     /// The brokers' settings.
     pub config: BrokerConfig,
-    round_trips: Duration,
+    /// What a few requests and answers in a row take at most.
+    pub round_trips: Duration,
 }
 
 /// A broker as the controller knows it.
@@ -520,6 +566,8 @@ pub(super) struct Registration {
     pub epoch: BrokerEpoch,
     /// When it was made.
     pub since: At,
+    /// When it was last fenced or unfenced.
+    pub changed: At,
     /// It may neither lead nor join ISRs.
     pub fenced: bool,
 }
@@ -546,6 +594,7 @@ impl Model {
             ids: SortedMap::new(),
             brokers: SortedMap::new(),
             newly_fenced: Vec::new(),
+            offsets_topic: None,
             config: scenario.cluster.config.clone(),
             // A commit takes a follower some round trips, and the slowest of many messages is a multiple of the mean.
             round_trips: scenario.cluster.network.latency_mean * 40,
@@ -624,6 +673,9 @@ impl Model {
                 self.topics.len() - 1
             });
         self.ids.insert(id, index);
+        if name == TopicName::CONSUMER_OFFSETS {
+            self.offsets_topic = Some(id);
+        }
         for partition in self.partitions.iter_mut().filter(|partition| partition.id.topic == id) {
             partition.label = format!("{name}/{}", partition.id.partition);
             partition.notes.about.clone_from(&partition.label);
@@ -631,7 +683,7 @@ impl Model {
             partition.is_internal = name == TopicName::CONSUMER_OFFSETS;
             partition.promise = self.topics[index].promise;
             if partition.ledger.batches.is_empty() {
-                partition.ledger = Ledger::of(partition.promise.cleanup.compacts());
+                partition.ledger = Ledger::of(partition.promise.cleanup != CleanupPolicy::Delete);
             }
         }
     }
@@ -661,6 +713,35 @@ impl<'a> Scene<'a> {
     /// Who stated the fact, as people call it.
     pub fn name(&self) -> Named<'a> {
         self.nodes.named(self.node)
+    }
+
+    /// Whether so much time cannot have passed since then on any node's clock.
+    pub fn is_before(&self, since: SimTime, time: Duration) -> bool {
+        self.at.time.since(since) < time - time / 50 && !self.nodes.had_wrong_clocks()
+    }
+
+    /// Whether so much time has passed since then on a node's clock, and the node was free to notice it.
+    pub fn is_overdue(&self, node: NodeId, since: SimTime, time: Duration) -> bool {
+        let (now, nodes) = (self.at.time, self.nodes);
+        now.since(since) > time + time / 50
+            && nodes.was_awake(node, since, now)
+            && !nodes.was_congested(since)
+            && !nodes.had_wrong_clocks()
+    }
+
+    /// Whether nothing has changed for anybody since then, and nothing is wrong with the network, a disk or a clock.
+    pub fn is_steady_since(&self, since: SimTime) -> bool {
+        self.nodes.steady_for(self.at.time, false) > Some(self.at.time.since(since))
+    }
+
+    /// Adds a violation that no earlier event explains.
+    pub fn finds(&mut self, check: Check, shape: &str, evidence: impl FnOnce() -> String) {
+        self.violation(check, shape, &Notes::default(), evidence);
+    }
+
+    /// Adds that somebody has not kept to a setting.
+    pub fn setting_not_kept(&mut self, setting: &str, evidence: impl FnOnce() -> String) {
+        self.finds(Check::SettingNotKept, setting, || format!("{setting}: {}", evidence()));
     }
 
     /// Adds a finding. Its witness are the causes that the evidence names, and those of `notes` that bear on the check.

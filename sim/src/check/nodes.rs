@@ -30,6 +30,9 @@ pub(super) struct Nodes {
     faults: Vec<Fault>,
     /// When anything of this last happened.
     disturbed_at: SimTime,
+    congested_at: Option<SimTime>,
+    /// Whether a fault has ever damaged a batch on a disk.
+    pub had_damage: bool,
 }
 
 /// A node as people call it: `broker 3`, `billing/1`.
@@ -59,8 +62,13 @@ struct Fault {
 #[derive(Default)]
 struct Node {
     crashes: Vec<DiskLoss>,
+    /// When each of them was.
+    crashed_at: Vec<SimTime>,
+    /// From when until when it was down or paused.
+    away: Vec<(SimTime, Option<SimTime>)>,
     down: bool,
     struck_at: At,
+    started_at: At,
     /// Its program came to its end: nobody waits for it.
     ended: bool,
     /// It stands still.
@@ -93,9 +101,32 @@ impl Nodes {
         self.open_faults().next().map(|fault| fault.began)
     }
 
+    /// When the node's process last started.
+    pub fn started_at(&self, node: NodeId) -> At {
+        self.affected.get(&node).map_or(At::default(), |node| node.started_at)
+    }
+
     /// When the node's process last ended.
     pub fn ended_at(&self, node: NodeId) -> At {
         self.affected.get(&node).map_or(At::default(), |node| node.struck_at)
+    }
+
+    /// When this run of the node's process ended, if it has.
+    pub fn end_of_run(&self, node: NodeId, life: usize) -> Option<SimTime> {
+        self.affected.get(&node)?.crashed_at.get(life).copied()
+    }
+
+    /// Whether the node's process ran all that time, while nothing was wrong with any disk, link or clock.
+    pub fn could_work(&self, node: NodeId, from: SimTime, until: SimTime) -> bool {
+        let overlaps = |fault: &Fault| fault.began.time <= until && fault.ended.is_none_or(|ended| ended.time >= from);
+        let hinders = |fault: &Fault| matches!(fault.effect, Effect::Disturbance | Effect::WrongClock);
+        self.was_awake(node, from, until) && !self.faults.iter().any(|fault| hinders(fault) && overlaps(fault))
+    }
+
+    /// Whether the node's process was neither down nor paused at any moment of that time.
+    pub fn was_awake(&self, node: NodeId, from: SimTime, until: SimTime) -> bool {
+        let mut away = self.affected.get(&node).into_iter().flat_map(|node| &node.away);
+        !away.any(|(began, ended)| *began <= until && ended.is_none_or(|ended| ended >= from))
     }
 
     /// Whether the node's process last ended because it was asked to.
@@ -115,13 +146,40 @@ impl Nodes {
         Named { node, name }
     }
 
-    /// Something holds everybody up that is no fault: a network card is full.
+    /// Whether a node is one of the programs that have this name together.
+    pub fn is_of(&self, node: NodeId, programs: &str) -> bool {
+        self.names
+            .get(&node)
+            .and_then(|name| name.strip_prefix(programs))
+            .is_some_and(|rest| rest.starts_with('/'))
+    }
+
+    /// Whether some hardware has had more to do than it can, since then.
+    pub fn was_congested(&self, since: SimTime) -> bool {
+        self.congested_at.is_some_and(|at| at >= since)
+    }
+
+    /// Something holds everybody up that is no fault: some hardware has more to do than it can.
     pub fn congested(&mut self, at: At) {
-        self.disturbed_at = at.time;
+        self.congested_at = self.congested_at.max(Some(at.time));
+        self.disturbed_at = self.disturbed_at.max(at.time);
     }
 
     /// Takes a line of the environment; returns how a process ended, if one did.
     pub fn environment_changed(&mut self, at: At, node: NodeId, what: &Environment) -> Option<DiskLoss> {
+        let was_awake = self.is_awake(node);
+        let loss = self.apply(at, node, what);
+        if was_awake != self.is_awake(node) {
+            let away = &mut self.affected.entry(node).or_default().away;
+            match away.last_mut() {
+                Some((_, end @ None)) => *end = Some(at.time),
+                _ => away.push((at.time, None)),
+            }
+        }
+        loss
+    }
+
+    fn apply(&mut self, at: At, node: NodeId, what: &Environment) -> Option<DiskLoss> {
         let disturbs = match what {
             // One more client, or a node that was down.
             Environment::Started => !self.is_up(node),
@@ -130,7 +188,7 @@ impl Nodes {
             _ => true,
         };
         if disturbs {
-            self.disturbed_at = at.time;
+            self.disturbed_at = self.disturbed_at.max(at.time);
         }
         let loss = match what {
             Environment::DamageFound => DiskLoss::Damaged,
@@ -142,7 +200,8 @@ impl Nodes {
             | Environment::DiskFull { lost_bytes, .. } => DiskLoss::Unflushed(*lost_bytes),
             Environment::DiskReplaced { .. } => DiskLoss::Everything,
             Environment::Started => {
-                self.affected.entry(node).or_default().down = false;
+                let node = self.affected.entry(node).or_default();
+                (node.down, node.started_at) = (false, at);
                 return None;
             }
             Environment::FaultBegan(name, effect) => {
@@ -165,10 +224,15 @@ impl Nodes {
                 self.affected.entry(node).or_default().paused = *what == Environment::Paused;
                 return None;
             }
-            Environment::Healed | Environment::BatchDamaged { .. } => return None,
+            Environment::BatchDamaged { .. } => {
+                self.had_damage = true;
+                return None;
+            }
+            Environment::Healed => return None,
         };
         let node = self.affected.entry(node).or_default();
         node.crashes.push(loss);
+        node.crashed_at.push(at.time);
         node.paused = false;
         node.down = true;
         node.struck_at = at;

@@ -25,7 +25,11 @@ const CALM: Duration = Duration::from_secs(10);
 impl Model {
     /// A node shows that it is awake: the partitions that it leads are looked at.
     pub fn look_at_leaders(&mut self, scene: &mut Scene<'_>) {
-        for partition in &mut self.partitions {
+        for partition in self
+            .partitions
+            .iter_mut()
+            .filter(|partition| partition.deleted.is_none())
+        {
             let of_node = partition.replicas.iter().position(|replica| replica.node == scene.node);
             if let Some(slot) = of_node.filter(|slot| partition.is_live(*slot, scene.nodes)) {
                 partition.check_pace(scene, slot);

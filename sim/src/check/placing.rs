@@ -3,14 +3,16 @@
 
 use broker_core::config::Partitioner;
 use broker_core::protocol::Acks;
-use broker_core::types::Offset;
+use broker_core::types::{Offset, Timestamp};
 
 use super::blame::Clause;
 use super::found::{Found, by_send, sending};
 use super::judge::Quiescence;
 use super::ledger::{Commit, Committed};
 use super::model::Model;
+use super::partitioners;
 use super::reads::name;
+use super::retention::{CLOCKS, wall};
 use super::sends::{Outcome, Send, Sends};
 use crate::verdict::{Check, Findings, Ruling};
 
@@ -40,6 +42,11 @@ impl Sends {
                     nodes: end.nodes,
                 };
                 self.place_record(&mut walk, (model, place), (record, commit), &finds, findings);
+                if offset.next() == batch.next
+                    && let Some(send) = record.uid.and_then(|uid| self.find(uid))
+                {
+                    check_timestamp(self, send, batch.timestamp, &finds, findings);
+                }
             }
         }
         walk.count
@@ -78,6 +85,16 @@ impl Sends {
             homes.resize(self.keys.len(), Homes::default());
             let homes = &mut homes[key as usize];
             let own = homes[partitioner as usize].replace(place as u32);
+            if own.is_none() && !send.is_probe && self.is_of_load(send) {
+                check_partition(
+                    self,
+                    send,
+                    (self.keys.name(key as usize), partitioner),
+                    model,
+                    finds,
+                    findings,
+                );
+            }
             let is_elsewhere = |home: &u32| *home != place as u32 && model.partitions[*home as usize].deleted.is_none();
             let others = homes.iter().flatten().copied();
             let moved = own.filter(is_elsewhere).map(|home| (home, true));
@@ -129,7 +146,11 @@ impl Sends {
             Outcome::Failed(_) => false,
         };
         let ruling = match (commit.idempotent, had_no_ack) {
-            (false, _) if self.promise(send).is_some_and(|promise| promise.may_reorder) => {
+            (false, _)
+                if self.promise(send).is_some_and(|promise| {
+                    promise.may_reorder || promise.may_reorder_parts && finds.partition.has_refused_large
+                }) =>
+            {
                 Clause::InFlightWithoutIdempotence.into()
             }
             (false, true) => Clause::LateAttempt.into(),
@@ -241,4 +262,52 @@ fn judge_home(
         let text = format!("other records of the key of {} are in {home}", sends.record(send));
         by_send(sends, send, finds.nodes, text)
     });
+}
+
+/// wrong-partition: the first record of a key stands where its producer's partitioner puts that.
+fn check_partition(
+    sends: &Sends,
+    send: &Send,
+    (key, partitioner): (&[u8], Partitioner),
+    model: &Model,
+    finds: &Found<'_>,
+    findings: &mut Findings,
+) {
+    let (id, topic) = (finds.partition.id, finds.partition.topic);
+    let Some(count) = topic.and_then(|topic| model.topics[topic].partitions) else {
+        return;
+    };
+    let right = partitioners::partition(partitioner, key, count);
+    if right as i32 != id.partition.0 && !model.was_raised(id.topic) {
+        let shape = "a key is in another partition than its hash says";
+        finds.violation(findings, Check::WrongPartition, shape, || {
+            by_send(
+                sends,
+                send,
+                finds.nodes,
+                format!("{} belongs to partition {right} of {count}", sends.record(send)),
+            )
+        });
+    }
+}
+
+/// corruption: the largest timestamp of a batch lies between the send of its last record and its commit.
+fn check_timestamp(sends: &Sends, last: &Send, largest: Timestamp, finds: &Found<'_>, findings: &mut Findings) {
+    let Some(behind) = sends.behind(last) else { return };
+    let possible = wall(last.invoked.time).0 - behind.as_millis() as i64 - CLOCKS..=wall(finds.at.time).0 + CLOCKS;
+    if !possible.contains(&largest.0) && !finds.nodes.had_wrong_clocks() {
+        finds.violation(
+            findings,
+            Check::Corruption,
+            "a record has a timestamp that nobody gave it",
+            || {
+                by_send(
+                    sends,
+                    last,
+                    finds.nodes,
+                    format!("the batch of {} has the timestamp {}", sends.record(last), largest.0),
+                )
+            },
+        );
+    }
 }

@@ -48,7 +48,7 @@ pub(super) struct Stream {
     /// The position of its group that it took up, with the leader epoch of the record before; no record has come since.
     stored: Option<(Offset, LeaderEpoch)>,
     /// Its program wants no records of the partition.
-    is_paused: bool,
+    pub is_paused: bool,
 }
 
 /// A record that was read where it was never committed.
@@ -74,6 +74,11 @@ impl Stream {
     /// Whether its program has got nothing that is for programs, since it came to the partition.
     pub fn is_unread(&self) -> bool {
         !self.has_got_any
+    }
+
+    /// Whether it has yet to learn where its program has sent it.
+    pub fn is_seeking(&self) -> bool {
+        self.asked.is_some()
     }
 
     fn begin_again(&mut self) {
@@ -125,6 +130,7 @@ impl Reads {
         let stream = &mut self.streams[place];
         if stream.life != life {
             stream.life = life;
+            stream.incarnation = None;
             stream.is_paused = false;
             stream.begin_again();
         }
@@ -208,6 +214,15 @@ impl Reads {
                     format!(
                         "{node} got offset {} of {label}, which its program had paused",
                         of_one[0].offset
+                    )
+                });
+            }
+            if let Some((spec, _)) = stream.asked.take() {
+                let (node, shape) = (scene.name(), "a consumer went on at its old position after a seek");
+                scene.violation(Check::UnexplainedReset, shape, &partition.notes, || {
+                    format!(
+                        "{node} got offset {} of {} after its program had asked for {spec:?}",
+                        of_one[0].offset, partition.label
                     )
                 });
             }
@@ -310,15 +325,16 @@ fn follow(scene: &mut Scene<'_>, partition: &Partition, stream: &mut Stream, rec
             return;
         }
     }
-    if expected.is_some_and(|expected| skipped(partition, expected, record.offset) == Some(0)) {
-        return;
-    }
+
     let reset = stream
         .resets
         .iter()
-        .position(|reset| skipped(partition, *reset, record.offset) == Some(0));
+        .rposition(|reset| skipped(partition, *reset, record.offset) == Some(0));
     if let Some(reset) = reset {
         stream.resets.drain(..=reset);
+        return;
+    }
+    if expected.is_some_and(|expected| skipped(partition, expected, record.offset) == Some(0)) {
         return;
     }
     let Some(from) = expected.or(stream.resets.first().copied()) else {

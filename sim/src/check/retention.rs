@@ -3,7 +3,7 @@
 
 use core::time::Duration;
 
-use broker_core::config::BrokerConfig;
+use broker_core::config::millis;
 use broker_core::sorted::SortedSet;
 use broker_core::trace::{LogStartRaised, PositionReset, RecordsDeleted, ResetCause, StartCause};
 use broker_core::types::{NodeId, Offset, ProducerId, Timestamp, TopicPartition};
@@ -90,7 +90,9 @@ impl Partition {
         if scene.nodes.calm_for(scene.at.time).is_none_or(|calm| calm < SETTLED) {
             return;
         }
-        let has_them = |slot: &usize| self.is_live(*slot, scene.nodes) && self.replicas[*slot].mirror.start < to;
+        let has_them = |slot: &usize| {
+            self.is_in_sync(*slot) && self.is_live(*slot, scene.nodes) && self.replicas[*slot].mirror.start < to
+        };
         let Some(slot) = (0..self.replicas.len()).find(has_them) else {
             return;
         };
@@ -146,11 +148,7 @@ impl Partition {
     }
 
     /// L10: what need not be kept goes within two periods of the check, if nothing disturbs that.
-    pub fn check_overdue(&self, scene: &mut Scene<'_>, config: Periods) {
-        let periods = config.first + config.interval * 2;
-        if scene.nodes.calm_for(scene.at.time).is_none_or(|calm| calm < periods) || scene.nodes.had_wrong_clocks() {
-            return;
-        }
+    fn check_overdue(&self, scene: &mut Scene<'_>, periods: Duration) {
         let since = scene.at.time.0 - periods.as_nanos() as u64;
         let oldest = wall(SimTime(since)).0 - CLOCKS;
         // What has come since may be too much, or too old, for a while.
@@ -167,10 +165,15 @@ impl Partition {
             }
             let kept = &mirror.kept()[..count_below(mirror.kept(), known)];
             let (oldest_segment, others) = kept.split_at(count_below(kept, end));
-            let Some(newest) = oldest_segment.iter().map(|batch| batch.timestamp.0).max() else {
+            if oldest_segment.is_empty() {
                 continue;
+            }
+            let is_old = |keeps: u64| {
+                oldest_segment
+                    .iter()
+                    .rev()
+                    .all(|batch| batch.timestamp.0 < oldest.saturating_sub_unsigned(keeps))
             };
-            let is_old = |keeps: u64| newest < oldest.saturating_sub_unsigned(keeps);
             let shape = if self.promise.keeps_ms.get().is_some_and(is_old) {
                 "a log keeps what is older than retention.ms"
             } else if self
@@ -195,21 +198,21 @@ impl Partition {
     }
 }
 
-/// When retention is looked at.
-#[derive(Clone, Copy)]
-pub(super) struct Periods {
-    /// After the start of a broker.
-    pub first: Duration,
-    /// From then on.
-    pub interval: Duration,
-}
-
-impl Periods {
-    /// Those of these brokers.
-    pub fn of(config: &BrokerConfig) -> Periods {
-        Periods {
-            first: Duration::from_millis(config.log_initial_task_delay_ms),
-            interval: Duration::from_millis(config.log_retention_check_interval_ms),
+impl Model {
+    /// L10: retention and the cleaner have done what is due.
+    pub fn check_upkeep(&self, scene: &mut Scene<'_>) {
+        let Some(calm) = scene.nodes.calm_for(scene.at.time) else {
+            return;
+        };
+        let periods =
+            millis(self.config.log_initial_task_delay_ms) + millis(self.config.log_retention_check_interval_ms) * 2;
+        for partition in &self.partitions {
+            if calm >= periods && !scene.nodes.had_wrong_clocks() {
+                partition.check_overdue(scene, periods);
+            }
+            if partition.promise.cleans_at_once {
+                partition.check_uncleaned(scene, millis(self.config.log_cleaner_backoff_ms));
+            }
         }
     }
 }

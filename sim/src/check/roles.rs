@@ -16,12 +16,14 @@ impl Partition {
         let leader = stated.leader.map(|leader| self.slot(leader));
         let (leader_epoch, partition_epoch) = (stated.leader_epoch, stated.partition_epoch);
         let next = ControllerState {
+            preferred: stated.replicas.first().map(|first| self.slot(*first)),
             replicas,
             isr,
             leader,
             leader_epoch,
             partition_epoch,
         };
+        self.created.get_or_insert(scene.at.time);
         let before = self.state.replace(next);
         let is_gone = |slot: usize| self.has_new_folder(slot, scene.nodes);
         let is_bereft = before.as_ref().is_some_and(|before| before.isr.iter().all(is_gone));
@@ -247,8 +249,9 @@ impl Partition {
         let mut replayed = producers::replay(log, leads);
         // A follower may still know the epoch in which it led and wrote nothing.
         if leads.is_none()
-            && let Some(last) = stated.epochs.get(replayed.epochs.len())
+            && let Some(last) = stated.epochs.last()
             && last.1 == replica.mirror.end()
+            && replayed.epochs.last().is_none_or(|written| written.0 < last.0)
         {
             replayed.epochs.push(*last);
         }

@@ -2,6 +2,7 @@
 //! has shown itself.
 
 use core::time::Duration;
+use std::collections::VecDeque;
 
 use broker_core::protocol::{Acks, ErrorCode};
 use broker_core::sorted::{SortedMap, SortedSet};
@@ -38,10 +39,13 @@ pub(super) struct Sends {
     topics: Vec<Topic>,
     healed: Option<At>,
     pending: u64,
+    /// For each run of a program the sends that may not have ended, the oldest first.
+    open: Vec<VecDeque<u32>>,
     /// How the sends of each run of a program ended, by [`Send::program`]: all, and those since the heal.
     counts: Vec<(SendCounts, SendCounts)>,
-    /// The nodes that send until every partition has taken a record after the heal: loads and the probe.
-    loads: SortedSet<NodeId>,
+    /// The nodes that send until every partition has taken a record after the heal: loads and the probe. With each, how far its
+    /// timestamps may be behind its clock.
+    loads: SortedMap<NodeId, Duration>,
     /// The partitions of each topic that each of them has reached since the heal.
     reached: SortedMap<(NodeId, u32), SortedSet<usize>>,
     /// A send since the heal that did not end well, if some partition of its topic was not reached since either.
@@ -126,6 +130,7 @@ impl Sends {
             topics: topics.collect(),
             healed: None,
             pending: 0,
+            open: Vec::new(),
             counts: Vec::new(),
             loads: loads(scenario, names),
             reached: SortedMap::new(),
@@ -160,6 +165,7 @@ impl Sends {
             self.texts.insert(record.uid, text);
         }
         self.pending += 1;
+        self.open[program as usize].push_back(self.sends.len() as u32);
         self.sends.push(Send {
             uid: record.uid,
             program,
@@ -185,6 +191,7 @@ impl Sends {
         let program = *self.programs.entry(key).or_insert_with(|| {
             self.nodes.push(entry.process);
             self.counts.push(Default::default());
+            self.open.push(VecDeque::new());
             self.nodes.len() as u32 - 1
         });
         self.last_program = Some((key, program));
@@ -263,7 +270,7 @@ impl Sends {
             }
         }
         let node = self.nodes[send.program as usize];
-        if is_healed && self.loads.contains(&node) {
+        if is_healed && self.loads.contains_key(&node) {
             // Where a failed send went to is not known: each partition must be reached then.
             let at = (node, send.topic);
             if let Outcome::Ok(ack, _) = outcome {
@@ -347,6 +354,27 @@ impl Sends {
         self.sends.iter().position(|send| send.outcome == Outcome::Pending)
     }
 
+    /// The same for each producer that has one.
+    pub fn oldest_of_each(&mut self) -> SortedMap<NodeId, usize> {
+        let oldest = self.nodes.iter().zip(&mut self.open).filter_map(|(node, open)| {
+            while self.sends[*open.front()? as usize].outcome != Outcome::Pending {
+                open.pop_front();
+            }
+            Some((*node, open[0] as usize))
+        });
+        oldest.collect()
+    }
+
+    /// Whether its program does nothing but send, and leaves partitions to its producer.
+    pub fn is_of_load(&self, send: &Send) -> bool {
+        self.loads.contains_key(&self.nodes[send.program as usize])
+    }
+
+    /// How far its timestamp may be behind its sender's clock, if that is a load.
+    pub fn behind(&self, send: &Send) -> Option<Duration> {
+        self.loads.get(&self.nodes[send.program as usize]).copied()
+    }
+
     /// Whether a load still sends what was due before the heal: what has not ended was sent so long after it.
     pub fn is_behind(&self, by: Duration) -> bool {
         let Some((healed, oldest)) = self.healed.zip(self.oldest_pending()) else {
@@ -354,7 +382,7 @@ impl Sends {
         };
         let send = &self.sends[oldest];
         let since = send.invoked.time.0.saturating_sub(healed.time.0);
-        since > by.as_nanos() as u64 && self.loads.contains(&self.nodes[send.program as usize])
+        since > by.as_nanos() as u64 && self.is_of_load(send)
     }
 
     /// What the configuration of its producer promises of a send.
@@ -415,13 +443,17 @@ fn beginning(value: &[u8]) -> Option<Box<str>> {
 }
 
 /// The programs that do nothing but send.
-fn loads(scenario: &Scenario, names: &SortedMap<NodeId, String>) -> SortedSet<NodeId> {
-    let is_load = |name: &str| {
+fn loads(scenario: &Scenario, names: &SortedMap<NodeId, String>) -> SortedMap<NodeId, Duration> {
+    let behind = |name: &str| {
         let group = name.split('/').next();
-        name == "probe" || scenario.producers.iter().any(|producer| group == Some(&producer.name))
+        let load = scenario.producers.iter().find(|producer| group == Some(&producer.name));
+        load.map(|load| load.behind)
+            .or((name == "probe").then_some(Duration::ZERO))
     };
-    let loads = names.iter().filter(|(_, name)| is_load(name));
-    loads.map(|(node, _)| *node).collect()
+    names
+        .iter()
+        .filter_map(|(node, name)| Some((*node, behind(name)?)))
+        .collect()
 }
 
 /// About how many records the producers will send, so that the list of them need not be moved as it grows.

@@ -109,6 +109,7 @@ pub(super) fn recovered(
         mirror.cut_by_damage = Some(damaged);
         power_lost = true;
     }
+    let before = mirror.end();
     if power_lost && found.end() < mirror.start && mirror.flushed <= mirror.start {
         // It had begun anew, and no sync had covered that.
         mirror.go_back(found.start, found.end());
@@ -124,7 +125,7 @@ pub(super) fn recovered(
     }
     let cut_bytes = found.cut_bytes;
     let (start, found) = (found.start, found.without(mirror.start));
-    let (before, flushed) = (mirror.end(), mirror.flushed);
+    let flushed = mirror.flushed;
     let kept = kept_batches(scene, label, notes, mirror, &found, power_lost);
     let end = found.end();
     if (end, before) != (Offset::ZERO, Offset::ZERO) {

@@ -8,6 +8,7 @@ use broker_core::types::{LeaderEpoch, NodeId, Offset};
 
 use super::mirror::{Batch, count_below, span};
 use super::model::{Model, Scene};
+use super::nodes::Nodes;
 use super::quorum::{LABEL, Quorum, Voter};
 use super::witness::Notes;
 use crate::history::{At, SimTime};
@@ -61,6 +62,20 @@ impl Quorum {
                 format!("{node}, whose log of {LABEL} ends at {own} in epoch {own_epoch}, voted in epoch {epoch} for {candidate}, whose log ends at {theirs} in epoch {their_epoch}")
             });
         }
+    }
+
+    /// Whether a majority of the voters is awake, and one of them leads the others.
+    pub fn works(&self, nodes: &Nodes) -> bool {
+        let awake = || {
+            self.nodes
+                .iter()
+                .filter(|(node, voter)| nodes.is_awake(**node) && voter.mirror.life == nodes.life(**node))
+                .map(|(_, voter)| voter)
+        };
+        awake().filter(|voter| voter.role == QuorumRole::Leader).any(|leader| {
+            let followers = awake().filter(|voter| voter.role == QuorumRole::Follower && voter.epoch == leader.epoch);
+            self.electorate.is_majority(followers.count() + 1)
+        })
     }
 
     /// Q1: whoever leads was elected.
@@ -225,13 +240,14 @@ impl Quorum {
 
 impl Model {
     /// A broker ends in good order. L3: it waited until the controller had let it go, unless its patience ended before. D1: its
-    /// logs are flushed.
-    pub fn check_shutdown(&self, scene: &mut Scene<'_>) {
+    /// logs are flushed. One that `is_starting` knows of nothing to hand over.
+    pub fn check_shutdown(&self, scene: &mut Scene<'_>, is_starting: bool) {
         let registered = self.brokers.get(&scene.node);
-        let counts = registered.is_some_and(|broker| !broker.fenced && broker.since > scene.nodes.ended_at(scene.node));
+        let counts =
+            registered.is_some_and(|broker| !broker.fenced && broker.since > scene.nodes.started_at(scene.node));
         let has_waited = |since: At| Duration::from_nanos(scene.at.time.0 - since.time.0) > SHUTDOWN;
         let gave_up = scene.nodes.oldest_fault().is_some_and(has_waited);
-        if counts && !gave_up && self.config.controlled_shutdown_enable {
+        if counts && !gave_up && !is_starting && self.config.controlled_shutdown_enable {
             let (node, shape) = (scene.name(), "a broker that ended in good order is not fenced");
             scene.violation(Check::L3, shape, &Notes::default(), || {
                 format!("{node} has ended in good order, and the controller still counts on it")
@@ -267,7 +283,8 @@ impl Model {
         let session = Duration::from_millis(self.config.broker_session_timeout_ms);
         // A process that takes long to start is silent meanwhile.
         let registration = self.brokers.get(&broker);
-        let is_of_this_run = registration.is_some_and(|registration| registration.since > scene.nodes.ended_at(broker));
+        let is_of_this_run =
+            registration.is_some_and(|registration| registration.since > scene.nodes.started_at(broker));
         // The next heartbeat follows an interval after the answer to the last, which waits for a disk that may be busy.
         let interval = Duration::from_millis(self.config.broker_heartbeat_interval_ms);
         let has_time = session.saturating_sub(interval) >= BUSY;

@@ -19,7 +19,7 @@ use super::own::{Main, OwnProgram};
 use super::partition::TopicPartition;
 use super::station::{Shared, Station};
 use super::workers;
-use crate::history::{SendPromise, SimTime};
+use crate::history::{SimTime, What};
 use crate::scenario::{ConsumerGroup, ProducerGroup, Scenario, WorkerGroup};
 
 /// The node of the first client.
@@ -240,7 +240,7 @@ impl Role {
     }
 
     /// The library that a new process has from the beginning, and the promise of its sends if it is a producer.
-    pub(crate) fn machine(&self, new: NewClient) -> Option<(ClientMachine, Option<SendPromise>)> {
+    pub(crate) fn machine(&self, new: NewClient) -> Option<(ClientMachine, Option<What>)> {
         let opened = match self {
             Role::Load { group, .. } => new.producer(&group.config),
             Role::Probe { config, .. } => new.producer(config),

@@ -16,6 +16,7 @@ use super::outcome::{CommitError, PollError};
 use super::partition::TopicPartition;
 use super::received::ConsumerRecord;
 use super::station::{Shared, Wish};
+use crate::history::What;
 use crate::mark;
 
 /// A handle on a consumer.
@@ -296,6 +297,7 @@ impl ConsumerClient {
             return;
         }
         self.with(|consumer, now| consumer.close(now));
+        let asked = self.shared.lock().at.time;
         loop {
             let rebalance = poll_fn(|context| {
                 if let Some(rebalance) = self.rebalance() {
@@ -311,7 +313,7 @@ impl ConsumerClient {
             .await;
             match rebalance {
                 Some(rebalance) => self.notify(listener, rebalance).await,
-                None => return,
+                None => return self.shared.lock().consumer_closed(self.client, asked),
             }
         }
     }
@@ -326,6 +328,7 @@ impl ConsumerClient {
     async fn notify<L: RebalanceListener>(&mut self, listener: &mut L, rebalance: Rebalance) {
         let (Rebalance::Revoked(of) | Rebalance::Lost(of) | Rebalance::Assigned(of)) = &rebalance;
         let partitions = self.shared.lock().partition_names(self.client, of);
+        self.shared.lock().write(self.client, What::Notified(rebalance.clone()));
         match &rebalance {
             Rebalance::Revoked(_) => listener.revoked(self, &partitions).await,
             Rebalance::Lost(_) => listener.lost(self, &partitions).await,

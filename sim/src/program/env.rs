@@ -19,7 +19,7 @@ use super::received::ConsumerRecord;
 use super::service::ServiceClient;
 use super::station::Shared;
 use super::work::Work;
-use crate::history::SendPromise;
+use crate::history::What;
 use crate::scaled::scaled;
 
 /// The surroundings of one run of a program: its clock, its randomness, and its ways to the cluster.
@@ -180,7 +180,7 @@ impl Env {
     }
 
     /// Starts a library on the next free endpoint.
-    fn open(&self, machine: impl FnOnce(NewClient) -> (ClientMachine, Option<SendPromise>)) -> usize {
+    fn open(&self, machine: impl FnOnce(NewClient) -> (ClientMachine, Option<What>)) -> usize {
         let mut station = self.shared.lock();
         let running = &mut station.programs[self.program];
         let client = running.endpoints.start + running.opened;
@@ -192,8 +192,8 @@ impl Env {
         );
         running.opened += 1;
         let label = format!("client {} run {}", station.clients[client].name, self.incarnation);
-        let (machine, promise) = machine(station.new_client(Random::new(self.seed, &label)));
-        station.open(client, machine, promise);
+        let (machine, opening) = machine(station.new_client(Random::new(self.seed, &label)));
+        station.open(client, machine, opening);
         client
     }
 }

@@ -11,7 +11,7 @@ use reports::numbers::size;
 
 use crate::history::{
     At, CommitEnded, CommitInvoked, ConsumerFailure, Entry, Environment, Paused, ProcessEnded, ProcessOutcome,
-    Processing, SendFailed, SendUnknown, SendsOk, ServiceCalled, Sought, SoughtTo, Uid, What,
+    Processing, SendFailed, SendPromise, SendUnknown, SendsOk, ServiceCalled, Sought, SoughtTo, Uid, What,
 };
 use crate::words;
 
@@ -126,6 +126,12 @@ pub enum Happened {
         /// When its sends are answered.
         acks: Acks,
     },
+    /// A consumer was opened.
+    ConsumerOpened,
+    /// A consumer of a group was closed.
+    ConsumerClosed,
+    /// A program was notified of a rebalance.
+    Notified,
     /// A consumer cannot go on by itself, for this reason.
     ConsumerFailed(String),
     /// A poll returned records, in this order.
@@ -329,7 +335,12 @@ impl History {
                 uid: *uid,
                 error: *error,
             },
-            What::ProducerOpened(promise) => Happened::ProducerOpened { acks: promise.acks },
+            What::ProducerOpened(config) => Happened::ProducerOpened {
+                acks: SendPromise::of(config).acks,
+            },
+            What::ConsumerOpened(_) => Happened::ConsumerOpened,
+            What::ConsumerClosed(_) => Happened::ConsumerClosed,
+            What::Notified(_) => Happened::Notified,
             What::ConsumerFailed(failure) => Happened::ConsumerFailed(match failure {
                 ConsumerFailure::NoPosition(partition) => format!("no position in {}", self.partition(*partition)),
                 ConsumerFailure::LogCut(partition, position) => {
@@ -460,6 +471,9 @@ impl fmt::Display for Happened {
                 write!(f, "does not know what became of record {}: {error:?}", uid.0)
             }
             Happened::ProducerOpened { acks } => write!(f, "opens a producer, acks {acks:?}"),
+            Happened::ConsumerOpened => f.write_str("opens a consumer"),
+            Happened::ConsumerClosed => f.write_str("has closed its consumer"),
+            Happened::Notified => f.write_str("is notified of a rebalance"),
             Happened::ConsumerFailed(why) => write!(f, "has a consumer that cannot go on: {why}"),
             Happened::Polled(reads) => match &reads[..] {
                 [] => write!(f, "polls nothing"),

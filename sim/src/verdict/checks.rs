@@ -54,6 +54,7 @@ checks! {
     FailedWriteVisible = "failed-write-visible": "a send that failed for certain is in the committed log or was read";
     UncommittedRead = "uncommitted-read": "a consumer got a record at or above the high watermark, or one that is not the committed one";
     EndOffsetRegression = "end-offset-regression": "a leader said that a partition ends before what was committed";
+    StaleTail = "stale-tail": "a leader answered a fetch with a high watermark below what it had committed before it was asked";
     LogStartRegression = "log-start-regression": "a partition begins earlier than before, or elsewhere than its leader said";
     OffsetsForTimes = "offsets-for-times-wrong": "a leader named another offset for a time than its log has";
     ReplicaDivergence = "replica-divergence": "two replicas differ below the high watermark at the end";
@@ -95,6 +96,7 @@ checks! {
         allowed "the number of partitions was raised; a record that waits in a retry topic is passed by later ones of its key; a pool works on records side by side; the partition had changed its owner, or gone back to an earlier position";
     KeyMoved = "key-moved": "one key is on two partitions though their number is unchanged",
         allowed "the number of partitions was raised; producers with another partitioner.class write to the topic";
+    WrongPartition = "wrong-partition": "a key is in another partition than the partitioner of its producer gives it";
     FailedSends = "failed-sends": "no send of a producer comes through, at all or since the heal";
     ThrownOut = "thrown-out": "a consumer has no position, auto.offset.reset=none names none, and its program sought none";
     DeadWorker = "dead-worker": "a member has no place in its group and does not come back: fenced, group full, no common assignor";
@@ -133,7 +135,7 @@ checks! {
     Q11 = "Q11" "vote-for-shorter-log": "a voter gave its vote to a candidate whose metadata log is shorter than its own";
     D1 = "D1" "flushed-before-sync": "a node took part of a log for durable that its disk had not synced, or was stopped in order before its logs were flushed";
     D2 = "D2" "incorrect-log-recovery": "recovery kept something else than the longest intact prefix, or lost durable bytes";
-    D3 = "D3" "malformed-batch": "a batch was stored whose checksum, counts, offsets or timestamps are not those of its records, or whose codec is not the topic's";
+    D3 = "D3" "malformed-batch": "a batch was stored or served whose checksum, counts, offsets or timestamps are not those of its records, or whose codec is not the topic's";
     D5 = "D5" "acknowledged-before-flush": "a record of a topic with flush.messages=1 was acknowledged or counted before it was flushed";
     C1 = "C1" "premature-deletion": "retention deleted records that were not committed or not due, or a part of a segment";
     C2 = "C2" "wrong-cleaning": "compaction changed a record or its place, or went over what is not committed, still written to, or younger than min.compaction.lag.ms";
@@ -147,17 +149,22 @@ checks! {
     G4 = "G4" "assigned-before-revoked": "a partition was handed out before its old owner had released it";
     G5 = "G5" "early-offset-expiration": "a position expired too early",
         allowed "the coordinator's log lost committed records, and the contract allows that loss";
-    G6 = "G6" "wrong-member-removal": "a member was removed as silent that ran and that nothing kept from its coordinator, or one as late that was static or had time left; or one stayed that does not give its partitions up in time";
+    G6 = "G6" "wrong-member-removal": "a member was removed as silent that ran and that nothing kept from its coordinator, or one as late that was static or had time left; or one stayed that is silent, or does not give its partitions up in time";
+    G7 = "G7" "unfair-assignment": "an assignment is not what its assignor promises: of subscribed topics only, whole, even, and sticky if the assignor is";
     L1 = "L1" "no-single-controller": "the healed cluster has no single controller, or a controller that was replaced does not resign";
-    L2 = "L2" "partition-not-recovered": "a partition of the healed cluster has no leader, or its high watermark stays behind";
-    L3 = "L3" "wrong-broker-fencing": "a broker that is gone was not fenced in time, or one was fenced that nothing had disturbed";
-    L4 = "L4" "isr-does-not-follow": "a replica that lags stayed in the ISR for too long, one that keeps up was to leave it, or a proposal for it had no answer";
+    L2 = "L2" "partition-not-recovered": "a partition has no leader though one could lead, or after the heal its high watermark stays behind";
+    L3 = "L3" "wrong-broker-fencing": "a broker that is gone was not fenced in time, one was fenced within its session or though nothing had disturbed it, or a node does not follow the metadata log";
+    L4 = "L4" "isr-does-not-follow": "a replica that lags stayed in the ISR for too long, one that keeps up was to leave it or stays out of it, a follower copies nothing, or a proposal had no answer";
     L5 = "L5" "unfinished-operation": "an operation never ended after the heal, not within its time, or badly though nothing disturbed it";
-    L7 = "L7" "unstable-group": "a group never became stable after the heal, or some partition had not exactly one owner";
+    L7 = "L7" "unstable-group": "a rebalance did not end though nothing held it up, a group never became stable after the heal, or some partition had not exactly one owner";
     L8 = "L8" "never-caught-up": "a consumer never caught up, or a replica never got all committed records, after the heal";
     L9 = "L9" "undrained-retry-topic": "records were left in a retry topic, or without an outcome, after the heal";
-    L10 = "L10" "overdue-deletion": "a log kept its oldest segment long after retention.ms or retention.bytes had let it go or its topic was deleted, a replica kept records that were said to be deleted, or the cleaner never came to a log";
-    L11 = "L11" "livelock": "rebalances or elections never came to an end, the controller changed without a reason, or a producer sends a batch again and again sooner than its back-off allows";
+    L10 = "L10" "overdue-deletion": "a log kept its oldest segment long after retention.ms or retention.bytes had let it go or its topic was deleted, a replica kept records that were said to be deleted, or the cleaner never came to a log or left what had to go";
+    L11 = "L11" "livelock": "rebalances or elections never came to an end, the controller changed or a group rebalanced without a reason, or a node asks again and again sooner than its back-off allows";
+    WrongAnswer = "wrong-answer": "a node answered with an error that has no reason, or with something else than its log and the metadata say";
+    SettingNotKept = "setting-not-kept": "a client or a broker did not keep to a size, a count or a time of its settings; the finding names the setting";
+    StalledProducer = "stalled-producer": "a send waited for longer than linger.ms and all back-offs, though every partition of its topic worked";
+    StalledConsumer = "stalled-consumer": "a consumer had nothing for its program for longer than its back-offs explain, though its leader worked and had records for it";
 }
 
 impl Check {

@@ -6,7 +6,7 @@ use reports::numbers::size;
 use super::{Words, edge, listed, span_of};
 use crate::history::{
     CommitEnded, CommitInvoked, ConsumerFailure, Environment, Paused, PolledRecord, ProcessEnded, ProcessOutcome,
-    Processing, SendFailed, SendUnknown, SendsOk, SentRecord, ServiceCalled, Sought, SoughtTo, What,
+    Processing, SendFailed, SendPromise, SendUnknown, SendsOk, SentRecord, ServiceCalled, Sought, SoughtTo, What,
 };
 
 impl Words<'_> {
@@ -21,7 +21,13 @@ impl Words<'_> {
             What::SendUnknown(SendUnknown { uid, error, .. }) => {
                 format!("does not know whether uid {} is stored: {error:?}", uid.0)
             }
-            What::ProducerOpened(promise) => format!("opened a producer with acks={}", acks_name(promise.acks)),
+            What::ProducerOpened(config) => format!(
+                "opened a producer with acks={}",
+                acks_name(SendPromise::of(config).acks)
+            ),
+            What::ConsumerOpened(_) => "opened a consumer".to_owned(),
+            What::ConsumerClosed(_) => "closed its consumer".to_owned(),
+            What::Notified(_) => "was notified of a rebalance".to_owned(),
             What::ConsumerFailed(failure) => self.consumer_failure(failure),
             What::Polled(records) => self.polled(records),
             What::Sought(Sought { partition, to }) => {

@@ -6,11 +6,10 @@
 
 use std::ops::Range;
 
-use broker_core::protocol::Response;
 use broker_core::trace::Event;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 
-use crate::history::{At, Entry, Neglect, Observer};
+use crate::history::{At, Entry, Link, Neglect, Observer, Traffic, What};
 
 /// So many things are shown at a time.
 const AT_A_TIME: usize = 256;
@@ -44,7 +43,12 @@ impl<O: Observer> Backlog<O> {
     }
 
     pub(super) fn entry(&mut self, entry: Entry) {
+        // Also routine traffic is judged by what is wrong at its time.
+        let is_urgent = matches!(entry.what, What::Environment(_));
         self.add(Seen::Entry(entry));
+        if is_urgent {
+            self.catch_up();
+        }
     }
 
     pub(super) fn not_durable(&mut self, at: At, node: NodeId, partition: TopicPartition, offsets: Range<Offset>) {
@@ -63,9 +67,23 @@ impl<O: Observer> Backlog<O> {
         self.add(Seen::Congested(at));
     }
 
-    /// Is seen at once: who counts answers does not mind what came before them.
-    pub(super) fn answered(&mut self, response: &Response) {
-        self.observer.answered(response);
+    /// Messages go on to their receivers, and so they are seen at once.
+    #[inline]
+    pub(super) fn traffic(&mut self, at: At, link: Link, traffic: Traffic<'_>) {
+        if !traffic.is_routine() {
+            self.catch_up();
+        }
+        self.observer.traffic(at, link, traffic);
+    }
+
+    pub(super) fn spins(&mut self, at: At, node: NodeId) {
+        self.catch_up();
+        self.observer.spins(at, node);
+    }
+
+    pub(super) fn look(&mut self, at: At, awaited: &[NodeId]) {
+        self.catch_up();
+        self.observer.look(at, awaited);
     }
 
     /// Whether the observer waits for nothing, now that it has seen everything.

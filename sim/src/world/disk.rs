@@ -269,11 +269,13 @@ impl Disk {
         batches.into_iter().map(&mut damage).collect()
     }
 
-    /// Whose segments are there, each as often as it has some.
+    /// Whose files are there, each as often as it has some.
     pub(super) fn logs(&self) -> impl Iterator<Item = TopicPartition> {
         let seen = self.files.iter().filter(|(_, file)| file.cache.is_some());
         seen.filter_map(|(name, _)| match name {
-            FileName::Segment { partition, .. } => Some(*partition),
+            FileName::Segment { partition, .. }
+            | FileName::SegmentIndex { partition, .. }
+            | FileName::LogBeginning { partition } => Some(*partition),
             _ => None,
         })
     }

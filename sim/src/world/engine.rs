@@ -36,6 +36,10 @@ use crate::scenario::Scenario;
 
 /// How often the observer is asked whether the healed cluster has settled.
 const SETTLE_INTERVAL: Duration = Duration::from_millis(100);
+/// How often it looks for what should have happened, and has not.
+const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+/// So many deadlines may fall on one instant, besides one for each node.
+const MOST_WAKES: usize = 10_000;
 
 /// Runs a world with servers of any kind.
 pub(super) fn run<O: Observer>(setup: Setup<'_>, cast: Cast, node_factory: NodeFactory, observer: O) -> (Report, O) {
@@ -94,6 +98,10 @@ pub(super) struct World<'a, O> {
     gauge: Option<&'a Gauge>,
     /// The event at which it is looked at next.
     next_look: u64,
+    /// When the observer looks around next.
+    next_observation: u64,
+    /// The instant at which a machine was last woken, and how often any was then.
+    wakes: (u64, usize),
     end: Option<End>,
 }
 
@@ -174,6 +182,8 @@ impl<'a, O: Observer> World<'a, O> {
             last_moment: SimTime::after(scenario.limits.sim_time).0,
             gauge: setup.gauge,
             next_look: 0,
+            next_observation: 0,
+            wakes: (0, 0),
             end: None,
         }
     }
@@ -198,6 +208,9 @@ impl<'a, O: Observer> World<'a, O> {
                 return End::NotSettled(vec!["nothing is left that could happen".to_owned()]);
             };
             self.now = time;
+            if time >= self.next_observation {
+                self.let_observer_look();
+            }
             self.dispatch(event);
             self.run_drivers();
             if self.woken > 0 {
@@ -312,6 +325,16 @@ impl<'a, O: Observer> World<'a, O> {
         self.end = Some(End::Limit("the programs never wait".to_owned()));
     }
 
+    /// A machine is woken for its deadline. If that never moves, time would never go on.
+    pub(super) fn count_wake(&mut self, node: NodeId) {
+        let before = if self.wakes.0 == self.now { self.wakes.1 } else { 0 };
+        self.wakes = (self.now, before + 1);
+        if before > MOST_WAKES + self.nodes.len() {
+            self.observer.spins(self.at(), node);
+            self.end = Some(End::Limit("a node never waits".to_owned()));
+        }
+    }
+
     /// Does what programs asked for.
     fn after_programs(&mut self) {
         self.station.take_woken();
@@ -402,6 +425,12 @@ impl<'a, O: Observer> World<'a, O> {
             return None;
         };
         Some(End::Limit(words))
+    }
+
+    fn let_observer_look(&mut self) {
+        self.next_observation = (SimTime(self.now) + LOOK_INTERVAL).0;
+        let awaited = self.station.awaited(SimTime(self.now));
+        self.observer.look(self.at(), &awaited);
     }
 
     fn look_at_gauge(&mut self) -> Option<End> {

@@ -54,8 +54,8 @@ impl<O: Observer> World<'_, O> {
             return;
         };
         self.station.programs[program].start();
-        if let Some((machine, promise)) = member.role.machine(self.station.new_client(random)) {
-            self.station.open(place, machine, promise);
+        if let Some((machine, opening)) = member.role.machine(self.station.new_client(random)) {
+            self.station.open(place, machine, opening);
         }
         let random = member.random(self.seed, incarnation);
         match member.role.driver(&mut self.station, place, random) {

@@ -4,10 +4,10 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use broker_core::config::BrokerConfig;
-use broker_core::disk::{DiskError, DiskOp};
+use broker_core::disk::{DiskError, DiskOp, FileName};
 use broker_core::machine::{Input, Instant, Machine};
 use broker_core::random::Random;
-use broker_core::types::{Directories, NodeId};
+use broker_core::types::{Directories, NodeId, Offset, TopicPartition};
 
 use super::cores::Cores;
 use super::disk::Disk;
@@ -98,6 +98,8 @@ pub(super) struct DiskFailure {
     filled: Option<u64>,
     /// How many bytes the disk has not taken since.
     unwritten: u64,
+    /// The first batch among them.
+    first: Option<(TopicPartition, Offset)>,
 }
 
 /// What runs on a node.
@@ -208,13 +210,37 @@ impl Node {
                 error: error.or(filled.map(|_| DiskError::NoSpace))?,
                 filled: filled.filter(|_| error.is_none()),
                 unwritten: 0,
+                first: None,
             });
         }
         let failure = self.disk_failure.as_mut()?;
         if let DiskOp::Write { .. } = what {
             failure.unwritten += written.unwrap_or(0);
         }
+        if let DiskOp::Write {
+            file: FileName::Segment { partition, .. },
+            bytes,
+            ..
+        } = what
+            && let Some(base) = bytes.first_chunk()
+        {
+            failure
+                .first
+                .get_or_insert((*partition, Offset(i64::from_be_bytes(*base))));
+        }
         Some(failure.error)
+    }
+
+    /// The first offset of a log below `end` that its disk has not synced, or never took.
+    pub(super) fn not_durable(&self, partition: TopicPartition, end: Offset) -> Option<Offset> {
+        let refused = self
+            .disk_failure
+            .filter(|failure| failure.run == self.incarnation)
+            .and_then(|failure| failure.first);
+        let refused = refused.filter(|(of, offset)| *of == partition && *offset < end);
+        self.disk
+            .not_durable(partition, end)
+            .or(refused.map(|(_, offset)| offset))
     }
 
     /// How its process ends that halts now: what the disk has to do with it.

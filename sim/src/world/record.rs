@@ -68,7 +68,7 @@ impl<O: Observer> World<'_, O> {
         };
         self.observer.fact(self.at(), node, event);
         if let Some((partition, end)) = flushed
-            && let Some(from) = self.nodes[index].disk.not_durable(partition, end)
+            && let Some(from) = self.nodes[index].not_durable(partition, end)
         {
             self.observer.not_durable(self.at(), node, partition, from..end);
         }

@@ -13,7 +13,7 @@ use super::network::{Body, Condition, Connection, Direction, Message};
 use super::node::State;
 use crate::address;
 use crate::faults::Fate;
-use crate::history::{Neglect, Observer};
+use crate::history::{Link, Neglect, Observer, Traffic};
 
 /// When the ends of a connection learn that a message was lost: TCP has then tried again a few times.
 const RETRANSMISSIONS: u64 = 1_000_000_000;
@@ -32,6 +32,18 @@ impl<O: Observer> World<'_, O> {
             Some(place) => *place,
             None => panic!("there is no node {node}"),
         }
+    }
+
+    /// Shows the observer what happens on a connection.
+    #[inline]
+    pub(super) fn show(&mut self, connection: Connection, traffic: Traffic<'_>) {
+        let (client, server) = self.network.ends(connection, Direction::ToServer);
+        let link = Link {
+            number: connection as usize,
+            client: self.nodes[client].id,
+            server: self.nodes[server].id,
+        };
+        self.observer.traffic(self.at(), link, traffic);
     }
 
     // ---- departure
@@ -58,6 +70,7 @@ impl<O: Observer> World<'_, O> {
             .network
             .open((from, node.incarnation), number, (to, listener), client_id);
         node.opened.push(opened);
+        self.show(opened, Traffic::Opened);
         if found.is_some() {
             self.begin_handshake(opened);
         } else {
@@ -86,6 +99,7 @@ impl<O: Observer> World<'_, O> {
 
     pub(super) fn send_request(&mut self, from: usize, connection: ConnectionId, id: RequestId, body: Request) {
         let connection = self.connection_of(from, connection);
+        self.show(connection, Traffic::Asked(id, &body));
         self.depart(connection, id, Body::Request(body));
     }
 
@@ -99,6 +113,9 @@ impl<O: Observer> World<'_, O> {
         let (_, peer) = self.network.ends(connection, towards);
         if towards == Direction::ToServer {
             self.note_unanswered(connection);
+            self.show(connection, Traffic::Closed);
+        } else {
+            self.show(connection, Traffic::Abandoned);
         }
         let state = &mut self.network.connections[connection as usize];
         state.closed_by[towards as usize] = true;
@@ -160,7 +177,7 @@ impl<O: Observer> World<'_, O> {
 
     pub(super) fn send_response(&mut self, from: usize, to: ReplyTo, body: Response) {
         let connection = self.connection_of(from, to.connection);
-        let state = &mut self.network.connections[connection as usize];
+        let state = &self.network.connections[connection as usize];
         assert!(
             state.server == from && self.nodes[state.client].id == to.node,
             "{} answers over a connection that is not its own",
@@ -169,7 +186,9 @@ impl<O: Observer> World<'_, O> {
         if state.server_incarnation != self.nodes[from].incarnation {
             return;
         }
+        self.show(connection, Traffic::Answered(to.id, &body));
         let body = Body::Response(body);
+        let state = &mut self.network.connections[connection as usize];
         if let Some(how) = state.answered(to.id, &body, self.now) {
             let (server, at) = (self.nodes[from].id, self.at());
             self.observer.neglected(at, server, to.node, how);

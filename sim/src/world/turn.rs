@@ -13,7 +13,10 @@ use super::event::{self, DiskDone, WorldEvent};
 use super::node::{Kind, Node, PerByte, State, Taken};
 use crate::clocks::NodeClocks;
 use crate::codec_time;
-use crate::history::{Environment, Observer, SimTime};
+use crate::history::{At, Environment, Observer, SimTime, Traffic};
+
+/// A processor or a disk that has work for longer than this holds everybody up.
+const OVERLOAD: u64 = 250_000_000;
 
 impl<O: Observer> World<'_, O> {
     // ---- the way to the machine
@@ -41,6 +44,9 @@ impl<O: Observer> World<'_, O> {
             return;
         }
         node.inbox.push_back((input, cost));
+        if node.state == State::Running && node.busy_until + cost * node.inbox.len() as u64 > self.now + OVERLOAD {
+            self.observer.congested(self.at());
+        }
         self.call_later(index);
     }
 
@@ -120,8 +126,21 @@ impl<O: Observer> World<'_, O> {
         }
         self.count(event::Kind::Input, id, |digest| input.hash(digest));
         self.say_input(id, &input);
-        if let Input::Response { body, .. } = &input {
-            self.observer.answered(body);
+        match &input {
+            Input::Response { connection, id, body } => {
+                self.show(self.connection_of(index, *connection), Traffic::Returned(*id, body))
+            }
+            Input::Closed {
+                connection: connection @ ConnectionId::Outbound(_),
+                ..
+            } => self.show(self.connection_of(index, *connection), Traffic::Lost),
+            Input::Closed { connection, .. } => self.show(self.connection_of(index, *connection), Traffic::Abandoned),
+            Input::Request { reply_to, .. } => self.show(
+                self.connection_of(index, reply_to.connection),
+                Traffic::Received(reply_to.id),
+            ),
+            Input::Wake => self.count_wake(id),
+            _ => {}
         }
         if matches!(input, Input::Request { .. } | Input::Response { .. }) {
             self.messages += 1;
@@ -441,6 +460,10 @@ impl<O: Observer> World<'_, O> {
             durable,
             result,
         };
+        if end > self.now + OVERLOAD {
+            let (step, time) = (self.step, SimTime(end));
+            self.observer.congested(At { step, time });
+        }
         self.queue.push(end, WorldEvent::Disk(Box::new(done)));
     }
 

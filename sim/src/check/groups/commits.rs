@@ -152,6 +152,14 @@ impl Positions {
         self.lines(model, partition, until).next()
     }
 
+    /// Whether a position that had not passed `offset` was taken right after one that had.
+    pub fn was_taken_back(&self, partition: TopicPartition, offset: Offset) -> bool {
+        let taken = self.taken.get(&partition).map_or(&[][..], |taken| taken);
+        taken
+            .windows(2)
+            .any(|pair| pair[0].position > Some(offset) && pair[1].position.is_some_and(|position| position <= offset))
+    }
+
     /// The position that was taken last, by whomever.
     pub fn last(&self, partition: TopicPartition) -> Option<Offset> {
         self.taken.get(&partition)?.last()?.position

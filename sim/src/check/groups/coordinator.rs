@@ -18,6 +18,8 @@ pub(super) struct Coordinators {
     partitions: u32,
     /// How long positions are kept that nobody uses.
     pub retention: Duration,
+    /// `group.consumer.session.timeout.ms`.
+    pub consumer_session: Duration,
     /// The coordinator of each epoch, as the first fact stated it.
     of_epoch: BTreeMap<(PartitionIndex, LeaderEpoch), NodeId>,
     running: BTreeMap<(NodeId, PartitionIndex), Running>,
@@ -53,6 +55,7 @@ impl Coordinators {
         Coordinators {
             partitions: config.offsets_topic_num_partitions.max(1),
             retention: Duration::from_secs(config.offsets_retention_minutes.saturating_mul(60)),
+            consumer_session: Duration::from_millis(config.group_consumer_session_timeout_ms),
             of_epoch: BTreeMap::new(),
             running: BTreeMap::new(),
             newest: BTreeMap::new(),

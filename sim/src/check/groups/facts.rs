@@ -50,6 +50,10 @@ impl Groups {
         for group in &mut self.list {
             if group.log.0 == fact.partition.partition {
                 group.note(scene, OfGroup::Loaded, &[], words.clone());
+                if let Some(session) = self.coordinators.session(scene, &group.id) {
+                    members::check_stable(scene, model, group, false);
+                    group.members.enter(session);
+                }
             }
         }
     }
@@ -89,6 +93,13 @@ impl Groups {
         let id = &fact.group;
         let place = self.place(id);
         check_patience(scene, &self.contracts, &self.list[place], fact);
+        if self
+            .coordinators
+            .session(scene, id)
+            .is_some_and(|session| session.newest)
+        {
+            self.list[place].check_session(scene, fact);
+        }
         let (group, session) = self.stated(scene, id);
         let (coordinator, name) = (scene.name(), group.of_members.name(scene.nodes, &fact.member));
         let cause = words::removal(fact.cause);
@@ -111,7 +122,10 @@ impl Groups {
             group.busy.lost_place(node, interval, scene.at.time);
             let is_silent =
                 fact.cause == RemovalCause::SessionTimeout && group.of_members.runs(scene.nodes, &fact.member);
-            if is_silent && config.group_protocol == GroupProtocol::Classic {
+            // A static member whose program does not poll gives everything up, and falls silent.
+            let has_left =
+                config.group_instance_id.is_some() && group.owners.now(scene.nodes).all(|(_, owner, _)| owner != node);
+            if is_silent && !has_left && config.group_protocol == GroupProtocol::Classic {
                 let session = Duration::from_millis(config.session_timeout_ms);
                 check_silence(scene, group, node, session);
             }

@@ -14,8 +14,9 @@ use broker_core::trace::{
 use broker_core::types::{GroupEpoch, GroupInstanceId, MemberId, TopicId, TopicPartition};
 
 use super::Group;
+use super::assignments::Share;
 use super::coordinator::Session;
-use crate::check::model::{Model, Scene};
+use crate::check::model::{Model, Partition, Scene};
 use crate::check::witness::Evidence;
 use crate::history::{At, SimTime};
 use crate::verdict::{Check, Ruling};
@@ -37,6 +38,8 @@ pub(super) struct Members {
     given: SortedMap<(MemberId, GroupEpoch), SortedSet<TopicPartition>>,
     /// The group has called its members to join: it speaks the classic protocol.
     is_classic: bool,
+    /// A member was removed, and no state stated since: the group may have gone back to the classic protocol.
+    may_be_downgraded: bool,
     /// Since when it has had no members, as its coordinators say.
     empty_since: Option<At>,
     /// The largest epoch that a member has received.
@@ -47,7 +50,10 @@ pub(super) struct Members {
     stable: Option<At>,
     /// Who shared which topics when it last was stable.
     shared: (SortedSet<MemberId>, SortedSet<TopicId>),
-    epoch: Option<GroupEpoch>,
+    /// When it first was stable with its present members and with so many partitions, and in which epoch.
+    rested: Option<(SimTime, GroupEpoch, usize)>,
+    /// The epoch that was stated last.
+    pub epoch: Option<GroupEpoch>,
     /// How often the group got another epoch.
     pub rebalances: u64,
     /// And how often since everything was healed.
@@ -58,8 +64,8 @@ struct Member {
     /// The session that stated it.
     session: u32,
     epoch: GroupEpoch,
-    /// The one that it had before.
-    previous: GroupEpoch,
+    /// The one that it had before, unless only an earlier coordinator has said that.
+    previous: Option<GroupEpoch>,
     instance: Option<GroupInstanceId>,
     assigned: Vec<TopicPartition>,
     revoking: Vec<TopicPartition>,
@@ -83,6 +89,17 @@ impl Members {
     /// Why the member is none any more, if a coordinator removed it.
     pub fn removal(&self, member: &MemberId) -> Option<RemovalCause> {
         self.members.get(member)?.removed
+    }
+
+    /// Whether the newest coordinator said before that time that this is a member, and has said nothing of it since.
+    pub fn is_unchanged(&self, member: &MemberId, since: SimTime) -> bool {
+        self.certain().any(|(id, known)| id == member && known.changed < since)
+    }
+
+    /// Whether the newest coordinator has said that the member has nothing to give up.
+    pub fn has_released(&self, member: &MemberId) -> bool {
+        self.certain()
+            .any(|(id, known)| id == member && known.revoking.is_empty())
     }
 
     /// Whether the group is stable, as far as its newest coordinator has said.
@@ -142,10 +159,8 @@ impl Members {
         let Some(owned) = model.find(partition) else {
             return false;
         };
-        let is_it = |given: &TopicPartition| {
-            *given == partition || model.find(*given).is_some_and(|given| given.is_replaced_by(owned))
-        };
-        owned.deleted.is_some() || given.any(is_it)
+        let is_of_old_topic = |other: &Partition| other.deleted.is_some() && other.topic == owned.topic;
+        given.any(|given| *given == partition) || model.partitions.iter().any(is_of_old_topic)
     }
 
     /// A coordinator stated this epoch.
@@ -162,6 +177,8 @@ impl Members {
         if !self.enter(session) {
             return false;
         }
+        self.rested = None;
+        self.may_be_downgraded = !self.is_classic;
         let is_joining = matches!(self.state, Some((GroupState::PreparingRebalance, ..)));
         let Some(member) = self.members.get_mut(&fact.member) else {
             return false;
@@ -172,7 +189,7 @@ impl Members {
     }
 
     /// Takes the words of this session for facts; false if they are of one that was replaced.
-    fn enter(&mut self, session: Session) -> bool {
+    pub fn enter(&mut self, session: Session) -> bool {
         if !session.newest || session.number < self.session {
             return false;
         }
@@ -180,6 +197,7 @@ impl Members {
             self.session = session.number;
             self.state = None;
             self.stable = None;
+            self.rested = None;
         }
         true
     }
@@ -205,6 +223,11 @@ pub(super) fn group_changed(
     if !members.enter(session) {
         return;
     }
+    if count == 0 && matches!(state, GroupState::CompletingRebalance | GroupState::Stable) {
+        scene.violation(Check::G2, "a group without members is not empty", &group.notes, || {
+            format!("group {} is {state:?} in epoch {epoch}", group.id)
+        });
+    }
     let starts_over = matches!(members.last, None | Some(GroupState::Empty | GroupState::Dead));
     let before = members.state.map(|(_, epoch, _)| epoch);
     let floor = before.unwrap_or(GroupEpoch::NONE).max(members.received);
@@ -222,6 +245,7 @@ pub(super) fn group_changed(
         members.since = scene.at.time;
     }
     members.last = Some(state);
+    members.may_be_downgraded = false;
     members.state = Some((state, epoch, count));
     members.stable = (state == GroupState::Stable).then_some(scene.at);
     if matches!(state, GroupState::Dead) {
@@ -239,7 +263,10 @@ pub(super) fn group_changed(
             format!("{node} put group {id} at epoch {epoch} after {floor}")
         });
     }
-    if epoch < floor {
+    if state == GroupState::Empty {
+        // Its next member may speak the other protocol, and begin a new group.
+        group.members.received = GroupEpoch::NONE;
+    } else if epoch < floor {
         group.members.received = epoch;
     }
 }
@@ -289,8 +316,12 @@ pub(super) fn member_changed(
     }
     let previous = match had {
         Some(had) if had.epoch == stated.epoch => had.previous,
-        Some(had) => had.epoch,
-        None => GroupEpoch::NONE,
+        Some(had) => Some(had.epoch),
+        None => members
+            .members
+            .get(&stated.member)
+            .is_none_or(|known| known.session == session.number)
+            .then_some(GroupEpoch::NONE),
     };
     let member = Member {
         session: session.number,
@@ -360,10 +391,81 @@ pub(super) fn check_stable(scene: &mut Scene<'_>, model: &Model, group: &mut Gro
         }
         next = partition.partition.0 + 1;
     }
-    let topics = owned.iter().map(|(partition, _)| partition.topic).collect();
+    // A whole topic may be on its way from one member to another.
+    let moving = members
+        .shared
+        .1
+        .iter()
+        .filter(|_| group.assignments.withholding.contains(&epoch));
+    let topics = owned
+        .iter()
+        .map(|(partition, _)| partition.topic)
+        .chain(moving.copied())
+        .collect();
     let shared = (members.certain().map(|(id, _)| id.clone()).collect(), topics);
     check_forgotten(scene, model, group, &shared, epoch);
+    let is_same =
+        |(.., partitions): &(SimTime, GroupEpoch, usize)| *partitions == owned.len() && shared == group.members.shared;
+    let rested = group
+        .members
+        .rested
+        .filter(is_same)
+        .unwrap_or((at.time, epoch, owned.len()));
+    group.members.rested = Some(rested);
+    // Members learn of topics one after the other, and each may call for a rebalance then.
+    if epoch.0 - rested.1.0 > count.cast_signed() {
+        check_needless(scene, group, rested.0, epoch);
+    }
     group.members.shared = shared;
+    check_assignment(scene, model, group, epoch);
+}
+
+/// The same members share the same partitions as at that time, several epochs later. An idle group does not rebalance: L11.
+fn check_needless(scene: &mut Scene<'_>, group: &mut Group, since: SimTime, epoch: GroupEpoch) {
+    let undisturbed = scene.at.time.since(since) + group.longest_session();
+    group.members.rested = None;
+    let is_calm = scene
+        .nodes
+        .calm_for(scene.at.time)
+        .is_some_and(|calm| calm >= undisturbed.min(scene.at.time.since(SimTime(0))));
+    if is_calm && !group.sessions.0.is_empty() {
+        scene.violation(Check::L11, "a group rebalanced without a reason", &group.notes, || {
+            format!(
+                "group {} became stable in epoch {epoch} with the members and partitions that it had at {since}",
+                group.id
+            )
+        });
+    }
+}
+
+/// What the coordinator has assigned to a stable group of the consumer protocol. G7.
+fn check_assignment(scene: &mut Scene<'_>, model: &Model, group: &mut Group, epoch: GroupEpoch) {
+    let named = |partition: &TopicPartition| {
+        let found = model.find(*partition)?;
+        let topic = &model.topics[found.topic?];
+        let is_first = model
+            .partitions_of(&topic.name)
+            .take(1)
+            .all(|first| first.deleted.is_none());
+        is_first.then(|| (topic.name.as_str().into(), partition.partition))
+    };
+    let mut assignors = SortedSet::new();
+    let shares = group.members.certain().map(|(id, member)| {
+        let wishes = group.sessions.0.get(id)?;
+        assignors.insert(wishes.assignor.as_ref().map_or("uniform", |name| &name.0));
+        Some(Share {
+            member: id.clone(),
+            topics: wishes.topics.as_ref()?.iter().cloned().collect(),
+            had: group.assignments.had(id, epoch),
+            gets: member.assigned.iter().map(named).collect::<Option<_>>()?,
+        })
+    });
+    if let Some(shares) = shares.collect() {
+        let assignor = assignors.iter().next().filter(|_| assignors.len() == 1);
+        group
+            .assignments
+            .check(scene, &group.notes, assignor.unwrap_or(&""), epoch, shares);
+    }
 }
 
 /// The same members, or some of them, still share the topics that they subscribe to and shared before. G2.
@@ -437,7 +539,12 @@ pub(super) fn check_heartbeat(scene: &mut Scene<'_>, group: &mut Group, session:
             let current = match members.state {
                 Some((_, generation, _)) if members.is_classic => generation,
                 _ if members.is_classic => return,
-                _ if fact.epoch == known.previous => return,
+                _ if known
+                    .previous
+                    .map_or(fact.epoch < known.epoch, |previous| fact.epoch == previous) =>
+                {
+                    return;
+                }
                 _ => known.epoch,
             };
             if current == fact.epoch {
@@ -463,14 +570,14 @@ pub(super) fn check_fenced(scene: &mut Scene<'_>, group: &mut Group, session: Se
         fact.error,
         ErrorCode::UnknownMemberId | ErrorCode::IllegalGeneration | ErrorCode::FencedMemberEpoch
     );
-    if !members.enter(session) || !is_of_epoch {
+    if !members.enter(session) || !is_of_epoch || members.may_be_downgraded {
         return;
     }
     let is_current = |member: &Member| match members.state {
         Some((_, generation, _)) if members.is_classic => generation == fact.epoch,
         _ if members.is_classic => false,
         // From the epoch before it may speak of what is still its own: then the answer with the new one was lost.
-        _ if fact.epoch == member.previous => {
+        _ if Some(fact.epoch) == member.previous => {
             let owned = fact.owned.as_ref();
             owned.is_some_and(|owned| owned.iter().all(|owned| member.assigned.contains(owned)))
         }
@@ -493,7 +600,7 @@ pub(super) fn check_fenced(scene: &mut Scene<'_>, group: &mut Group, session: Se
 
 /// A commit was refused: was there a reason? G3.
 pub(super) fn check_refused(scene: &mut Scene<'_>, group: &mut Group, session: Session, fact: &CommitRefused) {
-    if !group.members.enter(session) {
+    if !group.members.enter(session) || group.members.may_be_downgraded {
         return;
     }
     let (members, id) = (&group.members, &group.id);

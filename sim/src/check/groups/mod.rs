@@ -5,6 +5,8 @@
 //! | [`contract`] | what a scenario promises of its workers | |
 //! | [`coordinator`] | who coordinates a partition of the offsets topic, and since when | G1 |
 //! | [`members`] | groups and members as coordinators state them | G2, G3, G4, stale-owner-commit |
+//! | [`sessions`] | what members and coordinators say to each other | G6 |
+//! | [`assignments`] | whether an assignor keeps its promise | G7 |
 //! | [`commits`] | every position that a coordinator took, and what it answers | lost-committed-offset, G5 |
 //! | [`ownership`] | who owns what, as the members themselves state it | overlapping-owners, stale-owner-commit, G2 |
 //! | [`positions`] | where members begin to read | unexplained-reset, poll-skip |
@@ -25,6 +27,7 @@
 //! not certain.
 
 pub(super) mod again;
+mod assignments;
 pub(super) mod busy;
 pub(super) mod commits;
 pub(super) mod contract;
@@ -41,12 +44,13 @@ pub(super) mod ownership;
 pub(super) mod positions;
 pub(super) mod processing;
 pub(super) mod progress;
+mod sessions;
 
 use broker_core::sorted::{SortedMap, SortedSet};
-use broker_core::types::{GroupId, MemberId, NodeId, TopicId, TopicPartition};
+use broker_core::types::{GroupEpoch, GroupId, MemberId, NodeId, Offset, TopicId, TopicPartition};
 use reports::record::GroupTotals;
 
-use super::model::{Model, Scene};
+use super::model::{Model, Partition, Scene};
 use super::nodes::Nodes;
 use super::sends::Sends;
 use super::witness::{Noted, Notes, OfGroup};
@@ -92,6 +96,10 @@ pub(super) struct Group {
     members: Members,
     /// Which node each member id belongs to.
     of_members: OfMembers,
+    /// What its members have said.
+    sessions: sessions::Sessions,
+    /// What its assignors have done.
+    assignments: assignments::Assignments,
     /// Its committed positions.
     positions: Positions,
     /// Who owns what, as the members state it.
@@ -133,6 +141,11 @@ impl Groups {
         &self.list
     }
 
+    /// The group in which a consumer has owned partitions.
+    pub fn of_member(&self, node: NodeId) -> Option<&Group> {
+        Some(&self.list[*self.of_node.get(&node)?])
+    }
+
     /// The place of the group of this name, if anything was ever said of it.
     fn named(&self, name: &str) -> Option<usize> {
         self.list.iter().position(|group| *group.id.0 == *name)
@@ -150,6 +163,8 @@ impl Groups {
                 log,
                 members: Members::default(),
                 of_members: OfMembers::default(),
+                sessions: Default::default(),
+                assignments: Default::default(),
                 positions: Positions::default(),
                 owners: Owners::default(),
                 lanes: Lanes::new(is_reported),
@@ -187,11 +202,16 @@ impl Groups {
         }
     }
 
-    /// What can only be judged at the end.
-    pub fn finish(&mut self, scene: &mut Scene<'_>, model: &Model, sends: &Sends) {
+    /// Judges the groups that have become stable since the last look.
+    pub fn look(&mut self, scene: &mut Scene<'_>, model: &Model) {
         for group in &mut self.list {
             members::check_stable(scene, model, group, true);
         }
+    }
+
+    /// What can only be judged at the end.
+    pub fn finish(&mut self, scene: &mut Scene<'_>, model: &Model, sends: &Sends) {
+        self.look(scene, model);
         self.check_rest(scene);
         self.judge_hops(scene, model, sends);
         self.check_outcomes(scene, model, sends);
@@ -199,6 +219,26 @@ impl Groups {
 }
 
 impl Group {
+    /// Its partition of the offsets topic.
+    pub fn log<'a>(&self, model: &'a Model) -> Option<&'a Partition> {
+        model.find(TopicPartition::new(model.offsets_topic?, self.log.0.0))
+    }
+
+    /// Whether a consumer owns a partition, by its own word.
+    pub fn owns(&self, nodes: &Nodes, node: NodeId, partition: TopicPartition) -> bool {
+        self.owners.owns(nodes, node, partition)
+    }
+
+    /// The position that a coordinator took last.
+    pub fn position(&self, partition: TopicPartition) -> Option<Offset> {
+        self.positions.last(partition)
+    }
+
+    /// Its epoch, while it is not stable.
+    pub fn rebalance(&self) -> Option<GroupEpoch> {
+        self.members.epoch.filter(|_| !self.members.may_be_stable())
+    }
+
     fn note(&mut self, scene: &Scene<'_>, what: OfGroup, partitions: &[TopicPartition], words: String) {
         let partitions = partitions.to_vec();
         let noted = Noted::OfGroup {
@@ -213,20 +253,27 @@ impl Group {
 /// The nodes behind the ids that coordinators give their members, with the runs of their processes, as far as the members
 /// themselves have said.
 #[derive(Default)]
-pub(super) struct OfMembers(SortedMap<MemberId, (NodeId, usize)>);
+pub(super) struct OfMembers(SortedMap<MemberId, (NodeId, Option<usize>)>);
 
 impl OfMembers {
     fn is(&mut self, member: &MemberId, nodes: &Nodes, node: NodeId) {
-        let run = (node, nodes.life(node));
+        let run = (node, Some(nodes.life(node)));
         if self.0.get(member) != Some(&run) {
             self.0.insert(member.clone(), run);
+        }
+    }
+
+    /// A consumer joins without an id: it is none of the members that it was.
+    fn gave_up(&mut self, node: NodeId) {
+        for (_, life) in self.0.values_mut().filter(|(of, _)| *of == node) {
+            *life = None;
         }
     }
 
     /// Whether the process runs still that was the member.
     fn runs(&self, nodes: &Nodes, member: &MemberId) -> bool {
         let run = self.0.get(member);
-        run.is_some_and(|(node, life)| nodes.is_awake(*node) && nodes.life(*node) == *life)
+        run.is_some_and(|(node, life)| nodes.is_awake(*node) && Some(nodes.life(*node)) == *life)
     }
 
     /// The node of a member, if it has said who it is.

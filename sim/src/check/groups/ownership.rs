@@ -155,7 +155,10 @@ pub(super) fn check_committed(scene: &mut Scene<'_>, model: &Model, group: &Grou
     let Some(committer) = committer.filter(|committer| !owners.owns(nodes, *committer, partition)) else {
         return;
     };
-    let Some(owner) = owners.alive(nodes, partition).last() else {
+    let members = owners
+        .alive(nodes, partition)
+        .filter(|owner| group.members.removal(&owner.member).is_none());
+    let Some(owner) = members.last() else {
         return;
     };
     let ruling = group.log.forgotten(model, owner.since, scene.at);

@@ -399,7 +399,8 @@ pub(super) fn begun(
     let is_committed = match contract.map(|contract| contract.commit) {
         Some(CommitMode::Before) => offset < acked.0 && again.cause != Cause::Expired,
         Some(CommitMode::After | CommitMode::Auto) if again.was_handed_over && is_calm => true,
-        _ => offset < acked.1 && again.had_position,
+        // A commit that was given up may arrive behind its successors, and take the position back.
+        _ => offset < acked.1 && again.had_position && (is_calm || !positions.was_taken_back(partition, offset)),
     };
     let ruling = if is_committed {
         match losses::at(model, partition, offset) {

@@ -1,6 +1,7 @@
 //! Stories that the checks must pass, and for each check some that it must catch.
 
 mod allowed;
+mod altered;
 mod broken;
 mod cluster;
 mod compaction;

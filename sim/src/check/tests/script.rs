@@ -118,7 +118,7 @@ use broker_core::types::{NodeId, Offset, TopicPartition};
 
 use super::super::{Checks, Finish, Judged};
 use super::stage::{ORDERS, Stage, node, number};
-use crate::history::{At, Entry, Neglect, Observer, SendPromise, SimTime, What};
+use crate::history::{At, Entry, Neglect, Observer, SimTime, What};
 use crate::scenario::{
     Bounds, Cluster, CommitMode, ConsumerGroup, Expectation, Hardware, Keys, Limits, Network, ProducerGroup, Scenario,
     Topic, WorkerGroup, WorkerProgram,
@@ -269,7 +269,7 @@ pub fn watch(steps: &[Step], contract: Contract) -> Checks {
         at: At::default(),
         process: NodeId(101),
         incarnation: 0,
-        what: What::ProducerOpened(SendPromise::of(&scenario(contract).producers[0].config)),
+        what: What::ProducerOpened(scenario(contract).producers[0].config.clone().into()),
     });
     for (number, step) in (1..).zip(steps) {
         let at = At {
@@ -369,7 +369,8 @@ pub fn scenario(contract: Contract) -> Scenario {
             count: 1,
             topics: vec!["orders".to_owned()],
             headers: 0,
-            behind: Duration::ZERO,
+            // The records of stories are of 1970.
+            behind: Duration::from_secs(2_000_000_000),
             tombstones: 0.0,
             rate: 1.0,
             record_size: 9,

@@ -76,3 +76,48 @@ fn default_of(key: &str) -> &'static str {
         Some(Default::Required) | None => "none",
     }
 }
+
+/// Properties that Jepsen's Kafka workload and the TLA+ models of Kafka have by name, and the checks that cover them here.
+const COVERED: [(&str, &str, &[Check]); 7] = [
+    (
+        "unseen",
+        "every committed record reaches every reader that it is due",
+        &[Check::PollSkip, Check::StalledConsumer, Check::L8],
+    ),
+    (
+        "realtime-order",
+        "a record stands behind all that were acknowledged before it was sent",
+        &[Check::FalseAckOffset, Check::LostWrite, Check::R2],
+    ),
+    (
+        "R4",
+        "what any leader takes for committed is on every member of the committed ISR",
+        &[Check::R1, Check::R3, Check::R6],
+    ),
+    (
+        "R14",
+        "consumers get what is committed, and nothing else",
+        &[Check::UncommittedRead],
+    ),
+    (
+        "R15",
+        "a broker that has started again is in sync only once it has caught up",
+        &[Check::R7, Check::R8],
+    ),
+    (
+        "R17",
+        "what a broker has of the metadata log is a prefix of the committed one",
+        &[Check::Q3, Check::Q5],
+    ),
+    ("Q9", "no metadata log is cut below its high watermark", &[Check::R11]),
+];
+
+/// A property that has no check of its own.
+pub fn covered(name: &str) -> Option<String> {
+    let (name, meaning, checks) = COVERED.iter().find(|(known, ..)| *known == name)?;
+    let checks: Vec<String> = checks.iter().map(|check| check.title()).collect();
+    Some(format!(
+        "{name} (property)\n  It means: {meaning}.\n  What breaks it is found by: {}.\n",
+        checks.join(", ")
+    ))
+}

@@ -23,6 +23,8 @@ pub(crate) struct Admin {
     topics: Vec<NewTopic>,
     /// What else is to be done, one after the other.
     orders: VecDeque<Order>,
+    /// The topics that it has deleted, or is about to.
+    deleted: Vec<TopicId>,
     brokers: Vec<NodeId>,
     /// Which broker is asked next.
     turn: usize,
@@ -56,6 +58,7 @@ impl Admin {
             missing: topics.clone(),
             topics,
             orders: VecDeque::new(),
+            deleted: Vec::new(),
             brokers: bootstrap.into_iter().map(|(broker, _)| broker).collect(),
             turn: 0,
             asked: None,
@@ -79,12 +82,14 @@ impl Admin {
     }
 
     /// Deletes the records of each partition before an offset, or all that are committed.
-    pub(crate) fn delete_records(&mut self, now: Now, records: Vec<(TopicPartition, Option<Offset>)>) {
+    pub(crate) fn delete_records(&mut self, now: Now, mut records: Vec<(TopicPartition, Option<Offset>)>) {
+        records.retain(|(partition, _)| !self.deleted.contains(&partition.topic));
         self.take(now, Order::DeleteRecords(records));
     }
 
     /// Deletes a topic.
     pub(crate) fn delete_topic(&mut self, now: Now, topic: TopicId) {
+        self.deleted.push(topic);
         self.take(now, Order::Delete(topic));
     }
 
@@ -174,7 +179,9 @@ impl Machine for Admin {
                 ..
             } if self.asked.is_some_and(|(asked, _)| asked == id) => {
                 // INVALID_PARTITIONS: an earlier attempt whose answer was lost has done it.
-                if body.error.is_ok() || body.error == ErrorCode::InvalidPartitions {
+                // A topic that is deleted gets its partitions when it is made anew.
+                let is_deleted = body.error == ErrorCode::UnknownTopicOrPartition;
+                if body.error.is_ok() || body.error == ErrorCode::InvalidPartitions || is_deleted {
                     self.orders.pop_front();
                 }
                 self.pause(now);

@@ -14,7 +14,7 @@ pub(crate) use lag::LagProbe;
 
 use crate::address::Bootstrap;
 use crate::codec_time::CODECS;
-use crate::history::SendPromise;
+use crate::history::What;
 
 /// The library that a client runs on.
 pub(crate) enum ClientMachine {
@@ -45,20 +45,23 @@ pub(crate) struct NewClient {
 }
 
 impl NewClient {
-    pub(crate) fn producer(self, config: &ProducerConfig) -> (ClientMachine, Option<SendPromise>) {
+    pub(crate) fn producer(self, config: &ProducerConfig) -> (ClientMachine, Option<What>) {
         let machine = Producer::new(config.clone(), self.bootstrap, self.random)
             .with_quirks(self.quirks)
             .with_codecs(CODECS);
         (
             ClientMachine::Producer(Box::new(machine)),
-            Some(SendPromise::of(config)),
+            Some(What::ProducerOpened(config.clone().into())),
         )
     }
 
-    pub(crate) fn consumer(self, config: ConsumerConfig) -> (ClientMachine, Option<SendPromise>) {
-        let machine = Consumer::new(config, self.bootstrap, self.random)
+    pub(crate) fn consumer(self, config: ConsumerConfig) -> (ClientMachine, Option<What>) {
+        let machine = Consumer::new(config.clone(), self.bootstrap, self.random)
             .with_quirks(self.quirks)
             .with_codecs(CODECS);
-        (ClientMachine::Consumer(Box::new(machine)), None)
+        (
+            ClientMachine::Consumer(Box::new(machine)),
+            Some(What::ConsumerOpened(config.into())),
+        )
     }
 }

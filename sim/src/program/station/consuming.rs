@@ -9,7 +9,9 @@ use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{self, GroupId, Offset, TopicName};
 
 use super::Station;
-use crate::history::{CommitEnded, CommitInvoked, ConsumerFailure, Paused, PolledRecord, Sought, SoughtTo, What};
+use crate::history::{
+    CommitEnded, CommitInvoked, ConsumerFailure, Paused, PolledRecord, SimTime, Sought, SoughtTo, What,
+};
 use crate::program::client::ClientMachine;
 use crate::program::outcome::PollError;
 use crate::program::partition::TopicPartition;
@@ -35,6 +37,8 @@ pub(crate) struct Consuming {
     /// The ends of commits that the program waits for; none while they are under way.
     commits: SortedMap<CommitId, Option<ErrorCode>>,
     waiting: Option<Waker>,
+    /// When its program last polled, if it got nothing then.
+    polled_in_vain: Option<SimTime>,
 }
 
 /// What a program wants for a partition.
@@ -54,6 +58,25 @@ impl Wish {
 }
 
 impl Station {
+    /// The consumers that have nothing for their programs, which wait for them. A member's program shows that by polling on.
+    pub(crate) fn awaited(&self, now: SimTime) -> Vec<types::NodeId> {
+        let awaited = self.clients.iter().filter(|client| {
+            let (Some(ClientMachine::Consumer(consumer)), Some(polled)) =
+                (&client.machine, client.consuming.polled_in_vain)
+            else {
+                return false;
+            };
+            let waits = client.consuming.group.is_none() || now.since(polled).as_secs() < 2;
+            waits && !consumer.has_records() && consumer.rebalance().is_none()
+        });
+        awaited.map(|client| client.node).collect()
+    }
+
+    /// A consumer is closed, for which its program asked at that time.
+    pub(crate) fn consumer_closed(&mut self, index: usize, asked: SimTime) {
+        self.write(index, What::ConsumerClosed(self.at.time.since(asked)));
+    }
+
     /// The consumer of client `index`.
     pub(crate) fn consumer(&mut self, index: usize) -> &mut Consumer {
         match &mut self.clients[index].machine {
@@ -124,7 +147,9 @@ impl Station {
     /// What the consumer of client `index` has for its program, if anything, and how many records that are. Records that
     /// close a trial are not counted, and the caller keeps them from the program: there may be no others.
     pub(crate) fn take_records(&mut self, index: usize) -> Option<(Vec<ConsumerRecords>, usize)> {
-        if !self.consumer(index).has_records() {
+        let has_records = self.consumer(index).has_records();
+        self.clients[index].consuming.polled_in_vain = (!has_records).then_some(self.at.time);
+        if !has_records {
             return None;
         }
         let now = self.local_time(index);

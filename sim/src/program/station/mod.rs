@@ -277,14 +277,17 @@ impl Station {
         }
     }
 
-    /// The process of client `index` has a library now; with the promise of its sends if that is a producer.
-    pub(crate) fn open(&mut self, index: usize, machine: ClientMachine, promise: Option<SendPromise>) {
+    /// The process of client `index` has a library now; with its line in the history if that is a producer or a consumer.
+    pub(crate) fn open(&mut self, index: usize, machine: ClientMachine, opening: Option<What>) {
         let client = &mut self.clients[index];
         client.machine = Some(machine);
-        client.sends.acks = promise.map(|promise| promise.acks);
+        client.sends.acks = match &opening {
+            Some(What::ProducerOpened(config)) => Some(SendPromise::of(config).acks),
+            _ => None,
+        };
         self.touch(index);
-        if let Some(promise) = promise {
-            self.write(index, What::ProducerOpened(promise));
+        if let Some(opening) = opening {
+            self.write(index, opening);
         }
     }
 

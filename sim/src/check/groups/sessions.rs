@@ -1,0 +1,202 @@
+//! What members and coordinators say to each other: whose session lasts until when (G6), and who wants which topics.
+
+use core::time::Duration;
+
+use broker_core::protocol::{ErrorCode, LeaveGroupRequest, Request, Response};
+use broker_core::sorted::SortedMap;
+use broker_core::trace::{GroupState, MemberRemoved, RemovalCause};
+use broker_core::types::{AssignorName, GroupEpoch, GroupId, MemberId, NodeId, TopicName};
+
+use super::{Group, Groups};
+use crate::check::model::Scene;
+use crate::history::SimTime;
+use crate::verdict::Check;
+
+/// The members of a group that have said anything.
+#[derive(Default)]
+pub(super) struct Sessions(pub SortedMap<MemberId, Member>);
+
+/// One of them.
+#[derive(Default)]
+pub(super) struct Member {
+    timeout: Duration,
+    /// When it last sent anything that may renew its session.
+    spoke: SimTime,
+    /// Which coordinator last renewed it for certain, and when the request was sent.
+    renewed: Option<(NodeId, SimTime)>,
+    /// It speaks the classic protocol, has its assignment, and has not been asked for more.
+    is_synced: bool,
+    /// It speaks the consumer protocol, and subscribes to these by their names.
+    pub topics: Option<Vec<TopicName>>,
+    has_resubscribed: bool,
+    pub assignor: Option<AssignorName>,
+}
+
+/// Of which group a request is, and of which member.
+fn sender(request: &Request) -> Option<(&GroupId, Option<&MemberId>)> {
+    Some(match request {
+        Request::JoinGroup(body) => (&body.group, body.member.as_ref()),
+        Request::SyncGroup(body) => (&body.group, Some(&body.member)),
+        Request::Heartbeat(body) => (&body.group, Some(&body.member)),
+        Request::ConsumerGroupHeartbeat(body) => (&body.group, Some(&body.member)),
+        Request::OffsetCommit(body) => (&body.group, body.member.as_ref()),
+        _ => return None,
+    })
+}
+
+impl Groups {
+    /// A client sends a request.
+    pub fn asked(&mut self, scene: &mut Scene<'_>, request: &Request) {
+        let Some((id, member)) = sender(request) else { return };
+        let (place, timeout) = (self.place(id), self.coordinators.consumer_session);
+        let group = &mut self.list[place];
+        match request {
+            Request::JoinGroup(join) if join.member.is_none() => group.of_members.gave_up(scene.node),
+            Request::SyncGroup(sync) => group.assignments.assigned(scene, &group.notes, sync),
+            _ => {}
+        }
+        let Some(member) = member else { return };
+        let member = group.sessions.0.entry(member.clone()).or_default();
+        member.spoke = scene.at.time;
+        match request {
+            Request::JoinGroup(join) => (member.timeout, member.is_synced) = (join.session_timeout, false),
+            Request::ConsumerGroupHeartbeat(heartbeat) => {
+                member.timeout = timeout;
+                if let Some(topics) = &heartbeat.subscribed_topics {
+                    // Which assignment rests on which subscription is known only of a member that keeps its own.
+                    member.has_resubscribed |= member.topics.as_ref().is_some_and(|before| before != topics);
+                    member.topics = (!topics.is_empty() && !member.has_resubscribed).then(|| topics.clone());
+                }
+                member.assignor = heartbeat.server_assignor.clone().or(member.assignor.take());
+            }
+            _ => {}
+        }
+    }
+
+    /// A node answers a request that was sent at that time.
+    pub fn answered(
+        &mut self,
+        scene: &mut Scene<'_>,
+        coordinator: NodeId,
+        sent: SimTime,
+        request: &Request,
+        response: &Response,
+    ) {
+        match (request, response) {
+            (
+                Request::LeaveGroup(LeaveGroupRequest {
+                    group,
+                    member: Some(member),
+                    ..
+                }),
+                Response::LeaveGroup(answer),
+            ) if answer.error.is_ok() => self.check_left(scene, group, member, sent),
+            (Request::ConsumerGroupHeartbeat(asked), Response::ConsumerGroupHeartbeat(answer))
+                if asked.member_epoch == GroupEpoch::NONE && answer.error.is_ok() =>
+            {
+                self.check_left(scene, &asked.group, &asked.member, sent)
+            }
+            _ => {}
+        }
+        let Some((id, member)) = sender(request) else { return };
+        let (member, error) = match response {
+            Response::JoinGroup(answer) => (answer.member.as_ref(), answer.error),
+            Response::SyncGroup(answer) => (member, answer.error),
+            Response::Heartbeat(answer) => (member, answer.error),
+            Response::ConsumerGroupHeartbeat(answer) if answer.member_epoch >= GroupEpoch::ZERO => {
+                (member, answer.error)
+            }
+            _ => return,
+        };
+        let (Some(member), place) = (member, self.place(id)) else {
+            return;
+        };
+        let member = self.list[place].sessions.0.entry(member.clone()).or_default();
+        match request {
+            Request::JoinGroup(join) => (member.timeout, member.is_synced) = (join.session_timeout, false),
+            Request::SyncGroup(_) => member.is_synced = error.is_ok() && member.spoke == sent,
+            _ => member.is_synced &= error.is_ok(),
+        }
+        if error.is_ok() || error == ErrorCode::RebalanceInProgress && matches!(request, Request::Heartbeat(_)) {
+            member.renewed = Some((coordinator, sent));
+        }
+    }
+
+    /// A member that asked to leave at that time is answered that it has.
+    fn check_left(&mut self, scene: &mut Scene<'_>, id: &GroupId, member: &MemberId, sent: SimTime) {
+        let (place, name) = (self.place(id), scene.name());
+        let group = &self.list[place];
+        if group.members.is_unchanged(member, sent) {
+            scene.violation(
+                Check::G6,
+                "a member that has left stays in its group",
+                &group.notes,
+                || format!("{name} was answered that it has left group {id}, and was not removed"),
+            );
+        }
+    }
+
+    /// A client gets an answer.
+    pub fn returned(&mut self, scene: &mut Scene<'_>, request: &Request, response: &Response) {
+        if let (Request::JoinGroup(join), Response::JoinGroup(answer)) = (request, response) {
+            let place = self.place(&join.group);
+            let group = &mut self.list[place];
+            group.assignments.joined(scene, &group.notes, join, answer);
+        }
+    }
+}
+
+impl Group {
+    /// A coordinator removes a member: has that had its time?
+    pub(super) fn check_session(&self, scene: &mut Scene<'_>, fact: &MemberRemoved) {
+        let Some(member) = self.sessions.0.get(&fact.member) else {
+            return;
+        };
+        let Some((_, renewed)) = member.renewed.filter(|(coordinator, _)| *coordinator == scene.node) else {
+            return;
+        };
+        let is_done = member.is_synced && member.spoke == renewed && !self.waits_for_joins()
+            || member.topics.is_some() && self.members.has_released(&fact.member);
+        let shape = match fact.cause {
+            RemovalCause::SessionTimeout if scene.is_before(renewed, member.timeout) => {
+                "a member was removed before its session had ended"
+            }
+            RemovalCause::RebalanceTimeout if is_done && self.members.count().is_some() => {
+                "a member was removed as late that had done all it was asked to"
+            }
+            _ => return,
+        };
+        let (coordinator, name) = (scene.name(), self.of_members.name(scene.nodes, &fact.member));
+        scene.violation(Check::G6, shape, &self.notes, || {
+            format!(
+                "{coordinator} removed {name} from group {}, whose request of {renewed} it had taken",
+                self.id
+            )
+        });
+    }
+
+    /// Whether classic members may be silent because they wait for their coordinator.
+    fn waits_for_joins(&self) -> bool {
+        matches!(
+            self.members.state(),
+            Some(GroupState::PreparingRebalance | GroupState::CompletingRebalance)
+        )
+    }
+
+    /// The members that have said nothing for a second: since when, and for how long they may.
+    pub fn silent(&self, now: SimTime) -> impl Iterator<Item = (&MemberId, SimTime, Duration)> {
+        let known = self.members.ids().filter_map(|id| Some((id, self.sessions.0.get(id)?)));
+        let silent = known.filter(move |(_, member)| now.since(member.spoke).as_secs() > 0 && !self.waits_for_joins());
+        silent.map(|(id, member)| (id, member.spoke, member.timeout))
+    }
+
+    /// How long the group may wait for a member that is gone.
+    pub fn longest_session(&self) -> Duration {
+        self.sessions
+            .0
+            .values()
+            .map(|member| member.timeout)
+            .max()
+            .unwrap_or_default()
+    }
+}

@@ -1,0 +1,92 @@
+//! wrong-answer: what an administrator is answered has been done by then, and what is refused has its reason.
+
+use broker_core::config::CleanupPolicy;
+use broker_core::protocol::{CreatePartitionsRequest, ErrorCode, NewTopic, Request, Response, TopicReference};
+use broker_core::types::{Offset, TopicId, TopicPartition};
+
+use crate::check::model::{Model, Partition, Scene};
+use crate::history::{Link, SimTime};
+use crate::verdict::Check;
+
+/// A node answers a request that was sent at that time.
+pub(super) fn check(
+    scene: &mut Scene<'_>,
+    model: &Model,
+    link: Link,
+    sent: SimTime,
+    request: &Request,
+    response: &Response,
+) {
+    let flaw = match (request, response) {
+        (Request::CreateTopics(asked), Response::CreateTopics(answer)) => {
+            let created = asked
+                .topics
+                .iter()
+                .zip(&answer.topics)
+                .filter(|(_, (_, error, _))| error.is_ok());
+            created
+                .into_iter()
+                .find_map(|(topic, (.., id))| of_creation(model, topic, (*id)?))
+        }
+        (_, Response::DeleteTopics(answer)) => answer.topics.iter().find_map(|(topic, error)| match topic {
+            TopicReference::Id(id) if error.is_ok() && !model.is_deleted(TopicPartition::new(*id, 0)) => {
+                Some("a topic was said to be deleted that is there")
+            }
+            _ => None,
+        }),
+        (Request::CreatePartitions(asked), Response::CreatePartitions(answer)) => {
+            of_growth(model, asked, sent, answer.error)
+        }
+        (Request::DeleteRecords(asked), Response::DeleteRecords(answer)) => {
+            let mut pairs = asked.partitions.iter().zip(&answer.partitions);
+            pairs.find_map(|((id, before), (_, result))| of_deletion(model.find(*id)?, *before, *result))
+        }
+        _ => None,
+    };
+    if let Some(shape) = flaw {
+        let (client, server) = (scene.name(), scene.nodes.named(link.server));
+        scene.finds(Check::WrongAnswer, shape, || {
+            format!("{server} answered the request that {client} had sent at {sent}: {response:?}")
+        });
+    }
+}
+
+fn of_creation(model: &Model, topic: &NewTopic, id: TopicId) -> Option<&'static str> {
+    let is_there = |index: u32| {
+        let state = model
+            .find(TopicPartition::new(id, index as i32))
+            .and_then(|partition| partition.state.as_ref());
+        state.is_some_and(|state| state.replicas.len() == u32::from(topic.replication_factor))
+    };
+    (!(0..topic.partitions).all(is_there)).then_some("a topic was said to be created that lacks partitions or replicas")
+}
+
+fn of_growth(model: &Model, asked: &CreatePartitionsRequest, sent: SimTime, error: ErrorCode) -> Option<&'static str> {
+    let last = model
+        .partitions_of(&asked.topic.0)
+        .filter(|partition| partition.id.partition.0 as u32 + 1 == asked.count);
+    let created = last.filter_map(|partition| partition.created).max();
+    match error {
+        ErrorCode::None if created < Some(sent) => Some("partitions were said to be added, and none were"),
+        ErrorCode::InvalidPartitions if created.is_none() => Some("more partitions were refused without a reason"),
+        _ => None,
+    }
+}
+
+fn of_deletion(
+    partition: &Partition,
+    before: Option<Offset>,
+    result: Result<Offset, ErrorCode>,
+) -> Option<&'static str> {
+    let may_delete = partition.promise.cleanup != CleanupPolicy::Compact;
+    match result {
+        Ok(start) if !may_delete || before > Some(start) || start > partition.deleted_below => {
+            Some("records were said to be deleted that are not, or may not be")
+        }
+        Err(ErrorCode::PolicyViolation) if may_delete => Some("a deletion of records was refused without a reason"),
+        Err(ErrorCode::OffsetOutOfRange) if before.is_none() => {
+            Some("a deletion of records was refused without a reason")
+        }
+        _ => None,
+    }
+}

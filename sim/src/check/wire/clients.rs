@@ -1,0 +1,388 @@
+//! setting-not-kept: producers and consumers keep to the sizes, counts and times of their settings.
+
+use core::time::Duration;
+use std::sync::Arc;
+
+use broker_core::client::consumer::Rebalance;
+use broker_core::config::{AcksSetting, ConsumerConfig, ProducerConfig, millis, wire_millis};
+use broker_core::protocol::{ApiKey, ErrorCode, ProduceRequest, Request, Response};
+use broker_core::sorted::{SortedMap, SortedSet};
+use broker_core::trace::BatchSent;
+use broker_core::types::{GroupEpoch, NodeId, ProducerId, TopicPartition};
+
+use super::connections::Connection;
+use crate::check::model::{Model, Scene};
+use crate::history::{SendPromise, SimTime};
+use crate::verdict::Check;
+
+/// A process that is busy notices the end of a time so much later.
+const LATE: Duration = Duration::from_secs(1);
+/// A JoinGroup is waited for so much longer than `max.poll.interval.ms`.
+const JOIN_LAPSE: Duration = Duration::from_secs(5);
+/// A consumer that is to close waits a little longer than this for its coordinator.
+const CLOSING: Duration = Duration::from_secs(29);
+
+/// The producers and consumers that are open.
+#[derive(Default)]
+pub(in crate::check) struct Libraries {
+    pub producers: SortedMap<NodeId, Arc<ProducerConfig>>,
+    pub consumers: SortedMap<NodeId, Consumer>,
+    /// When each last got metadata.
+    pub refreshed: SortedMap<NodeId, SimTime>,
+}
+
+/// A consumer.
+pub(in crate::check) struct Consumer {
+    pub config: Arc<ConsumerConfig>,
+    /// When its next heartbeat is due, if all has been well since the answer to its last.
+    pub heartbeat_due: Option<SimTime>,
+    /// How many commits have not ended, and since when there have been any.
+    committing: (u32, SimTime),
+    /// What its program owns, by what it has been notified of.
+    owned: SortedSet<TopicPartition>,
+}
+
+/// The times that producers and consumers both have settings for.
+pub(in crate::check) struct Timing {
+    request_timeout: Duration,
+    max_idle: Duration,
+    set_up_timeout: Duration,
+    pub metadata_max_age: Duration,
+    /// The shortest pause before anything is tried again.
+    pub least_pause: Duration,
+    /// What it may take to find a leader, to connect, and to be next in turn there.
+    pub most_pauses: Duration,
+}
+
+macro_rules! timing {
+    ($config:expr) => {
+        Timing {
+            request_timeout: millis($config.request_timeout_ms),
+            max_idle: millis($config.connections_max_idle_ms),
+            set_up_timeout: millis(
+                $config
+                    .socket_connection_setup_timeout_max_ms
+                    .max($config.socket_connection_setup_timeout_ms),
+            ),
+            metadata_max_age: millis($config.metadata_max_age_ms),
+            least_pause: millis(
+                $config
+                    .retry_backoff_ms
+                    .min($config.retry_backoff_max_ms)
+                    .min($config.reconnect_backoff_ms),
+            ),
+            most_pauses: millis($config.retry_backoff_max_ms.max($config.retry_backoff_ms)) * 2
+                + millis($config.reconnect_backoff_max_ms.max($config.reconnect_backoff_ms)),
+        }
+    };
+}
+
+impl Libraries {
+    pub fn consumer_opened(&mut self, node: NodeId, config: &Arc<ConsumerConfig>) {
+        self.consumers.insert(
+            node,
+            Consumer {
+                config: Arc::clone(config),
+                heartbeat_due: None,
+                committing: Default::default(),
+                owned: SortedSet::new(),
+            },
+        );
+    }
+
+    /// The library of this node is gone.
+    pub fn forget(&mut self, node: NodeId) {
+        self.producers.remove(&node);
+        self.consumers.remove(&node);
+        self.refreshed.remove(&node);
+    }
+
+    pub fn has(&self, node: NodeId) -> bool {
+        self.producers.contains_key(&node) || self.consumers.contains_key(&node)
+    }
+
+    pub fn timing(&self, node: NodeId) -> Option<Timing> {
+        if let Some(config) = self.producers.get(&node) {
+            return Some(timing!(config));
+        }
+        let config = &self.consumers.get(&node)?.config;
+        let mut timing = timing!(config);
+        timing.least_pause = timing.least_pause.min(millis(config.heartbeat_interval_ms));
+        // Each question about a position may wait behind a fetch.
+        timing.most_pauses += millis(config.fetch_max_wait_ms) * 4;
+        Some(timing)
+    }
+
+    /// A client sends a request, which its connection has already.
+    pub(super) fn asked(&mut self, scene: &mut Scene<'_>, connection: &Connection, request: &Request) {
+        let broken = match request {
+            Request::Fetch(fetch) if fetch.replica.is_some() => None,
+            Request::Produce(body) => self
+                .producers
+                .get(&scene.node)
+                .and_then(|config| broken_by_producer(config, connection, body)),
+            _ => self
+                .consumers
+                .get_mut(&scene.node)
+                .and_then(|consumer| consumer.asked(request)),
+        };
+        if let Some(setting) = broken {
+            let (client, server, api) = (
+                scene.name(),
+                scene.nodes.named(connection.link.server),
+                request.api_key(),
+            );
+            scene.setting_not_kept(setting, || {
+                format!("{client} sent {server} a {api:?} request that does not keep to it")
+            });
+        }
+    }
+
+    /// A client gets an answer that is not about records.
+    pub(super) fn returned(&mut self, scene: &Scene<'_>, response: &Response) {
+        if let Response::Metadata(_) = response {
+            self.refreshed.insert(scene.node, scene.at.time);
+            return;
+        }
+        let Some(consumer) = self.consumers.get_mut(&scene.node) else {
+            return;
+        };
+        let interval = match response {
+            Response::Heartbeat(answer) if answer.error.is_ok() => Some(millis(consumer.config.heartbeat_interval_ms)),
+            Response::ConsumerGroupHeartbeat(answer) if answer.error.is_ok() => {
+                (answer.member_epoch > GroupEpoch::ZERO).then_some(answer.heartbeat_interval)
+            }
+            Response::LeaveGroup(_) | Response::JoinGroup(_) => None,
+            _ if response.errors().is_empty() => return,
+            _ => None,
+        };
+        consumer.heartbeat_due = interval.map(|interval| scene.at.time + interval);
+    }
+
+    /// A client has closed a connection, or lost it. It does not give up on records before their time.
+    pub(super) fn disconnected(&mut self, scene: &mut Scene<'_>, connection: &Connection, by_itself: bool) {
+        if let Some(consumer) = self.consumers.get_mut(&scene.node) {
+            consumer.heartbeat_due = None;
+        }
+        let (Some(oldest), Some(timing), true) = (connection.exchanges.front(), self.timing(scene.node), by_itself)
+        else {
+            return;
+        };
+        let (waited, api, client) = (scene.at.time.since(oldest.sent), oldest.api(), scene.name());
+        if matches!(api, ApiKey::Produce | ApiKey::Fetch)
+            && scene.is_before(oldest.sent, timing.request_timeout.min(timing.max_idle))
+        {
+            scene.setting_not_kept("request.timeout.ms", || {
+                format!("{client} gave a {api:?} request up after {waited:.1?}")
+            });
+        }
+    }
+
+    /// Nor does it wait for longer.
+    pub(super) fn check_timeout(&self, scene: &mut Scene<'_>, connection: &Connection) {
+        let client = connection.link.client;
+        let Some(timing) = self.timing(client) else { return };
+        let since = connection.waits().map_or(connection.used, |(since, _)| since);
+        let (setting, timeout) = match (connection.exchanges.front(), self.consumers.get(&client)) {
+            _ if connection.waits().is_none() => ("connections.max.idle.ms", timing.max_idle),
+            // With a fifth more by chance.
+            (None, _) => ("socket.connection.setup.timeout.max.ms", timing.set_up_timeout * 6 / 5),
+            (Some(oldest), Some(consumer)) if oldest.api() == ApiKey::JoinGroup => (
+                "max.poll.interval.ms",
+                timing
+                    .request_timeout
+                    .max(millis(consumer.config.max_poll_interval_ms) + JOIN_LAPSE),
+            ),
+            _ => ("request.timeout.ms", timing.request_timeout),
+        };
+        if scene.is_overdue(client, since, timeout + LATE) {
+            let (client, server) = (scene.nodes.named(client), scene.nodes.named(connection.link.server));
+            scene.setting_not_kept(setting, || {
+                format!("{client} keeps a connection to {server} that has not got on since {since}")
+            });
+        }
+    }
+
+    pub fn batch_sent(&self, scene: &mut Scene<'_>, fact: &BatchSent) {
+        if fact.attempt > 1
+            && self
+                .producers
+                .get(&scene.node)
+                .is_some_and(|config| fact.attempt - 1 > config.retries)
+        {
+            let client = scene.name();
+            scene.setting_not_kept("retries", || {
+                format!("{client} sent a batch in attempt {}", fact.attempt)
+            });
+        }
+    }
+
+    /// A batch ended with an error, whose oldest record was sent at that time. One that may pass is tried again while there are
+    /// attempts and time.
+    pub fn batch_failed(&self, scene: &mut Scene<'_>, error: ErrorCode, attempts: u32, oldest: SimTime) {
+        let Some(config) = self.producers.get(&scene.node) else {
+            return;
+        };
+        if error.is_retriable()
+            && attempts <= config.retries
+            && scene.is_before(oldest, millis(config.delivery_timeout_ms))
+        {
+            let client = scene.name();
+            scene.setting_not_kept("delivery.timeout.ms", || format!("{client} gave a batch up after {attempts} attempts ({error:?}), and nothing waits since before {oldest}"));
+        }
+    }
+
+    /// A commit of the scene's consumer begins, or ends.
+    pub fn commits(&mut self, scene: &Scene<'_>, begins: bool) {
+        if let Some(consumer) = self.consumers.get_mut(&scene.node) {
+            consumer.committing = match (consumer.committing, begins) {
+                ((0, _), true) => (1, scene.at.time),
+                ((open, since), true) => (open + 1, since),
+                ((open, since), false) => (open.saturating_sub(1), since),
+            };
+        }
+    }
+
+    /// Whether it is known that no other consumer has the instance id of this one.
+    pub fn has_own_instance(&self, node: NodeId) -> bool {
+        let mut others = self.consumers.iter().filter(|(other, _)| **other != node);
+        self.consumers
+            .get(&node)
+            .is_some_and(|own| others.all(|(_, other)| other.config.group_instance_id != own.config.group_instance_id))
+    }
+
+    /// overlapping-owners: a program hears that a partition has come and that it has gone, in turns.
+    pub fn notified(&mut self, scene: &mut Scene<'_>, model: &Model, rebalance: &Rebalance) {
+        let Some(Consumer { owned, .. }) = self.consumers.get_mut(&scene.node) else {
+            return;
+        };
+        let wrong = match rebalance {
+            Rebalance::Assigned(partitions) => partitions.iter().filter(|of| !owned.insert(**of)).min(),
+            Rebalance::Revoked(partitions) | Rebalance::Lost(partitions) => {
+                partitions.iter().filter(|of| !owned.remove(of)).min()
+            }
+        };
+        if let Some(partition) = wrong {
+            let (name, label) = (scene.name(), model.label(*partition));
+            scene.finds(Check::OverlappingOwners, "a program does not know what it owns", || {
+                format!("{name} was notified twice in a row that {label} has come, or that it has gone")
+            });
+        }
+    }
+
+    pub fn polled(&self, scene: &mut Scene<'_>, count: usize) {
+        if self
+            .consumers
+            .get(&scene.node)
+            .is_some_and(|of| count > of.config.max_poll_records as usize)
+        {
+            let client = scene.name();
+            scene.setting_not_kept("max.poll.records", || {
+                format!("a poll of {client} returned {count} records")
+            });
+        }
+    }
+
+    /// L5: a consumer that is closed in time has seen its commits end, and has left its group unless it is a static member.
+    /// `commit` is when one was sent that has no answer yet.
+    pub(super) fn closed(&mut self, scene: &mut Scene<'_>, took: Duration, commit: Option<SimTime>) {
+        let consumer = self.consumers.get(&scene.node);
+        let stays = consumer.is_some_and(|of| of.heartbeat_due.is_some() && of.config.group_instance_id.is_none());
+        let has_time = consumer.is_some_and(|of| {
+            commit.is_some_and(|sent| sent >= of.committing.1)
+                && scene.is_before(of.committing.1, millis(of.config.default_api_timeout_ms))
+        });
+        // Who has stood still until now finds all of its times over at once.
+        let was_awake = scene.nodes.was_awake(scene.node, scene.at.time, scene.at.time);
+        self.forget(scene.node);
+        let shape = match (has_time, stays && was_awake) {
+            _ if took >= CLOSING || scene.nodes.had_wrong_clocks() => return,
+            (true, _) => "a consumer was closed while a commit waited for its answer",
+            (_, true) => "a consumer was closed without leaving its group",
+            _ => return,
+        };
+        let client = scene.name();
+        scene.finds(Check::L5, shape, || {
+            format!("{client} was closed so after {took:.1?}, with time left")
+        });
+    }
+}
+
+impl Consumer {
+    /// It sends a request: the setting that this does not keep to.
+    fn asked(&mut self, request: &Request) -> Option<&'static str> {
+        let config = &self.config;
+        if matches!(
+            request,
+            Request::Heartbeat(_) | Request::ConsumerGroupHeartbeat(_) | Request::JoinGroup(_) | Request::LeaveGroup(_)
+        ) {
+            self.heartbeat_due = None;
+        }
+        let poll_interval = || millis(config.max_poll_interval_ms);
+        let instance = match request {
+            Request::Fetch(fetch) if fetch.max_wait_ms != wire_millis(config.fetch_max_wait_ms) => {
+                return Some("fetch.max.wait.ms");
+            }
+            Request::Fetch(fetch) if fetch.min_bytes != config.fetch_min_bytes => return Some("fetch.min.bytes"),
+            Request::Fetch(fetch) if fetch.max_bytes > config.fetch_max_bytes => return Some("fetch.max.bytes"),
+            Request::Fetch(fetch)
+                if fetch
+                    .partitions
+                    .iter()
+                    .any(|of| of.max_bytes > config.max_partition_fetch_bytes) =>
+            {
+                return Some("max.partition.fetch.bytes");
+            }
+            Request::JoinGroup(join) if join.session_timeout != millis(config.session_timeout_ms) => {
+                return Some("session.timeout.ms");
+            }
+            Request::JoinGroup(join) if join.rebalance_timeout != poll_interval() => {
+                return Some("max.poll.interval.ms");
+            }
+            Request::ConsumerGroupHeartbeat(body) if body.rebalance_timeout.is_some_and(|of| of != poll_interval()) => {
+                return Some("max.poll.interval.ms");
+            }
+            Request::JoinGroup(body) => &body.instance,
+            Request::SyncGroup(body) => &body.instance,
+            Request::Heartbeat(body) => &body.instance,
+            Request::LeaveGroup(body) => &body.instance,
+            Request::ConsumerGroupHeartbeat(body) if body.member_epoch == GroupEpoch::NONE => &None,
+            Request::ConsumerGroupHeartbeat(body) => &body.instance,
+            _ => return None,
+        };
+        (instance.as_ref().map(|id| &*id.0) != config.group_instance_id.as_deref()).then_some("group.instance.id")
+    }
+}
+
+/// The setting that a request does not keep to. The first record of a batch may be larger than `batch.size`.
+fn broken_by_producer(
+    config: &ProducerConfig,
+    connection: &Connection,
+    request: &ProduceRequest,
+) -> Option<&'static str> {
+    let batches = || request.partitions.iter().map(|(_, batch)| batch);
+    // What compression will make of records, a producer can only guess.
+    let is_plain = config.compression_type as i16 == 0;
+    let is_idempotent = config.enable_idempotence
+        && config.acks == AcksSetting::All
+        && config.retries > 0
+        && config.max_in_flight_requests_per_connection <= 5;
+    if request.acks != SendPromise::of(config).acks {
+        Some("acks")
+    } else if batches().any(|batch| (batch.producer_id() != ProducerId::NONE) != is_idempotent) {
+        Some("enable.idempotence")
+    } else if connection.exchanges.len() > config.max_in_flight_requests_per_connection as usize {
+        Some("max.in.flight.requests.per.connection")
+    } else if batches().any(|batch| batch.compression() != config.compression_type as i16) {
+        Some("compression.type")
+    } else if is_plain && batches().any(|batch| batch.count() > 2 && batch.size() > u64::from(config.batch_size)) {
+        Some("batch.size")
+    } else if is_plain
+        && (batches().len() > 1 || batches().all(|batch| batch.count() == 1))
+        && batches().map(|batch| batch.size()).sum::<u64>() > u64::from(config.max_request_size)
+    {
+        Some("max.request.size")
+    } else {
+        None
+    }
+}
