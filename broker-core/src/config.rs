@@ -356,6 +356,7 @@ pub enum Partitioner {
 
 config! {
     /// Settings of a producer.
+    #[derive(Eq)]
     ProducerConfig {
         /// When a send counts as done.
         acks: AcksSetting = AcksSetting::All, "acks";
@@ -451,6 +452,7 @@ pub enum GroupProtocol {
 
 config! {
     /// Settings of a consumer.
+    #[derive(Eq)]
     ConsumerConfig {
         /// Where a consumer without a valid position begins.
         auto_offset_reset: AutoOffsetReset = AutoOffsetReset::Latest, "auto.offset.reset";
@@ -577,6 +579,9 @@ quirks! {
     /// Zoo 4.
     isr_join_at_stale_hw = "isr-join-at-stale-hw",
         "a follower joins the ISR at the leader's high watermark, though that is below the start of the leader's epoch (KAFKA-7128)";
+    /// Zoo 5.
+    stale_diverging_reply = "stale-diverging-reply",
+        "a follower cuts its log by the answer to a fetch of an earlier leader epoch (KAFKA-18991)";
     /// Zoo 6.
     epoch_cache_kept_on_noop_truncate = "epoch-cache-kept-on-noop-truncate",
         "a cut at the log's end leaves the epoch of a leadership without records, and the follower diverges for ever (KAFKA-10706)";
@@ -598,6 +603,9 @@ quirks! {
     /// Zoo 15.
     later_commit_exposes_dirty = "later-commit-exposes-dirty",
         "once a record is committed, so is all that the leader has behind it (Redpanda)";
+    /// Zoo 16.
+    list_offsets_stale = "list-offsets-stale",
+        "a new leader names the end of its partition before it knows what is committed (KIP-207 undone)";
     /// Zoo 19.
     topic_recreate_confusion = "topic-recreate-confusion",
         "a broker that was away while a topic was deleted and made anew takes the old topic's log for the new one's (before KIP-516)";
@@ -619,6 +627,9 @@ quirks! {
     /// Zoo 29.
     no_check_quorum = "no-check-quorum",
         "a controller that hears of no majority never resigns (KAFKA-15489)";
+    /// Zoo 31.
+    blank_disk_same_voter_id = "blank-disk-same-voter-id",
+        "a voter that comes back with an empty disk votes as before (KIP-853 undone)";
     /// Zoo 33.
     dedupe_window_missing = "dedupe-window-missing",
         "a leader knows a producer's last batch again, and not the four before it (KAFKA-5494)";
@@ -673,6 +684,15 @@ quirks! {
     /// Zoo 61.
     torn_tail_no_crc = "torn-tail-no-crc",
         "a log that comes back from its disk takes a batch by its length, without a look at its checksum";
+    /// A sibling of zoo 62.
+    fsync_error_ignored = "fsync-error-ignored",
+        "a broker takes a sync of a segment that has failed for one that is done";
+    /// A sibling of zoo 62.
+    append_after_io_error = "append-after-io-error",
+        "a broker does not notice that writes to a segment fail, and goes on behind them";
+    /// A sibling of zoo 62.
+    bit_rot_served = "bit-rot-served",
+        "batches are read from the disk and served without a look at their checksums";
     /// A sibling of zoo 64.
     retention_past_hw = "retention-past-hw",
         "retention deletes segments that are not committed yet";

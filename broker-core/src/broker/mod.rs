@@ -44,7 +44,8 @@ use crate::random::Random;
 use crate::replica::{PartitionState, Replicas};
 use crate::trace::{self, Event};
 use crate::types::{
-    ClientId, Directories, Endpoint, Listener, Listeners, NodeId, Offset, PartitionEpoch, ReplicaKey, TopicPartition,
+    ClientId, Directories, DirectoryId, Endpoint, Listener, Listeners, NodeId, Offset, PartitionEpoch, ReplicaKey,
+    TopicPartition,
 };
 
 /// Which parts a node plays (`process.roles`).
@@ -227,7 +228,10 @@ impl Running {
             ctx,
             ReplicaKey {
                 id: identity.id,
-                directory: identity.directories.metadata,
+                directory: match identity.quirks.blank_disk_same_voter_id {
+                    false => identity.directories.metadata,
+                    true => DirectoryId::FIRST,
+                },
             },
             voters,
             &identity.config,
@@ -300,6 +304,12 @@ impl Running {
             Input::Closed { connection, .. } => self.on_inbound_closed(connection),
             // All that a node asks is answered.
             Input::Sent { .. } => {}
+            Input::Disk { result: Err(_), .. } if identity.quirks.append_after_io_error => {}
+            Input::Disk {
+                op,
+                file,
+                result: Err(_),
+            } if identity.quirks.fsync_error_ignored => self.on_disk(ctx, op, file, &Ok(DiskReply::Done))?,
             Input::Disk { op, file, result } => self.on_disk(ctx, op, file, &result)?,
             Input::Wake => self.on_wake(ctx)?,
             Input::Stop => self.begin_shutdown(ctx, identity),

@@ -152,7 +152,11 @@ impl Log {
         // The log may have been cut and written again since the read was asked for. If it was only cleaned, what was there
         // before is as good.
         let is_cut = read.cuts != self.cuts;
-        while let Ok(batch) = RecordBatch::parse(&rest) {
+        let parse = match self.config.quirks.bit_rot_served {
+            false => RecordBatch::parse,
+            true => RecordBatch::parse_unverified,
+        };
+        while let Ok(batch) = parse(&rest) {
             let _read = rest.split_to(batch.bytes().len());
             if batch.last_offset() < from {
                 continue;

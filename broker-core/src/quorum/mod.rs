@@ -175,6 +175,11 @@ impl Quorum {
             deadline: None,
             log,
         };
+        // The last run may have ended with its vote in the page cache alone, and this one may give it again. An entry of that
+        // epoch shows that the election is over.
+        if election.voted_for.is_some() && quorum.log.latest_epoch() < Some(election.epoch) {
+            quorum.write_election(ctx);
+        }
         // A voter that is alone has nobody to wait for.
         if !quorum.peers.is_empty() {
             quorum.role = quorum.unattached(ctx);
@@ -381,6 +386,11 @@ impl Quorum {
         );
         assert!(election.epoch >= self.election.epoch, "an epoch never falls");
         self.election = election;
+        self.write_election(ctx);
+    }
+
+    fn write_election(&mut self, ctx: &mut Context<'_>) {
+        let election = self.election;
         let op = ctx.out.disk(DiskOp::Replace {
             file: FileName::QuorumState,
             bytes: election.encode(),

@@ -221,16 +221,16 @@ impl Replicas {
             && Some(known.leader_epoch) == epoch
             && partition.log().log_end_offset() == offset
             && !partition.log().is_offline();
-        if !is_current {
+        if !(is_current || self.quirks.stale_diverging_reply && answer.diverging_epoch.is_some()) {
             return true;
         }
+        let before = partition.high_watermark();
         match (answer.error, answer.diverging_epoch) {
             (ErrorCode::None, Some(diverging)) => {
                 let first = partition.truncate_at_divergence(ctx, diverging);
-                self.read_for_cut(ctx, answer.partition, first)
+                self.after_cut(ctx, answer.partition, before, first)
             }
             (ErrorCode::None, None) => {
-                let before = partition.high_watermark();
                 let ok = partition.append_fetched(ctx, answer);
                 let moved = Moved {
                     high_watermark: partition.high_watermark() > before,
@@ -245,15 +245,24 @@ impl Replicas {
             }
             (ErrorCode::OffsetOutOfRange, _) if answer.high_watermark < offset => {
                 let first = partition.truncate_to_leader(ctx, answer.high_watermark);
-                self.read_for_cut(ctx, answer.partition, first)
+                self.after_cut(ctx, answer.partition, before, first)
             }
             _ => false,
         }
     }
 
-    /// Reads what a log needs before it can be cut. The leader is asked again after a while, and answers the same. Returns whether
-    /// the log is cut already.
-    fn read_for_cut(&mut self, ctx: &mut Context<'_>, id: TopicPartition, first: Option<FileRead>) -> bool {
+    /// A log whose high watermark was `before` has been cut, or needs to read something `first`: then the leader is asked again after a
+    /// while, and answers the same. Returns whether the log is cut already.
+    fn after_cut(
+        &mut self,
+        ctx: &mut Context<'_>,
+        id: TopicPartition,
+        before: Offset,
+        first: Option<FileRead>,
+    ) -> bool {
+        if self.partitions[&id].high_watermark() < before {
+            self.correct_checkpoint(ctx.now);
+        }
         let Some(read) = first else { return true };
         self.reads.begin(ctx, id, read, ReadFor::Cut);
         false

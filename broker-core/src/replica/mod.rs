@@ -260,6 +260,9 @@ impl Replicas {
             Some(files) => Log::recover(id, log_config, files).repair(ctx),
         };
         let checkpoint = self.checkpoint.remove(&id).unwrap_or(Offset::ZERO);
+        if checkpoint > log.log_end_offset() {
+            self.correct_checkpoint(ctx.now);
+        }
         self.partitions
             .insert(id, Partition::new(id, config.clone(), self.quirks, log, checkpoint));
     }
@@ -401,13 +404,23 @@ impl Replicas {
         }
     }
 
+    /// A log ends below the high watermark that the checkpoint may have. After a restart that would count for the records that
+    /// come next, committed or not.
+    fn correct_checkpoint(&mut self, now: Instant) {
+        (self.checkpoint_is_stale, self.next_checkpoint) = (true, now);
+    }
+
     fn write_checkpoint(&mut self, ctx: &mut Context<'_>) {
         if !core::mem::take(&mut self.checkpoint_is_stale) {
             return;
         }
         let mut text = String::new();
-        for (id, partition) in &self.partitions {
-            let offset = partition.high_watermark();
+        let open = self
+            .partitions
+            .iter()
+            .map(|(id, partition)| (id, partition.high_watermark()));
+        // With those of logs that this run has not opened yet.
+        for (id, offset) in open.chain(self.checkpoint.iter().map(|(id, offset)| (id, *offset))) {
             // An offset that is missing is read as 0.
             if offset == Offset::ZERO {
                 continue;

@@ -179,7 +179,9 @@ fn offset_of(
 ) -> Result<Lookup, ErrorCode> {
     let partition = led(partition, epoch)?;
     let high_watermark = partition.high_watermark();
-    let epoch_start = partition.epoch_start_offset();
+    let epoch_start = partition
+        .epoch_start_offset()
+        .filter(|_| !partition.quirks().list_offsets_stale);
     if spec != OffsetSpec::Earliest && epoch_start.is_some_and(|start| high_watermark < start) {
         return Err(ErrorCode::OffsetNotAvailable);
     }

@@ -20,11 +20,12 @@ impl Caught {
 }
 
 /// Every quirk. `trial quirks` plants each in its story, and sees its check violated.
-pub const CAUGHT: [Caught; 38] = [
+pub const CAUGHT: [Caught; 44] = [
     caught("truncate-to-high-watermark", Check::LostWrite),
     caught("epoch-end-next-larger", Check::R10),
     caught("fetch-epoch-unfenced", Check::R12),
     caught("isr-join-at-stale-hw", Check::R7),
+    caught("stale-diverging-reply", Check::R11),
     caught("epoch-cache-kept-on-noop-truncate", Check::L8),
     caught("hw-ignores-maximal-isr", Check::R6),
     caught("stale-broker-epoch-joins-isr", Check::R7),
@@ -32,6 +33,7 @@ pub const CAUGHT: [Caught; 38] = [
     caught("ack-before-isr", Check::LostWrite),
     caught("read-above-hw", Check::UncommittedRead),
     caught("later-commit-exposes-dirty", Check::R6),
+    caught("list-offsets-stale", Check::EndOffsetRegression),
     caught("topic-recreate-confusion", Check::ReplicaDivergence),
     caught("oversize-batch-wedges-replication", Check::L8),
     caught("hot-partition-isr-flap", Check::L4),
@@ -39,6 +41,7 @@ pub const CAUGHT: [Caught; 38] = [
     caught("commit-prior-epoch-entry", Check::Q7),
     caught("quorum-ack-before-fsync", Check::Q8),
     caught("no-check-quorum", Check::L1),
+    caught("blank-disk-same-voter-id", Check::Q4),
     caught("dedupe-window-missing", Check::Duplicate),
     caught("producer-state-not-rebuilt", Check::Duplicate),
     caught("pid-dropped-with-retention", Check::Duplicate),
@@ -57,6 +60,9 @@ pub const CAUGHT: [Caught; 38] = [
     caught("prefetch-autocommit", Check::SkippedProcessing),
     caught("reset-on-transient-error", Check::UnexplainedReset),
     caught("torn-tail-no-crc", Check::D2),
+    caught("fsync-error-ignored", Check::D1),
+    caught("append-after-io-error", Check::D2),
+    caught("bit-rot-served", Check::D3),
     caught("retention-past-hw", Check::C1),
     caught("cleaner-past-hw", Check::C2),
 ];

@@ -1,4 +1,4 @@
-//! A disk that fails.
+//! A disk that fails, or has less than its files say.
 
 use super::*;
 
@@ -34,4 +34,44 @@ fn a_leader_whose_only_log_directory_fails_ends_and_another_takes_over() {
         "{now:?}"
     );
     assert_eq!(cluster.produce(next, orders), ErrorCode::None);
+}
+
+#[test]
+fn a_checkpoint_above_the_end_of_a_log_is_corrected() {
+    let mut cluster = Cluster::new(Quirks::default());
+    let orders = cluster.create_topic("orders");
+    cluster.kill(1);
+    let above = alloc::format!("{} 0 7\n", orders.topic);
+    cluster
+        .nodes
+        .get_mut(&1)
+        .unwrap()
+        .files
+        .insert(FileName::HighWatermarkCheckpoint, above.into_bytes());
+    cluster.start(1);
+    cluster.pass(30 * SECOND);
+    assert_eq!(cluster.nodes[&1].files[&FileName::HighWatermarkCheckpoint], b"");
+}
+
+/// What a process reads may be in the page cache alone.
+#[test]
+fn the_vote_of_an_open_election_is_stored_again_after_a_restart() {
+    let mut cluster = Cluster::new(Quirks::default());
+    let voter = |cluster: &Cluster| {
+        let is_vote = |event: &Event| matches!(event, Event::VoteStored(vote) if vote.voted_for.is_some());
+        cluster
+            .events
+            .iter()
+            .find(|(_, event)| is_vote(event))
+            .map(|(node, _)| *node)
+    };
+    let end = cluster.now + 30 * SECOND;
+    while voter(&cluster).is_none() && cluster.step(end) {}
+    let first = voter(&cluster).expect("there is an election");
+    BROKERS.into_iter().for_each(|id| cluster.kill(id));
+    cluster.pass(SECOND);
+    cluster.events.clear();
+    cluster.start(first);
+    cluster.pass(SECOND / 10);
+    assert_eq!(voter(&cluster), Some(first));
 }
