@@ -6,10 +6,13 @@ use std::path::{Path, PathBuf};
 
 use syn::spanned::Spanned;
 use syn::visit::{self, Visit};
+use twox_hash::XxHash3_64;
 
 /// One defect that can be switched on.
 #[derive(Clone)]
 pub struct Site {
+    /// Names it by its file, its function and its change: the same while other code changes.
+    pub id: String,
     /// The file, below the sources of the crate.
     pub file: PathBuf,
     /// The line where it begins, from 1.
@@ -24,6 +27,8 @@ pub struct Site {
 enum Defect {
     /// This stands there instead.
     Instead(String),
+    /// Two values are compared by the second operator, not by the first.
+    Boundary([String; 2], [&'static str; 2]),
     /// The condition is never true.
     Never,
     /// The statement is left out.
@@ -46,6 +51,7 @@ fn search(sources: &Path, file: &Path, modules: &Path, sites: &mut Vec<Site>) {
         text: &text,
         sites,
         modules: Vec::new(),
+        function: String::new(),
     };
     finder.visit_file(&parsed);
     for module in finder.modules {
@@ -60,21 +66,31 @@ fn search(sources: &Path, file: &Path, modules: &Path, sites: &mut Vec<Site>) {
 }
 
 /// The text of a file with a switch for each of its sites. None may lie in another. Lines keep their numbers.
-pub fn with_switches(text: &str, sites: &[(usize, &Site)]) -> String {
-    let mut sites = sites.to_vec();
+pub fn with_switches(text: &str, mut sites: Vec<(usize, &Site)>) -> String {
     sites.sort_by_key(|(_, site)| site.range.start);
     let (mut out, mut done) = (String::new(), 0);
     for (number, Site { range, defect, .. }) in sites {
-        let (original, is_on) = (&text[range.clone()], format!("crate::mutant::is_on({number})"));
+        let (original, is_on) = (&text[range.clone()], format!("crate::switch::is_on({number})"));
         out += &text[done..range.start];
-        out += &match defect {
+        let switched = match defect {
             Defect::Instead(other) => format!("(if {is_on} {{ {other} }} else {{ {original} }})"),
-            Defect::Never => format!("!{is_on} && ({original})"),
+            Defect::Boundary([left, right], [good, bad]) => format!(
+                "(match (&({left}), &({right})) {{ (a, b) => crate::switch::choose({number}, a {good} b, a {bad} b) }})"
+            ),
+            Defect::Never => format!("crate::switch::choose({number}, {original}, false)"),
             Defect::LeftOut => format!("if !{is_on} {{ {original} }}"),
         };
+        out += &in_one_line(&switched);
+        out += &"\n".repeat(original.matches('\n').count());
         done = range.end;
     }
     out + &text[done..]
+}
+
+/// Code without its comments and the ends of its lines.
+fn in_one_line(code: &str) -> String {
+    let lines = code.lines().filter_map(|line| line.split("// ").next());
+    lines.flat_map(str::split_whitespace).collect::<Vec<_>>().join(" ")
 }
 
 impl Site {
@@ -96,31 +112,38 @@ struct Finder<'a> {
     sites: &'a mut Vec<Site>,
     /// The modules in files of their own.
     modules: Vec<String>,
+    /// The function that is being searched.
+    function: String,
 }
 
 impl Finder<'_> {
     fn add(&mut self, whole: &impl Spanned, defect: Defect) {
         let range = whole.span().byte_range();
-        // A switch must not move the lines behind it.
-        let code = self.text[range.clone()]
-            .split_whitespace()
-            .collect::<Vec<_>>()
-            .join(" ");
+        let code = in_one_line(&self.text[range.clone()]);
+        // Quirks are defects already, and to keep silent about a fact changes nothing that a node does.
+        if code.contains("quirks") || code.contains(".trace(") {
+            return;
+        }
         let code: String = match code.chars().count() {
             0..70 => code,
             _ => code.chars().take(69).chain(['…']).collect(),
         };
+        let change = match &defect {
+            Defect::Instead(other) => format!("`{code}` is `{}`", in_one_line(other)),
+            Defect::Boundary(_, [_, other]) => format!("`{code}` has `{other}`"),
+            Defect::Never => format!("`{code}` is never true"),
+            Defect::LeftOut => format!("`{code}` is left out"),
+        };
+        let name = format!("{} {} {change}", self.file.display(), self.function);
+        // A function may do the same twice.
+        let mut ids =
+            (0..).map(|nth| format!("{:08x}", XxHash3_64::oneshot(format!("{name} {nth}").as_bytes()) as u32));
+        let id = ids.find(|id| self.sites.iter().all(|site| site.id != *id));
         self.sites.push(Site {
+            id: id.expect("there are more ids than places"),
             file: self.file.to_owned(),
             line: whole.span().start().line,
-            change: match &defect {
-                Defect::Instead(other) => format!(
-                    "`{code}` is `{}`",
-                    other.split_whitespace().collect::<Vec<_>>().join(" ")
-                ),
-                Defect::Never => format!("`{code}` is never true"),
-                Defect::LeftOut => format!("`{code}` is left out"),
-            },
+            change,
             range,
             defect,
         });
@@ -162,12 +185,14 @@ impl<'ast> Visit<'ast> for Finder<'_> {
 
     fn visit_item_fn(&mut self, item: &'ast syn::ItemFn) {
         if !Self::is_for_tests(&item.attrs) && item.sig.constness.is_none() {
+            self.function = item.sig.ident.to_string();
             visit::visit_item_fn(self, item);
         }
     }
 
     fn visit_impl_item_fn(&mut self, item: &'ast syn::ImplItemFn) {
         if !Self::is_for_tests(&item.attrs) && item.sig.constness.is_none() {
+            self.function = item.sig.ident.to_string();
             visit::visit_impl_item_fn(self, item);
         }
     }
@@ -185,23 +210,23 @@ impl<'ast> Visit<'ast> for Finder<'_> {
     fn visit_expr_binary(&mut self, binary: &'ast syn::ExprBinary) {
         use syn::BinOp::{Add, And, Eq, Ge, Gt, Le, Lt, Ne, Or};
         let (left, right) = (self.text_of(&binary.left), self.text_of(&binary.right));
-        let is_let = |side: &syn::Expr| matches!(side, syn::Expr::Let(_)) || has_let(side);
-        let other = match binary.op {
-            _ if is_let(&binary.left) || is_let(&binary.right) => None,
-            Lt(_) => Some("<="),
-            Le(_) => Some("<"),
-            Gt(_) => Some(">="),
-            Ge(_) => Some(">"),
-            Eq(_) => Some("!="),
-            Ne(_) => Some("=="),
-            And(_) => Some("||"),
-            Or(_) => Some("&&"),
+        let boundary = |operators| Some(Defect::Boundary([left.to_owned(), right.to_owned()], operators));
+        let instead = |operator| Some(Defect::Instead(format!("{left} {operator} {right}")));
+        let defect = match binary.op {
+            _ if has_let(&binary.left) || has_let(&binary.right) => None,
+            Lt(_) => boundary(["<", "<="]),
+            Le(_) => boundary(["<=", "<"]),
+            Gt(_) => boundary([">", ">="]),
+            Ge(_) => boundary([">=", ">"]),
+            Eq(_) => instead("!="),
+            Ne(_) => instead("=="),
+            And(_) => instead("||"),
+            Or(_) => instead("&&"),
+            Add(_) if matches!(*binary.right, syn::Expr::Lit(_)) => Some(Defect::Instead(left.to_owned())),
             _ => None,
         };
-        if let Some(other) = other {
-            self.add(binary, Defect::Instead(format!("{left} {other} {right}")));
-        } else if let (Add(_), syn::Expr::Lit(_)) = (&binary.op, &*binary.right) {
-            self.add(binary, Defect::Instead(left.to_owned()));
+        if let Some(defect) = defect {
+            self.add(binary, defect);
         }
         visit::visit_expr_binary(self, binary);
     }
