@@ -45,6 +45,7 @@ impl Partition {
         replica.moved = (scene.at.time, Offset::ZERO);
         replica.past.clear();
         replica.active = None;
+        replica.pass.1.clear();
         replica.high_watermark = Offset::ZERO;
         replica.epoch = LeaderEpoch::NONE;
         replica.partition_epoch = PartitionEpoch(-1);
@@ -254,6 +255,7 @@ impl Partition {
         }
         let stay = replica.mirror.truncate(to);
         replica.active = None;
+        replica.pass.1.clear();
         replica.mirror.start = replica.mirror.start.min(to);
         replica.high_watermark = replica.high_watermark.min(to);
         self.notes

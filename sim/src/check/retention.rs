@@ -165,7 +165,8 @@ impl Partition {
             }
             let kept = &mirror.kept()[..count_below(mirror.kept(), known)];
             let (oldest_segment, others) = kept.split_at(count_below(kept, end));
-            if oldest_segment.is_empty() {
+            // A cut may just have taken the younger records of the active segment.
+            if oldest_segment.is_empty() || replica.active.is_none() && end == mirror.end() {
                 continue;
             }
             let is_old = |keeps: u64| {

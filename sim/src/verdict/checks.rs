@@ -78,7 +78,7 @@ checks! {
     StaleOwnerCommit = "stale-owner-commit": "a commit was taken from a member or generation that was not current, or of a partition that another member owned by then",
         allowed "the coordinator's log lost committed records, and the contract allows that loss";
     OverlappingOwners = "overlapping-owners": "two live members of a group owned one partition at once",
-        allowed "a member that the coordinator removed has not learned of it yet; the coordinator's log lost committed records, and the contract allows that loss";
+        allowed "a member that the coordinator removed has not learned of it yet; a static member has missed a rebalance; the coordinator's log lost committed records, and the contract allows that loss";
     UnexplainedReset = "unexplained-reset": "a consumer's position jumped to the beginning or the end without a true cause";
     Reprocessed = "reprocessed": "a record was processed twice",
         allowed "at least once: its owner crashed, lost the partition, or went back to an earlier position before the commit; the position had expired";

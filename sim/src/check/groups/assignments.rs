@@ -14,6 +14,8 @@ use crate::verdict::Check;
 #[derive(Default)]
 pub(super) struct Assignments {
     leaders: SortedMap<NodeId, JoinGroupResponse>,
+    /// The generation that each static member has joined last.
+    static_joins: SortedMap<NodeId, GroupEpoch>,
     /// The last assignment.
     last: (GroupEpoch, SortedMap<MemberId, Partitions>),
     /// The generations in which a partition that a member claimed was given to nobody.
@@ -33,6 +35,11 @@ pub(super) struct Share {
 }
 
 impl Assignments {
+    /// Whether a node is a static member that has not joined this generation.
+    pub fn has_missed(&self, node: NodeId, generation: GroupEpoch) -> bool {
+        self.static_joins.get(&node).is_some_and(|joined| *joined < generation)
+    }
+
     /// A classic member gets the answer to its join.
     pub fn joined(
         &mut self,
@@ -50,6 +57,9 @@ impl Assignments {
             scene.violation(Check::G7, shape, notes, || {
                 format!("{member} joined group {} without {chosen}", join.group)
             });
+        }
+        if join.instance.is_some() {
+            self.static_joins.insert(scene.node, answer.generation);
         }
         if !answer.members.is_empty() && !answer.skip_assignment {
             self.leaders.insert(scene.node, answer.clone());

@@ -84,6 +84,7 @@ pub(super) fn assigned(scene: &mut Scene<'_>, model: &Model, group: &mut Group, 
         lanes,
         notes,
         log,
+        assignments,
         ..
     } = group;
     owners.began.get_or_insert(scene.at);
@@ -101,13 +102,17 @@ pub(super) fn assigned(scene: &mut Scene<'_>, model: &Model, group: &mut Group, 
         let owners = owners.owners.entry(*partition).or_default();
         owners.retain(|owner| owner.node != scene.node && owner.is_alive(scene.nodes));
         for other in owners.iter() {
-            let (ruling, shape) = match members.removal(&other.member) {
+            let (ruling, shape) = match members.removal(&other.member).or_else(|| members.removal(member)) {
                 Some(cause) => (
                     Ruling::Allowed(format!(
                         "a member that the coordinator removed ({}) owns what it owned until it learns of it",
                         words::removal(cause)
                     )),
                     "a member that was removed has not learned of it yet",
+                ),
+                None if assignments.has_missed(other.node, *epoch) => (
+                    Ruling::Allowed("a static member that misses a rebalance stays, and owns what it owned".to_owned()),
+                    "a static member has not learned of a rebalance yet",
                 ),
                 None => (
                     log.forgotten(model, other.since, scene.at),

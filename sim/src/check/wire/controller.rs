@@ -24,6 +24,8 @@ pub(in crate::check) struct Heartbeats {
     leaving: SortedSet<BrokerEpoch>,
     /// The registration in which each broker speaks, and whether it has heard that it is not fenced in that.
     known: SortedMap<NodeId, (BrokerEpoch, bool)>,
+    /// The registrations that have gone on after they heard that.
+    started: SortedSet<BrokerEpoch>,
     /// When each broker last sent proposals for ISRs.
     proposed: SortedMap<NodeId, SimTime>,
 }
@@ -41,6 +43,9 @@ impl Heartbeats {
             .entry(heartbeat.broker)
             .or_insert((heartbeat.broker_epoch, false));
         *known = (heartbeat.broker_epoch, *known == (heartbeat.broker_epoch, true));
+        if known.1 {
+            self.started.insert(heartbeat.broker_epoch);
+        }
         if heartbeat.want_shut_down {
             self.leaving.insert(heartbeat.broker_epoch);
         }
@@ -90,9 +95,11 @@ impl Heartbeats {
         }
     }
 
-    /// Whether a broker has yet to hear that it is not fenced.
+    /// Whether a broker has yet to hear that it is not fenced, or may have heard it only as it was ending.
     pub fn is_starting(&self, broker: NodeId) -> bool {
-        self.known.get(&broker).is_some_and(|(_, is_unfenced)| !is_unfenced)
+        self.known
+            .get(&broker)
+            .is_some_and(|(epoch, _)| !self.started.contains(epoch))
     }
 
     /// Whether a registration has asked to be let go.

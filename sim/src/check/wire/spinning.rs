@@ -36,6 +36,8 @@ pub(super) fn is_fruitless(now: SimTime, exchange: &Exchange, response: &Respons
                 && fetch.min_bytes > 0
                 && now.since(exchange.sent) < fetch.max_wait
         }
+        // A broker that starts asks every 10 ms until it has caught up.
+        (_, Response::BrokerHeartbeat(answer)) if answer.error.is_ok() && answer.is_fenced => false,
         // Programs decide how often these come, or a broker passes them on for others.
         (_, Response::Produce(_) | Response::OffsetCommit(_) | Response::CreateTopics(_)) => false,
         (
