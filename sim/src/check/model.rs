@@ -608,10 +608,14 @@ impl Model {
         {
             return place;
         }
-        let topic = self.ids.get(&id.topic).map(|index| (*index, &self.topics[*index]));
-        let place = *self.places.entry(id).or_insert_with(|| {
+        let place = self.place_of(id).unwrap_or_else(|| {
+            let topic = self.ids.get(&id.topic).map(|index| (*index, &self.topics[*index]));
+            let first = self.place_of(TopicPartition::new(id.topic, 0));
             let mut partition = Partition::new(id, topic, &self.config);
             partition.fetch_wait_max += self.round_trips;
+            // A client may name a partition of a deleted topic that only its successor has.
+            partition.deleted = first.and_then(|first| self.partitions[first].deleted);
+            self.places.insert(id, self.partitions.len());
             self.partitions.push(partition);
             self.partitions.len() - 1
         });

@@ -98,7 +98,8 @@ impl Partition {
         {
             leading.pace.due = None;
             let high_watermark = replica.high_watermark;
-            if high_watermark < due {
+            // A replica that was proposed in that very step is waited for, too.
+            if high_watermark < due && leading.proposal.is_none_or(|proposal| proposal.at.step != step) {
                 self.report_stall(scene, slot, due);
             }
         }
