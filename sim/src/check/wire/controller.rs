@@ -122,7 +122,15 @@ impl Heartbeats {
                 if answer.is_fenced {
                     return;
                 }
-                self.taken.insert(asked.broker, (link.server, asked.broker_epoch, sent));
+                // One that was held back may be answered together with its successor.
+                let taken = self
+                    .taken
+                    .entry(asked.broker)
+                    .or_insert((link.server, asked.broker_epoch, sent));
+                if taken.2 > sent {
+                    return;
+                }
+                *taken = (link.server, asked.broker_epoch, sent);
                 let is_behind = asked.current_metadata_offset.0 <= asked.broker_epoch.0;
                 let is_first = model
                     .brokers
