@@ -499,6 +499,8 @@ pub enum Effect {
     },
     /// Clocks are wrong.
     WrongClock,
+    /// Clients get metadata that lacks a topic.
+    WrongMetadata,
 }
 
 /// Digests of what a record holds, made in one pass.

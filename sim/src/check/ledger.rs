@@ -36,6 +36,8 @@ pub(super) struct Ledger {
     pub keys: Option<Keys>,
     /// Leaders of lower epochs do not decide any more: a later one began without what they had committed.
     pub floor: LeaderEpoch,
+    /// Takes what those still commit, if the later one lacked nothing: an empty version, and the ruling on what comes into it.
+    abandoned: Option<(Version, Ruling)>,
 }
 
 /// How a batch was committed.
@@ -159,20 +161,46 @@ impl Ledger {
         }
         self.numbering = Numbering::replay(self.batches.iter().filter_map(|batch| batch.numbered));
         self.floor = self.floor.max(epoch);
+        self.abandoned = None;
     }
 
-    /// A deposed leader that does not know it yet committed the batch of this index after the loss: it belongs to
-    /// what was lost, under the same ruling.
-    pub fn freeze_lost(&mut self, index: usize, batch: Batch, content: Option<&RecordBatch>) {
+    /// A leader from outside the ISR begins, and has all that is committed so far. Its predecessor may go on without it.
+    pub fn abandon(&mut self, ruling: Ruling, at: At, epoch: LeaderEpoch) {
+        let version = Version {
+            first: self.batches.len(),
+            base: self.end(),
+            batches: Vec::new(),
+            rulings: Vec::new(),
+            records: Vec::new(),
+            commits: Vec::new(),
+            at,
+            notes: Vec::new(),
+        };
+        self.abandoned = Some((version, ruling));
+        self.floor = self.floor.max(epoch);
+    }
+
+    /// The index of the next batch that a deposed leader can commit.
+    pub fn next_lost(&self) -> usize {
+        let newest = self
+            .abandoned
+            .as_ref()
+            .map(|(version, _)| version)
+            .or(self.versions.last());
+        newest.map_or(self.batches.len(), |version| version.first + version.batches.len())
+    }
+
+    /// A deposed leader that does not know it yet committed that batch after the loss: it belongs to what was lost, under the
+    /// same ruling.
+    pub fn freeze_lost(&mut self, batch: Batch, content: Option<&RecordBatch>) {
+        let (begun, ruling) = self.abandoned.take().unzip();
+        self.versions.extend(begun);
         let Some(version) = self.versions.last_mut() else {
             return;
         };
-        let Some(ruling) = version.rulings.last().cloned() else {
+        let Some(ruling) = ruling.or_else(|| version.rulings.last().cloned()) else {
             return;
         };
-        if index != version.first + version.batches.len() {
-            return;
-        }
         version
             .records
             .resize((batch.base.0 - version.base.0) as usize, Committed::gap(batch.epoch));

@@ -36,9 +36,9 @@ impl Partition {
         let ended = scene.nodes.end_of_run(scene.node, life).unwrap_or_default();
         let was_stopped = scene.nodes.was_stopped(scene.node) && life + 1 == scene.nodes.life(scene.node);
         let lost = storage::recovered(scene, &self.label, &mut self.notes, &mut replica.mirror, found);
-        // The last checkpoint is written a moment before the process ends.
+        // The last checkpoint is written a moment before the process ends, unless its disk is slow.
         let before = SimTime(ended.0.saturating_sub(1_000_000_000));
-        replica.checkpointed = match was_stopped && !has_new_folder {
+        replica.checkpointed = match was_stopped && !has_new_folder && !scene.nodes.was_congested(before) {
             true => replica.high_watermark_at(before),
             false => Offset::ZERO,
         };

@@ -236,6 +236,14 @@ impl Mirror {
         self.segments.contains(&offset)
     }
 
+    /// The batches of the oldest segment that it still has, with those before the log's start.
+    pub fn oldest_segment(&self) -> &[Batch] {
+        let base = self.segments.iter().filter(|base| **base <= self.start).max();
+        let [first, next] =
+            [base.copied().unwrap_or(Offset::ZERO), self.oldest_end()].map(|offset| count_below(&self.batches, offset));
+        &self.batches[first..next]
+    }
+
     /// Where the oldest segment ends that it still has.
     pub fn oldest_end(&self) -> Offset {
         let later = self.segments.iter().filter(|base| **base > self.start);

@@ -272,7 +272,7 @@ impl Nodes {
         let is_harmless = |fault: &Fault| match fault.effect {
             Effect::IdleProgram => true,
             Effect::Isolation => cut_off,
-            Effect::Disturbance | Effect::VanishedMessages { .. } | Effect::WrongClock => false,
+            Effect::Disturbance | Effect::VanishedMessages { .. } | Effect::WrongClock | Effect::WrongMetadata => false,
         };
         let is_steady = self.open_faults().all(is_harmless) && !self.had_wrong_clocks();
         is_steady.then(|| Duration::from_nanos(now.0.saturating_sub(self.disturbed_at.0)))
@@ -291,6 +291,11 @@ impl Nodes {
             _ => false,
         };
         self.faults.iter().any(is_about)
+    }
+
+    /// Whether a fault ever hid a topic from clients.
+    pub fn had_wrong_metadata(&self) -> bool {
+        self.faults.iter().any(|fault| fault.effect == Effect::WrongMetadata)
     }
 
     /// Whether a fault ever set a clock wrong.

@@ -79,7 +79,9 @@ impl Resends {
         }
         let slowest_clock = if scene.nodes.had_wrong_clocks() { 2 } else { 1 };
         let timeout = promise.within;
-        if tried <= timeout * slowest_clock + LATE {
+        // Who has stood still sends what is ready before it looks at its timers, as Kafka's sender does.
+        let has_just_woken = !scene.nodes.was_awake(scene.node, scene.at.time, scene.at.time);
+        if tried <= timeout * slowest_clock + LATE || has_just_woken {
             return;
         }
         let node = scene.name();

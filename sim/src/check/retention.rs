@@ -170,7 +170,8 @@ impl Partition {
                 continue;
             }
             let is_old = |keeps: u64| {
-                oldest_segment
+                mirror
+                    .oldest_segment()
                     .iter()
                     .rev()
                     .all(|batch| batch.timestamp.0 < oldest.saturating_sub_unsigned(keeps))

@@ -133,6 +133,9 @@ impl Partition {
     fn judge_new_leader(&mut self, scene: &mut Scene<'_>, slot: usize, epoch: LeaderEpoch) {
         let held = self.replicas[slot].mirror.common(&self.ledger.batches);
         if held == self.ledger.batches.len() {
+            if self.unclean_pending && self.promise.unclean_election {
+                self.ledger.abandon(blame::Clause::Unclean.into(), scene.at, epoch);
+            }
             return;
         }
         let lost = self.ledger.batches[held..].iter().zip(&self.ledger.commits[held..]);

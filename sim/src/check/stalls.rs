@@ -190,7 +190,8 @@ impl Look<'_, '_> {
     fn works(&self, partition: &Partition) -> bool {
         let serves =
             |slot: usize| partition.is_live(slot, self.scene.nodes) && self.serves(partition.replicas[slot].node);
-        partition.works_for(self.scene).is_some()
+        partition.deleted.is_none()
+            && partition.works_for(self.scene).is_some()
             && partition
                 .state
                 .as_ref()

@@ -270,13 +270,20 @@ impl Partition {
     /// A leader that does not know yet that it was deposed with a loss goes on committing what is lost already.
     fn commit_lost(&mut self, slot: usize, to: Offset) {
         let mirror = &self.replicas[slot].mirror;
-        for (index, batch) in mirror.batches().iter().enumerate().skip(self.ledger.batches.len()) {
+        if let Some(last) = self.ledger.next_lost().checked_sub(1) {
+            let was_committed = mirror
+                .batches()
+                .get(last)
+                .is_some_and(|batch| self.ledger.was_committed(last, batch));
+            if !was_committed && !mirror.shares(&self.ledger.batches, last + 1) {
+                return;
+            }
+        }
+        for (index, batch) in mirror.batches().iter().enumerate().skip(self.ledger.next_lost()) {
             if batch.next > to {
                 break;
             }
-            if !self.ledger.was_committed(index, batch) {
-                self.ledger.freeze_lost(index, *batch, mirror.records(index));
-            }
+            self.ledger.freeze_lost(*batch, mirror.records(index));
         }
     }
 

@@ -10,6 +10,7 @@ use super::{
     Applied, Drawn, Entry, Fate, Fault, FaultKind, Filter, Node, Objection, Passing, Primitives, Surroundings, Target,
     Victims, target,
 };
+use crate::history::Effect;
 use crate::toml_file::keys::{Default::*, Section, Type, key};
 use crate::toml_file::reader;
 use crate::toml_file::writer::text;
@@ -72,6 +73,10 @@ impl FaultKind for OmitTopic {
 
     fn problems(&self, _: Duration, scenario: &Surroundings) -> Vec<Objection> {
         Objection::of("omit_topic.topic", scenario.topic_exists(&self.topic))
+    }
+
+    fn effect(&self, _: &dyn Primitives) -> Effect {
+        Effect::WrongMetadata
     }
 
     fn apply(&self, world: &mut dyn Primitives) -> Applied {

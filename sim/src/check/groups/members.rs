@@ -477,7 +477,8 @@ fn check_forgotten(
     epoch: GroupEpoch,
 ) {
     let (before, known) = &group.members.shared;
-    if !members.is_subset(before) {
+    // A classic leader assigns what its metadata has.
+    if !members.is_subset(before) || group.members.is_classic && scene.nodes.had_wrong_metadata() {
         return;
     }
     for topic in known.iter().filter(|topic| !topics.contains(topic)) {

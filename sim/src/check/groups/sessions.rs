@@ -24,6 +24,8 @@ pub(super) struct Member {
     spoke: SimTime,
     /// Which coordinator last renewed it for certain, and when the request was sent.
     renewed: Option<(NodeId, SimTime)>,
+    /// The generation that it was last answered to have joined.
+    joined: Option<GroupEpoch>,
     /// It speaks the classic protocol, has its assignment, and has not been asked for more.
     is_synced: bool,
     /// It speaks the consumer protocol, and subscribes to these by their names.
@@ -116,6 +118,13 @@ impl Groups {
             Request::JoinGroup(join) => (member.timeout, member.is_synced) = (join.session_timeout, false),
             Request::SyncGroup(_) => member.is_synced = error.is_ok() && member.spoke == sent,
             _ => member.is_synced &= error.is_ok(),
+        }
+        // An answer that is only repeated renews nothing.
+        if let Response::JoinGroup(answer) = response
+            && error.is_ok()
+            && member.joined.replace(answer.generation) == Some(answer.generation)
+        {
+            return;
         }
         if error.is_ok() || error == ErrorCode::RebalanceInProgress && matches!(request, Request::Heartbeat(_)) {
             member.renewed = Some((coordinator, sent));

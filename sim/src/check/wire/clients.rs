@@ -36,6 +36,8 @@ pub(in crate::check) struct Consumer {
     pub config: Arc<ConsumerConfig>,
     /// When its next heartbeat is due, if all has been well since the answer to its last.
     pub heartbeat_due: Option<SimTime>,
+    /// The last that it said to its coordinator was that it leaves.
+    is_leaving: bool,
     /// How many commits have not ended, and since when there have been any.
     committing: (u32, SimTime),
     /// What its program owns, by what it has been notified of.
@@ -84,6 +86,7 @@ impl Libraries {
             Consumer {
                 config: Arc::clone(config),
                 heartbeat_due: None,
+                is_leaving: false,
                 committing: Default::default(),
                 owned: SortedSet::new(),
             },
@@ -156,7 +159,9 @@ impl Libraries {
             _ if response.errors().is_empty() => return,
             _ => None,
         };
-        consumer.heartbeat_due = interval.map(|interval| scene.at.time + interval);
+        consumer.heartbeat_due = interval
+            .filter(|_| !consumer.is_leaving)
+            .map(|interval| scene.at.time + interval);
     }
 
     /// A client has closed a connection, or lost it. It does not give up on records before their time.
@@ -317,6 +322,10 @@ impl Consumer {
             Request::Heartbeat(_) | Request::ConsumerGroupHeartbeat(_) | Request::JoinGroup(_) | Request::LeaveGroup(_)
         ) {
             self.heartbeat_due = None;
+            self.is_leaving = match request {
+                Request::ConsumerGroupHeartbeat(body) => body.member_epoch < GroupEpoch::ZERO,
+                _ => matches!(request, Request::LeaveGroup(_)),
+            };
         }
         let poll_interval = || millis(config.max_poll_interval_ms);
         let instance = match request {
