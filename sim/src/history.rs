@@ -129,6 +129,8 @@ pub enum What {
     SendFailed(SendFailed),
     /// The send may have taken effect, or may still.
     SendUnknown(SendUnknown),
+    /// All sends of a producer have ended, and it still counts so many bytes of `buffer.memory` as used.
+    BufferHeld(u64),
     /// A producer was opened with these settings.
     ProducerOpened(Arc<ProducerConfig>),
     /// A consumer was opened with these settings.
@@ -583,7 +585,9 @@ pub enum Traffic<'a> {
     Closed,
     /// Its client learns that it is broken.
     Lost,
-    /// Its server closes it, or learns that it is gone.
+    /// Its server closes it.
+    HungUp,
+    /// Its server learns that it is gone.
     Abandoned,
 }
 
@@ -600,7 +604,7 @@ impl Traffic<'_> {
             Traffic::Answered(_, Response::Fetch(body)) => {
                 body.error.is_ok() && body.partitions.iter().all(|of| of.error.is_ok())
             }
-            Traffic::Answered(..) | Traffic::Opened | Traffic::Closed | Traffic::Lost => false,
+            Traffic::Answered(..) | Traffic::Opened | Traffic::Closed | Traffic::Lost | Traffic::HungUp => false,
         }
     }
 }

@@ -298,6 +298,7 @@ impl Observer for Metrics {
             What::ProducerOpened(_)
             | What::ConsumerOpened(_)
             | What::ConsumerClosed(_)
+            | What::BufferHeld(_)
             | What::Notified(_)
             | What::ConsumerFailed(_)
             | What::SendFailed(_)

@@ -37,7 +37,8 @@ facts! {
     Event::LogStartRaised(_) => "a follower deleted what its leader had deleted",
     Event::Truncated(fact) if fact.cause == TruncationCause::DivergingEpoch => "a follower cut what its leader does not have",
     Event::Truncated(fact) if fact.cause == TruncationCause::OutOfRange => "a follower began its log anew",
-    Event::Truncated(_) => "a follower cut its log to the high watermark",
+    Event::Truncated(_) => "a follower cut its log to the high watermark (only a quirk does)",
+    Event::LogStateRebuilt(_) => "a log that was cut rebuilt its epochs and producers",
     Event::Flushed(_) => "a log was flushed",
     Event::LogWentOffline(_) => "a log went offline",
 
@@ -64,6 +65,8 @@ facts! {
     Event::QuorumRoleChanged(fact) if fact.role == QuorumRole::Candidate => "a voter stood for election",
     Event::QuorumRoleChanged(fact) if fact.role == QuorumRole::Leader => "a voter won an election",
     Event::QuorumRoleChanged(_) => "a quorum leader resigned",
+    Event::VoteRecovered(fact) if fact.voted_for.is_some() => "a voter started with a vote that it had given",
+    Event::VoteRecovered(_) => "a node started without a vote",
     Event::VoteStored(_) => "a vote was stored",
     Event::VoteGranted(_) => "a vote was granted",
     Event::MetadataApplied(_) => "metadata was applied",

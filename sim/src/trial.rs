@@ -339,7 +339,7 @@ impl Observer for Watch {
 fn standard_checks(scenario: &Scenario, own: &[OwnProgram]) -> Checks {
     let mut judged = scenario.clone();
     judged.workers.extend(own.iter().filter_map(OwnProgram::promise));
-    Checks::new(&judged, &world::names_with(scenario, own))
+    Checks::new(&judged, &world::names_with(scenario, own)).with_own_programs(!own.is_empty())
 }
 
 /// The group of programs that each client node is of.

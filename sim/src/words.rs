@@ -211,6 +211,12 @@ impl Words<'_> {
                 partition,
                 low_watermark,
             }) => format!("answered that {} has no records below {low_watermark}", of(partition)),
+            Event::LogStateRebuilt(fact) => format!(
+                "knows {} leader epochs and {} producers of what is left",
+                fact.log.epochs.len(),
+                fact.log.producers.len()
+            ),
+            Event::VoteRecovered(fact) => format!("read its vote in epoch {} of the quorum", fact.epoch),
             Event::QuorumRoleChanged(trace::QuorumRoleChanged { role, epoch, leader }) => {
                 let leader = leader.map(|leader| format!(", whose leader is {}", self.0.node(leader)));
                 format!(

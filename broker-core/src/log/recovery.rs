@@ -32,6 +32,25 @@ pub struct LogFiles {
     pub indexes: SortedMap<Offset, SegmentIndex>,
 }
 
+impl LogFiles {
+    /// Removes all segments if the one is missing with which the log begins. A power loss may keep the name of a file and not that of
+    /// an older one, and a replica that went on with the rest would count as having the records before.
+    pub fn remove_behind_gap(&mut self, ctx: &mut Context<'_>, partition: TopicPartition) {
+        let begins = Beginning::decode(&self.beginning).map_or(Offset::ZERO, |(beginning, _)| beginning.base);
+        if self.segments.iter().any(|(base_offset, _)| *base_offset == begins) {
+            return;
+        }
+        for (base_offset, _) in self.segments.extract_if(.., |(base_offset, _)| *base_offset > begins) {
+            ctx.out.disk(DiskOp::Remove {
+                file: FileName::Segment { partition, base_offset },
+            });
+            ctx.out.disk(DiskOp::Remove {
+                file: index::file(partition, base_offset),
+            });
+        }
+    }
+}
+
 impl From<Vec<(Offset, Bytes)>> for LogFiles {
     fn from(segments: Vec<(Offset, Bytes)>) -> LogFiles {
         LogFiles {

@@ -16,7 +16,7 @@ use super::segment::Segment;
 use crate::disk::{DiskOp, FileName, OpId};
 use crate::machine::Context;
 use crate::trace::{self, Event, ReplicaRole, StartCause};
-use crate::types::Offset;
+use crate::types::{LeaderEpoch, Offset};
 
 /// The files of segments that a log has no more.
 #[derive(Clone, Debug, Default)]
@@ -75,6 +75,12 @@ impl Log {
             self.start_at(ctx, to, cause);
             self.write_beginning(ctx);
         }
+    }
+
+    /// The leader epoch of the last batch of the segments that were deleted.
+    #[must_use]
+    pub fn deleted_epoch(&self) -> Option<LeaderEpoch> {
+        self.beginning.epoch
     }
 
     /// How many of the oldest segments are `due`, by the segment and the offset at which it ends, and wholly committed. The
@@ -150,7 +156,7 @@ impl Log {
         self.deleted.durable = Some((written, self.deleted.files.len()));
     }
 
-    fn write_beginning(&mut self, ctx: &mut Context<'_>) -> OpId {
+    pub(super) fn write_beginning(&mut self, ctx: &mut Context<'_>) -> OpId {
         self.deleted.has_beginning = true;
         ctx.out.disk(DiskOp::Replace {
             file: self.beginning_file(),

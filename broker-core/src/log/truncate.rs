@@ -42,6 +42,10 @@ impl Log {
             self.cut(ctx, to);
         }
         self.state_truncated(ctx, leader_epoch, cause);
+        ctx.out.trace(Event::LogStateRebuilt(trace::LogStateRebuilt {
+            partition: self.partition,
+            log: self.state(),
+        }));
         None
     }
 
@@ -79,14 +83,14 @@ impl Log {
         self.cuts = cuts;
         if start > Offset::ZERO {
             self.name_end(ctx);
-            let file = self.active().file(self.partition);
-            ctx.out.disk(DiskOp::Sync { file });
+            self.beginning.base = start;
+            self.write_beginning(ctx);
         }
     }
 
     fn cut(&mut self, ctx: &mut Context<'_>, to: Offset) {
         self.cuts += 1;
-        self.cleaned_end = self.cleaned_end.min(to);
+
         // The next segment may get the name of one of them.
         self.remove_merged(ctx);
         let mut dropped = ProducerStates::default();
@@ -104,6 +108,8 @@ impl Log {
         let had_producers = dropped != ProducerStates::default() || cut.iter().any(BatchEntry::has_producer);
         let end = self.log_end_offset();
         self.forget_flushes_behind(end);
+        // That may be far below `to`: the cleaner makes one batch of many.
+        self.cleaned_end = self.cleaned_end.min(end);
         if is_cut {
             self.remove_index(ctx, self.active().base_offset);
             ctx.out.disk(DiskOp::Truncate {

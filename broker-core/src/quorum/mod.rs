@@ -175,6 +175,9 @@ impl Quorum {
             deadline: None,
             log,
         };
+        let ElectionState { epoch, voted_for } = election;
+        ctx.out
+            .trace(Event::VoteRecovered(trace::VoteRecovered { epoch, voted_for }));
         // The last run may have ended with its vote in the page cache alone, and this one may give it again. An entry of that
         // epoch shows that the election is over.
         if election.voted_for.is_some() && quorum.log.latest_epoch() < Some(election.epoch) {

@@ -227,7 +227,7 @@ impl Replicas {
         let before = partition.high_watermark();
         match (answer.error, answer.diverging_epoch) {
             (ErrorCode::None, Some(diverging)) => {
-                let first = partition.truncate_at_divergence(ctx, diverging);
+                let first = partition.truncate_at_divergence(ctx, diverging, answer.log_start_offset);
                 self.after_cut(ctx, answer.partition, before, first)
             }
             (ErrorCode::None, None) => {
@@ -244,7 +244,7 @@ impl Replicas {
                 true
             }
             (ErrorCode::OffsetOutOfRange, _) if answer.high_watermark < offset => {
-                let first = partition.truncate_to_leader(ctx, answer.high_watermark);
+                let first = partition.truncate_to_leader(ctx, answer);
                 self.after_cut(ctx, answer.partition, before, first)
             }
             _ => false,

@@ -257,7 +257,10 @@ impl Replicas {
         let log_config = LogConfig::of_topic(config, self.config.log_tail_cache_bytes, self.quirks);
         let log = match self.take_found(ctx, id) {
             None => Log::new(id, log_config, Offset::ZERO),
-            Some(files) => Log::recover(id, log_config, files).repair(ctx),
+            Some(mut files) => {
+                files.remove_behind_gap(ctx, id);
+                Log::recover(id, log_config, files).repair(ctx)
+            }
         };
         let checkpoint = self.checkpoint.remove(&id).unwrap_or(Offset::ZERO);
         if checkpoint > log.log_end_offset() {

@@ -415,24 +415,40 @@ impl Partition {
 
     /// Cuts a follower's log where the leader's answer says that the two part (KIP-595; Kafka
     /// `AbstractFetcherThread.getOffsetTruncationState`). `Some` says what to read first.
-    pub fn truncate_at_divergence(&mut self, ctx: &mut Context<'_>, diverging: EpochEndOffset) -> Option<FileRead> {
+    pub fn truncate_at_divergence(
+        &mut self,
+        ctx: &mut Context<'_>,
+        diverging: EpochEndOffset,
+        leader_start: Offset,
+    ) -> Option<FileRead> {
         let own_end = match self.log.end_offset_for(diverging.leader_epoch) {
             // The leader's epoch is unknown here: cut to where the largest lower epoch ends, and ask again.
             Some(own) => own.end_offset,
             None => self.log.log_start_offset(),
         };
-        // After a loss they may part before this log starts: then it starts anew there.
+        // After a loss they may part before this log starts: then it starts anew, with all that the leader has.
         let start = self.log.log_start_offset();
         match own_end.max(start).min(diverging.end_offset) {
-            to if to < start => self.truncate(ctx, to, TruncationCause::OutOfRange),
+            to if to < start || self.log.deleted_epoch() > Some(diverging.leader_epoch) && leader_start < start => {
+                self.truncate(ctx, to.min(leader_start), TruncationCause::OutOfRange)
+            }
+            // The leader cannot say whether they part in what it has deleted.
+            to if start < to && to <= leader_start => {
+                self.restart_at(ctx, leader_start);
+                None
+            }
             to => self.truncate(ctx, to, TruncationCause::DivergingEpoch),
         }
     }
 
     /// The leader's log ends before this one, and no epochs say where they part: cut to what the leader has committed. `Some` says
     /// what to read first.
-    pub fn truncate_to_leader(&mut self, ctx: &mut Context<'_>, leader_high_watermark: Offset) -> Option<FileRead> {
-        self.truncate(ctx, leader_high_watermark, TruncationCause::OutOfRange)
+    pub fn truncate_to_leader(&mut self, ctx: &mut Context<'_>, answer: &FetchPartitionResponse) -> Option<FileRead> {
+        let to = match answer.high_watermark <= self.log.log_start_offset() {
+            true => answer.log_start_offset,
+            false => answer.high_watermark,
+        };
+        self.truncate(ctx, to, TruncationCause::OutOfRange)
     }
 
     /// The leader's log begins after the end of this one.
@@ -616,8 +632,34 @@ mod tests {
     use crate::types::TopicId;
 
     #[test]
+    fn a_log_that_may_part_from_its_leader_in_what_that_has_deleted_starts_anew() {
+        for (leader_start, start) in [(2, 0), (3, 3)] {
+            let (mut rng, mut out) = (Random::new(1, "partition"), Outbox::default());
+            let mut ctx = Context::new(Now::at(Instant(0)), &mut rng, &mut out);
+            let id = TopicPartition::new(TopicId(100), 0);
+            let mut log = Log::new(id, LogConfig::PLAIN, Offset::ZERO);
+            for _ in 0..5 {
+                let mut batch = crate::protocol::BatchBuilder::new();
+                batch.push(ctx.wall, None, None, &[]);
+                log.append_as_leader(&mut ctx, &batch.build(), LeaderEpoch(0))
+                    .expect("it is taken");
+            }
+            let mut partition = Partition::new(id, TopicConfig::default(), Quirks::NONE, log, Offset(5));
+            let diverging = EpochEndOffset {
+                leader_epoch: LeaderEpoch(0),
+                end_offset: Offset(3),
+            };
+            partition.truncate_at_divergence(&mut ctx, diverging, Offset(leader_start));
+            assert_eq!(
+                (partition.log.log_start_offset(), partition.log.log_end_offset()),
+                (Offset(start), Offset(3))
+            );
+        }
+    }
+
+    #[test]
     fn a_log_that_parts_from_its_leader_before_its_start_starts_anew() {
-        for (parts_at, start) in [(18, 18), (20, 20), (25, 20)] {
+        for (parts_at, start) in [(18, 5), (20, 20), (25, 20)] {
             let (mut rng, mut out) = (Random::new(1, "partition"), Outbox::default());
             let mut ctx = Context::new(Now::at(Instant(0)), &mut rng, &mut out);
             let (id, config) = (TopicPartition::new(TopicId(100), 0), TopicConfig::default());
@@ -629,6 +671,7 @@ mod tests {
                     leader_epoch: LeaderEpoch(0),
                     end_offset: Offset(parts_at),
                 },
+                Offset(5),
             );
             assert_eq!(
                 (partition.log.log_start_offset(), partition.high_watermark),

@@ -176,3 +176,12 @@ pub struct ProducerState {
     /// How many of its last batches would be recognised.
     pub batches: u32,
 }
+
+/// What a log knows of its epochs and producers after a cut.
+#[derive(Clone, PartialEq, Eq, Debug, Hash)]
+pub struct LogStateRebuilt {
+    /// Which log.
+    pub partition: TopicPartition,
+    /// What it knows.
+    pub log: LogState,
+}

@@ -20,11 +20,11 @@ pub use group::{
     OffsetsFetched, RemovalCause,
 };
 pub use log::{
-    Appended, Flushed, FoundSegment, LogCleaned, LogRecovered, LogStartRaised, LogState, LogWentOffline, ProducerState,
-    ReplicaRole, SegmentBegun, SegmentCleaned, StartCause, Truncated, TruncationCause,
+    Appended, Flushed, FoundSegment, LogCleaned, LogRecovered, LogStartRaised, LogState, LogStateRebuilt,
+    LogWentOffline, ProducerState, ReplicaRole, SegmentBegun, SegmentCleaned, StartCause, Truncated, TruncationCause,
 };
 pub use metadata::{BrokerChanged, PartitionChanged, TopicCreated, TopicDeleted};
-pub use quorum::{MetadataApplied, QuorumRole, QuorumRoleChanged, VoteGranted, VoteStored};
+pub use quorum::{MetadataApplied, QuorumRole, QuorumRoleChanged, VoteGranted, VoteRecovered, VoteStored};
 pub use replication::{
     BecameFollower, BecameLeader, FetchServed, FollowerFetched, HighWatermarkChanged, IsrChanged, IsrProposalRejected,
     IsrProposed, OffsetListed, ProduceAnswered, RecordsDeleted,
@@ -42,6 +42,7 @@ pub enum Event {
     LogCleaned(LogCleaned),
     LogStartRaised(LogStartRaised),
     Truncated(Truncated),
+    LogStateRebuilt(LogStateRebuilt),
     Flushed(Flushed),
     LogWentOffline(LogWentOffline),
 
@@ -60,6 +61,7 @@ pub enum Event {
 
     // ---- the metadata quorum
     QuorumRoleChanged(QuorumRoleChanged),
+    VoteRecovered(VoteRecovered),
     VoteStored(VoteStored),
     VoteGranted(VoteGranted),
     MetadataApplied(MetadataApplied),

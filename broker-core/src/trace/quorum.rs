@@ -52,3 +52,12 @@ pub struct MetadataApplied {
     /// A digest of its whole image: equal ends must give equal digests.
     pub digest: u64,
 }
+
+/// A node that starts has read its epoch and its vote.
+#[derive(Clone, PartialEq, Eq, Debug, Hash)]
+pub struct VoteRecovered {
+    /// The epoch.
+    pub epoch: LeaderEpoch,
+    /// For whom it has voted in that, if for anybody.
+    pub voted_for: Option<NodeId>,
+}

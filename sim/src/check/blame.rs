@@ -165,7 +165,8 @@ impl Partition {
         let first = losses.find(|loss| loss.struck >= commit.at.time);
         let node = self.replicas[slot].node;
         let struck = first.map_or(nodes.ended_at(node).time, |loss| loss.struck);
-        let due = commit.at.time + within;
+        // Behind a cut it has copied the record again.
+        let due = commit.at.time.max(self.replicas[slot].cut) + within;
         struck > due && nodes.could_work(node, commit.at.time, due)
     }
 

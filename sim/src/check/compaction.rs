@@ -26,6 +26,7 @@ impl Partition {
         self.is_cleaned = true;
         self.replicas[slot].mirror.is_cleaned = true;
         let end = fact.batches.last().map_or(Offset::ZERO, RecordBatch::next_offset);
+        self.cleaned_by = self.cleaned_by.max(self.replicas[slot].high_watermark);
         let replica = &self.replicas[slot];
         let shape = if end > replica.high_watermark {
             Some("the cleaner went beyond the high watermark")
@@ -47,8 +48,24 @@ impl Partition {
         if let Some(first) = fact.batches.first() {
             self.replicas[slot].mirror.segments_joined(first.base_offset(), end);
         }
+        // It may not know yet that what it takes for committed is lost: then it cleans by records that do not count.
+        let replica = &self.replicas[slot];
+        let is_stale = !self.ledger.versions.is_empty()
+            && !replica.mirror.shares(
+                &self.ledger.batches,
+                count_below(replica.mirror.batches(), replica.high_watermark),
+            );
+        // Below its start it may have lost records, which nobody reads.
+        let start = if self.ledger.versions.is_empty() {
+            Offset::ZERO
+        } else {
+            replica.mirror.start
+        };
         for batch in &fact.batches {
-            self.check_cleaned(scene, batch);
+            match is_stale || batch.base_offset() < start {
+                true => self.ledger.cleaned_by_stale(batch),
+                false => self.check_cleaned(scene, batch),
+            }
             self.check_horizon(scene, slot, batch);
             self.check_producers(scene, slot, batch);
             self.check_left(scene, slot, batch);
@@ -85,7 +102,7 @@ impl Partition {
 
     /// C5: what a producer wrote last says how far its numbers are, so the batch stays, if without records.
     fn check_producers(&mut self, scene: &mut Scene<'_>, slot: usize, batch: &RecordBatch) {
-        if batch.count() > 0 || batch.producer_id() != ProducerId::NONE {
+        if batch.count() > 0 || batch.producer_id() != ProducerId::NONE || self.may_lack_producers(slot) {
             return;
         }
         let log = self.replicas[slot].mirror.batches();
@@ -109,6 +126,13 @@ impl Partition {
                 self.label
             )
         });
+    }
+
+    /// Whether a compacted log may end, or have been cut, before the newest batch of a producer, which the cleaned ones relied on.
+    pub fn may_lack_producers(&self, slot: usize) -> bool {
+        let log = &self.replicas[slot].mirror;
+        log.is_cleaned
+            && (log.cut_by_damage.is_some() || !self.ledger.versions.is_empty() || log.end() < self.cleaned_by)
     }
 
     /// The cleaner has gone over a log.
@@ -135,7 +159,20 @@ impl Partition {
             // What retention has just deleted may be all that the cleaner had gone over.
             let is_due =
                 start < closed && replica.mirror.start_raised < since && replica.high_watermark_at(since) >= closed;
-            if !is_due || replica.mirror.cleaned_end > start || !self.is_live(slot, scene.nodes) {
+            // After a first pass the next one waits for enough that is new, but not for longer than `max.compaction.lag.ms`.
+            let cleaned = replica.mirror.cleaned_end;
+            let oldest = wall(since)
+                .0
+                .saturating_sub_unsigned(self.promise.max_compaction_lag_ms);
+            let dirty = self
+                .ledger
+                .batches
+                .get(self.ledger.count_below(cleaned))
+                .filter(|dirty| dirty.base < closed);
+            let may_wait = cleaned > start
+                && (dirty.is_none_or(|dirty| dirty.timestamp.0 >= oldest) || scene.nodes.had_wrong_clocks());
+            let start = start.max(cleaned);
+            if !is_due || may_wait || !self.is_live(slot, scene.nodes) {
                 continue;
             }
             let shape = "a compacted log is not cleaned";
@@ -173,7 +210,11 @@ impl Partition {
         if !self.is_cleaned {
             return false;
         }
-        let Some(originals) = originals(&self.ledger.batches, batch).map(<[Batch]>::to_vec) else {
+        let is_its = |originals: &&[Batch]| originals[0].epoch == batch.leader_epoch();
+        let Some(originals) = originals(&self.ledger.batches, batch)
+            .filter(is_its)
+            .map(<[Batch]>::to_vec)
+        else {
             return false;
         };
         self.check_cleaned(scene, batch);

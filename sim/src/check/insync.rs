@@ -24,9 +24,7 @@ impl Model {
             changed: scene.at,
         };
         self.brokers.insert(broker, registration);
-        if fact.fenced {
-            self.newly_fenced.push(broker);
-        }
+        self.newly_changed.push(broker);
         if fact.fenced && before.is_some_and(|before| !before.fenced && before.epoch == epoch) {
             self.check_fenced(scene, broker);
         }
@@ -69,14 +67,15 @@ impl Model {
     }
 
     /// A node has applied all that was decided at once: who was fenced by it leads nothing, and is in sync only where
-    /// nobody else is. R8.
+    /// nobody else is (R8); who was unfenced leads what has waited for it (L2).
     pub fn metadata_applied(&mut self, scene: &mut Scene<'_>) {
-        for broker in core::mem::take(&mut self.newly_fenced) {
-            if !self.brokers.get(&broker).is_some_and(|broker| broker.fenced) {
-                continue;
-            }
+        for broker in core::mem::take(&mut self.newly_changed) {
+            let is_fenced = self.brokers[&broker].fenced;
             for partition in self.partitions.iter().filter(|partition| partition.deleted.is_none()) {
-                partition.check_without(scene, broker);
+                match is_fenced {
+                    true => partition.check_without(scene, broker),
+                    false => partition.check_with(scene, broker),
+                }
             }
         }
     }
@@ -128,6 +127,30 @@ impl Partition {
                 self.names(state.replicas)
             )
         });
+    }
+
+    /// L2: a broker that has just been unfenced.
+    fn check_with(&self, scene: &mut Scene<'_>, broker: NodeId) {
+        let Some(state) = self
+            .state
+            .as_ref()
+            .filter(|state| state.leader.is_none() && state.since.step < scene.at.step)
+        else {
+            return;
+        };
+        let eligible = if self.promise.unclean_election {
+            state.replicas
+        } else {
+            state.isr
+        };
+        if eligible.iter().any(|slot| self.replicas[slot].node == broker) {
+            scene.violation(
+                Check::L2,
+                "a partition has no leader although one could lead",
+                &self.notes,
+                || format!("broker {broker} was unfenced, and not elected to lead {}", self.label),
+            );
+        }
     }
 
     /// R8: a fenced broker.

@@ -1,5 +1,7 @@
 //! The keys of a compacted partition, and which of its records must stay for them.
 
+use std::collections::BTreeMap;
+
 use broker_core::protocol::RecordBatch;
 use broker_core::sorted::SortedMap;
 use broker_core::types::Offset;
@@ -15,19 +17,33 @@ pub(super) struct Keys {
     of: Vec<(Option<u64>, bool)>,
     /// The latest record of each key.
     latest: SortedMap<u64, Offset>,
+    /// The records of every batch that was ever committed, by its chain: a lost one may come back.
+    batches: BTreeMap<u64, Vec<(Offset, Option<u64>, bool)>>,
 }
 
 impl Keys {
-    /// The next committed batch.
-    pub fn take_in(&mut self, batch: &RecordBatch) {
-        self.of.resize(batch.base_offset().0 as usize, (None, false));
-        let Ok(plain) = batch.decompressed(CODECS) else { return };
-        for record in plain.views().map_while(Result::ok) {
-            let key = record.key.map(XxHash3_64::oneshot);
-            self.of.resize(record.offset.0 as usize, (None, false));
-            self.of.push((key, record.value.is_none()));
+    /// Reads the keys of a batch, if its records are at hand.
+    pub fn read(&mut self, chain: u64, batch: Option<&RecordBatch>) {
+        let Some(Ok(plain)) = batch.map(|batch| batch.decompressed(CODECS)) else {
+            return;
+        };
+        let keys = plain.views().map_while(Result::ok).map(|record| {
+            (
+                record.offset,
+                record.key.map(XxHash3_64::oneshot),
+                record.value.is_none(),
+            )
+        });
+        self.batches.entry(chain).or_insert_with(|| keys.collect());
+    }
+
+    /// A batch that was read is the next committed one.
+    pub fn commit(&mut self, chain: u64) {
+        for &(offset, key, is_tombstone) in self.batches.get(&chain).into_iter().flatten() {
+            self.of.resize(offset.0 as usize, (None, false));
+            self.of.push((key, is_tombstone));
             if let Some(key) = key {
-                self.latest.insert(key, record.offset);
+                self.latest.insert(key, offset);
             }
         }
     }

@@ -129,14 +129,15 @@ impl Ledger {
     pub fn freeze(&mut self, batch: Batch, commit: Commit, content: Option<&RecordBatch>) {
         let mut records = core::mem::take(&mut self.records);
         records.resize(batch.base.0 as usize, Committed::gap(batch.epoch));
-        match content {
-            Some(content) => decode(content, &mut records),
-            None => records.extend_from_slice(self.of_version(self.batches.len(), &batch)),
+        match (self.of_version(self.batches.len(), &batch), content) {
+            ([], Some(content)) => decode(content, &mut records),
+            (once_committed, _) => records.extend_from_slice(once_committed),
         }
         records.resize(batch.next.0 as usize, Committed::gap(batch.epoch));
         self.records = records;
-        if let (Some(keys), Some(content)) = (&mut self.keys, content) {
-            keys.take_in(content);
+        if let Some(keys) = &mut self.keys {
+            keys.read(batch.chain, content);
+            keys.commit(batch.chain);
         }
         self.batches.push(batch);
         self.commits.push(commit);
@@ -210,9 +211,32 @@ impl Ledger {
         version
             .records
             .resize((batch.next.0 - version.base.0) as usize, Committed::gap(batch.epoch));
+        if let Some(keys) = &mut self.keys {
+            keys.read(batch.chain, content);
+        }
         version.batches.push(batch);
         version.rulings.push(ruling);
         self.ever_end = self.ever_end.max(batch.next);
+    }
+
+    /// A replica that goes by lost records has left this of a batch: the other records need not be delivered, should they count.
+    pub fn cleaned_by_stale(&mut self, batch: &RecordBatch) {
+        let plain = batch.decompressed(CODECS);
+        let left: Vec<Offset> = plain
+            .iter()
+            .flat_map(RecordBatch::views)
+            .map_while(Result::ok)
+            .map(|record| record.offset)
+            .collect();
+        for offset in (batch.base_offset().0..batch.next_offset().0)
+            .map(Offset)
+            .filter(|offset| left.binary_search(offset).is_err())
+        {
+            let lost = self.versions.iter_mut().filter_map(|version| version.at_mut(offset));
+            for record in lost.chain(self.records.get_mut(offset.0 as usize)) {
+                record.is_removed |= record.epoch == batch.leader_epoch();
+            }
+        }
     }
 
     /// Whether the batch at `index` was committed once, with all that came before it.
@@ -224,7 +248,7 @@ impl Ledger {
     }
 
     fn of_version(&self, index: usize, batch: &Batch) -> &[Committed] {
-        for version in &self.versions {
+        for version in self.versions.iter().rev() {
             let at = index.checked_sub(version.first);
             if at
                 .and_then(|at| version.batches.get(at))

@@ -1,6 +1,8 @@
 //! What happens to a replica's log: R2, R9, R10 and R11, D2 with [`storage`], D3 with [`format`], and at the end
 //! replica-divergence.
 
+use core::time::Duration;
+
 use broker_core::protocol::RecordBatch;
 use broker_core::trace::{Appended, Flushed, LogRecovered, ReplicaRole, SegmentBegun, Truncated, TruncationCause};
 use broker_core::types::{LeaderEpoch, NodeId, Offset, PartitionEpoch};
@@ -17,8 +19,7 @@ impl Partition {
     /// A log was recovered.
     pub fn recovered(&mut self, scene: &mut Scene<'_>, fact: &LogRecovered) {
         let slot = self.slot(scene.node);
-        let mirror = &self.replicas[slot].mirror;
-        let found = Recovery::stated(fact, mirror);
+        let found = Recovery::stated(scene, fact, &mut self.replicas[slot].mirror);
         storage::check_found(scene, &self.label, &self.notes, fact);
         self.restarted(scene, found);
         let found = fact.files.iter().map(|file| file.base_offset);
@@ -42,6 +43,17 @@ impl Partition {
             true => replica.high_watermark_at(before),
             false => Offset::ZERO,
         };
+        let corrected = replica.lowered + Duration::from_millis(300);
+        let had_time = corrected < ended
+            && replica.epoch != LeaderEpoch::NONE
+            && scene.nodes.could_work(scene.node, replica.lowered, corrected)
+            && !scene.nodes.was_congested(replica.lowered);
+        replica.most_checkpointed = had_time.then_some(
+            replica
+                .high_watermark
+                .max(replica.most_checkpointed.unwrap_or(Offset::ZERO)),
+        );
+        replica.lowered = scene.at.time;
         replica.moved = (scene.at.time, Offset::ZERO);
         replica.past.clear();
         replica.active = None;
@@ -245,12 +257,10 @@ impl Partition {
         let replica = &mut self.replicas[slot];
         let from = replica.mirror.end();
         let held = replica.mirror.common(&self.ledger.batches);
-        // A follower whose leader's log begins behind the end of its own has nothing that the leader still has.
-        if cause == TruncationCause::OutOfRange && to > from {
+        replica.mirror.remember_uncut(to);
+        // A follower whose leader's log has nothing in common with its own begins where that does.
+        if cause == TruncationCause::OutOfRange && (to > from || to <= self.deleted_below) {
             replica.mirror.start_over(to, &self.ledger.batches);
-        }
-        // Nor has one whose leader's log ends before its own begins.
-        if cause == TruncationCause::OutOfRange && (to > from || to < replica.mirror.start) {
             self.begun_anew.push((scene.at, slot, to));
         }
         let stay = replica.mirror.truncate(to);
@@ -258,6 +268,7 @@ impl Partition {
         replica.pass.1.clear();
         replica.mirror.start = replica.mirror.start.min(to);
         replica.high_watermark = replica.high_watermark.min(to);
+        (replica.lowered, replica.cut) = (scene.at.time, scene.at.time);
         self.notes
             .add(scene.at, scene.node, Noted::Truncated { from, to, epoch, cause });
         let shape = if replica.leading.is_some() {

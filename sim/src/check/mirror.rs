@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 
 use broker_core::protocol::RecordBatch;
 use broker_core::sorted::SortedMap;
+use broker_core::trace::LogRecovered;
 use broker_core::types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp};
 
 use super::format;
@@ -174,8 +175,10 @@ pub(super) struct Mirror {
     pub cleaned_end: Offset,
     /// Until when the tombstones of cleaned batches stay, by the batches' first offsets.
     pub horizons: SortedMap<Offset, Timestamp>,
-    /// Batches that were cut off. The cut is durable only with the next sync, so a power loss may bring them back.
-    ghosts: Vec<Batch>,
+    /// The log before each of its cuts, the oldest first. A cut is durable only with the next sync, so a power loss may undo it.
+    uncut: Vec<Uncut>,
+    /// What had been written behind a cut that was undone, until the recovery is judged.
+    pub undone: Option<Range<Offset>>,
     /// The node said that everything below is durable.
     pub flushed: Offset,
     /// The damaged batches in its files, by their first offsets.
@@ -188,6 +191,15 @@ pub(super) struct Mirror {
     pub offline: bool,
     /// What power losses and new disks took from this log and no leader has given back yet.
     pub lost: Option<Range<Offset>>,
+}
+
+/// A log as it was before a cut.
+struct Uncut {
+    batches: Vec<Batch>,
+    recent: VecDeque<RecordBatch>,
+    start: Offset,
+    /// Where it was cut.
+    to: Offset,
 }
 
 impl Mirror {
@@ -292,7 +304,7 @@ impl Mirror {
     pub fn truncate(&mut self, to: Offset) -> usize {
         let stay = count_below(&self.batches, to);
         let cut = self.batches.len() - stay;
-        self.ghosts.extend(self.batches.drain(stay..));
+        self.batches.truncate(stay);
         self.recent.truncate(self.recent.len().saturating_sub(cut));
         self.flushed = self.flushed.min(to);
         self.damaged.retain(|damaged| *damaged < to);
@@ -307,7 +319,9 @@ impl Mirror {
         let kept = count_below(&self.batches, first);
         let written = self.batches.split_off(kept);
         self.recent.clear();
-        self.ghosts.clear();
+        if self.undone.take().is_some() {
+            self.uncut.clear();
+        }
         self.horizons.clear();
         self.cleaned_end = start;
         self.start = start;
@@ -375,9 +389,65 @@ impl Mirror {
         self.start = start;
     }
 
-    /// Whether a cut batch was this one.
-    pub fn was_cut(&self, batch: &Batch) -> bool {
-        self.ghosts.iter().any(|ghost| ghost.same(batch))
+    /// Its node is about to cut it there, or to begin it anew.
+    pub fn remember_uncut(&mut self, to: Offset) {
+        self.forget_durable_cuts();
+        self.uncut.push(Uncut {
+            batches: self.batches.clone(),
+            recent: self.recent.clone(),
+            start: self.start,
+            to,
+        });
+    }
+
+    fn forget_durable_cuts(&mut self) {
+        if self.uncut.last().is_some_and(|last| last.to < self.flushed) {
+            self.uncut.clear();
+        }
+    }
+
+    /// Goes back to the log before a cut, if that is the one whose files a restart after a power loss has found.
+    pub fn undo_cuts(&mut self, found: &LogRecovered) {
+        self.forget_durable_cuts();
+        let is_cleaned = self.is_cleaned;
+        let has = |log: &[Batch], batch: &RecordBatch| match originals(log, batch) {
+            Some(originals) => is_cleaned && originals[0].epoch == batch.leader_epoch(),
+            None => log
+                .get(count_below(log, batch.base_offset()))
+                .is_some_and(|written| written.same(&Batch::behind(0, batch))),
+        };
+        let fits = |log: &[Batch], start: Offset| {
+            found.log_end_offset <= log.last().map_or(start, |last| last.next.max(start))
+                && found.batches.iter().all(|batch| has(log, batch))
+        };
+        // Only what is durable has an index, or is deleted.
+        let indexed = found
+            .files
+            .iter()
+            .filter(|file| file.known_bytes > 0 && file.known_end <= found.log_end_offset)
+            .map(|file| file.known_end);
+        let durable = indexed.fold(found.log_start_offset, Offset::max);
+        if self
+            .uncut
+            .last()
+            .is_none_or(|last| durable <= last.to.max(self.start) && fits(&self.batches, self.start))
+        {
+            return;
+        }
+        let Some(place) = self.uncut.iter().rposition(|uncut| fits(&uncut.batches, uncut.start)) else {
+            return;
+        };
+        let uncut = self.uncut.swap_remove(place);
+        let shared = uncut.batches[..self.common(&uncut.batches)]
+            .last()
+            .map_or(Offset::ZERO, |last| last.next);
+        self.undone = Some(shared..self.end());
+        (self.batches, self.recent, self.start) = (
+            uncut.batches,
+            uncut.recent,
+            uncut.start.max(self.start).min(found.log_start_offset),
+        );
+        self.flushed = self.flushed.min(shared);
     }
 
     /// Whether its first `count` batches are those of `others`.

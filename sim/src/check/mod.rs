@@ -35,6 +35,7 @@ mod partitioners;
 mod places;
 mod placing;
 mod producers;
+mod promise;
 mod quorum;
 mod reads;
 mod replica_set;
@@ -176,6 +177,13 @@ impl Checks {
         }
     }
 
+    /// The same for a trial in which programs of a user may take part, which use their clients as they like.
+    #[must_use]
+    pub fn with_own_programs(mut self, has_any: bool) -> Checks {
+        self.wire.has_own_programs = has_any;
+        self
+    }
+
     /// Whether the cluster has recovered and drained: one controller, every partition led and wholly committed, every
     /// replica in sync, every send ended, every consumer at the end.
     ///
@@ -259,6 +267,7 @@ impl Checks {
                 nodes: &self.nodes,
                 findings: &mut self.findings,
             };
+            self.quorum.check_shutdown(scene);
             self.model.check_shutdown(scene, self.wire.heartbeats.is_starting(node));
         }
         if let Environment::BatchDamaged { partition, offset } = event {
@@ -303,6 +312,7 @@ impl Observer for Checks {
             nodes: &self.nodes,
             findings: &mut self.findings,
         };
+        self.wire.fact(scene, (model, quorum), &mut self.sends, event);
         match event {
             Event::LogRecovered(fact) if fact.partition == METADATA => quorum.recovered(scene, fact),
             Event::LogRecovered(fact) => model.partition(fact.partition).recovered(scene, fact),
@@ -318,6 +328,8 @@ impl Observer for Checks {
             Event::LogStartRaised(fact) => model.partition(fact.partition).start_raised(scene, fact),
             Event::Truncated(fact) if fact.partition == METADATA => quorum.truncated(scene, fact),
             Event::Truncated(fact) => model.partition(fact.partition).truncated(scene, fact),
+            Event::LogStateRebuilt(fact) if fact.partition == METADATA => {}
+            Event::LogStateRebuilt(fact) => model.partition(fact.partition).state_rebuilt(scene, &fact.log),
             Event::Flushed(fact) if fact.partition == METADATA => quorum.flushed(scene, fact),
             Event::Flushed(fact) => model.partition(fact.partition).flushed(scene, fact),
             Event::LogWentOffline(fact) => model.partition(fact.partition).went_offline(scene),
@@ -345,11 +357,11 @@ impl Observer for Checks {
             Event::OffsetListed(fact) => reads::listed(scene, model.partition(fact.partition), fact),
 
             Event::QuorumRoleChanged(fact) => quorum.role_changed(scene, fact),
+            Event::VoteRecovered(fact) => quorum.vote_recovered(scene, fact),
             Event::VoteStored(fact) => quorum.vote_stored(scene, fact),
             Event::VoteGranted(fact) => quorum.vote_granted(scene, fact),
             Event::MetadataApplied(fact) => {
                 quorum.applied(scene, fact);
-                self.wire.applied.note(scene, fact.end, fact.digest);
                 model.metadata_applied(scene);
             }
 
@@ -375,10 +387,10 @@ impl Observer for Checks {
             Event::CoordinatorUnloaded(fact) => groups.coordinator_unloaded(scene, fact),
             Event::GroupChanged(fact) => groups.group_changed(scene, model, fact),
             Event::MemberChanged(fact) => groups.member_changed(scene, model, fact),
-            Event::MemberRemoved(fact) => groups.member_removed(scene, fact),
+            Event::MemberRemoved(fact) => groups.member_removed(scene, model, fact),
             Event::OffsetCommitted(fact) => groups.offset_committed(scene, model, fact),
             Event::OffsetsFetched(fact) => groups.offsets_fetched(scene, model, fact),
-            Event::HeartbeatTaken(fact) => groups.heartbeat_taken(scene, fact),
+            Event::HeartbeatTaken(fact) => groups.heartbeat_taken(scene, model, fact),
             Event::HeartbeatRefused(fact) => groups.heartbeat_refused(scene, fact),
             Event::CommitRefused(fact) => groups.commit_refused(scene, fact),
             Event::OffsetExpired(fact) => groups.offset_expired(scene, model, fact),
@@ -406,21 +418,8 @@ impl Observer for Checks {
             Event::BatchSent(fact) => {
                 let promise = self.sends.promise_of(node);
                 self.resends.sent(scene, fact, promise);
-                self.wire.libraries.batch_sent(scene, fact);
             }
             Event::BatchCompleted(fact) => {
-                if fact.error.is_retriable()
-                    && !model.is_deleted(fact.partition)
-                    && !model.partition(fact.partition).has_refused_large
-                    && let Some(oldest) = self.sends.oldest_of_each().get(&node)
-                {
-                    self.wire.libraries.batch_failed(
-                        scene,
-                        fact.error,
-                        fact.attempts,
-                        self.sends.sends[*oldest].invoked.time,
-                    );
-                }
                 let promise = self.sends.promise_of(node);
                 let within = promise.map(|promise| promise.within);
                 self.resends.completed(scene, model, fact, within, quorum.led_since());
@@ -444,6 +443,7 @@ impl Observer for Checks {
             nodes: &self.nodes,
             findings: &mut self.findings,
         };
+        self.wire.entry(scene, model, sends, &entry.what);
         match &entry.what {
             What::SendInvoked(record) => {
                 sends.invoked(entry, record);
@@ -455,19 +455,12 @@ impl Observer for Checks {
             }
             What::SendFailed(failed) => sends.failed(entry.at, failed),
             What::SendUnknown(unknown) => sends.unknown(entry.at, unknown),
-            What::ProducerOpened(config) => {
-                sends.opened(entry.process, SendPromise::of(config));
-                self.wire.libraries.producers.insert(entry.process, config.clone());
-            }
-            What::ConsumerOpened(config) => self.wire.libraries.consumer_opened(entry.process, config),
-            What::Notified(rebalance) => self.wire.libraries.notified(scene, model, rebalance),
-            What::ConsumerClosed(took) => self.wire.consumer_closed(scene, *took),
+            What::ProducerOpened(config) => sends.opened(entry.process, SendPromise::of(config)),
             What::ConsumerFailed(failure) => {
                 self.clients
                     .failed(scene, failure, self.wire.libraries.has_own_instance(entry.process))
             }
             What::Polled(records) => {
-                self.wire.libraries.polled(scene, records.len());
                 self.reads.polled(scene, model, entry, records);
                 self.clients.polled(entry.process, records, entry.at.time);
                 groups.polled(scene, model, records);
@@ -477,19 +470,20 @@ impl Observer for Checks {
                 self.clients.has_position(entry.process, sought.partition);
                 groups.sought(scene, model, sought);
             }
-            What::SoughtTo(sought) => self.reads.sought_to(scene, model, sought),
+            What::SoughtTo(sought) => {
+                self.clients.has_position(entry.process, sought.partition);
+                self.reads.sought_to(scene, model, sought);
+            }
             What::Paused(paused) => self.reads.paused(scene, model, paused),
             What::ProcessBegun(processing) => groups.process_begun(scene, model, processing),
             What::ProcessEnded(ended) => groups.process_ended(scene, model, sends, ended),
-            What::CommitInvoked(commit) => {
-                self.wire.libraries.commits(scene, true);
-                groups.commit_invoked(scene, model, commit);
-            }
-            What::CommitEnded(commit) => {
-                self.wire.libraries.commits(scene, false);
-                groups.commit_ended(scene, model, commit);
-            }
-            What::ServiceCalled(_) => {}
+            What::CommitInvoked(commit) => groups.commit_invoked(scene, model, commit),
+            What::CommitEnded(commit) => groups.commit_ended(scene, model, commit),
+            What::BufferHeld(_)
+            | What::ConsumerOpened(_)
+            | What::ConsumerClosed(_)
+            | What::Notified(_)
+            | What::ServiceCalled(_) => {}
             What::Environment(Environment::Healed) => {
                 sends.healed(entry.at);
                 groups.healed(entry.at.time);
@@ -506,7 +500,8 @@ impl Observer for Checks {
             nodes: &self.nodes,
             findings: &mut self.findings,
         };
-        self.wire.traffic(scene, &self.model, &mut self.groups, link, traffic);
+        self.wire
+            .traffic(scene, (&self.model, &self.quorum), &mut self.groups, link, traffic);
     }
 
     fn look(&mut self, at: At, awaited: &[NodeId]) {

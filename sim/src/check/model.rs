@@ -3,112 +3,23 @@
 use core::time::Duration;
 use std::collections::BTreeSet;
 
-use broker_core::config::{BrokerConfig, CleanupPolicy, Limit, NEVER, Ratio, TopicConfig};
+use broker_core::config::{BrokerConfig, CleanupPolicy};
 use broker_core::protocol::{OffsetSpec, RecordBatch};
 use broker_core::sorted::SortedMap;
 use broker_core::trace::{TopicCreated, TopicDeleted};
 use broker_core::types::{
-    BrokerEpoch, Compression, LeaderEpoch, NodeId, Offset, PartitionEpoch, Timestamp, TimestampType, TopicId,
-    TopicName, TopicPartition,
+    BrokerEpoch, LeaderEpoch, NodeId, Offset, PartitionEpoch, Timestamp, TopicId, TopicName, TopicPartition,
 };
 
 use super::ledger::Ledger;
 use super::mirror::{Batch, Mirror};
 use super::nodes::{Named, Nodes};
+use super::promise::Promise;
 use super::replica_set::ReplicaSet;
 use super::witness::{Evidence, Notes};
 use crate::history::{At, SimTime};
 use crate::scenario::Scenario;
 use crate::verdict::{Check, Finding, Findings, Ruling};
-
-/// What a topic promises.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Promise {
-    /// `min.insync.replicas`.
-    pub min_insync_replicas: u32,
-    /// `unclean.leader.election.enable`.
-    pub unclean_election: bool,
-    /// `flush.messages` = 1: what is acknowledged is durable.
-    pub flushes_each: bool,
-    /// After so long everything is durable, if anything sees to that: `flush.ms`, and the period of the broker's look at it.
-    pub flushes_within: Option<Duration>,
-    /// `retention.ms`.
-    pub keeps_ms: Limit,
-    /// `retention.bytes`.
-    pub keeps_bytes: Limit,
-    /// `cleanup.policy`.
-    pub cleanup: CleanupPolicy,
-    /// `delete.retention.ms`.
-    pub delete_retention_ms: u64,
-    /// `min.compaction.lag.ms`.
-    pub min_compaction_lag_ms: u64,
-    /// Whatever is committed and not written to any more may be compacted at once.
-    pub cleans_at_once: bool,
-    /// `compression.type`, unless producers choose the codec.
-    pub codec: Option<Compression>,
-    /// `max.message.bytes`.
-    pub max_batch_bytes: u64,
-    /// `segment.bytes`.
-    pub segment_bytes: u64,
-    /// `segment.ms`.
-    pub segment_ms: u64,
-    /// `flush.messages`.
-    pub flush_messages: u64,
-    /// `message.timestamp.type`, if it is known.
-    pub timestamps: Option<TimestampType>,
-}
-
-impl Promise {
-    /// Of a topic that the scenario does not name: brokers give it their defaults.
-    fn least(broker: &BrokerConfig) -> Promise {
-        Promise {
-            min_insync_replicas: broker.min_insync_replicas,
-            unclean_election: false,
-            flushes_each: broker.log_flush_interval_messages == 1,
-            flushes_within: None,
-            keeps_ms: Limit::NONE,
-            keeps_bytes: Limit::NONE,
-            cleanup: CleanupPolicy::Delete,
-            delete_retention_ms: 0,
-            min_compaction_lag_ms: 0,
-            cleans_at_once: false,
-            codec: None,
-            max_batch_bytes: NEVER,
-            segment_bytes: NEVER,
-            segment_ms: NEVER,
-            flush_messages: NEVER,
-            timestamps: None,
-        }
-    }
-
-    fn of(topic: &TopicConfig, broker: &BrokerConfig) -> Promise {
-        let kept_by = |limit| match topic.cleanup_policy != CleanupPolicy::Compact {
-            true => limit,
-            false => Limit::NONE,
-        };
-        Promise {
-            min_insync_replicas: topic.min_insync_replicas,
-            unclean_election: topic.unclean_leader_election_enable,
-            flushes_each: topic.flush_messages == 1,
-            flushes_within: flushes_within(topic, broker),
-            keeps_ms: kept_by(topic.retention_ms),
-            keeps_bytes: kept_by(topic.retention_bytes),
-            cleanup: topic.cleanup_policy,
-            delete_retention_ms: topic.delete_retention_ms,
-            min_compaction_lag_ms: topic.min_compaction_lag_ms,
-            codec: topic.compression_type.codec(),
-            max_batch_bytes: topic.max_message_bytes.into(),
-            segment_bytes: topic.segment_bytes,
-            segment_ms: topic.segment_ms,
-            flush_messages: topic.flush_messages,
-            timestamps: Some(topic.message_timestamp_type),
-            cleans_at_once: broker.log_cleaner_enable
-                && topic.cleanup_policy != CleanupPolicy::Delete
-                && topic.min_cleanable_dirty_ratio < Ratio::ONE
-                && topic.min_compaction_lag_ms == 0,
-        }
-    }
-}
 
 /// What most checks of one fact need besides the partition.
 pub(super) struct Scene<'a> {
@@ -172,19 +83,12 @@ pub(super) struct Partition {
     pub begun_anew: Vec<(At, usize, Offset)>,
     /// Some replica has cleaned a segment.
     pub is_cleaned: bool,
+    /// The highest high watermark at which one has.
+    pub cleaned_by: Offset,
     /// Some leader has refused a batch as too large, which its producer may have split.
     pub has_refused_large: bool,
     /// What a person may want to see.
     pub notes: Notes,
-}
-
-/// After which time a topic's records are durable, if anything but the disk itself sees to that.
-fn flushes_within(topic: &TopicConfig, broker: &BrokerConfig) -> Option<Duration> {
-    /// For the disk.
-    const SYNC: Duration = Duration::from_secs(2);
-    let period = broker.log_flush_scheduler_interval_ms;
-    let within = topic.flush_ms.checked_add(period)?;
-    (within < NEVER).then(|| Duration::from_millis(within) + SYNC)
 }
 
 /// A leader appended a batch.
@@ -231,6 +135,8 @@ pub(super) struct LeaderAck {
 /// A partition's state in the metadata log.
 #[derive(Clone)]
 pub(super) struct ControllerState {
+    /// When it was committed.
+    pub since: At,
     /// The replicas.
     pub replicas: ReplicaSet,
     /// Those in sync.
@@ -259,6 +165,12 @@ pub(super) struct Replica {
     pub high_watermark: Offset,
     /// What it was when its node was stopped in order, until it takes part again: its checkpoint has that.
     pub checkpointed: Offset,
+    /// The most that its checkpoint can have, if that is known, until it takes part again.
+    pub most_checkpointed: Option<Offset>,
+    /// When its log was last cut or opened: its checkpoint may be too high for a moment then.
+    pub lowered: SimTime,
+    /// When its log was last cut.
+    pub cut: SimTime,
     /// The epoch in which it leads or follows.
     pub epoch: LeaderEpoch,
     /// The newest committed state on which it has led.
@@ -315,6 +227,8 @@ pub(super) struct Fetched {
     pub end: Offset,
     /// It once had everything below, in this epoch. It may have started again without that.
     pub most: Offset,
+    /// When it last fetched with everything that its leader had, in this epoch.
+    pub caught_up: Option<SimTime>,
     /// Its registration then.
     pub broker_epoch: Option<BrokerEpoch>,
     /// What the leader took for committed then, and stated in its answer.
@@ -407,6 +321,7 @@ impl Partition {
             deleted_below: Offset::ZERO,
             begun_anew: Vec::new(),
             is_cleaned: false,
+            cleaned_by: Offset::ZERO,
             has_refused_large: false,
         }
     }
@@ -432,6 +347,9 @@ impl Partition {
             leading: None,
             lacking: false,
             checkpointed: Offset::ZERO,
+            most_checkpointed: None,
+            lowered: SimTime(0),
+            cut: SimTime(0),
             has_new_folder: false,
             active: Some((0, None)),
             pass: Default::default(),
@@ -549,8 +467,8 @@ pub(super) struct Model {
     ids: SortedMap<TopicId, usize>,
     /// The newest registration of each broker.
     pub brokers: SortedMap<NodeId, Registration>,
-    /// Brokers that were fenced by metadata of which nobody has said yet that all of it is applied.
-    pub newly_fenced: Vec<NodeId>,
+    /// Brokers that were fenced or unfenced by metadata of which nobody has said yet that all of it is applied.
+    pub newly_changed: Vec<NodeId>,
     /// The id of the offsets topic, once it is there.
     pub offsets_topic: Option<TopicId>,
     /// The brokers' settings.
@@ -593,7 +511,7 @@ impl Model {
             last: None,
             ids: SortedMap::new(),
             brokers: SortedMap::new(),
-            newly_fenced: Vec::new(),
+            newly_changed: Vec::new(),
             offsets_topic: None,
             config: scenario.cluster.config.clone(),
             // A commit takes a follower some round trips, and the slowest of many messages is a multiple of the mean.

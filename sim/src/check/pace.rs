@@ -230,6 +230,25 @@ impl Partition {
         let replica = &self.replicas[slot];
         let Some(leading) = &replica.leading else { return };
         let dropped = leading.isr.without(isr);
+        // Who was in sync when the epoch began has its whole time from then on.
+        let first = (leading.pace.isr_since == leading.pace.since).then_some(leading.pace.since);
+        let caught_up = |member: usize| {
+            Some((
+                member,
+                leading
+                    .fetched_by(member)
+                    .and_then(|fetched| fetched.caught_up)
+                    .or(first)?,
+            ))
+        };
+        if let Some((member, since)) = dropped
+            .iter()
+            .filter_map(caught_up)
+            .find(|(_, since)| scene.is_before(*since, self.lag_time_max))
+        {
+            let (leader, member) = (scene.name(), scene.nodes.named(self.replicas[member].node));
+            scene.violation(Check::L4, "a replica was to leave the ISR before its time", &self.notes, || format!("{leader} asked to drop {member} from the in-sync replicas of {}, which had all records at {since}", self.label));
+        }
         let calm = scene.nodes.calm_for(scene.at.time);
         if dropped.len() == 0 || calm.is_none_or(|calm| calm < CALM.max(self.lag_time_max * 2)) {
             return;

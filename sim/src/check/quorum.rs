@@ -7,7 +7,7 @@ use core::time::Duration;
 use broker_core::sorted::SortedMap;
 use broker_core::trace::{
     Appended, Flushed, HighWatermarkChanged, LogRecovered, MetadataApplied, QuorumRole, QuorumRoleChanged, ReplicaRole,
-    Truncated, VoteStored,
+    Truncated, VoteRecovered, VoteStored,
 };
 use broker_core::types::{LeaderEpoch, NodeId, Offset};
 
@@ -87,9 +87,9 @@ impl Quorum {
     /// A node's metadata log was recovered.
     pub fn recovered(&mut self, scene: &mut Scene<'_>, fact: &LogRecovered) {
         storage::check_found(scene, LABEL, &self.notes, fact);
-        let found = match self.nodes.get(&scene.node) {
-            Some(voter) => Recovery::stated(fact, &voter.mirror),
-            None => Recovery::stated(fact, &Mirror::default()),
+        let found = match self.nodes.get_mut(&scene.node) {
+            Some(voter) => Recovery::stated(scene, fact, &mut voter.mirror),
+            None => Recovery::stated(scene, fact, &mut Mirror::default()),
         };
         self.restarted(scene, found);
     }
@@ -100,7 +100,7 @@ impl Quorum {
             voter.durable_epoch = LeaderEpoch::NONE;
         }
         storage::recovered(scene, LABEL, &mut self.notes, &mut voter.mirror, found);
-        voter.role = QuorumRole::Unattached;
+        (voter.role, voter.since) = (QuorumRole::Unattached, scene.at.time);
         voter.hears_leader = None;
         voter.epoch = voter.durable_epoch;
         voter.high_watermark = Offset::ZERO;
@@ -171,6 +171,7 @@ impl Quorum {
         let from = voter.mirror.end();
         let high_watermark = voter.high_watermark;
         let held = voter.mirror.common(&self.committed);
+        voter.mirror.remember_uncut(to);
         let stay = voter.mirror.truncate(to);
         self.notes
             .add(scene.at, scene.node, Noted::Truncated { from, to, epoch, cause });
@@ -308,6 +309,35 @@ impl Quorum {
         }
         if let Some(candidate) = voted_for {
             self.vote(scene, epoch, candidate);
+        }
+    }
+
+    /// A node has read its epoch and vote. Q1: it knows the vote that it had stored.
+    pub fn vote_recovered(&self, scene: &mut Scene<'_>, &VoteRecovered { epoch, voted_for }: &VoteRecovered) {
+        let stored = self
+            .votes
+            .get(&(scene.node, epoch))
+            .filter(|stored| voted_for != Some(**stored));
+        if let Some(candidate) = stored.filter(|_| !scene.nodes.has_new_disk_since(scene.node, 0)) {
+            let (node, candidate) = (scene.name(), scene.nodes.named(*candidate));
+            scene.violation(Check::Q1, "a voter has forgotten its vote", &self.notes, || {
+                format!("{node} started in epoch {epoch} without its vote for {candidate}")
+            });
+        }
+    }
+
+    /// A node ends in good order. L1: a leader has resigned, so that the others need not wait for its silence.
+    pub fn check_shutdown(&self, scene: &mut Scene<'_>) {
+        let leads =
+            |voter: &Voter| voter.role == QuorumRole::Leader && voter.mirror.life == scene.nodes.life(scene.node);
+        if self.nodes.get(&scene.node).is_some_and(leads) {
+            let node = scene.name();
+            scene.violation(
+                Check::L1,
+                "a quorum leader ended in good order without resigning",
+                &self.notes,
+                || format!("{node} has ended, and the voters were not notified"),
+            );
         }
     }
 

@@ -150,6 +150,7 @@ impl Reads {
         }
         if fact.cause == ResetCause::Truncated && from.is_some() {
             check_parting(scene, &model.partitions[place], stream.epoch, to);
+            stream.epoch = LeaderEpoch::NONE;
         }
         let asked = stream.asked.take().filter(|_| fact.cause == ResetCause::Seek);
         if from.is_none() {
@@ -277,7 +278,10 @@ fn validate(scene: &mut Scene<'_>, partition: &Partition, stream: &Stream, recor
     if !ledger.at(record.offset).is_some_and(is_committed) {
         return;
     }
-    let below = ledger.at(Offset(record.offset.0 - 1));
+    // Of what a leader has deleted it knows no epochs.
+    let below = ledger
+        .at(Offset(record.offset.0 - 1))
+        .filter(|_| record.offset > partition.deleted_below);
     let Some(below) = below.filter(|below| stream.epoch != LeaderEpoch::NONE && below.epoch > stream.epoch) else {
         return;
     };
@@ -298,7 +302,8 @@ fn validate_stored(scene: &mut Scene<'_>, partition: &Partition, stored: (Offset
         .0
         .checked_sub(1)
         .and_then(|below| partition.ledger.at(Offset(below)));
-    let Some(below) = below.filter(|below| first == position && below.epoch > epoch) else {
+    let Some(below) = below.filter(|below| first == position && first > partition.deleted_below && below.epoch > epoch)
+    else {
         return;
     };
     let (node, label) = (scene.name(), &partition.label);

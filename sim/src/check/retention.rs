@@ -169,6 +169,10 @@ impl Partition {
             if oldest_segment.is_empty() || replica.active.is_none() && end == mirror.end() {
                 continue;
             }
+            // The newest segment may have come to its turn only now, and is flushed first.
+            if mirror.start_raised.0 > since && mirror.closed_end(known) <= mirror.start {
+                continue;
+            }
             let is_old = |keeps: u64| {
                 mirror
                     .oldest_segment()

@@ -16,6 +16,7 @@ impl Partition {
         let leader = stated.leader.map(|leader| self.slot(leader));
         let (leader_epoch, partition_epoch) = (stated.leader_epoch, stated.partition_epoch);
         let next = ControllerState {
+            since: scene.at,
             preferred: stated.replicas.first().map(|first| self.slot(*first)),
             replicas,
             isr,
@@ -231,6 +232,22 @@ impl Partition {
     fn check_checkpoint(&mut self, scene: &mut Scene<'_>, slot: usize, high_watermark: Offset) {
         let replica = &mut self.replicas[slot];
         let known = core::mem::take(&mut replica.checkpointed).min(replica.mirror.end());
+        if let Some(most) = replica
+            .most_checkpointed
+            .take_if(|_| replica.epoch == LeaderEpoch::NONE)
+            .filter(|most| high_watermark > *most)
+        {
+            let (name, shape) = (
+                scene.name(),
+                "a replica started with a higher high watermark than it had had",
+            );
+            scene.violation(Check::R2, shape, &self.notes, || {
+                format!(
+                    "{name} takes part in {} with high watermark {high_watermark}, and had {most} when it ended",
+                    self.label
+                )
+            });
+        }
         if high_watermark >= known {
             return;
         }
@@ -242,6 +259,12 @@ impl Partition {
                 self.label
             )
         });
+    }
+
+    /// A log that was cut states what it knows now.
+    pub fn state_rebuilt(&mut self, scene: &mut Scene<'_>, stated: &LogState) {
+        let slot = self.speaker(scene);
+        self.check_memory(scene, slot, stated);
     }
 
     /// S3: what a log knows besides its batches follows from them.
@@ -259,13 +282,19 @@ impl Partition {
             replayed.epochs.push(*last);
         }
         let (epochs, start) = (replayed.epochs.clone(), replica.mirror.start);
-        let of_kept = producers::replay(kept, None).producers;
-        // Behind a cut in a compacted log the newest batch of a producer may be gone that the others stood for.
-        let is_cut = replica.mirror.is_cleaned && replica.mirror.cut_by_damage.is_some();
-        let are_idle = |id| self.is_idle(kept, id, scene);
+        // Deleted segments leave their producers behind, in a log that has had them.
+        let has_had_all = self.begun_anew.iter().all(|(_, begun, _)| *begun != slot)
+            && !scene.nodes.has_new_folder_since(replica.node, 0)
+            && !self.is_cleaned;
+        let remembered = if has_had_all { log } else { kept };
+        let of_kept = producers::replay(remembered, None).producers;
+
+        let are_idle = |id| self.is_idle(remembered, id, scene);
         let shape = if !producers::are_epochs_from(start, epochs, &stated.epochs, kept.is_empty()) {
             "a log's epochs are not those of its batches"
-        } else if !is_cut && !producers::are_producers_of(&stated.producers, &replayed.producers, &of_kept, are_idle) {
+        } else if !self.may_lack_producers(slot)
+            && !producers::are_producers_of(&stated.producers, &replayed.producers, &of_kept, are_idle)
+        {
             "a log's producers are not those of its batches"
         } else {
             return;

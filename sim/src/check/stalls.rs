@@ -31,6 +31,7 @@ enum Stall {
     PreferredLeader(usize),
     Follower(usize, NodeId, Offset),
     OutOfSync(usize, NodeId),
+
     Unflushed(usize, NodeId, (Offset, Duration)),
     Image(NodeId, Offset),
     Send(usize),
@@ -56,6 +57,10 @@ impl Checks {
     /// Lists what does not get on, and reports what has not for too long.
     pub(super) fn look_for_stalls(&mut self, at: At, awaited: &[NodeId]) {
         let (before, now) = (core::mem::take(&mut self.stalls), at.time);
+        let held_up = self.wire.held_up(now, &self.nodes, &self.model.config);
+        for node in &held_up {
+            self.groups.held_up.insert(*node, now);
+        }
         let oldest_sends = self.sends.oldest_of_each();
         let mut findings = core::mem::take(&mut self.findings);
         let scene = &mut Scene {
@@ -72,7 +77,6 @@ impl Checks {
             .steady_for(now, false)
             .filter(|_| self.quorum.works(&self.nodes));
         if let Some(steady) = steady {
-            let held_up = self.wire.held_up(now, &self.nodes, &self.model.config);
             let mut look = Look {
                 checks: self,
                 scene,
@@ -81,6 +85,7 @@ impl Checks {
                 list: Vec::new(),
             };
             look.at_cluster();
+
             look.at_clients(&oldest_sends);
             look.at_groups();
             for (stall, explained) in look.list {
@@ -118,6 +123,7 @@ impl Checks {
             Stall::PreferredLeader(_) => (Check::SettingNotKept, "auto.leader.rebalance.enable"),
             Stall::Follower(..) => (Check::L4, "a follower does not copy what its leader has"),
             Stall::OutOfSync(..) => (Check::L4, "a replica that has caught up stays out of the ISR"),
+
             Stall::Unflushed(..) => (Check::SettingNotKept, "flush.messages or flush.ms"),
             Stall::Image(..) => (Check::L3, "a node does not follow the metadata log"),
             Stall::Send(_) => (
@@ -350,20 +356,31 @@ impl Look<'_, '_> {
             if let Some(due) = consumer.heartbeat_due.filter(|due| *due < self.scene.at.time) {
                 self.list.push((Stall::Heartbeat(node, due), Duration::ZERO));
             }
-            let committed = group.position(partition.id);
-            if config.enable_auto_commit
-                && group.rebalance().is_none()
-                && committed < next
-                && partition.deleted.is_none()
-            {
-                self.list.push((
-                    Stall::Uncommitted(place, node, committed),
-                    millis(config.auto_commit_interval_ms) + timing.most_pauses,
-                ));
-            }
         } else if !readers.iter().any(|reader| nodes.is_of(node, &reader.name)) {
             // Other programs may have turned to other partitions.
             return;
+        }
+        // Who is no member can commit only into a group without any.
+        let by_hand = || {
+            groups
+                .list()
+                .iter()
+                .find(|group| config.group_id.as_deref() == Some(&group.id.0) && group.has_never_had_members())
+        };
+        let group = groups
+            .of_member(node)
+            .or_else(by_hand)
+            .filter(|group| group.rebalance().is_none() && group.log(model).is_some_and(|log| self.works(log)));
+        if let Some(committed) = group.map(|group| group.position(partition.id))
+            && config.enable_auto_commit
+            && committed < next
+            && partition.deleted.is_none()
+            && !stream.is_seeking()
+        {
+            self.list.push((
+                Stall::Uncommitted(place, node, committed),
+                millis(config.auto_commit_interval_ms) + timing.most_pauses,
+            ));
         }
         let wants_more =
             !stream.is_paused && (stream.is_seeking() || next.is_none_or(|next| !partition.is_drained(next)));

@@ -51,7 +51,15 @@ impl<'a> Recovery<'a> {
     }
 
     /// As a node states it, whose log was `mirror`.
-    pub fn stated(fact: &'a LogRecovered, mirror: &Mirror) -> Recovery<'a> {
+    pub fn stated(scene: &Scene<'_>, fact: &'a LogRecovered, mirror: &mut Mirror) -> Recovery<'a> {
+        if scene
+            .nodes
+            .crashes_since(scene.node, mirror.life)
+            .iter()
+            .any(|crash| matches!(crash, DiskLoss::Unflushed(_)))
+        {
+            mirror.undo_cuts(fact);
+        }
         let mut batches = Vec::with_capacity(fact.batches.len());
         let mut read = fact.batches.iter().peekable();
         for file in &fact.files {
@@ -109,7 +117,8 @@ pub(super) fn recovered(
         mirror.cut_by_damage = Some(damaged);
         power_lost = true;
     }
-    let before = mirror.end();
+    let undone = mirror.undone.clone();
+    let before = undone.as_ref().map_or(mirror.end(), |undone| undone.end);
     if power_lost && found.end() < mirror.start && mirror.flushed <= mirror.start {
         // It had begun anew, and no sync had covered that.
         mirror.go_back(found.start, found.end());
@@ -122,6 +131,19 @@ pub(super) fn recovered(
                 "{node} recovered {label} from offset {start} on; its log had begun at {before}, and it lost no power"
             )
         });
+    }
+    if found.start > mirror.start {
+        scene.violation(
+            Check::D2,
+            "a log was recovered without its first records",
+            notes,
+            || {
+                format!(
+                    "{node} recovered {label} from offset {} on; its log had begun at {}",
+                    found.start, mirror.start
+                )
+            },
+        );
     }
     let cut_bytes = found.cut_bytes;
     let (start, found) = (found.start, found.without(mirror.start));
@@ -147,6 +169,7 @@ pub(super) fn recovered(
     mirror.flushed = flushed.min(kept_end);
     mirror.life = scene.nodes.life(scene.node);
     mirror.offline = false;
+    let kept_end = undone.map_or(kept_end, |undone| undone.start.min(kept_end));
     let lost = (power_lost && kept_end.max(flushed) < before).then(|| kept_end.max(flushed)..before);
     mirror.lost = match (earlier, &lost) {
         (Some(earlier), Some(lost)) => Some(earlier.start.min(lost.start)..earlier.end.max(lost.end)),
@@ -207,7 +230,7 @@ fn kept_batches(
             kept = index + 1;
             continue;
         }
-        if !(power_lost && (mirror.was_cut(&batch) || mirror.batches().iter().any(|written| written.same(&batch)))) {
+        if !(power_lost && mirror.batches().iter().any(|written| written.same(&batch))) {
             let node = scene.name();
             scene.violation(
                 Check::D2,

@@ -189,9 +189,19 @@ impl Quorum {
         });
         let deposed = deposed.map(|(node, _)| *node);
         let mut down = scene.nodes.down();
+        // A controller that has stood still reads heartbeats late.
+        let session_ago = SimTime(
+            scene
+                .at
+                .time
+                .0
+                .saturating_sub(self.electorate.session.as_nanos() as u64),
+        );
+        let was_awake = scene.nodes.was_awake(scene.node, session_ago, scene.at.time);
         let silent = down.find(|node| {
             let is_unfenced = model.brokers.get(node).is_some_and(|broker| !broker.fenced);
             is_unfenced
+                && was_awake
                 && scene
                     .nodes
                     .down_since(*node)

@@ -73,6 +73,10 @@ impl Partition {
         replica.high_watermark = to;
         replica.note_high_watermark(scene.at.time);
         if to < before {
+            // That was committed all the same.
+            replica.most_checkpointed = replica
+                .most_checkpointed
+                .max((to < end || replica.lowered < scene.at.time).then_some(before));
             self.notes.add(
                 scene.at,
                 scene.node,
@@ -234,7 +238,7 @@ impl Partition {
             let idempotent = content.is_none_or(|content| content.producer_id().0 >= 0);
             let numbered = batch.numbered;
             if let Some(id) = numbered.map(|numbered| numbered.producer)
-                && self.is_unknown(slot, id, scene.at)
+                && (self.is_unknown(slot, id, scene.at) || self.may_lack_producers(slot))
             {
                 self.ledger.numbering.forget(id);
             }
@@ -381,6 +385,9 @@ impl Partition {
         let fetched = Fetched {
             end,
             most,
+            caught_up: (end == replica.mirror.end())
+                .then_some(scene.at.time)
+                .or(leading.fetched[follower].and_then(|before| before.caught_up)),
             broker_epoch: fact.broker_epoch,
             high_watermark: replica.high_watermark,
         };

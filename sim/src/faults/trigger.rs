@@ -26,16 +26,22 @@ pub enum Counted {
     IsrChanges(String, i32),
     /// Segments that the leader of a partition has begun.
     Segments(String, i32),
+    /// Cuts of the logs of a partition, at any replica.
+    Truncations(String, i32),
+    /// Segments of a partition that the cleaner has replaced, at any replica.
+    Cleanings(String, i32),
     /// Rebalances of a group that have begun.
     Rebalances(String),
     /// Records between the committed positions of a group and the high watermarks.
     Lag(String),
     /// Votes that nodes of the quorum have given each other.
     Votes,
+    /// Nodes that have begun to lead the quorum.
+    Controllers,
 }
 
 /// Every trigger with an example.
-pub const TRIGGERS: [(&str, &str); 7] = [
+pub const TRIGGERS: [(&str, &str); 10] = [
     (
         "high_watermark(orders/0) >= 500",
         "so many records of a partition are committed",
@@ -53,12 +59,24 @@ pub const TRIGGERS: [(&str, &str); 7] = [
         "the leader of a partition has begun so many segments since then",
     ),
     (
+        "truncations(orders/0) >= 1",
+        "replicas of a partition have cut their logs so many times since then",
+    ),
+    (
+        "cleanings(orders/0) >= 1",
+        "the cleaners have replaced so many segments of a partition since then",
+    ),
+    (
         "rebalances(billing) >= 1",
         "so many rebalances of a group have begun since then",
     ),
     (
         "lag(billing) >= 100",
         "a group's committed positions are so many records behind the high watermarks",
+    ),
+    (
+        "controllers() >= 1",
+        "so many nodes have become the active controller since then",
     ),
     (
         "votes() >= 1",
@@ -69,7 +87,7 @@ pub const TRIGGERS: [(&str, &str); 7] = [
 /// How a trigger is written.
 pub const FORM: Form = Form {
     words: "what happened before, such as `elections(orders/0) >= 1`",
-    pattern: r"^\s*((high_watermark|elections|isr_changes|segments)\(\s*\S+/\+?[0-9]+\s*\)|(rebalances|lag)\(\s*[^\s()]+\s*\)|votes\(\s*\))\s*>=\s*\+?0*[1-9][0-9]*\s*$",
+    pattern: r"^\s*((high_watermark|elections|isr_changes|segments|truncations|cleanings)\(\s*\S+/\+?[0-9]+\s*\)|(rebalances|lag)\(\s*[^\s()]+\s*\)|(votes|controllers)\(\s*\))\s*>=\s*\+?0*[1-9][0-9]*\s*$",
 };
 
 impl fmt::Display for Trigger {
@@ -79,8 +97,11 @@ impl fmt::Display for Trigger {
             Counted::Elections(topic, partition) => write!(f, "elections({topic}/{partition})")?,
             Counted::IsrChanges(topic, partition) => write!(f, "isr_changes({topic}/{partition})")?,
             Counted::Segments(topic, partition) => write!(f, "segments({topic}/{partition})")?,
+            Counted::Truncations(topic, partition) => write!(f, "truncations({topic}/{partition})")?,
+            Counted::Cleanings(topic, partition) => write!(f, "cleanings({topic}/{partition})")?,
             Counted::Rebalances(group) => write!(f, "rebalances({group})")?,
             Counted::Lag(group) => write!(f, "lag({group})")?,
+            Counted::Controllers => f.write_str("controllers()")?,
             Counted::Votes => f.write_str("votes()")?,
         }
         write!(f, " >= {}", self.bound)
@@ -106,8 +127,11 @@ impl Trigger {
             "elections" => partition().map(|(topic, partition)| Counted::Elections(topic, partition)),
             "isr_changes" => partition().map(|(topic, partition)| Counted::IsrChanges(topic, partition)),
             "segments" => partition().map(|(topic, partition)| Counted::Segments(topic, partition)),
+            "truncations" => partition().map(|(topic, partition)| Counted::Truncations(topic, partition)),
+            "cleanings" => partition().map(|(topic, partition)| Counted::Cleanings(topic, partition)),
             "rebalances" => group().map(Counted::Rebalances),
             "lag" => group().map(Counted::Lag),
+            "controllers" if of.is_empty() => Some(Counted::Controllers),
             "votes" if of.is_empty() => Some(Counted::Votes),
             _ => None,
         };
@@ -139,9 +163,11 @@ impl Trigger {
             Counted::HighWatermark(topic, partition)
             | Counted::Elections(topic, partition)
             | Counted::IsrChanges(topic, partition)
-            | Counted::Segments(topic, partition) => scenario.partition_exists(topic, *partition),
+            | Counted::Segments(topic, partition)
+            | Counted::Truncations(topic, partition)
+            | Counted::Cleanings(topic, partition) => scenario.partition_exists(topic, *partition),
             Counted::Rebalances(group) | Counted::Lag(group) => scenario.group_exists(group),
-            Counted::Votes => Ok(()),
+            Counted::Controllers | Counted::Votes => Ok(()),
         }
     }
 }

@@ -130,6 +130,8 @@ pub enum Happened {
     ConsumerOpened,
     /// A consumer of a group was closed.
     ConsumerClosed,
+    /// All sends of its producer have ended, which still counts so many bytes of `buffer.memory` as used.
+    BufferHeld(u64),
     /// A program was notified of a rebalance.
     Notified,
     /// A consumer cannot go on by itself, for this reason.
@@ -339,6 +341,7 @@ impl History {
                 acks: SendPromise::of(config).acks,
             },
             What::ConsumerOpened(_) => Happened::ConsumerOpened,
+            What::BufferHeld(bytes) => Happened::BufferHeld(*bytes),
             What::ConsumerClosed(_) => Happened::ConsumerClosed,
             What::Notified(_) => Happened::Notified,
             What::ConsumerFailed(failure) => Happened::ConsumerFailed(match failure {
@@ -472,6 +475,7 @@ impl fmt::Display for Happened {
             }
             Happened::ProducerOpened { acks } => write!(f, "opens a producer, acks {acks:?}"),
             Happened::ConsumerOpened => f.write_str("opens a consumer"),
+            Happened::BufferHeld(bytes) => write!(f, "has no open sends, and holds {bytes} bytes of its buffer"),
             Happened::ConsumerClosed => f.write_str("has closed its consumer"),
             Happened::Notified => f.write_str("is notified of a rebalance"),
             Happened::ConsumerFailed(why) => write!(f, "has a consumer that cannot go on: {why}"),

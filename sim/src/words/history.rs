@@ -26,6 +26,7 @@ impl Words<'_> {
                 acks_name(SendPromise::of(config).acks)
             ),
             What::ConsumerOpened(_) => "opened a consumer".to_owned(),
+            What::BufferHeld(bytes) => format!("has no open sends, and holds {bytes} bytes of its buffer"),
             What::ConsumerClosed(_) => "closed its consumer".to_owned(),
             What::Notified(_) => "was notified of a rebalance".to_owned(),
             What::ConsumerFailed(failure) => self.consumer_failure(failure),

@@ -339,7 +339,7 @@ impl File {
             _ => random.unit(),
         };
         let name_survives = self.durable.is_some() || random.chance(0.5);
-        let mut pending = pending.into_iter().map(|(_, change)| change);
+        let mut pending = pending.into_iter().map(|(_, change)| change).peekable();
         while let Some(change) = pending.next() {
             match change {
                 Pending::Write { at, bytes } if name_survives => {
@@ -358,6 +358,13 @@ impl File {
                         let mut content = Rope::default();
                         content.write(0, bytes);
                         self.durable = Some(content);
+                    } else {
+                        // What was done to the new file has not touched the old one.
+                        while let Some(change) =
+                            pending.next_if(|change| matches!(change, Pending::Write { .. } | Pending::Truncate { .. }))
+                        {
+                            lost += change.written();
+                        }
                     }
                 }
                 Pending::Remove => {
@@ -542,6 +549,21 @@ mod tests {
             disk.done(FILE, point);
         });
         assert_eq!(seen, [Some(b"new".to_vec())].into());
+    }
+
+    #[test]
+    fn the_cut_of_a_replacement_leaves_the_old_file_whole() {
+        let seen = outcomes(|disk| {
+            write_synced(disk, b"old content");
+            disk.replace(FILE, Bytes::from_static(b"new"));
+            disk.truncate(FILE, 1);
+        });
+        assert_eq!(
+            seen,
+            ["old content", "new", "n"]
+                .map(|text| Some(text.as_bytes().to_vec()))
+                .into()
+        );
     }
 
     #[test]

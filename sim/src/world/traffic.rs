@@ -115,7 +115,7 @@ impl<O: Observer> World<'_, O> {
             self.note_unanswered(connection);
             self.show(connection, Traffic::Closed);
         } else {
-            self.show(connection, Traffic::Abandoned);
+            self.show(connection, Traffic::HungUp);
         }
         let state = &mut self.network.connections[connection as usize];
         state.closed_by[towards as usize] = true;

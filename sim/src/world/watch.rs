@@ -96,7 +96,10 @@ impl<'a> Watch<'a> {
             Counted::Elections(..)
             | Counted::IsrChanges(..)
             | Counted::Segments(..)
+            | Counted::Truncations(..)
+            | Counted::Cleanings(..)
             | Counted::Rebalances(_)
+            | Counted::Controllers
             | Counted::Votes => None,
         }
     }
@@ -129,7 +132,10 @@ fn is_one(cluster: &Cluster, counted: &Counted, (node, event): (NodeId, &Event),
         (Counted::Segments(topic, partition), Event::SegmentBegun(fact)) => {
             fact.role == ReplicaRole::Leader && is_of(topic, *partition, fact.partition)
         }
+        (Counted::Truncations(topic, partition), Event::Truncated(fact)) => is_of(topic, *partition, fact.partition),
+        (Counted::Cleanings(topic, partition), Event::SegmentCleaned(fact)) => is_of(topic, *partition, fact.partition),
         (Counted::Rebalances(group), Event::GroupChanged(fact)) => begins_rebalance && *fact.group.0 == **group,
+        (Counted::Controllers, Event::QuorumRoleChanged(fact)) => fact.role == trace::QuorumRole::Leader,
         (Counted::Votes, Event::VoteGranted(fact)) => fact.candidate != node,
         _ => false,
     }

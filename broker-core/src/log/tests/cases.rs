@@ -469,6 +469,7 @@ fn a_cut_removes_segments_and_cuts_one() {
         let stated: Vec<_> = rig
             .events
             .iter()
+            .filter(|event| !matches!(event, Event::LogStateRebuilt(_)))
             .map(|event| match event {
                 Event::Truncated(trace::Truncated { to, .. }) => to.0,
                 other => panic!("{other:?}"),
@@ -507,10 +508,10 @@ fn starting_over() {
     rig.disk.asked.clear();
     rig.call(|log, ctx| log.truncate_fully_and_start_at(ctx, Offset(50), LeaderEpoch(2)));
     // The name of an empty file says where the log ends.
-    assert_eq!(
-        rig.disk.asked,
-        [Asked::Remove(0), Asked::Write(50, 0, 0), Asked::Sync(50)]
-    );
+    assert_eq!(rig.disk.asked, [Asked::Remove(0), Asked::Write(50, 0, 0)]);
+    let mut files = rig.disk.log();
+    rig.call(|_, ctx| files.remove_behind_gap(ctx, PARTITION));
+    assert_eq!(files.segments.len(), 1, "a file says that the log begins there");
     let ends = (
         rig.log.log_start_offset(),
         rig.log.flushed_end(),
@@ -532,4 +533,22 @@ fn starting_over() {
     assert_eq!(rig.log.read(Offset(49), Offset(51), 1), Err(OffsetOutOfRange));
     rig.answer_all();
     assert_eq!(rig.log.flushed_end(), Offset(51));
+}
+
+#[test]
+fn a_log_without_its_first_segment_is_empty() {
+    for (missing, end) in [(0, 0), (1, 1), (3, 3)] {
+        let mut rig = Rig::new(LogConfig {
+            segment_bytes: 1,
+            ..LAZY
+        });
+        for _ in 0..3 {
+            rig.lead(&batch(1, 1), 0).expect("it is taken");
+        }
+        let mut files = rig.disk.log();
+        files.segments.retain(|(base, _)| base.0 != missing);
+        rig.call(|_, ctx| files.remove_behind_gap(ctx, PARTITION));
+        let log = Log::recover(PARTITION, rig.config, files).log;
+        assert_eq!((log.log_start_offset(), log.log_end_offset()), (Offset(0), Offset(end)));
+    }
 }

@@ -402,3 +402,20 @@ fn a_segment_that_is_deleted_during_a_pass_leaves_no_other_unclean() {
         assert_eq!(rig.offsets(), Vec::from_iter(16..24), "after {steps} steps");
     }
 }
+
+#[test]
+fn what_is_written_behind_a_cut_through_cleaned_batches_is_cleaned() {
+    let mut rig = Rig::new(LogConfig {
+        segment_bytes: 4 * keyed("a").size(),
+        ..COMPACTED
+    });
+    for key in ["a"; 9] {
+        rig.lead(&keyed(key), 0).expect("it is taken");
+    }
+    rig.clean();
+    rig.clean();
+    rig.truncate(6);
+    let end = rig.log.log_end_offset();
+    assert!(end < Offset(6), "one batch stands for several");
+    assert_eq!(rig.log.cleaned_end, end);
+}

@@ -2,7 +2,7 @@
 //! the core's assignors.
 
 use broker_core::protocol::consumer_protocol::{Assignment, Subscription};
-use broker_core::protocol::{JoinGroupRequest, JoinGroupResponse, SyncGroupRequest};
+use broker_core::protocol::{JoinGroupRequest, JoinGroupResponse, SyncGroupRequest, SyncGroupResponse};
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{GroupEpoch, MemberId, NodeId, PartitionIndex, TopicName};
 
@@ -16,6 +16,8 @@ pub(super) struct Assignments {
     leaders: SortedMap<NodeId, JoinGroupResponse>,
     /// The generation that each static member has joined last.
     static_joins: SortedMap<NodeId, GroupEpoch>,
+    /// The topics with which each member has joined last.
+    topics: SortedMap<NodeId, Vec<TopicName>>,
     /// The last assignment.
     last: (GroupEpoch, SortedMap<MemberId, Partitions>),
     /// The generations in which a partition that a member claimed was given to nobody.
@@ -58,6 +60,12 @@ impl Assignments {
                 format!("{member} joined group {} without {chosen}", join.group)
             });
         }
+        let wish = join
+            .protocols
+            .first()
+            .and_then(|(_, wish)| Subscription::decode(wish).ok());
+        self.topics
+            .insert(scene.node, wish.map(|wish| wish.topics).unwrap_or_default());
         if join.instance.is_some() {
             self.static_joins.insert(scene.node, answer.generation);
         }
@@ -105,6 +113,22 @@ impl Assignments {
             }
         }
         self.check(scene, notes, assignor, sync.generation, shares);
+    }
+
+    /// A classic member gets its assignment.
+    pub fn synced(&self, scene: &mut Scene<'_>, notes: &Notes, answer: &SyncGroupResponse) {
+        let (Some(topics), Ok(given)) = (self.topics.get(&scene.node), Assignment::decode(&answer.assignment)) else {
+            return;
+        };
+        if let Some((topic, _)) = given.partitions.iter().find(|(topic, _)| !topics.contains(topic)) {
+            let member = scene.name();
+            scene.violation(
+                Check::G7,
+                "a member was given a topic that it does not subscribe to",
+                notes,
+                || format!("{member} has joined {} without {topic}", notes.about),
+            );
+        }
     }
 
     /// What a member had in the epoch before this one.

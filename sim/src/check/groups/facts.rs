@@ -89,7 +89,7 @@ impl Groups {
     }
 
     /// A member is none any more.
-    pub fn member_removed(&mut self, scene: &mut Scene<'_>, fact: &MemberRemoved) {
+    pub fn member_removed(&mut self, scene: &mut Scene<'_>, model: &Model, fact: &MemberRemoved) {
         let id = &fact.group;
         let place = self.place(id);
         check_patience(scene, &self.contracts, &self.list[place], fact);
@@ -127,19 +127,35 @@ impl Groups {
                 config.group_instance_id.is_some() && group.owners.now(scene.nodes).all(|(_, owner, _)| owner != node);
             if is_silent && !has_left && config.group_protocol == GroupProtocol::Classic {
                 let session = Duration::from_millis(config.session_timeout_ms);
-                check_silence(scene, group, node, session);
+                if self
+                    .held_up
+                    .get(&node)
+                    .is_none_or(|at| scene.at.time.since(*at) > session + LATE)
+                {
+                    check_silence(scene, model, group, node, session);
+                }
             }
         }
     }
 
     /// A coordinator took a heartbeat.
-    pub fn heartbeat_taken(&mut self, scene: &mut Scene<'_>, fact: &HeartbeatTaken) {
+    pub fn heartbeat_taken(&mut self, scene: &mut Scene<'_>, model: &Model, fact: &HeartbeatTaken) {
         let of_group = self.contracts.of_group(&fact.group);
         let timeout = of_group.map(|workers| workers.consumer.max_poll_interval_ms).max();
         let (group, session) = self.stated(scene, &fact.group);
         if let Some(session) = session {
             members::check_heartbeat(scene, group, session, fact);
-            if let Some(timeout) = timeout {
+            // A removal that cannot be written has its whole time once more.
+            let could_write = |timeout: &u64| {
+                group.log(model).is_none_or(|log| {
+                    log.effective_min_isr() == 1
+                        || log.state.as_ref().is_some_and(|state| {
+                            state.isr.len() >= log.effective_min_isr()
+                                && scene.at.time.since(state.since.time).as_millis() > u128::from(*timeout)
+                        })
+                })
+            };
+            if let Some(timeout) = timeout.filter(could_write) {
                 members::check_release(scene, group, fact, Duration::from_millis(timeout));
             }
         }
@@ -183,6 +199,22 @@ impl Groups {
     pub fn offsets_fetched(&mut self, scene: &mut Scene<'_>, model: &Model, fact: &OffsetsFetched) {
         self.coordinators.check_answer(scene, &fact.group);
         let (group, session) = self.stated(scene, &fact.group);
+        if let Some((log, leading)) = group
+            .log(model)
+            .and_then(|log| log.led_by(scene.node, scene.at.time, scene.nodes))
+            && log.high_watermark < leading.start
+        {
+            let (name, shape) = (
+                scene.name(),
+                "a coordinator answered before what it had loaded was committed",
+            );
+            scene.violation(Check::LostCommittedOffset, shape, &group.notes, || {
+                format!(
+                    "{name} has loaded the log of group {} up to {}, and its high watermark is {}",
+                    group.id, leading.start, log.high_watermark
+                )
+            });
+        }
         let answers = commits::check_answered(scene, model, group, session, &fact.partitions);
         self.answered.add(fact.client, &answers);
     }
@@ -301,11 +333,14 @@ fn check_patience(scene: &mut Scene<'_>, contracts: &Contracts, group: &Group, f
         let workers = contracts.of(group.of_members.node(member)?)?;
         Some(Duration::from_millis(workers.consumer.max_poll_interval_ms))
     };
-    let longest = group.members.ids().filter_map(patience).max();
+    let longest = group.members.ids().chain([&fact.member]).filter_map(patience).max();
     let Some((waited, longest)) = group.members.joins_for(scene.at.time).zip(longest) else {
         return;
     };
-    if fact.cause != RemovalCause::RebalanceTimeout || waited + LATE >= longest {
+    if fact.cause != RemovalCause::RebalanceTimeout
+        || waited + longest / 50 >= longest
+        || scene.nodes.had_wrong_clocks()
+    {
         return;
     }
     let shape = "a member was removed as late that had time left";
@@ -320,8 +355,12 @@ fn check_patience(scene: &mut Scene<'_>, contracts: &Contracts, group: &Group, f
 }
 
 /// G6: a classic member whose machine runs sends heartbeats, or waits for an answer of its coordinator.
-fn check_silence(scene: &mut Scene<'_>, group: &Group, node: NodeId, session: Duration) {
-    let steady = scene.nodes.steady_for(scene.at.time, false);
+fn check_silence(scene: &mut Scene<'_>, model: &Model, group: &Group, node: NodeId, session: Duration) {
+    let log = group.log(model).filter(|log| log.state.is_some());
+    let steady = log.map_or_else(
+        || scene.nodes.steady_for(scene.at.time, false),
+        |log| log.works_for(scene),
+    );
     if steady.is_none_or(|steady| steady <= session + LATE) {
         return;
     }

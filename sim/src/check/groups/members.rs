@@ -71,6 +71,8 @@ struct Member {
     revoking: Vec<TopicPartition>,
     /// When the coordinator decided that.
     changed: SimTime,
+    /// Since when it has had anything to give up, if this coordinator was the first to ask for it.
+    revokes_since: Option<SimTime>,
     /// How many heartbeats it has taken since the member's time to give up `revoking` was over.
     overdue: u32,
     removed: Option<RemovalCause>,
@@ -100,6 +102,11 @@ impl Members {
     pub fn has_released(&self, member: &MemberId) -> bool {
         self.certain()
             .any(|(id, known)| id == member && known.revoking.is_empty())
+    }
+
+    /// Since when the newest coordinator has waited for the member to give partitions up.
+    pub fn revokes_since(&self, member: &MemberId) -> Option<SimTime> {
+        self.certain().find(|(id, _)| *id == member)?.1.revokes_since
     }
 
     /// Whether the group is stable, as far as its newest coordinator has said.
@@ -331,6 +338,13 @@ pub(super) fn member_changed(
         assigned: stated.assigned.clone(),
         revoking: stated.revoking.clone(),
         changed: scene.at.time,
+        revokes_since: had.filter(|_| !stated.revoking.is_empty()).and_then(|had| {
+            if had.revoking.is_empty() {
+                Some(scene.at.time)
+            } else {
+                had.revokes_since
+            }
+        }),
         overdue: 0,
         removed: None,
     };

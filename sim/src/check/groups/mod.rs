@@ -82,6 +82,8 @@ pub(super) struct Groups {
     /// The deleted topics of which each run of a node has learnt.
     deleted: SortedSet<(NodeId, usize, TopicId)>,
     hops: Hops,
+    /// When each node was last seen to wait for one that is slow or gone.
+    pub held_up: SortedMap<NodeId, SimTime>,
     healed: bool,
     totals: GroupTotals,
 }
@@ -131,6 +133,7 @@ impl Groups {
             answered: Answered::default(),
             deleted: SortedSet::new(),
             hops: Hops::default(),
+            held_up: SortedMap::new(),
             totals: GroupTotals::default(),
             healed: false,
         }
@@ -232,6 +235,11 @@ impl Group {
     /// The position that a coordinator took last.
     pub fn position(&self, partition: TopicPartition) -> Option<Offset> {
         self.positions.last(partition)
+    }
+
+    /// Whether it only keeps positions.
+    pub fn has_never_had_members(&self) -> bool {
+        self.sessions.0.is_empty()
     }
 
     /// Its epoch, while it is not stable.

@@ -31,6 +31,10 @@ pub(super) struct Member {
     /// It speaks the consumer protocol, and subscribes to these by their names.
     pub topics: Option<Vec<TopicName>>,
     has_resubscribed: bool,
+    /// It speaks the consumer protocol, and has never said that it leaves.
+    holds_on: Option<bool>,
+    /// How long it may take to give partitions up.
+    rebalance_timeout: Duration,
     pub assignor: Option<AssignorName>,
 }
 
@@ -64,6 +68,8 @@ impl Groups {
             Request::JoinGroup(join) => (member.timeout, member.is_synced) = (join.session_timeout, false),
             Request::ConsumerGroupHeartbeat(heartbeat) => {
                 member.timeout = timeout;
+                member.holds_on = Some(member.holds_on != Some(false) && heartbeat.member_epoch >= GroupEpoch::ZERO);
+                member.rebalance_timeout = heartbeat.rebalance_timeout.unwrap_or(member.rebalance_timeout);
                 if let Some(topics) = &heartbeat.subscribed_topics {
                     // Which assignment rests on which subscription is known only of a member that keeps its own.
                     member.has_resubscribed |= member.topics.as_ref().is_some_and(|before| before != topics);
@@ -85,6 +91,25 @@ impl Groups {
         response: &Response,
     ) {
         match (request, response) {
+            // It has found other topics or partitions than it had assigned.
+            (Request::JoinGroup(join), Response::JoinGroup(answer))
+                if answer.error.is_ok()
+                    && join.member.is_some()
+                    && answer.leader == join.member
+                    && answer.members.is_empty() =>
+            {
+                let name = scene.name();
+                scene.finds(
+                    Check::G2,
+                    "the leader of a group joined again, and had nothing to assign",
+                    || {
+                        format!(
+                            "{name} stays in generation {} of group {}",
+                            answer.generation, join.group
+                        )
+                    },
+                );
+            }
             (
                 Request::LeaveGroup(LeaveGroupRequest {
                     group,
@@ -147,6 +172,11 @@ impl Groups {
 
     /// A client gets an answer.
     pub fn returned(&mut self, scene: &mut Scene<'_>, request: &Request, response: &Response) {
+        if let (Request::SyncGroup(sync), Response::SyncGroup(answer)) = (request, response) {
+            let place = self.place(&sync.group);
+            let group = &self.list[place];
+            group.assignments.synced(scene, &group.notes, answer);
+        }
         if let (Request::JoinGroup(join), Response::JoinGroup(answer)) = (request, response) {
             let place = self.place(&join.group);
             let group = &mut self.list[place];
@@ -170,6 +200,15 @@ impl Group {
             RemovalCause::SessionTimeout if scene.is_before(renewed, member.timeout) => {
                 "a member was removed before its session had ended"
             }
+            RemovalCause::RebalanceTimeout
+                if self
+                    .members
+                    .revokes_since(&fact.member)
+                    .is_some_and(|since| scene.is_before(since, member.rebalance_timeout)) =>
+            {
+                "a member was removed as late that had time left"
+            }
+            RemovalCause::Replaced if member.holds_on == Some(true) => "a static member was replaced that had not left",
             RemovalCause::RebalanceTimeout if is_done && self.members.count().is_some() => {
                 "a member was removed as late that had done all it was asked to"
             }

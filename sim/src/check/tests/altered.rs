@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
-use broker_core::config::{ConsumerConfig, ProducerConfig};
-use broker_core::protocol::{ErrorCode, Request, Response};
+use broker_core::config::{AutoOffsetReset, ConsumerConfig, ProducerConfig};
+use broker_core::protocol::{Acks, ErrorCode, Request, Response};
 use broker_core::trace::Event;
 use broker_core::types::{NodeId, Offset};
 
@@ -41,6 +41,40 @@ topics = ["orders"]
 consumer = { "group.protocol" = "classic" }
 "#;
 
+/// The same with all that is asked only after a failure.
+const UNDER_FAULTS: &str = r#"
+duration = "30s"
+
+[cluster.config]
+"offsets.topic.num.partitions" = 1
+"group.initial.rebalance.delay.ms" = 500
+"controller.quorum.fetch.timeout.ms" = 2001
+"broker.heartbeat.interval.ms" = 2002
+"connections.max.idle.ms" = 2003
+"replica.lag.time.max.ms" = 2004
+
+[[topics]]
+name = "orders"
+partitions = 3
+
+[[producers]]
+name = "checkout"
+topics = ["orders"]
+rate = 20
+keys = { distribution = "uniform", count = 20 }
+
+[[workers]]
+name = "billing"
+topics = ["orders"]
+commit = "auto"
+consumer = { "group.protocol" = "classic", "fetch.max.bytes" = 100000 }
+
+[[faults]]
+at = "8s"
+for = "10s"
+kill = "the controller"
+"#;
+
 /// What the checks see in another way than it was.
 #[derive(Clone, Copy)]
 pub(super) enum Altered {
@@ -52,6 +86,10 @@ pub(super) enum Altered {
     /// Such entries are missing after the first seconds.
     Missing(fn(&What) -> bool),
     Requests(fn(&mut Request)),
+    Facts(fn(&mut Event)),
+    Entries(fn(&mut What)),
+    /// As their clients get them.
+    Returned(fn(&mut Response)),
     Responses(fn(&mut Response)),
     /// Each such answer is given a thousand times.
     Repeated(fn(&Response) -> bool),
@@ -59,6 +97,15 @@ pub(super) enum Altered {
 
 /// What is altered, the check that finds it, and words of its finding.
 pub(super) const BROKEN: &[(Altered, Check, &str)] = &[
+    (
+        Altered::Entries(|seen| {
+            if let What::CommitEnded(commit) = seen {
+                commit.error = ErrorCode::StaleMemberEpoch;
+            }
+        }),
+        Check::SettingNotKept,
+        "gave a commit up",
+    ),
     (
         Altered::Scenario("murmur2", "crc32"),
         Check::WrongPartition,
@@ -159,11 +206,128 @@ pub(super) const BROKEN: &[(Altered, Check, &str)] = &[
     ),
 ];
 
+/// The same of the trial with faults.
+const BROKEN_UNDER_FAULTS: &[(Altered, Check, &str)] = &[
+    (
+        Altered::Scenario("2001", "9000"),
+        Check::SettingNotKept,
+        "gave up a leader",
+    ),
+    (
+        Altered::Scenario("2001", "900"),
+        Check::SettingNotKept,
+        "is still Follower",
+    ),
+    (
+        Altered::Scenario("2002", "500"),
+        Check::SettingNotKept,
+        "broker.heartbeat.interval.ms",
+    ),
+    (
+        Altered::Scenario("2003", "60000"),
+        Check::SettingNotKept,
+        "closed a connection",
+    ),
+    (Altered::Scenario("2004", "9000"), Check::L4, "before its time"),
+    (
+        Altered::Producer(|config| config.reconnect_backoff_max_ms = 60_000),
+        Check::SettingNotKept,
+        "reconnect.backoff.ms",
+    ),
+    (
+        Altered::Consumer(|config| config.auto_offset_reset = AutoOffsetReset::None),
+        Check::UnexplainedReset,
+        "asked for another offset",
+    ),
+    (
+        Altered::Facts(|seen| {
+            if let Event::VoteRecovered(fact) = seen {
+                fact.voted_for = None;
+            }
+        }),
+        Check::Q1,
+        "forgotten its vote",
+    ),
+    (
+        Altered::Facts(|seen| {
+            if let Event::ProduceAnswered(fact) = seen {
+                (fact.acks, fact.error) = (Acks::None, ErrorCode::NotLeaderOrFollower);
+            }
+        }),
+        Check::Unanswered,
+        "kept their connection",
+    ),
+    (
+        Altered::Facts(|seen| {
+            if let Event::LogRecovered(fact) = seen {
+                fact.log_start_offset = Offset(1);
+            }
+        }),
+        Check::D2,
+        "without its first records",
+    ),
+    (
+        Altered::Entries(|seen| {
+            if let What::Notified(_) = seen {
+                *seen = What::BufferHeld(100);
+            }
+        }),
+        Check::SettingNotKept,
+        "buffer.memory",
+    ),
+    (
+        Altered::Requests(|seen| {
+            if let Request::OffsetCommit(commit) = seen {
+                commit
+                    .partitions
+                    .iter_mut()
+                    .for_each(|(_, stored)| stored.leader_epoch = None);
+            }
+        }),
+        Check::UndetectedTruncation,
+        "without the leader epoch",
+    ),
+    (
+        Altered::Responses(|seen| {
+            if let Response::JoinGroup(answer) = seen {
+                answer.members.clear();
+            }
+        }),
+        Check::G2,
+        "nothing to assign",
+    ),
+    (
+        Altered::Returned(|seen| {
+            if let Response::OffsetForLeaderEpoch(answer) = seen {
+                answer
+                    .partitions
+                    .iter_mut()
+                    .for_each(|of| of.1 = ErrorCode::UnknownLeaderEpoch);
+            }
+        }),
+        Check::UndetectedTruncation,
+        "confirmed its position",
+    ),
+    (
+        Altered::Returned(|seen| {
+            if let Response::Fetch(answer) = seen {
+                answer.partitions.iter_mut().for_each(|of| of.records.clear());
+            }
+        }),
+        Check::StalledConsumer,
+        "get its turn",
+    ),
+];
+
 struct Between(Altered, Checks);
 
 impl Observer for Between {
     fn fact(&mut self, at: At, node: NodeId, event: &Event) {
-        self.1.fact(at, node, event);
+        let mut event = event.clone();
+        if let Altered::Facts(alter) = self.0 {
+            alter(&mut event);
+        }
+        self.1.fact(at, node, &event);
     }
 
     fn entry(&mut self, entry: &Entry) {
@@ -171,6 +335,7 @@ impl Observer for Between {
         match (self.0, &mut entry.what) {
             (Altered::Producer(alter), What::ProducerOpened(config)) => alter(Arc::make_mut(config)),
             (Altered::Consumer(alter), What::ConsumerOpened(config)) => alter(Arc::make_mut(config)),
+            (Altered::Entries(alter), what) => alter(what),
             (Altered::Missing(is_missing), what) if entry.at.time.seconds() > 8.0 && is_missing(what) => return,
             _ => {}
         }
@@ -189,6 +354,11 @@ impl Observer for Between {
                 alter(&mut response);
                 self.1.traffic(at, link, Traffic::Answered(id, &response));
             }
+            (Altered::Returned(alter), Traffic::Returned(id, response)) => {
+                let mut response = response.clone();
+                alter(&mut response);
+                self.1.traffic(at, link, Traffic::Returned(id, &response));
+            }
             (Altered::Repeated(is_repeated), Traffic::Answered(_, response)) if is_repeated(response) => {
                 (0..1000).for_each(|_| self.1.traffic(at, link, traffic));
             }
@@ -205,11 +375,11 @@ impl Observer for Between {
     }
 }
 
-fn findings(altered: Altered) -> Findings {
+fn findings(text: &str, altered: Altered) -> Findings {
     let read = |text: &str| parse("altered", "altered.toml", text).expect("it is valid").scenario;
-    let scenario = read(SCENARIO);
+    let scenario = read(text);
     let judged = match altered {
-        Altered::Scenario(word, other) => read(&SCENARIO.replace(word, other)),
+        Altered::Scenario(word, other) => read(&text.replace(word, other)),
         _ => scenario.clone(),
     };
     let setup = Setup {
@@ -232,14 +402,20 @@ fn findings(altered: Altered) -> Findings {
 
 #[test]
 fn the_trial_as_it_was_is_clean() {
-    let findings = findings(Altered::Nothing);
-    assert!(findings.is_clean(), "{findings:#?}");
+    for text in [SCENARIO, UNDER_FAULTS] {
+        let findings = findings(text, Altered::Nothing);
+        assert!(findings.is_clean(), "{findings:#?}");
+    }
 }
 
 #[test]
 fn each_alteration_is_found_by_its_check() {
-    let missed = BROKEN.iter().filter_map(|(altered, check, words)| {
-        let findings = findings(*altered);
+    let all = BROKEN
+        .iter()
+        .map(|row| (SCENARIO, row))
+        .chain(BROKEN_UNDER_FAULTS.iter().map(|row| (UNDER_FAULTS, row)));
+    let missed = all.filter_map(|(text, (altered, check, words))| {
+        let findings = findings(text, *altered);
         let mut of_check = findings.kept().iter().filter(|finding| finding.check == *check);
         let is_found =
             findings.violations(*check) > 0 && of_check.any(|finding| format!("{finding:?}").contains(words));

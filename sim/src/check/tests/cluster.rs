@@ -335,7 +335,7 @@ pub const BROKEN: &[Story<'_>] = &[
         "a replica that the partition does not have is in sync",
         PLAIN,
         "isr 1,4",
-        "R8",
+        "R8 L4",
     ),
     story(
         "a follower goes on behind records that its leader does not have",

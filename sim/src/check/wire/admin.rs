@@ -1,6 +1,6 @@
 //! wrong-answer: what an administrator is answered has been done by then, and what is refused has its reason.
 
-use broker_core::config::CleanupPolicy;
+use broker_core::config::{CleanupPolicy, millis};
 use broker_core::protocol::{CreatePartitionsRequest, ErrorCode, NewTopic, Request, Response, TopicReference};
 use broker_core::types::{Offset, TopicId, TopicPartition};
 
@@ -39,7 +39,10 @@ pub(super) fn check(
         }
         (Request::DeleteRecords(asked), Response::DeleteRecords(answer)) => {
             let mut pairs = asked.partitions.iter().zip(&answer.partitions);
-            pairs.find_map(|((id, before), (_, result))| of_deletion(model.find(*id)?, *before, *result))
+            pairs.find_map(|((id, before), (_, result))| match (model.find(*id)?, result) {
+                (partition, Err(ErrorCode::RequestTimedOut)) => of_timeout(scene, model, partition, sent),
+                (partition, _) => of_deletion(partition, *before, *result),
+            })
         }
         _ => None,
     };
@@ -89,4 +92,21 @@ fn of_deletion(
         }
         _ => None,
     }
+}
+
+/// A deletion waits for the replicas that are alive, which learn of it with the answers to their next fetches (KIP-107).
+fn of_timeout(scene: &Scene<'_>, model: &Model, partition: &Partition, sent: SimTime) -> Option<&'static str> {
+    let (waited, backoff) = (scene.at.time.since(sent), millis(model.config.replica_fetch_backoff_ms));
+    let is_fenced = |slot: usize| {
+        model
+            .brokers
+            .get(&partition.replicas[slot].node)
+            .is_some_and(|broker| broker.fenced && broker.changed.time < sent)
+    };
+    let follows = |slot: usize| partition.is_in_sync(slot) && partition.is_live(slot, scene.nodes);
+    let had_time = waited > partition.fetch_wait_max
+        && partition.works_for(scene)? > waited + backoff * 2
+        && !scene.nodes.had_lost_messages();
+    (had_time && (0..partition.replicas.len()).all(|slot| follows(slot) || is_fenced(slot)))
+        .then_some("a deletion of records timed out although all replicas that are alive work")
 }

@@ -10,6 +10,7 @@ use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::BatchSent;
 use broker_core::types::{GroupEpoch, NodeId, ProducerId, TopicPartition};
 
+use super::commits::Commits;
 use super::connections::Connection;
 use crate::check::model::{Model, Scene};
 use crate::history::{SendPromise, SimTime};
@@ -38,8 +39,7 @@ pub(in crate::check) struct Consumer {
     pub heartbeat_due: Option<SimTime>,
     /// The last that it said to its coordinator was that it leaves.
     is_leaving: bool,
-    /// How many commits have not ended, and since when there have been any.
-    committing: (u32, SimTime),
+    pub commits: Commits,
     /// What its program owns, by what it has been notified of.
     owned: SortedSet<TopicPartition>,
 }
@@ -87,7 +87,7 @@ impl Libraries {
                 config: Arc::clone(config),
                 heartbeat_due: None,
                 is_leaving: false,
-                committing: Default::default(),
+                commits: Commits::default(),
                 owned: SortedSet::new(),
             },
         );
@@ -142,7 +142,7 @@ impl Libraries {
     }
 
     /// A client gets an answer that is not about records.
-    pub(super) fn returned(&mut self, scene: &Scene<'_>, response: &Response) {
+    pub(super) fn returned(&mut self, scene: &Scene<'_>, sent: SimTime, response: &Response) {
         if let Response::Metadata(_) = response {
             self.refreshed.insert(scene.node, scene.at.time);
             return;
@@ -150,6 +150,11 @@ impl Libraries {
         let Some(consumer) = self.consumers.get_mut(&scene.node) else {
             return;
         };
+        if let Response::OffsetCommit(answer) = response
+            && answer.partitions.iter().all(|(_, error)| error.is_retriable())
+        {
+            consumer.commits.left_in_doubt(sent);
+        }
         let interval = match response {
             Response::Heartbeat(answer) if answer.error.is_ok() => Some(millis(consumer.config.heartbeat_interval_ms)),
             Response::ConsumerGroupHeartbeat(answer) if answer.error.is_ok() => {
@@ -168,12 +173,29 @@ impl Libraries {
     pub(super) fn disconnected(&mut self, scene: &mut Scene<'_>, connection: &Connection, by_itself: bool) {
         if let Some(consumer) = self.consumers.get_mut(&scene.node) {
             consumer.heartbeat_due = None;
+            let commits = connection
+                .exchanges
+                .iter()
+                .filter(|of| of.api() == ApiKey::OffsetCommit);
+            commits.for_each(|commit| consumer.commits.left_in_doubt(commit.sent));
         }
         let (Some(oldest), Some(timing), true) = (connection.exchanges.front(), self.timing(scene.node), by_itself)
         else {
             return;
         };
         let (waited, api, client) = (scene.at.time.since(oldest.sent), oldest.api(), scene.name());
+        // Unless an answer has just sent it to another coordinator, a member waits for the slowest of the others.
+        let joins = api == ApiKey::JoinGroup && connection.exchanges.len() == 1 && connection.used < scene.at.time;
+        if joins
+            && self.consumers.get(&scene.node).is_some_and(|of| {
+                scene.is_before(oldest.sent, millis(of.config.max_poll_interval_ms).min(timing.max_idle))
+                    && !scene.is_before(oldest.sent, timing.request_timeout)
+            })
+        {
+            scene.setting_not_kept("max.poll.interval.ms", || {
+                format!("{client} gave a JoinGroup request up after {waited:.1?}")
+            });
+        }
         if matches!(api, ApiKey::Produce | ApiKey::Fetch)
             && scene.is_before(oldest.sent, timing.request_timeout.min(timing.max_idle))
         {
@@ -237,14 +259,23 @@ impl Libraries {
         }
     }
 
-    /// A commit of the scene's consumer begins, or ends.
-    pub fn commits(&mut self, scene: &Scene<'_>, begins: bool) {
-        if let Some(consumer) = self.consumers.get_mut(&scene.node) {
-            consumer.committing = match (consumer.committing, begins) {
-                ((0, _), true) => (1, scene.at.time),
-                ((open, since), true) => (open + 1, since),
-                ((open, since), false) => (open.saturating_sub(1), since),
-            };
+    /// A send has ended for want of metadata, which was handed over at that time.
+    pub fn blocked_in_vain(&self, scene: &mut Scene<'_>, since: SimTime) {
+        let Some(time) = self
+            .producers
+            .get(&scene.node)
+            .map(|config| millis(config.max_block_ms))
+        else {
+            return;
+        };
+        // One that found no room in the buffer was never handed over.
+        if since < scene.at.time
+            && (scene.is_before(since, time) || scene.is_overdue(scene.node, since, time + LATE / 2))
+        {
+            let (client, waited) = (scene.name(), scene.at.time.since(since));
+            scene.setting_not_kept("max.block.ms", || {
+                format!("a record of {client} waited {waited:.1?} for metadata")
+            });
         }
     }
 
@@ -294,22 +325,24 @@ impl Libraries {
         let consumer = self.consumers.get(&scene.node);
         let stays = consumer.is_some_and(|of| of.heartbeat_due.is_some() && of.config.group_instance_id.is_none());
         let has_time = consumer.is_some_and(|of| {
-            commit.is_some_and(|sent| sent >= of.committing.1)
-                && scene.is_before(of.committing.1, millis(of.config.default_api_timeout_ms))
+            commit.is_some_and(|sent| sent >= of.commits.since)
+                && scene.is_before(of.commits.since, millis(of.config.default_api_timeout_ms))
         });
+        let has_idled = consumer
+            .is_some_and(|of| of.heartbeat_due.is_some() && scene.at.time.since(of.commits.ended) > CLOSING / 2)
+            && scene.nodes.steady_for(scene.at.time, false) > Some(CLOSING / 2);
         // Who has stood still until now finds all of its times over at once.
         let was_awake = scene.nodes.was_awake(scene.node, scene.at.time, scene.at.time);
         self.forget(scene.node);
         let shape = match (has_time, stays && was_awake) {
+            _ if took >= CLOSING && has_idled => "a consumer took all of its time to close, and waited for nothing",
             _ if took >= CLOSING || scene.nodes.had_wrong_clocks() => return,
             (true, _) => "a consumer was closed while a commit waited for its answer",
             (_, true) => "a consumer was closed without leaving its group",
             _ => return,
         };
         let client = scene.name();
-        scene.finds(Check::L5, shape, || {
-            format!("{client} was closed so after {took:.1?}, with time left")
-        });
+        scene.finds(Check::L5, shape, || format!("{client} was closed so after {took:.1?}"));
     }
 }
 

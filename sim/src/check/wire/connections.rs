@@ -8,6 +8,7 @@ use broker_core::machine::RequestId;
 use broker_core::protocol::{ApiKey, Request};
 use broker_core::types::{NodeId, TopicPartition};
 
+use super::turns::Turns;
 use crate::check::model::Scene;
 use crate::check::nodes::Nodes;
 use crate::history::{Link, SimTime};
@@ -27,12 +28,15 @@ pub(super) struct Connection {
     pub life: usize,
     /// As far as its client knows. The server may still answer when it is not.
     pub is_open: bool,
+
+    /// Who is passed over by the answers to its fetches.
+    pub turns: Turns,
     /// When its client last sent or got anything.
     pub used: SimTime,
     /// The same of its server, unless that has not yet, or knows that the connection is gone.
     pub served: Option<SimTime>,
     /// When it was opened, until a request is sent over it.
-    opening: Option<SimTime>,
+    pub opening: Option<SimTime>,
     /// The oldest first.
     pub exchanges: VecDeque<Exchange>,
     /// The largest limit of a partition in any of its fetches: those of a session do not repeat it.
@@ -76,6 +80,8 @@ impl Connections {
             link,
             life: scene.nodes.life(link.client),
             is_open: true,
+
+            turns: Turns::default(),
             used: scene.at.time,
             served: None,
             opening: Some(scene.at.time),
@@ -117,6 +123,7 @@ impl Connection {
         self.used = now;
         let asked = match request {
             Request::Fetch(body) => {
+                self.turns.asked(body);
                 self.partition_bytes = body
                     .partitions
                     .iter()
@@ -151,11 +158,11 @@ impl Connection {
     }
 
     /// The server reads a request.
-    pub fn received(&mut self, now: SimTime, id: RequestId) {
+    pub fn received(&mut self, now: SimTime, id: RequestId) -> Option<&Asked> {
         self.served = Some(now);
-        if let Some(exchange) = self.exchanges.iter_mut().find(|exchange| exchange.id == id) {
-            (exchange.turn, exchange.is_received) = (now, true);
-        }
+        let exchange = self.exchanges.iter_mut().find(|exchange| exchange.id == id)?;
+        (exchange.turn, exchange.is_received) = (now, true);
+        Some(&exchange.asked)
     }
 
     /// The server sends the answer to this one.
@@ -171,14 +178,14 @@ impl Connection {
     }
 
     /// The client gets an answer: what it had asked, if it still waits for that.
-    pub fn returned(&mut self, now: SimTime, id: RequestId) -> Option<Asked> {
+    pub fn returned(&mut self, now: SimTime, id: RequestId) -> Option<Exchange> {
         self.used = now;
         let place = self.exchanges.iter().position(|exchange| exchange.id == id)?;
         let exchange = match place {
             0 => self.exchanges.pop_front(),
             _ => self.exchanges.remove(place),
         };
-        exchange.filter(|_| self.is_open).map(|exchange| exchange.asked)
+        exchange.filter(|_| self.is_open)
     }
 
     /// Since when its client waits for something, and how long the server may keep that back.

@@ -141,7 +141,9 @@ impl Heartbeats {
                 }
                 "a broker was unfenced that does not know of its own registration"
             }
-            (Request::AlterPartition(asked), Response::AlterPartition(answer)) if takes_stale(asked, answer) => {
+            (Request::AlterPartition(asked), Response::AlterPartition(answer))
+                if takes_stale(model, sent, asked, answer) =>
+            {
                 "a proposal for the ISR was taken that rests on an old state"
             }
             _ => return,
@@ -170,10 +172,15 @@ impl Heartbeats {
     }
 }
 
-fn takes_stale(asked: &AlterPartitionRequest, answer: &AlterPartitionResponse) -> bool {
+fn takes_stale(model: &Model, sent: SimTime, asked: &AlterPartitionRequest, answer: &AlterPartitionResponse) -> bool {
     let pairs = asked.partitions.iter().zip(&answer.partitions);
     let mut taken = pairs.filter(|(_, result)| answer.error.is_ok() && result.error.is_ok());
     taken.any(|(asked, result)| {
-        result.leader_epoch != asked.leader_epoch || result.partition_epoch.0 > asked.partition_epoch.0 + 1
+        let state = model
+            .find(asked.partition)
+            .and_then(|partition| partition.state.as_ref());
+        state.is_some_and(|state| state.partition_epoch > asked.partition_epoch && state.since.time < sent)
+            || result.leader_epoch != asked.leader_epoch
+            || result.partition_epoch.0 > asked.partition_epoch.0 + 1
     })
 }

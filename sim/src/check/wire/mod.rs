@@ -4,6 +4,12 @@
 //! |---|---|---|
 //! | [`connections`] | which requests wait, and since when | |
 //! | [`clients`] | whether producers and consumers keep to their settings | setting-not-kept |
+//! | [`commits`] | how consumers end their commits | wrong-answer, setting-not-kept |
+//! | [`positions`] | what consumers ask leaders about their positions | unexplained-reset, undetected-truncation |
+//! | [`disconnects`] | why connections are closed, and how soon they are opened again | setting-not-kept, unanswered |
+//! | [`turns`] | whether the partitions of a fetch take turns | stalled-consumer |
+//! | [`voters`] | how long each role of the quorum lasts | setting-not-kept, L11 |
+//! | [`lifecycle`] | when brokers send their heartbeats | setting-not-kept |
 //! | [`fetches`] | how much a fetch is given, and when | setting-not-kept, stalled-consumer, stale-tail |
 //! | [`answers`] | whether what a broker says is true | wrong-answer, R12 |
 //! | [`admin`] | whether what an administrator is answered has been done | wrong-answer |
@@ -11,20 +17,28 @@
 //! | [`controller`] | what the controller makes of heartbeats and proposals | wrong-answer, L3 |
 //! | [`spinning`] | who asks on and on without a pause | L11 |
 //!
-//! What members and coordinators say to each other goes on to [`super::groups`].
+//! Facts and the history come in by [`events`]. What members and coordinators say to each other goes on to [`super::groups`].
 
 mod admin;
 mod answers;
 mod clients;
+mod commits;
 mod connections;
 mod controller;
+mod disconnects;
+mod events;
 mod fetches;
+mod lifecycle;
 mod parked;
+mod positions;
 mod spinning;
+mod turns;
+mod voters;
 
 use core::time::Duration;
 
 use broker_core::config::{BrokerConfig, millis};
+use broker_core::machine::RequestId;
 use broker_core::protocol::{ApiKey, Request, Response};
 use broker_core::sorted::SortedSet;
 use broker_core::types::NodeId;
@@ -34,12 +48,18 @@ use super::model::{Model, Scene};
 use super::nodes::Nodes;
 use super::quorum::Quorum;
 use crate::history::{Link, SimTime, Traffic};
+
+use crate::verdict::Check;
 use answers::Applied;
 use clients::Libraries;
 use connections::{Asked, Connections};
 use controller::Heartbeats;
+use disconnects::Disconnects;
 use fetches::Fetches;
+use lifecycle::Lifecycles;
+use positions::Positions;
 use spinning::Spinning;
+use voters::Voters;
 
 /// An answer that takes longer than this, besides what its request allows it to wait, holds its client up.
 const SLOW: Duration = Duration::from_secs(1);
@@ -53,9 +73,15 @@ pub(super) struct Wire {
     pub applied: Applied,
     /// What controllers have heard of brokers.
     pub heartbeats: Heartbeats,
+    lifecycles: Lifecycles,
+    voters: Voters,
+    positions: Positions,
+    disconnects: Disconnects,
     connections: Connections,
     fetches: Fetches,
     spinning: Spinning,
+    /// Programs of a user may commit what they like, also beside `enable.auto.commit`.
+    pub has_own_programs: bool,
 }
 
 impl Wire {
@@ -63,70 +89,155 @@ impl Wire {
     pub fn traffic(
         &mut self,
         scene: &mut Scene<'_>,
-        model: &Model,
+        (model, quorum): (&Model, &Quorum),
         groups: &mut Groups,
         link: Link,
         traffic: Traffic<'_>,
     ) {
-        if let Traffic::Opened = traffic {
-            self.spinning.count(link, None);
-            return self.connections.open(scene, link);
-        }
-        let connection = self.connections.get(link);
+        let now = scene.at.time;
         match traffic {
-            Traffic::Opened => {}
-            Traffic::Received(id) => connection.received(scene.at.time, id),
-            Traffic::Abandoned => connection.served = None,
-            Traffic::Asked(id, request) => {
-                connection.asked(scene.at.time, id, request);
-                self.libraries.asked(scene, connection, request);
-                match request {
-                    Request::Produce(_) | Request::Fetch(_) => {}
-                    Request::BrokerHeartbeat(heartbeat) => self.heartbeats.sent(scene, model, heartbeat),
-                    Request::AlterPartition(_) => self.heartbeats.proposed(scene),
-                    _ => groups.asked(scene, request),
+            Traffic::Opened => {
+                self.spinning.count(link, None);
+                if let Some(config) = self.libraries.producers.get(&link.client) {
+                    self.disconnects.opened(scene, config, link.server);
                 }
+                self.connections.open(scene, link);
             }
-            Traffic::Answered(id, response) => {
-                let Some(exchange) = connection.answered(scene.at.time, id) else {
-                    return;
-                };
-                if spinning::is_fruitless(scene.at.time, exchange, response) {
-                    self.spinning.count(link, Some(exchange.api()));
-                }
-                if !traffic.is_routine() {
-                    answers::check(scene, model, &self.applied, link, exchange, response);
-                }
-                match (&exchange.asked, response) {
-                    (Asked::Fetch(fetch), Response::Fetch(answer)) => {
-                        self.fetches.answered(scene, link, exchange.turn, fetch, answer)
-                    }
-                    (Asked::Other(request), _) => {
-                        admin::check(scene, model, link, exchange.sent, request, response);
-                        self.heartbeats
-                            .answered(scene, model, link, exchange.sent, request, response);
-                        groups.answered(scene, link.server, exchange.sent, request, response);
-                    }
-                    _ => {}
-                }
+            Traffic::Asked(id, request) => self.asked(scene, model, groups, link, (id, request)),
+            Traffic::Received(id) => match self.connections.get(link).received(now, id) {
+                Some(Asked::Fetch(fetch)) if fetch.is_of_metadata => self.voters.fetched(now, link),
+                Some(Asked::Other(request)) => self.voters.received(now, link.server, request),
+                _ => {}
+            },
+            Traffic::Answered(id, response) => self.answered(scene, (model, quorum), groups, link, (id, response)),
+            Traffic::Returned(id, response) => self.returned(scene, model, groups, link, (id, response)),
+            Traffic::HungUp => {
+                let connection = self.connections.get(link);
+                self.disconnects.hung_up(scene, &model.config, connection);
+                connection.served = None;
             }
-            Traffic::Returned(id, response) => {
-                if let Some(Asked::Other(request)) = connection.returned(scene.at.time, id) {
-                    self.libraries.returned(scene, response);
-                    self.heartbeats.returned(scene, response);
-                    groups.returned(scene, &request, response);
-                }
-            }
+            Traffic::Abandoned => self.connections.get(link).served = None,
             Traffic::Closed | Traffic::Lost => {
+                let connection = self.connections.get(link);
+                if !core::mem::take(&mut connection.is_open) {
+                    return;
+                }
                 self.libraries
                     .disconnected(scene, connection, matches!(traffic, Traffic::Closed));
-                connection.is_open = false;
+                self.disconnects.ended(now, connection);
+                for heartbeat in connection.exchanges.iter().filter(|of| is_of_lifecycle(of.api())) {
+                    self.lifecycles.ended(scene, heartbeat.sent);
+                }
             }
         }
     }
 
+    fn asked(
+        &mut self,
+        scene: &mut Scene<'_>,
+        model: &Model,
+        groups: &mut Groups,
+        link: Link,
+        (id, request): (RequestId, &Request),
+    ) {
+        let connection = self.connections.get(link);
+        connection.asked(scene.at.time, id, request);
+        self.libraries.asked(scene, connection, request);
+        match request {
+            Request::Produce(_) | Request::Fetch(_) => {}
+            Request::BrokerRegistration(_) => self.lifecycles.sent(scene, &model.config),
+            Request::BrokerHeartbeat(heartbeat) => {
+                self.lifecycles.sent(scene, &model.config);
+                self.heartbeats.sent(scene, model, heartbeat);
+            }
+            Request::AlterPartition(_) => self.heartbeats.proposed(scene),
+            _ => {
+                if let Some(consumer) = self.libraries.consumers.get(&link.client) {
+                    self.positions.asked(scene, model, &consumer.config, request);
+                    if let Request::OffsetCommit(commit) = request
+                        && consumer.config.enable_auto_commit
+                        && !self.has_own_programs
+                    {
+                        self.positions.sends_commit(scene, model, commit);
+                    }
+                }
+                groups.asked(scene, request);
+            }
+        }
+    }
+
+    fn answered(
+        &mut self,
+        scene: &mut Scene<'_>,
+        (model, quorum): (&Model, &Quorum),
+        groups: &mut Groups,
+        link: Link,
+        (id, response): (RequestId, &Response),
+    ) {
+        let Some(exchange) = self.connections.get(link).answered(scene.at.time, id) else {
+            return;
+        };
+        if spinning::is_fruitless(scene.at.time, exchange, response) {
+            self.spinning.count(link, Some(exchange.api()));
+        }
+        if !Traffic::Answered(id, response).is_routine() {
+            answers::check(scene, model, &self.applied, link, exchange, response);
+        }
+        match (&exchange.asked, response) {
+            (Asked::Fetch(fetch), Response::Fetch(answer)) => {
+                self.fetches.answered(scene, link, exchange.turn, fetch, answer)
+            }
+            (Asked::Other(request), _) => {
+                admin::check(scene, model, link, exchange.sent, request, response);
+                self.heartbeats
+                    .answered(scene, model, link, exchange.sent, request, response);
+                self.voters
+                    .answered(scene, quorum, link.server, exchange.sent, response);
+                groups.answered(scene, link.server, exchange.sent, request, response);
+            }
+            _ => {}
+        }
+    }
+
+    fn returned(
+        &mut self,
+        scene: &mut Scene<'_>,
+        model: &Model,
+        groups: &mut Groups,
+        link: Link,
+        (id, response): (RequestId, &Response),
+    ) {
+        let connection = self.connections.get(link);
+        let Some(exchange) = connection.returned(scene.at.time, id) else {
+            return;
+        };
+        match (&exchange.asked, response) {
+            (Asked::Fetch(fetch), _) if fetch.is_of_metadata => self.voters.returned(scene, exchange.sent, response),
+            (Asked::Fetch(_), Response::Fetch(answer)) => {
+                if let Some(starved) = connection.turns.returned(answer) {
+                    let (client, server, label) = (scene.name(), scene.nodes.named(link.server), model.label(starved));
+                    scene.finds(
+                        Check::StalledConsumer,
+                        "a partition does not get its turn in the answers to fetches",
+                        || format!("{server} answers {client} again and again without the records that {label} has"),
+                    );
+                }
+            }
+            (Asked::Other(request), _) if is_of_lifecycle(request.api_key()) => {
+                self.lifecycles.ended(scene, exchange.sent);
+                self.heartbeats.returned(scene, response);
+            }
+            (Asked::Other(request), _) => {
+                self.libraries.returned(scene, exchange.sent, response);
+                self.positions.returned(scene, response);
+                groups.returned(scene, request, response);
+            }
+            _ => {}
+        }
+    }
+
     /// A consumer is closed, which took so long.
-    pub fn consumer_closed(&mut self, scene: &mut Scene<'_>, took: Duration) {
+    fn consumer_closed(&mut self, scene: &mut Scene<'_>, took: Duration) {
         let own = self
             .connections
             .open_ones()
@@ -142,6 +253,8 @@ impl Wire {
     pub fn look(&mut self, scene: &mut Scene<'_>, model: &Model, quorum: &Quorum) {
         self.connections.forget_closed(scene.nodes);
         self.fetches.look(scene, model);
+        self.disconnects.look(scene);
+        self.voters.look(scene, &model.config, quorum);
         self.spinning.look(scene, model, &self.libraries);
         for connection in self.connections.open_ones() {
             self.libraries.check_timeout(scene, connection);
@@ -168,4 +281,8 @@ impl Wire {
         });
         slow.map(|connection| connection.link.client).collect()
     }
+}
+
+fn is_of_lifecycle(api: ApiKey) -> bool {
+    matches!(api, ApiKey::BrokerHeartbeat | ApiKey::BrokerRegistration)
 }

@@ -1,5 +1,6 @@
 //! The plain consumer: polls, works on what it got, polls again.
 
+use core::time::Duration;
 use std::sync::Arc;
 
 use broker_core::types::Offset;
@@ -10,6 +11,9 @@ use crate::program::outcome::PollError;
 use crate::program::partition::TopicPartition;
 use crate::program::station::{Station, Wish};
 use crate::scenario::{ConsumerGroup, ConsumerStep, ScheduledStep, SeekTarget};
+
+/// How long a poll waits, where that makes a difference.
+const POLL: Duration = Duration::from_millis(500);
 
 /// Reads its partitions from the group's start for ever.
 pub(crate) struct Reader {
@@ -77,8 +81,13 @@ impl Reader {
         }
     }
 
-    fn seek(&self, station: &mut Station, partition: &TopicPartition, to: Offset) {
-        station.wish(self.client, partition, Wish::Seek(to));
+    /// With `group.id` its consumer commits within polls (`enable.auto.commit`). Returns when to poll again for that.
+    fn commit_by_the_way(&self, station: &mut Station) -> Option<SimTime> {
+        self.group.config.group_id.as_ref()?;
+        let now = station.local_time(self.client);
+        station.consumer(self.client).polled(now);
+        station.touch(self.client);
+        Some(station.at.time + POLL)
     }
 }
 
@@ -91,19 +100,27 @@ impl Step for Reader {
                     if station.at.time < start {
                         return Pause::until(start);
                     }
+                    station.clients[self.client].consuming.group =
+                        self.group.config.group_id.as_deref().map(Into::into);
                     station.assign(self.client, self.partitions.clone());
                     self.state = State::Polling;
                 }
                 State::Working(until) if station.at.time < until => return Pause::until(until),
                 State::Working(_) => self.state = State::Polling,
                 State::Polling => {
-                    let until = self.take_steps(station);
+                    let until = self
+                        .take_steps(station)
+                        .into_iter()
+                        .chain(self.commit_by_the_way(station))
+                        .min();
                     match station.next_error(self.client) {
                         // Without a reset policy the application decides: from where the logs part, or from the beginning.
-                        Some(PollError::NoOffset { partition }) => self.seek(station, &partition, Offset::ZERO),
+                        Some(PollError::NoOffset { partition }) => {
+                            station.wish(self.client, &partition, Wish::BEGINNING)
+                        }
                         Some(PollError::LogTruncated {
                             partition, diverging, ..
-                        }) => self.seek(station, &partition, diverging.unwrap_or(Offset::ZERO)),
+                        }) => station.wish(self.client, &partition, diverging.map_or(Wish::BEGINNING, Wish::Seek)),
                         Some(PollError::Group(_)) => self.state = State::Ended,
                         None => match station.take_records(self.client) {
                             Some((_, count)) => {

@@ -358,7 +358,11 @@ impl Station {
                     && let Some(completion) = producer.next_completion()
                 {
                     ended = true;
+                    let held = producer.buffered_bytes();
                     self.end_sends(index, completion);
+                    if held > 0 && self.clients[index].open_sends() == 0 {
+                        self.write(index, What::BufferHeld(held));
+                    }
                 }
             }
             Some(ClientMachine::Consumer(_)) => return self.after_consumer_turn(index),

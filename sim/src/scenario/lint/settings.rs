@@ -33,7 +33,8 @@ impl Lint<'_> {
             }
             let by_hand = "`[[consumers]]` are assigned their partitions by hand";
             let hint = "`[[workers]]` share the partitions of their topics as the members of a group";
-            if key == "group.id" {
+            // Who says how they commit has not taken them for members.
+            if key == "group.id" && !marks.contains_key(&path.replace(key, "enable.auto.commit")) {
                 let message = format!("{by_hand}: `group.id` only names whose positions they commit");
                 self.add(path, message, hint);
             } else if OF_MEMBERS.contains(&key) {

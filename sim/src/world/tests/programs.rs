@@ -270,7 +270,11 @@ fn the_sends_of_a_killed_program_are_unknown() {
                 assert_eq!((entry.at.time.0, *error), (500_000_000, ErrorCode::UnknownServerError));
                 assert!(open.remove(uid));
             }
-            What::ProducerOpened(_) | What::ConsumerOpened(_) | What::ConsumerClosed(_) | What::Notified(_) => {}
+            What::ProducerOpened(_)
+            | What::ConsumerOpened(_)
+            | What::ConsumerClosed(_)
+            | What::BufferHeld(_)
+            | What::Notified(_) => {}
             other => panic!("{other:?}"),
         }
     }
@@ -373,6 +377,7 @@ fn records_arrive_as_they_were_sent() {
             | What::ProducerOpened(_)
             | What::ConsumerOpened(_)
             | What::ConsumerClosed(_)
+            | What::BufferHeld(_)
             | What::Notified(_) => {}
             other => panic!("{other:?}"),
         }
