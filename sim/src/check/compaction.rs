@@ -55,12 +55,8 @@ impl Partition {
                 &self.ledger.batches,
                 count_below(replica.mirror.batches(), replica.high_watermark),
             );
-        // Below its start it may have lost records, which nobody reads.
-        let start = if self.ledger.versions.is_empty() {
-            Offset::ZERO
-        } else {
-            replica.mirror.start
-        };
+        // Below its start it may have other records than were committed, which nobody reads.
+        let start = replica.mirror.start;
         for batch in &fact.batches {
             match is_stale || batch.base_offset() < start {
                 true => self.ledger.cleaned_by_stale(batch),
@@ -283,7 +279,9 @@ impl Partition {
         }
         let committed_at = self.ledger.commits[place].at.time;
         let age = wall(scene.at.time).0 - wall(committed_at).0 + CLOCKS;
-        let is_old = age >= self.promise.delete_retention_ms.cast_signed() || scene.nodes.had_wrong_clocks();
+        // A record that was lost and has come back is older than its commit.
+        let is_back = self.ledger.was_committed(place, &self.ledger.batches[place]);
+        let is_old = is_back || age >= self.promise.delete_retention_ms.cast_signed() || scene.nodes.had_wrong_clocks();
         keys.needs(offset, is_old)
     }
 }

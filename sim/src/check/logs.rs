@@ -40,7 +40,7 @@ impl Partition {
         // The last checkpoint is written a moment before the process ends, unless its disk is slow.
         let before = SimTime(ended.0.saturating_sub(1_000_000_000));
         replica.checkpointed = match was_stopped && !has_new_folder && !scene.nodes.was_congested(before) {
-            true => replica.high_watermark_at(before),
+            true => replica.high_watermark_at(before).min(replica.high_watermark),
             false => Offset::ZERO,
         };
         let corrected = replica.lowered + Duration::from_millis(300);

@@ -159,7 +159,7 @@ pub(super) fn recovered(
         });
     }
     let kept_end = mirror.batches()[..kept].last().map_or(found.start, |batch| batch.next);
-    if power_lost && kept_end < flushed {
+    if power_lost && kept_end.max(found.start) < flushed {
         scene.violation(Check::D2, "a log lost flushed records", notes, || {
             format!("{node} recovered {label} up to offset {kept_end}, but everything below {flushed} was flushed before the power loss")
         });

@@ -38,7 +38,8 @@ impl Partition {
             let known = self.replicas[*slot].high_watermark;
             Offset::ZERO < known && known < committed && self.is_live(*slot, scene.nodes)
         };
-        let Some(slot) = state.isr.iter().find(is_behind) else {
+        // Who has just joined the ISR may not have had an answer yet.
+        let Some(slot) = state.isr.iter().find(is_behind).filter(|_| state.since.time < since) else {
             return;
         };
         let Replica {

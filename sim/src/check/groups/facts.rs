@@ -333,14 +333,11 @@ fn check_patience(scene: &mut Scene<'_>, contracts: &Contracts, group: &Group, f
         let workers = contracts.of(group.of_members.node(member)?)?;
         Some(Duration::from_millis(workers.consumer.max_poll_interval_ms))
     };
-    let longest = group.members.ids().chain([&fact.member]).filter_map(patience).max();
+    let longest = group.members.ids().filter_map(patience).max();
     let Some((waited, longest)) = group.members.joins_for(scene.at.time).zip(longest) else {
         return;
     };
-    if fact.cause != RemovalCause::RebalanceTimeout
-        || waited + longest / 50 >= longest
-        || scene.nodes.had_wrong_clocks()
-    {
+    if fact.cause != RemovalCause::RebalanceTimeout || waited + LATE >= longest {
         return;
     }
     let shape = "a member was removed as late that had time left";
