@@ -90,7 +90,6 @@ impl Log {
 
     fn cut(&mut self, ctx: &mut Context<'_>, to: Offset) {
         self.cuts += 1;
-
         // The next segment may get the name of one of them.
         self.remove_merged(ctx);
         let mut dropped = ProducerStates::default();

@@ -441,8 +441,8 @@ impl Partition {
         }
     }
 
-    /// The leader's log ends before this one, and no epochs say where they part: cut to what the leader has committed. `Some` says
-    /// what to read first.
+    /// The leader's log ends before this one, and no epochs say where they part: cut to what the leader has committed, or start
+    /// anew where its log does if nothing would be left. `Some` says what to read first.
     pub fn truncate_to_leader(&mut self, ctx: &mut Context<'_>, answer: &FetchPartitionResponse) -> Option<FileRead> {
         let to = match answer.high_watermark <= self.log.log_start_offset() {
             true => answer.log_start_offset,

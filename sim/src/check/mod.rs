@@ -6,7 +6,7 @@
 //! unknown outcome has shown itself. Only violations and what the contract allows come out: [`blame`] knows which.
 //! Requests and answers are judged by [`wire`], and [`stalls`] looks once a second for what does not get on.
 //!
-//! The cost of a fact does not depend on the length of any log.
+//! The cost of a fact does not depend on the length of any log, except where one is cut, recovered or takes another role.
 
 mod answers;
 mod blame;

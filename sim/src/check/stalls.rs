@@ -31,7 +31,6 @@ enum Stall {
     PreferredLeader(usize),
     Follower(usize, NodeId, Offset),
     OutOfSync(usize, NodeId),
-
     Unflushed(usize, NodeId, (Offset, Duration)),
     Image(NodeId, Offset),
     Send(usize),
@@ -85,7 +84,6 @@ impl Checks {
                 list: Vec::new(),
             };
             look.at_cluster();
-
             look.at_clients(&oldest_sends);
             look.at_groups();
             for (stall, explained) in look.list {
@@ -123,7 +121,6 @@ impl Checks {
             Stall::PreferredLeader(_) => (Check::SettingNotKept, "auto.leader.rebalance.enable"),
             Stall::Follower(..) => (Check::L4, "a follower does not copy what its leader has"),
             Stall::OutOfSync(..) => (Check::L4, "a replica that has caught up stays out of the ISR"),
-
             Stall::Unflushed(..) => (Check::SettingNotKept, "flush.messages or flush.ms"),
             Stall::Image(..) => (Check::L3, "a node does not follow the metadata log"),
             Stall::Send(_) => (

@@ -1,17 +1,13 @@
 //! setting-not-kept: a broker that knows its controller, and waits for no answer of it, sends its next heartbeat within
 //! `broker.heartbeat.interval.ms` (KIP-631). A registration counts as one.
 
-use core::time::Duration;
-
 use broker_core::config::{BrokerConfig, millis};
 use broker_core::sorted::SortedMap;
 use broker_core::types::NodeId;
 
+use super::voters::LATE;
 use crate::check::model::Scene;
 use crate::history::SimTime;
-
-/// A process that is busy notices the end of a time so much later.
-const LATE: Duration = Duration::from_millis(300);
 
 /// Where each broker stands with its heartbeats.
 #[derive(Default)]

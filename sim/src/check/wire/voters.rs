@@ -15,7 +15,7 @@ use crate::history::{Link, SimTime};
 use crate::verdict::Check;
 
 /// A process that is busy notices the end of a time so much later.
-const LATE: Duration = Duration::from_millis(300);
+pub(super) const LATE: Duration = Duration::from_millis(300);
 const FETCH_TIMEOUT: &str = "controller.quorum.fetch.timeout.ms";
 
 /// What voters have heard of each other.
