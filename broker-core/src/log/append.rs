@@ -95,8 +95,11 @@ impl Log {
             Timestamp::NONE => ctx.wall,
             time => time,
         };
-        if active.may_have_cut_bytes || is_full || active.is_aged_at(time, self.config.segment_ms) {
+        let is_due = is_full || active.is_aged_at(time, self.config.segment_ms);
+        if active.may_have_cut_bytes || is_due && self.may_roll() {
             self.begin_file(ctx, role);
+        } else if is_due {
+            self.flush(ctx);
         }
         let active = self.segments.last_mut().expect("a log has an active segment");
         active.written_at(ctx.wall, time);
@@ -115,6 +118,13 @@ impl Log {
         if unasked as u64 >= self.config.flush_messages {
             self.flush(ctx);
         }
+    }
+
+    /// Behind a cut that is not durable no segment begins. A power loss could keep that and undo the cut: if the old batches
+    /// ended just there, the new ones would continue them, and no leader could tell from the last epoch.
+    fn may_roll(&self) -> bool {
+        self.unsynced_cut
+            .is_none_or(|cut| cut < self.flushed_end || cut == self.log_end_offset())
     }
 
     /// Lets the next batch stand at the front of a file: that of the next segment, and the active one is closed, or that

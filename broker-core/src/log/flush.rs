@@ -78,7 +78,8 @@ impl Log {
         segment.flushed_end = segment.flushed_end.max(sync.covers);
         if sync.covers > segment.base_offset {
             // It was asked after the last cut.
-            segment.may_have_cut_bytes = false;
+            let was_cut = core::mem::take(&mut segment.may_have_cut_bytes);
+            self.unsynced_cut.take_if(|cut| was_cut && *cut == segment.end);
         }
         self.sync(ctx, index);
         self.index_if_settled(ctx, index);

@@ -179,6 +179,9 @@ pub struct Log {
     /// Syncs that have no answer yet, at most one a segment.
     syncs: Vec<SyncInFlight>,
     epochs: EpochCache,
+    epoch_before_start: Option<LeaderEpoch>,
+    /// Where it was last cut, unless a sync of the file that was cut has succeeded since.
+    unsynced_cut: Option<Offset>,
     producers: ProducerStates,
     /// What the deleted segments left behind.
     beginning: Beginning,
@@ -307,6 +310,8 @@ impl Log {
             is_closing: false,
             open_indexes: Vec::new(),
             cuts: 0,
+            epoch_before_start: None,
+            unsynced_cut: None,
             offline: false,
         }
     }

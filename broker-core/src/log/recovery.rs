@@ -193,7 +193,8 @@ impl Log {
         // What a file says of the start is a hint.
         let log = &mut recovered.log;
         log.start = start.clamp(first, log.log_end_offset());
-        log.epochs.truncate_from_start(log.start);
+        log.epoch_before_start = log.beginning.epoch;
+        log.forget_epochs_before_start();
         // Any file may have been cut, here or by the process before; but then its index is gone.
         for segment in &mut recovered.log.segments {
             segment.may_have_cut_bytes = segment.indexed_end == segment.base_offset;

@@ -83,6 +83,19 @@ impl Log {
         self.beginning.epoch
     }
 
+    /// The leader epoch of the record just before the log's start, if this log has had that.
+    pub fn epoch_before_start(&self) -> Option<LeaderEpoch> {
+        self.epoch_before_start
+    }
+
+    pub(super) fn forget_epochs_before_start(&mut self) {
+        self.epoch_before_start = self
+            .epochs
+            .epoch_for_offset(Offset(self.start.0 - 1))
+            .or(self.epoch_before_start);
+        self.epochs.truncate_from_start(self.start);
+    }
+
     /// How many of the oldest segments are `due`, by the segment and the offset at which it ends, and wholly committed. The
     /// active one counts if it has records.
     fn oldest(&self, high_watermark: Offset, mut due: impl FnMut(&Segment, Offset) -> bool) -> usize {
@@ -138,7 +151,7 @@ impl Log {
 
     fn start_at(&mut self, ctx: &mut Context<'_>, to: Offset, cause: StartCause) {
         let from = core::mem::replace(&mut self.start, to);
-        self.epochs.truncate_from_start(to);
+        self.forget_epochs_before_start();
         ctx.out.trace(Event::LogStartRaised(trace::LogStartRaised {
             partition: self.partition,
             from,

@@ -81,6 +81,7 @@ impl Log {
         let cuts = self.cuts + 1;
         *self = Log::new(self.partition, self.config, start);
         self.cuts = cuts;
+        self.unsynced_cut = Some(start);
         if start > Offset::ZERO {
             self.name_end(ctx);
             self.beginning.base = start;
@@ -107,6 +108,7 @@ impl Log {
         let had_producers = dropped != ProducerStates::default() || cut.iter().any(BatchEntry::has_producer);
         let end = self.log_end_offset();
         self.forget_flushes_behind(end);
+        self.unsynced_cut = Some(end);
         // That may be far below `to`: the cleaner makes one batch of many.
         self.cleaned_end = self.cleaned_end.min(end);
         if is_cut {

@@ -484,7 +484,12 @@ impl Partition {
             return (end.end_offset < fetch.fetch_offset).then_some(end);
         }
         let parts = end.leader_epoch < last_fetched || end.end_offset < fetch.fetch_offset;
-        parts.then_some(end)
+        // A follower may end just where this log starts, with other records than were deleted here.
+        let start = self.log.log_start_offset();
+        let parts_before = fetch.fetch_offset == start
+            && fetch.log_start_offset < start
+            && self.log.epoch_before_start().is_some_and(|epoch| epoch != last_fetched);
+        (parts || parts_before).then_some(end)
     }
 
     /// Refuses a request of another epoch (KIP-320).
@@ -631,19 +636,25 @@ mod tests {
     use crate::random::Random;
     use crate::types::TopicId;
 
+    /// A log with a record of each of these epochs.
+    fn log_of(ctx: &mut Context<'_>, id: TopicPartition, epochs: &[i32]) -> Log {
+        let mut log = Log::new(id, LogConfig::PLAIN, Offset::ZERO);
+        for epoch in epochs {
+            let mut batch = crate::protocol::BatchBuilder::new();
+            batch.push(ctx.wall, None, None, &[]);
+            log.append_as_leader(ctx, &batch.build(), LeaderEpoch(*epoch))
+                .expect("it is taken");
+        }
+        log
+    }
+
     #[test]
     fn a_log_that_may_part_from_its_leader_in_what_that_has_deleted_starts_anew() {
         for (leader_start, start) in [(2, 0), (3, 3)] {
             let (mut rng, mut out) = (Random::new(1, "partition"), Outbox::default());
             let mut ctx = Context::new(Now::at(Instant(0)), &mut rng, &mut out);
             let id = TopicPartition::new(TopicId(100), 0);
-            let mut log = Log::new(id, LogConfig::PLAIN, Offset::ZERO);
-            for _ in 0..5 {
-                let mut batch = crate::protocol::BatchBuilder::new();
-                batch.push(ctx.wall, None, None, &[]);
-                log.append_as_leader(&mut ctx, &batch.build(), LeaderEpoch(0))
-                    .expect("it is taken");
-            }
+            let log = log_of(&mut ctx, id, &[0; 5]);
             let mut partition = Partition::new(id, TopicConfig::default(), Quirks::NONE, log, Offset(5));
             let diverging = EpochEndOffset {
                 leader_epoch: LeaderEpoch(0),
@@ -654,6 +665,27 @@ mod tests {
                 (partition.log.log_start_offset(), partition.log.log_end_offset()),
                 (Offset(start), Offset(3))
             );
+        }
+    }
+
+    #[test]
+    fn a_follower_that_ends_where_its_leader_starts_must_have_what_was_deleted() {
+        let (mut rng, mut out) = (Random::new(1, "partition"), Outbox::default());
+        let mut ctx = Context::new(Now::at(Instant(0)), &mut rng, &mut out);
+        let id = TopicPartition::new(TopicId(100), 0);
+        let mut log = log_of(&mut ctx, id, &[0, 1, 2]);
+        log.raise_start(&mut ctx, Offset(2), Offset(3), StartCause::Leader);
+        let partition = Partition::new(id, TopicConfig::default(), Quirks::NONE, log, Offset(3));
+        for (start, epoch, parts) in [(0, 0, true), (0, 1, false), (2, 0, false)] {
+            let fetch = FetchPartition {
+                partition: id,
+                current_leader_epoch: None,
+                fetch_offset: Offset(2),
+                last_fetched_epoch: Some(LeaderEpoch(epoch)),
+                log_start_offset: Offset(start),
+                max_bytes: 1,
+            };
+            assert_eq!(partition.divergence(&fetch).is_some(), parts, "{fetch:?}");
         }
     }
 

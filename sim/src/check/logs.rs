@@ -193,6 +193,7 @@ impl Partition {
     /// setting-not-kept: a batch and its segment keep to the topic's settings. A first batch fits into any segment.
     fn check_limits(&mut self, scene: &mut Scene<'_>, slot: usize, role: ReplicaRole, batch: &RecordBatch) {
         let (promise, time) = (&self.promise, batch.max_timestamp());
+        let may_roll = !self.replicas[slot].mirror.has_unsynced_cut();
         let active = &mut self.replicas[slot].active;
         let before = *active;
         *active = before.map(|(bytes, first)| (bytes + batch.size(), first.or(Some(time))));
@@ -201,6 +202,7 @@ impl Partition {
             (ReplicaRole::Leader, _) if promise.timestamps.is_some_and(|of| of != batch.timestamp_type()) => {
                 "message.timestamp.type"
             }
+            _ if !may_roll => return,
             (_, Some((bytes, Some(_)))) if bytes + batch.size() > promise.segment_bytes => "segment.bytes",
             (_, Some((_, Some(first))))
                 if first.0 > 0 && time > first && time.0.abs_diff(first.0) > promise.segment_ms =>

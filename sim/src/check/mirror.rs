@@ -400,8 +400,13 @@ impl Mirror {
         });
     }
 
+    /// Whether nothing behind its last cut is known to be durable.
+    pub fn has_unsynced_cut(&self) -> bool {
+        self.uncut.last().is_some_and(|last| last.to >= self.flushed)
+    }
+
     fn forget_durable_cuts(&mut self) {
-        if self.uncut.last().is_some_and(|last| last.to < self.flushed) {
+        if !self.has_unsynced_cut() {
             self.uncut.clear();
         }
     }

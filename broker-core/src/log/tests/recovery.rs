@@ -239,7 +239,7 @@ impl Choices {
 }
 
 /// Tells a story that ends with a power loss, once for each thing that may be left of the files. The log then has
-/// batches that were appended, as they were: none with the offset or epoch of one and the records of another.
+/// batches that were appended, as they were and behind the same: none with the offset or epoch of one and the records of another.
 fn no_batch_is_made_of_two(config: LogConfig, story: impl Fn(&mut Rig, &mut Choices)) {
     let mut outcomes = 1;
     let mut bits = 0;
@@ -265,6 +265,17 @@ fn no_batch_is_made_of_two(config: LogConfig, story: impl Fn(&mut Rig, &mut Choi
                 appended(batch),
                 "outcome {bits:b}: nobody appended {batch:?} of {found:?}"
             );
+        }
+        for (before, batch) in found.iter().zip(found.iter().skip(1)) {
+            let history = rig.events.iter().filter_map(|event| match event {
+                Event::Appended(appended) => Some(&appended.batch),
+                _ => None,
+            });
+            let written_behind = history
+                .take_while(|earlier| *earlier != batch)
+                .filter(|earlier| earlier.next_offset() == batch.base_offset())
+                .last();
+            assert_eq!(written_behind, Some(before), "outcome {bits:b}");
         }
         assert!(
             rig.log.log_end_offset() >= flushed,
@@ -357,6 +368,25 @@ fn a_power_loss_after_a_segment_was_made_anew() {
             assert!(rig.lead(&of_producer(id), 1).is_ok());
         }
     });
+}
+
+/// A new segment would begin just where the old batches end.
+#[test]
+fn a_power_loss_after_a_segment_has_filled_behind_a_cut() {
+    let segment_bytes = batch(1, 1).size() * 2;
+    for to in [2, 3] {
+        no_batch_is_made_of_two(LogConfig { segment_bytes, ..LAZY }, |rig, _| {
+            for _ in 0..4 {
+                assert!(rig.lead(&batch(1, 1), 0).is_ok());
+            }
+            rig.call(|log, ctx| log.flush(ctx));
+            rig.answer_all();
+            rig.truncate(to);
+            for records in [4 - to, 1] {
+                assert!(rig.lead(&batch(records as _, 20), 1).is_ok());
+            }
+        });
+    }
 }
 
 /// Once a cut is durable, the file goes on.
