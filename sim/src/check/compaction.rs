@@ -58,9 +58,11 @@ impl Partition {
         // Below its start it may have other records than were committed, which nobody reads.
         let start = replica.mirror.start;
         for batch in &fact.batches {
-            match is_stale || batch.base_offset() < start {
-                true => self.ledger.cleaned_by_stale(batch),
-                false => self.check_cleaned(scene, batch),
+            if !is_stale {
+                self.check_cleaned(scene, batch, start);
+            }
+            if is_stale || batch.base_offset() < start {
+                self.ledger.cleaned_by_stale(batch);
             }
             self.check_horizon(scene, slot, batch);
             self.check_producers(scene, slot, batch);
@@ -213,7 +215,7 @@ impl Partition {
         else {
             return false;
         };
-        self.check_cleaned(scene, batch);
+        self.check_cleaned(scene, batch, Offset::ZERO);
         let mirror = &mut self.replicas[slot].mirror;
         mirror.is_cleaned = true;
         let end = mirror.end();
@@ -231,14 +233,14 @@ impl Partition {
         true
     }
 
-    /// What was left of committed records is what it was, and what is gone may go.
-    pub fn check_cleaned(&mut self, scene: &mut Scene<'_>, batch: &RecordBatch) {
+    /// What was left of committed records from `start` on is what it was, and what is gone may go.
+    fn check_cleaned(&mut self, scene: &mut Scene<'_>, batch: &RecordBatch, start: Offset) {
         let plain = batch.decompressed(CODECS);
         let left = plain.iter().flat_map(RecordBatch::views).map_while(Result::ok);
-        let mut left = left.peekable();
+        let mut left = left.skip_while(|record| record.offset < start).peekable();
         let end = batch.next_offset().min(self.ledger.end());
         let mut found = None;
-        for offset in (batch.base_offset().0..end.0).map(Offset) {
+        for offset in (batch.base_offset().max(start).0..end.0).map(Offset) {
             let Some(committed) = self.ledger.at(offset).copied().filter(|committed| committed.visible) else {
                 continue;
             };

@@ -253,6 +253,8 @@ pub(super) struct Pace {
     pub since: SimTime,
     /// When the ISR changed that it goes by.
     pub isr_since: SimTime,
+    /// When a proposal was last rejected.
+    pub rejected: SimTime,
     /// What it has appended since: where each batch begins, and when it came.
     appends: Vec<(Offset, SimTime)>,
     pub next_look: SimTime,

@@ -122,7 +122,9 @@ impl Partition {
             .1
             .filter(|reached| *reached > replica.high_watermark);
         let patience = self.patience(scene);
-        let late = match is_deposed || leading.proposal.is_some() {
+        // A leader that finds a proposal on its way leaves the ISR alone until it looks the next time.
+        let has_proposed = leading.proposal.is_some() || scene.at.time.since(leading.pace.rejected) < patience / 3;
+        let late = match is_deposed || has_proposed {
             true => None,
             false => self
                 .latest_member(scene, slot, leading)

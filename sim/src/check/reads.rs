@@ -368,7 +368,20 @@ fn skipped(partition: &Partition, from: Offset, to: Offset) -> Option<usize> {
         core::cmp::Ordering::Equal => Some(0),
         core::cmp::Ordering::Less => {
             let between = records.get(from.0 as usize..end).unwrap_or(&[]);
-            Some(between.iter().filter(|record| record.is_due()).count())
+            // A deposed leader serves what was lost, as it has cleaned that.
+            let was_removed = |offset| {
+                partition
+                    .ledger
+                    .versions
+                    .iter()
+                    .any(|lost| lost.at(Offset(offset)).is_some_and(|record| record.is_removed))
+            };
+            Some(
+                (from.0..)
+                    .zip(between)
+                    .filter(|(offset, record)| record.is_due() && !was_removed(*offset))
+                    .count(),
+            )
         }
     }
 }

@@ -7,7 +7,7 @@ use broker_core::sorted::SortedMap;
 use broker_core::trace::{BatchCompleted, BatchSent};
 use broker_core::types::{NodeId, Sequence, TopicPartition};
 
-use super::model::{Model, Scene};
+use super::model::{Model, Partition, Scene};
 use super::witness::Notes;
 use crate::history::{SendPromise, SimTime};
 use crate::verdict::Check;
@@ -163,7 +163,16 @@ fn given_up(scene: &mut Scene<'_>, model: &Model, fact: &BatchCompleted, timeout
     let Some((partition, works)) = partition.and_then(|found| Some((found, found.works_for(scene)?))) else {
         return;
     };
-    if works > timeout * 2 + after {
+    // Requests wait behind those for other partitions of the same leader.
+    let leader = |of: &Partition| Some(of.replicas[of.state.as_ref()?.leader?].node);
+    let beside = model
+        .partitions
+        .iter()
+        .filter(|other| other.deleted.is_none() && leader(other) == leader(partition));
+    if beside
+        .map(|other| other.works_for(scene))
+        .all(|works| works > Some(timeout * 2 + after))
+    {
         let shape = "a producer does not find the leader of a partition";
         scene.violation(Check::L5, shape, &partition.notes, || {
             let (label, works) = (&partition.label, works.as_secs());

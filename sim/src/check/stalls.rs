@@ -38,7 +38,8 @@ enum Stall {
     Reader(usize, NodeId, Option<Offset>),
     Uncommitted(usize, NodeId, Option<Offset>),
     Heartbeat(NodeId, SimTime),
-    Rebalance(usize, GroupEpoch),
+    /// With the number of members: each that is gone may be waited for in turn.
+    Rebalance(usize, GroupEpoch, Option<usize>),
     Silent(usize, MemberId, SimTime),
 }
 
@@ -164,7 +165,7 @@ impl Checks {
                     &none,
                 )
             }
-            Stall::Rebalance(place, _) | Stall::Silent(place, ..) => {
+            Stall::Rebalance(place, ..) | Stall::Silent(place, ..) => {
                 (format!("group {}", groups[*place].id), &groups[*place].notes)
             }
         };
@@ -421,7 +422,7 @@ impl Look<'_, '_> {
                 let delay =
                     millis(model.config.group_initial_rebalance_delay_ms).saturating_mul(members().count() as u32 + 1);
                 self.list.push((
-                    Stall::Rebalance(place, epoch),
+                    Stall::Rebalance(place, epoch, group.member_count()),
                     group.longest_session() + delay + pauses.unwrap_or_default(),
                 ));
             }

@@ -446,6 +446,9 @@ impl Partition {
             if isr != leading.isr {
                 leading.pace.isr_since = scene.at.time;
             }
+            if committed.is_none() {
+                leading.pace.rejected = scene.at.time;
+            }
             leading.isr = isr;
             leading.maximal_isr = leading.isr;
             leading.proposal = None;

@@ -22,7 +22,7 @@ pub const ENTRY: Entry = Entry {
 
 const SECTION: Section = Section {
     name: "faults.slow_program",
-    meaning: "a worker takes a multiple of its time for each record",
+    meaning: "a worker takes a multiple of its time for each record; of several such faults the largest factor counts",
     rules: &[],
     keys: &slowed::keys("which worker"),
 };

@@ -160,9 +160,13 @@ impl Positions {
             .any(|pair| pair[0].position > Some(offset) && pair[1].position.is_some_and(|position| position <= offset))
     }
 
-    /// The position that was taken last, by whomever.
+    /// The position that the newest coordinator took last: a deposed one may take some later, which never count.
     pub fn last(&self, partition: TopicPartition) -> Option<Offset> {
-        self.taken.get(&partition)?.last()?.position
+        self.taken
+            .get(&partition)?
+            .iter()
+            .max_by_key(|taken| taken.epoch)?
+            .position
     }
 
     /// Whether a committed log of positions has this one.

@@ -92,12 +92,13 @@ impl Groups {
     pub fn member_removed(&mut self, scene: &mut Scene<'_>, model: &Model, fact: &MemberRemoved) {
         let id = &fact.group;
         let place = self.place(id);
-        check_patience(scene, &self.contracts, &self.list[place], fact);
+
         if self
             .coordinators
             .session(scene, id)
             .is_some_and(|session| session.newest)
         {
+            check_patience(scene, &self.contracts, &self.list[place], fact);
             self.list[place].check_session(scene, fact);
         }
         let (group, session) = self.stated(scene, id);

@@ -238,6 +238,11 @@ impl Group {
         silent.map(|(id, member)| (id, member.spoke, member.timeout))
     }
 
+    /// How many members it has, if that is known.
+    pub fn member_count(&self) -> Option<usize> {
+        self.members.count()
+    }
+
     /// How long the group may wait for a member that is gone.
     pub fn longest_session(&self) -> Duration {
         self.sessions

@@ -55,7 +55,7 @@ impl Running {
 
     /// How many times as long its work takes now.
     pub(crate) fn slowed(&self) -> f64 {
-        self.slowness.iter().product()
+        self.slowness.iter().copied().reduce(f64::max).unwrap_or(1.0)
     }
 }
 
