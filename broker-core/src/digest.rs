@@ -18,10 +18,12 @@ const SEED: u64 = 0x243f_6a88_85a3_08d3;
 impl DigestHasher {
     /// The hash of nothing yet.
     #[must_use]
+    #[inline]
     pub fn new() -> DigestHasher {
         DigestHasher(SEED)
     }
 
+    #[inline]
     fn word(&mut self, word: u64) {
         let mixed = (self.0 ^ word).wrapping_mul(MULTIPLIER);
         self.0 = mixed ^ (mixed >> 32);
@@ -37,50 +39,57 @@ impl Default for DigestHasher {
 impl Hasher for DigestHasher {
     /// Little-endian words of 8 bytes; in the last one, the length of a rest fills the highest byte. (Slices and
     /// strings state their own length or end, as `core::hash` asks of them.)
+    #[inline]
     fn write(&mut self, bytes: &[u8]) {
         let (words, rest) = bytes.as_chunks::<8>();
         for word in words {
             self.word(u64::from_le_bytes(*word));
         }
         if !rest.is_empty() {
-            let mut last = [0; 8];
-            last[..rest.len()].copy_from_slice(rest);
-            last[7] = rest.len() as u8;
-            self.word(u64::from_le_bytes(last));
+            let last = rest.iter().rev().fold(0, |word, byte| word << 8 | u64::from(*byte));
+            self.word(last | (rest.len() as u64) << 56);
         }
     }
 
+    #[inline]
     fn write_u8(&mut self, value: u8) {
         self.word(u64::from(value));
     }
 
+    #[inline]
     fn write_u16(&mut self, value: u16) {
         self.word(u64::from(value));
     }
 
+    #[inline]
     fn write_u32(&mut self, value: u32) {
         self.word(u64::from(value));
     }
 
+    #[inline]
     fn write_u64(&mut self, value: u64) {
         self.word(value);
     }
 
+    #[inline]
     fn write_u128(&mut self, value: u128) {
         self.word(value as u64);
         self.word((value >> 64) as u64);
     }
 
+    #[inline]
     fn write_usize(&mut self, value: usize) {
         self.word(value as u64);
     }
 
     /// Discriminants of enums come here: extended by their sign, so that 32-bit machines agree.
+    #[inline]
     fn write_isize(&mut self, value: isize) {
         self.word(value as i64 as u64);
     }
 
     /// The state once more stirred, since its last word has only passed one multiplication.
+    #[inline]
     fn finish(&self) -> u64 {
         let mut hash = self.0;
         hash = (hash ^ (hash >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

@@ -31,6 +31,16 @@ pub struct Entry<'a, K, V> {
     place: Result<usize, usize>,
 }
 
+/// As [`slice::partition_point`], for a point that is nearly always among the last items: the way to them through all the others is
+/// long, and cold in the processor's caches.
+pub fn partition_point_near_end<T>(items: &[T], is_before: impl Fn(&T) -> bool) -> usize {
+    let (older, newest) = items.split_at(items.len().saturating_sub(8));
+    match newest.iter().rposition(&is_before) {
+        Some(last) => older.len() + last + 1,
+        None => older.partition_point(is_before),
+    }
+}
+
 impl<K, V> SortedMap<K, V> {
     /// An empty map.
     #[must_use]

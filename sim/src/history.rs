@@ -647,6 +647,11 @@ pub trait Observer {
     fn settled(&self, _now: At) -> Result<(), Vec<String>> {
         Ok(())
     }
+
+    /// The same without the reasons. This is asked ten times a simulated second, and for the reasons only when time is up.
+    fn is_settled(&self, now: At) -> bool {
+        self.settled(now).is_ok()
+    }
 }
 
 #[cfg(test)]

@@ -49,12 +49,14 @@ pub fn without_marks(headers: &[Header]) -> &[Header] {
 
 /// Whether the record is one of those that close a trial.
 #[must_use]
+#[inline]
 pub fn is_probe(headers: &[Header]) -> bool {
     headers.first().is_some_and(|header| header.key == PROBE)
 }
 
 /// The uid of a record, if it has one.
 #[must_use]
+#[inline]
 pub fn uid_of(value: Option<&[u8]>, headers: &[Header]) -> Option<Uid> {
     let carrier = match value {
         Some(value) => value,

@@ -121,6 +121,10 @@ impl Observer for Following {
     fn settled(&self, _now: At) -> Result<(), Vec<String>> {
         self.checks.settled()
     }
+
+    fn is_settled(&self, now: At) -> bool {
+        self.checks.is_settled(now)
+    }
 }
 
 /// Runs a trial that is not deterministic: `leak` gives something that the seed does not decide, such as the order of a
@@ -332,6 +336,10 @@ impl Observer for Watch {
 
     fn settled(&self, _now: At) -> Result<(), Vec<String>> {
         self.checks.settled()
+    }
+
+    fn is_settled(&self, now: At) -> bool {
+        self.checks.is_settled(now)
     }
 }
 

@@ -53,7 +53,7 @@ impl<'a> Reader<'a> {
     }
 
     /// A varint.
-    #[inline]
+    #[inline(always)]
     pub(super) fn varint(&mut self) -> Option<i32> {
         // As in Java, bits of the fifth byte that do not fit fall off.
         let raw = self.unsigned(5)? as u32;
@@ -61,7 +61,7 @@ impl<'a> Reader<'a> {
     }
 
     /// A varlong.
-    #[inline]
+    #[inline(always)]
     pub(super) fn varlong(&mut self) -> Option<i64> {
         let raw = self.unsigned(10)?;
         Some((raw >> 1) as i64 ^ -((raw & 1) as i64))
@@ -75,7 +75,7 @@ impl<'a> Reader<'a> {
         Some(taken)
     }
 
-    #[inline]
+    #[inline(always)]
     fn unsigned(&mut self, most: u32) -> Option<u64> {
         // Nearly all numbers of a record have one byte or two.
         let first = self.byte()?;
@@ -87,16 +87,20 @@ impl<'a> Reader<'a> {
         if second < 0x80 {
             return Some(value);
         }
-        self.unsigned_behind(value, most)
+        let (value, reader) = Reader::new(self.rest).unsigned_behind(value, most)?;
+        *self = reader;
+        Some(value)
     }
 
-    /// What follows the first two bytes, whose bits are `value`.
-    fn unsigned_behind(&mut self, mut value: u64, most: u32) -> Option<u64> {
+    /// What follows the first two bytes, whose bits are `value`. The reader is passed by value, so that callers can keep theirs
+    /// in registers.
+    #[cold]
+    fn unsigned_behind(mut self, mut value: u64, most: u32) -> Option<(u64, Reader<'a>)> {
         for index in 2..most {
             let byte = self.byte()?;
             value |= u64::from(byte & 0x7f) << (7 * index);
             if byte < 0x80 {
-                return Some(value);
+                return Some((value, self));
             }
         }
         None

@@ -4,7 +4,7 @@ use core::ops::Range;
 use std::collections::VecDeque;
 
 use broker_core::protocol::RecordBatch;
-use broker_core::sorted::SortedMap;
+use broker_core::sorted::{SortedMap, partition_point_near_end};
 use broker_core::trace::LogRecovered;
 use broker_core::types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp};
 
@@ -147,12 +147,7 @@ pub(super) fn originals<'a>(written: &'a [Batch], cleaned: &RecordBatch) -> Opti
 
 /// How many of `batches` lie wholly below `offset`.
 pub(super) fn count_below(batches: &[Batch], offset: Offset) -> usize {
-    // Nearly always it is a matter of the newest ones, and a search through all of them would be cold in the caches.
-    let newest = batches.len().saturating_sub(8);
-    match newest.checked_sub(1).map(|older| batches[older].next <= offset) {
-        Some(false) => batches.partition_point(|batch| batch.next <= offset),
-        None | Some(true) => newest + batches[newest..].partition_point(|batch| batch.next <= offset),
-    }
+    partition_point_near_end(batches, |batch| batch.next <= offset)
 }
 
 /// One replica's log.

@@ -563,4 +563,8 @@ impl Observer for Checks {
     fn settled(&self, _now: At) -> Result<(), Vec<String>> {
         Checks::settled(self)
     }
+
+    fn is_settled(&self, _now: At) -> bool {
+        !self.groups.is_any_behind(&self.nodes, &self.model, &self.reads) && self.waits().is_empty()
+    }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use broker_core::config::{BrokerConfig, CleanupPolicy};
 use broker_core::protocol::{OffsetSpec, RecordBatch};
-use broker_core::sorted::SortedMap;
+use broker_core::sorted::{SortedMap, partition_point_near_end};
 use broker_core::trace::{TopicCreated, TopicDeleted};
 use broker_core::types::{
     BrokerEpoch, LeaderEpoch, NodeId, Offset, PartitionEpoch, Timestamp, TopicId, TopicName, TopicPartition,
@@ -281,7 +281,7 @@ impl Pace {
 
     /// When the first batch came that begins at `from` or later.
     pub fn append_at(&self, from: Offset) -> Option<SimTime> {
-        let first = self.appends.partition_point(|(base, _)| *base < from);
+        let first = partition_point_near_end(&self.appends, |(base, _)| *base < from);
         self.appends.get(first).map(|(_, at)| *at)
     }
 
@@ -384,7 +384,7 @@ impl Partition {
     /// Whether the replica's node runs and its log takes part.
     pub fn is_live(&self, slot: usize, nodes: &Nodes) -> bool {
         let replica = &self.replicas[slot];
-        nodes.is_up(replica.node) && replica.mirror.life == nodes.life(replica.node) && !replica.mirror.offline
+        nodes.is_in_run(replica.node, replica.mirror.life) && !replica.mirror.offline
     }
 
     /// Whether the replica is in a new folder, without some or all of its records, and has not been in sync since.
@@ -568,8 +568,10 @@ impl Model {
 
     /// The partitions of the topic of this name, and of those that had it before.
     pub fn partitions_of<'a>(&'a self, topic: &'a str) -> impl Iterator<Item = &'a Partition> {
-        let is_of = move |partition: &&Partition| partition.topic.is_some_and(|of| self.topics[of].name == topic);
-        self.partitions.iter().filter(is_of)
+        let topic = self.topics.iter().position(|known| known.name == topic);
+        self.partitions
+            .iter()
+            .filter(move |partition| topic.is_some() && partition.topic == topic)
     }
 
     /// The partition of this id.

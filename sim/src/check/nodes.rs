@@ -250,6 +250,13 @@ impl Nodes {
         self.affected.get(&node).is_none_or(|node| !node.down)
     }
 
+    /// Whether that run of its process lasts.
+    pub fn is_in_run(&self, node: NodeId, life: usize) -> bool {
+        self.affected
+            .get(&node)
+            .map_or(life == 0, |node| !node.down && node.crashes.len() == life)
+    }
+
     /// Whether its process runs and does not stand still.
     pub fn is_awake(&self, node: NodeId) -> bool {
         self.is_up(node) && self.affected.get(&node).is_none_or(|node| !node.paused)

@@ -30,7 +30,10 @@ impl Model {
             .iter_mut()
             .filter(|partition| partition.deleted.is_none())
         {
-            let of_node = partition.replicas.iter().position(|replica| replica.node == scene.node);
+            let of_node = partition
+                .replicas
+                .iter()
+                .position(|replica| replica.node == scene.node && replica.leading.is_some());
             if let Some(slot) = of_node.filter(|slot| partition.is_live(*slot, scene.nodes)) {
                 partition.check_pace(scene, slot);
                 partition.look(scene, slot);

@@ -59,8 +59,8 @@ struct Part {
     /// Empty for what is the topic's alone.
     program: String,
     topic: String,
-    /// In the order in which they were done.
-    times: Vec<Time>,
+    /// Those of each process, in the order in which they were done.
+    times: Vec<Vec<Time>>,
 }
 
 const LATENCIES: [(Quantity, Span); 3] = [
@@ -183,25 +183,26 @@ impl Timer {
     /// All that it has taken.
     #[must_use]
     pub fn finish(self) -> Times {
-        let mut parts: SortedMap<(Quantity, String, String), Vec<Time>> = SortedMap::new();
+        let mut parts: SortedMap<(Quantity, String, String), Vec<Vec<Time>>> = SortedMap::new();
         for ((quantity, process, topic), times) in self.times {
             let program = process.and_then(|process| self.programs.get(&process)).cloned();
             let topic = self
                 .topics
                 .get(&topic)
                 .map_or_else(|| topic.to_string(), ToString::to_string);
-            let part = parts.entry((quantity, program.unwrap_or_default(), topic)).or_default();
-            part.extend(times);
+            parts
+                .entry((quantity, program.unwrap_or_default(), topic))
+                .or_default()
+                .push(times);
         }
-        let parts = parts.into_iter().filter(|(_, times)| !times.is_empty());
-        let parts = parts.map(|((quantity, program, topic), mut times)| {
-            times.sort_by_key(|time| time.at);
-            Part {
-                quantity,
-                program,
-                topic,
-                times,
-            }
+        let parts = parts
+            .into_iter()
+            .filter(|(_, times)| times.iter().any(|of_one| !of_one.is_empty()));
+        let parts = parts.map(|((quantity, program, topic), times)| Part {
+            quantity,
+            program,
+            topic,
+            times,
         });
         Times(parts.collect())
     }
@@ -249,7 +250,7 @@ impl Times {
     pub(super) fn of(&self, quantity: Quantity, of: Option<&str>) -> Option<Vec<Time>> {
         let parts = self.0.iter().filter(|part| part.quantity == quantity);
         let parts = parts.filter(|part| of.is_none_or(|of| part.program == of || part.topic == of));
-        let mut times: Vec<Time> = parts.flat_map(|part| &part.times).copied().collect();
+        let mut times: Vec<Time> = parts.flat_map(|part| &part.times).flatten().copied().collect();
         times.sort_by_key(|time| time.at);
         (!times.is_empty()).then_some(times)
     }
@@ -294,7 +295,10 @@ impl Times {
 impl Part {
     fn distribution(&self) -> Distribution {
         let mut distribution = Distribution::default();
-        self.times.iter().for_each(|time| distribution.record(time.nanos));
+        self.times
+            .iter()
+            .flatten()
+            .for_each(|time| distribution.record(time.nanos));
         distribution
     }
 

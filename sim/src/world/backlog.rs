@@ -86,10 +86,10 @@ impl<O: Observer> Backlog<O> {
         self.observer.look(at, awaited);
     }
 
-    /// Whether the observer waits for nothing, now that it has seen everything.
-    pub(super) fn settled(&mut self, now: At) -> Result<(), Vec<String>> {
+    /// The observer, once it has seen everything so far.
+    pub(super) fn caught_up(&mut self) -> &O {
         self.catch_up();
-        self.observer.settled(now)
+        &self.observer
     }
 
     /// The observer, which has seen everything.
@@ -108,15 +108,18 @@ impl<O: Observer> Backlog<O> {
 
     fn catch_up(&mut self) {
         let observer = &mut self.observer;
-        for seen in self.unseen.drain(..) {
-            match seen {
-                Seen::Fact(at, node, event) => observer.fact(at, node, &event),
-                Seen::Entry(entry) => observer.entry(&entry),
-                Seen::NotDurable(at, node, partition, offsets) => observer.not_durable(at, node, partition, offsets),
+        for seen in &self.unseen {
+            match *seen {
+                Seen::Fact(at, node, ref event) => observer.fact(at, node, event),
+                Seen::Entry(ref entry) => observer.entry(entry),
+                Seen::NotDurable(at, node, partition, ref offsets) => {
+                    observer.not_durable(at, node, partition, offsets.clone())
+                }
                 Seen::Neglected(at, node, client, how) => observer.neglected(at, node, client, how),
                 Seen::Stored(at, node, bytes, segments) => observer.stored(at, node, bytes, segments),
                 Seen::Congested(at) => observer.congested(at),
             }
         }
+        self.unseen.clear();
     }
 }

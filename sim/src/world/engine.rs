@@ -372,17 +372,17 @@ impl<'a, O: Observer> World<'a, O> {
 
     /// Asks the observer, once all sends have ended, until it is content or time is up.
     fn ask_whether_settled(&mut self) {
-        let missing = self.missing();
-        if missing.is_empty() {
+        let (at, mut missing) = (self.at(), self.missing());
+        if missing.is_empty() && self.observer.caught_up().is_settled(at) {
             self.end = Some(End::Settled);
-            return;
-        }
-        let until = self.scenario.duration + self.scenario.settle;
-        if self.now >= SimTime::after(until).0 {
+        } else if at.time < SimTime::after(self.scenario.duration + self.scenario.settle) {
+            self.ask_later();
+        } else {
+            if missing.is_empty() {
+                missing = self.observer.caught_up().settled(at).err().unwrap_or_default();
+            }
             self.end = Some(End::NotSettled(missing));
-            return;
         }
-        self.ask_later();
     }
 
     /// Schedules the next question, at the end of the settle time at the latest.
@@ -392,23 +392,20 @@ impl<'a, O: Observer> World<'a, O> {
         self.queue.push(next.min(until.max(self.now)), WorldEvent::Settle);
     }
 
-    fn missing(&mut self) -> Vec<String> {
+    /// What the clients still have to do.
+    fn missing(&self) -> Vec<String> {
         let station = &self.station;
         if !station.has_topics() {
             return vec!["the topics were never created".to_owned()];
         }
         let named = self.cast.endpoints.iter().zip(&station.clients);
-        let unended: Vec<String> = named
+        named
             .filter_map(|(endpoint, client)| match client.open_sends() {
                 0 if client.is_probing => Some(format!("client {} cannot send everywhere", endpoint.name)),
                 0 => None,
                 open => Some(format!("client {}: {open} sends have not ended", endpoint.name)),
             })
-            .collect();
-        if !unended.is_empty() {
-            return unended;
-        }
-        self.observer.settled(self.at()).err().unwrap_or_default()
+            .collect()
     }
 
     fn exceeded_limit(&self) -> Option<End> {

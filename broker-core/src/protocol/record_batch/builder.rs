@@ -174,6 +174,7 @@ pub(super) fn write_record(
 }
 
 /// The bytes of a record behind its offset delta.
+#[inline]
 fn content_size(key: Option<&[u8]>, value: Option<&[u8]>, headers: &[Header]) -> usize {
     let headers_size: usize = headers
         .iter()
@@ -189,6 +190,7 @@ fn field_size(field: Option<&[u8]>) -> usize {
     }
 }
 
+#[inline]
 fn write_field(out: &mut Vec<u8>, field: Option<&[u8]>) {
     match field {
         Some(bytes) => {

@@ -221,54 +221,63 @@ impl RecordBatch {
 
     /// The bytes, as they go to the wire and to the segment file.
     #[must_use]
+    #[inline]
     pub fn bytes(&self) -> &Bytes {
         &self.0
     }
 
     /// How many bytes.
     #[must_use]
+    #[inline]
     pub fn size(&self) -> u64 {
         self.0.len() as u64
     }
 
     /// The offset of its first record.
     #[must_use]
+    #[inline]
     pub fn base_offset(&self) -> Offset {
         Offset(i64::from_be_bytes(self.field(0)))
     }
 
     /// The offset of its last record.
     #[must_use]
+    #[inline]
     pub fn last_offset(&self) -> Offset {
         self.base_offset().plus(i64::from(self.last_offset_delta()))
     }
 
     /// The offset of its last record less that of its first.
     #[must_use]
+    #[inline]
     pub fn last_offset_delta(&self) -> i32 {
         i32::from_be_bytes(self.field(23))
     }
 
     /// The offset after its last record.
     #[must_use]
+    #[inline]
     pub fn next_offset(&self) -> Offset {
         self.last_offset().next()
     }
 
     /// The epoch of the leader that appended it.
     #[must_use]
+    #[inline]
     pub fn leader_epoch(&self) -> LeaderEpoch {
         LeaderEpoch(i32::from_be_bytes(self.field(12)))
     }
 
     /// The CRC-32C of everything behind the CRC field: names the content.
     #[must_use]
+    #[inline]
     pub fn crc(&self) -> u32 {
         u32::from_be_bytes(self.field(CRC_AT))
     }
 
     /// True for control batches (transaction markers, quorum leader changes).
     #[must_use]
+    #[inline]
     pub fn is_control(&self) -> bool {
         self.attributes() & CONTROL != 0
     }
@@ -281,12 +290,14 @@ impl RecordBatch {
 
     /// The attribute bits.
     #[must_use]
+    #[inline]
     pub fn attributes(&self) -> i16 {
         i16::from_be_bytes(self.field(ATTRIBUTES_AT))
     }
 
     /// Who stamped its records.
     #[must_use]
+    #[inline]
     pub fn timestamp_type(&self) -> TimestampType {
         match self.attributes() & LOG_APPEND_TIME {
             0 => TimestampType::CreateTime,
@@ -296,36 +307,42 @@ impl RecordBatch {
 
     /// The codec of its records, 0 for none.
     #[must_use]
+    #[inline]
     pub fn compression(&self) -> i16 {
         self.attributes() & COMPRESSION
     }
 
     /// The timestamp from which those of its records are counted.
     #[must_use]
+    #[inline]
     pub fn base_timestamp(&self) -> Timestamp {
         Timestamp(i64::from_be_bytes(self.field(27)))
     }
 
     /// The largest timestamp of its records.
     #[must_use]
+    #[inline]
     pub fn max_timestamp(&self) -> Timestamp {
         Timestamp(i64::from_be_bytes(self.field(35)))
     }
 
     /// The idempotent producer, or `NONE`.
     #[must_use]
+    #[inline]
     pub fn producer_id(&self) -> ProducerId {
         ProducerId(i64::from_be_bytes(self.field(43)))
     }
 
     /// The producer's epoch, or `NONE`.
     #[must_use]
+    #[inline]
     pub fn producer_epoch(&self) -> ProducerEpoch {
         ProducerEpoch(i16::from_be_bytes(self.field(51)))
     }
 
     /// The sequence number of its first record, or `NONE`.
     #[must_use]
+    #[inline]
     pub fn base_sequence(&self) -> Sequence {
         Sequence(i32::from_be_bytes(self.field(53)))
     }
@@ -341,6 +358,7 @@ impl RecordBatch {
 
     /// How many records it has.
     #[must_use]
+    #[inline]
     pub fn count(&self) -> i32 {
         i32::from_be_bytes(self.field(57))
     }
@@ -360,6 +378,7 @@ impl RecordBatch {
     }
 
     /// The same as [`RecordBatch::records`], without handles on the batch.
+    #[inline]
     pub fn views(&self) -> impl Iterator<Item = Result<RecordView<'_>, CorruptBatch>> {
         Records::new(self)
     }

@@ -65,6 +65,7 @@ pub(super) struct Records<'a> {
 }
 
 impl Records<'_> {
+    #[inline]
     pub(super) fn new(batch: &RecordBatch) -> Records<'_> {
         Records {
             batch,
@@ -84,6 +85,7 @@ impl Records<'_> {
 impl<'a> Iterator for Records<'a> {
     type Item = Result<RecordView<'a>, CorruptBatch>;
 
+    #[inline(always)]
     fn next(&mut self) -> Option<Self::Item> {
         if self.ended {
             return None;
@@ -108,6 +110,7 @@ impl<'a> Iterator for Records<'a> {
 }
 
 impl<'a> Records<'a> {
+    #[inline(always)]
     fn record(&mut self) -> Option<RecordView<'a>> {
         let length = usize::try_from(self.reader.varint()?).ok()?;
         let mut reader = Reader::new(self.reader.take(length)?);
@@ -121,37 +124,38 @@ impl<'a> Records<'a> {
         let key = field(&mut reader)?;
         let value = field(&mut reader)?;
         let headers = match usize::try_from(reader.varint()?).ok()? {
-            0 => Vec::new(),
-            count => self.headers(&mut reader, count)?,
+            0 if reader.left() == 0 => Vec::new(),
+            count => headers(self.batch, reader, count)?,
         };
-        let create_time = || Timestamp(self.base_timestamp.0.wrapping_add(timestamp_delta));
-        (reader.left() == 0).then(|| RecordView {
+        let create_time = Timestamp(self.base_timestamp.0.wrapping_add(timestamp_delta));
+        Some(RecordView {
             offset: self.base_offset.plus(delta),
-            timestamp: self.append_time.unwrap_or_else(create_time),
+            timestamp: self.append_time.unwrap_or(create_time),
             key,
             value,
             headers,
         })
     }
+}
 
-    fn headers(&self, reader: &mut Reader<'a>, count: usize) -> Option<Vec<Header>> {
-        // Each takes two bytes or more: a count that cannot be true must not reserve memory.
-        if count > reader.left() / 2 {
-            return None;
-        }
-        let mut headers = Vec::with_capacity(count);
-        for _ in 0..count {
-            headers.push(Header {
-                key: self.batch.0.slice_ref(field(reader)??),
-                value: field(reader)?.map(|value| self.batch.0.slice_ref(value)),
-            });
-        }
-        Some(headers)
+/// So many headers, with which a record ends.
+fn headers(batch: &RecordBatch, mut reader: Reader<'_>, count: usize) -> Option<Vec<Header>> {
+    // Each takes two bytes or more: a count that cannot be true must not reserve memory.
+    if count > reader.left() / 2 {
+        return None;
     }
+    let mut headers = Vec::with_capacity(count);
+    for _ in 0..count {
+        headers.push(Header {
+            key: batch.0.slice_ref(field(&mut reader)??),
+            value: field(&mut reader)?.map(|value| batch.0.slice_ref(value)),
+        });
+    }
+    (reader.left() == 0).then_some(headers)
 }
 
 /// A length and as many bytes; length -1 means that there is no field.
-#[inline]
+#[inline(always)]
 fn field<'a>(reader: &mut Reader<'a>) -> Option<Option<&'a [u8]>> {
     let length = reader.varint()?;
     if length == -1 {

@@ -30,7 +30,7 @@ struct Owner {
 
 impl Owner {
     fn is_alive(&self, nodes: &Nodes) -> bool {
-        nodes.is_up(self.node) && nodes.life(self.node) == self.life
+        nodes.is_in_run(self.node, self.life)
     }
 }
 

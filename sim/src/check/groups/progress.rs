@@ -33,6 +33,30 @@ impl Groups {
         group.notes.witness(check, at, &mut evidence, nodes)
     }
 
+    /// Whether workers have still to work a partition off: what trials wait for longest, and found out sooner than all of [`Groups::waits`].
+    pub fn is_any_behind(&self, nodes: &Nodes, model: &Model, reads: &Reads) -> bool {
+        let mut waits = Vec::new();
+        for workers in self.contracts.workers() {
+            let Some(place) = self.named(&workers.group).filter(|_| self.contracts.stays(workers)) else {
+                continue;
+            };
+            let partitions = workers.topics.iter().flat_map(|topic| model.partitions_of(topic));
+            for partition in partitions.filter(|partition| partition.deleted.is_none()) {
+                partition_waits(
+                    &self.list[place],
+                    workers,
+                    (Check::L8, partition),
+                    (nodes, model, reads),
+                    &mut waits,
+                );
+                if !waits.is_empty() {
+                    return true;
+                }
+            }
+        }
+        false
+    }
+
     /// What is still waited for, and by which check.
     pub fn waits(&self, nodes: &Nodes, model: &Model, reads: &Reads, waits: &mut Vec<Wait>) {
         let is_there = |partition: &&Partition| partition.deleted.is_none();
