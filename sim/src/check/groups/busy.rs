@@ -121,6 +121,12 @@ impl Busy {
         lane.ended >= FEW && now.0 - lane.last.0 <= (10 * each).max(1_000_000_000)
     }
 
+    /// Whether the work on a partition gets on so slowly that all of it since the heal may have come with one fetch. A consumer
+    /// hands that out before it turns to its other partitions.
+    pub fn may_be_in_one_fetch(&self, partition: TopicPartition, now: SimTime) -> bool {
+        self.gets_on(partition, now) && self.lanes[&partition].ended < 100
+    }
+
     /// How many records of these partitions a second are worked off, since the heal.
     pub fn rate(&self, partitions: impl Iterator<Item = TopicPartition>, now: SimTime) -> f64 {
         let Some(healed) = self.healed else { return 0.0 };

@@ -174,6 +174,8 @@ impl Group {
         }
         let owner = self.owners.owner(nodes, *partition);
         let busy = &self.busy;
-        busy.gets_on(*partition, now) && owner.is_some_and(|owner| busy.share(owner, now) >= BUSY)
+        let is_first = |(other, node, _)| Some(node) == owner && busy.may_be_in_one_fetch(other, now);
+        (busy.gets_on(*partition, now) || self.owners.now(nodes).any(is_first))
+            && owner.is_some_and(|owner| busy.share(owner, now) >= BUSY)
     }
 }

@@ -16,6 +16,13 @@ use crate::verdict::Check;
 #[derive(Default)]
 pub(super) struct Sessions(pub SortedMap<MemberId, Member>);
 
+impl Sessions {
+    /// The newest generation that anybody has joined.
+    fn generation(&self) -> Option<GroupEpoch> {
+        self.0.values().filter_map(|member| member.joined).max()
+    }
+}
+
 /// One of them.
 #[derive(Default)]
 pub(super) struct Member {
@@ -194,7 +201,10 @@ impl Group {
         let Some((_, renewed)) = member.renewed.filter(|(coordinator, _)| *coordinator == scene.node) else {
             return;
         };
-        let is_done = member.is_synced && member.spoke == renewed && !self.waits_for_joins()
+        let is_done = member.is_synced
+            && member.joined == self.sessions.generation()
+            && member.spoke == renewed
+            && !self.waits_for_joins()
             || member.topics.is_some() && self.members.has_released(&fact.member);
         let shape = match fact.cause {
             RemovalCause::SessionTimeout if scene.is_before(renewed, member.timeout) => {
