@@ -131,13 +131,25 @@ impl<K: Ord, V> SortedMap<K, V> {
         self.entries.binary_search_by(|(other, _)| other.borrow().cmp(key))
     }
 
+    /// Among few entries it is quicker to try each: no step has to wait for the one before.
+    #[inline]
+    fn position<Q: Ord + ?Sized>(&self, key: &Q) -> Option<usize>
+    where
+        K: Borrow<Q>,
+    {
+        match self.entries.len() {
+            ..=12 => self.entries.iter().position(|(other, _)| other.borrow() == key),
+            _ => self.find(key).ok(),
+        }
+    }
+
     /// The value of `key`.
     #[must_use]
     pub fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&V>
     where
         K: Borrow<Q>,
     {
-        let place = self.find(key).ok()?;
+        let place = self.position(key)?;
         Some(&self.entries[place].1)
     }
 
@@ -147,7 +159,7 @@ impl<K: Ord, V> SortedMap<K, V> {
     where
         K: Borrow<Q>,
     {
-        let place = self.find(key).ok()?;
+        let place = self.position(key)?;
         Some(&mut self.entries[place].1)
     }
 
@@ -157,7 +169,7 @@ impl<K: Ord, V> SortedMap<K, V> {
     where
         K: Borrow<Q>,
     {
-        self.find(key).is_ok()
+        self.position(key).is_some()
     }
 
     /// Gives `key` this value; returns the one that it had.
@@ -176,7 +188,7 @@ impl<K: Ord, V> SortedMap<K, V> {
     where
         K: Borrow<Q>,
     {
-        let place = self.find(key).ok()?;
+        let place = self.position(key)?;
         Some(self.entries.remove(place).1)
     }
 

@@ -31,6 +31,7 @@ impl Sends {
             let ledger = &partition.ledger;
             let (batch, commit) = (&ledger.batches[number], &ledger.commits[number]);
             let records = &ledger.records[batch.base.0 as usize..batch.next.0 as usize];
+            let is_plain = self.are_as_acked(records, model, place);
             for (offset, record) in (batch.base.0..).map(Offset).zip(records) {
                 if !record.visible {
                     continue;
@@ -41,6 +42,9 @@ impl Sends {
                     at: commit.at,
                     nodes: end.nodes,
                 };
+                if !is_plain && let Some(send) = record.uid.and_then(|uid| self.find(uid)) {
+                    self.check_content(send, record.fingerprint, model, &finds, findings);
+                }
                 self.place_record(&mut walk, (model, place), (record, commit), &finds, findings);
                 if offset.next() == batch.next
                     && let Some(send) = record.uid.and_then(|uid| self.find(uid))
@@ -50,6 +54,21 @@ impl Sends {
             }
         }
         walk.count
+    }
+
+    /// Whether these records of a partition are new, as they were sent, and where their acks say. Nearly all are, and in a loop as
+    /// short as this the processor fetches the sends of a batch together.
+    fn are_as_acked(&self, records: &[Committed], model: &Model, place: usize) -> bool {
+        let name = model.partitions[place]
+            .topic
+            .map(|topic| model.topics[topic].name.as_str());
+        let topic = (0..self.topic_count() as u32).find(|topic| Some(&*self.topic_at(*topic).0) == name);
+        records.iter().all(|record| {
+            record.uid.and_then(|uid| self.find(uid)).is_some_and(|send| {
+                (send.fingerprint, Some(send.topic), send.place) == (record.fingerprint, topic, None)
+                    && self.ack(send).is_some_and(|ack| ack.partition == place)
+            })
+        })
     }
 
     /// The record stands here, in the partition of this place.
@@ -70,7 +89,7 @@ impl Sends {
             return;
         };
         let send = &self.sends[sent];
-        self.check_content(send, record.fingerprint, model, finds, findings);
+
         // The ack was lost with the topic, and the producer sent it again to the new one.
         let is_again = |first: &(usize, Offset)| model.partitions[first.0].is_replaced_by(finds.partition);
         if let Some(first) = send.place.filter(|first| !is_again(first)) {

@@ -224,9 +224,11 @@ pub(super) struct Harm {
 
 /// One direction between two nodes.
 struct Link {
-    latency: Random,
+    latency: Box<Random>,
+    /// The next latencies, the first of them last. A logarithm takes long, and several together hardly longer.
+    drawn: Vec<u64>,
     /// Draws of troubles come from a stream of their own, so that a trouble changes no latency.
-    trouble: Random,
+    trouble: Box<Random>,
     /// How many cuts lie on it.
     cuts: u32,
     /// What it suffers, with the number of the fault.
@@ -277,7 +279,16 @@ impl Network {
             return min;
         }
         let link = self.link(from, to);
-        min + (-libm::log(1.0 - link.latency.unit()) * excess) as u64
+        if link.drawn.is_empty() {
+            let units: [f64; 16] = std::array::from_fn(|_| link.latency.unit());
+            link.drawn.extend(
+                units
+                    .iter()
+                    .rev()
+                    .map(|unit| min + (-libm::log(1.0 - unit) * excess) as u64),
+            );
+        }
+        link.drawn.pop().expect("some were just drawn")
     }
 
     /// Whether messages from one to the other are lost.
@@ -336,8 +347,9 @@ impl Network {
         if self.places[pair] == 0 {
             let (from, to) = (self.ids[from], self.ids[to]);
             self.links.push(Link {
-                latency: Random::new(self.seed, &format!("link {from}-{to}")),
-                trouble: Random::new(self.seed, &format!("trouble {from}-{to}")),
+                drawn: Vec::new(),
+                latency: Box::new(Random::new(self.seed, &format!("link {from}-{to}"))),
+                trouble: Box::new(Random::new(self.seed, &format!("trouble {from}-{to}"))),
                 cuts: 0,
                 troubles: Vec::new(),
             });
