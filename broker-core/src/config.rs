@@ -594,6 +594,9 @@ quirks! {
     /// Zoo 10.
     fenced_replica_joins_isr = "fenced-replica-joins-isr",
         "a fenced broker may join the ISR (KIP-841 undone)";
+    /// Zoo 11, for the loss that a controller without eligible leader replicas can know of.
+    last_replica_standing = "last-replica-standing",
+        "the last replica in sync is elected again although it has come back without its records (KIP-966)";
     /// `acks=all` that asks nobody.
     ack_before_isr = "ack-before-isr",
         "a leader answers an acks=all produce once its own log has the batch, without waiting for the ISR";

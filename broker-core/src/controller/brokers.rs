@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use super::elections::{with_broker, without_broker, without_replicas_of};
 use super::records::MetadataRecord;
 use super::view::{Decision, View};
+use crate::config::Quirks;
 use crate::protocol::{
     AllocateProducerIdsRequest, AllocateProducerIdsResponse, BrokerHeartbeatRequest, BrokerHeartbeatResponse,
     BrokerRegistrationRequest, BrokerRegistrationResponse, ErrorCode,
@@ -25,6 +26,7 @@ const PRODUCER_ID_BLOCK: u32 = 1000;
 ///   none of the replicas that it had (KIP-858).
 pub(super) fn register(
     view: &View<'_>,
+    quirks: Quirks,
     request: &BrokerRegistrationRequest,
     is_in_session: bool,
     next_offset: Offset,
@@ -52,7 +54,10 @@ pub(super) fn register(
     if request.directory == former.map_or(DirectoryId::FIRST, |former| former.directory) {
         records.extend(without_broker(view, request.broker));
     } else {
-        records.extend(without_replicas_of(view, request.broker));
+        records.extend(match quirks.last_replica_standing {
+            false => without_replicas_of(view, request.broker),
+            true => without_broker(view, request.broker),
+        });
         records.push(MetadataRecord::DirectoryReplaced {
             broker: request.broker,
             directory: request.directory,

@@ -137,7 +137,7 @@ impl Controller {
         let decision = match &request {
             Request::BrokerRegistration(body) => {
                 let is_in_session = active.is_in_session(body.broker, ctx.now, self.session_timeout);
-                brokers::register(&active.view(), body, is_in_session, next_offset)
+                brokers::register(&active.view(), self.quirks, body, is_in_session, next_offset)
             }
             Request::BrokerHeartbeat(body) => active.heartbeat(ctx.now, body, next_offset),
             Request::AlterPartition(body) => alter_partition::alter_partitions(&active.view(), self.quirks, body),

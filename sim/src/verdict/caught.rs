@@ -20,7 +20,7 @@ impl Caught {
 }
 
 /// Every quirk. `trial quirks` plants each in its story, and sees its check violated.
-pub const CAUGHT: [Caught; 44] = [
+pub const CAUGHT: [Caught; 45] = [
     caught("truncate-to-high-watermark", Check::LostWrite),
     caught("epoch-end-next-larger", Check::R10),
     caught("fetch-epoch-unfenced", Check::R12),
@@ -30,6 +30,7 @@ pub const CAUGHT: [Caught; 44] = [
     caught("hw-ignores-maximal-isr", Check::R6),
     caught("stale-broker-epoch-joins-isr", Check::R7),
     caught("fenced-replica-joins-isr", Check::R8),
+    caught("last-replica-standing", Check::LostWrite),
     caught("ack-before-isr", Check::LostWrite),
     caught("read-above-hw", Check::UncommittedRead),
     caught("later-commit-exposes-dirty", Check::R6),
