@@ -251,6 +251,8 @@ fn what_is_clean_lies_within_the_log() {
     assert_eq!(rig.log.cleaned_end, Offset(3), "its end was cut");
     for _ in 3..7 {
         rig.lead(&keyed("b"), 0).expect("it is taken");
+        rig.call(|log, ctx| log.flush(ctx));
+        rig.answer_all();
     }
     rig.call(|log, ctx| log.flush(ctx));
     rig.answer_all();

@@ -450,7 +450,13 @@ fn check(rig: &Rig, model: &Model) -> Result<(), TestCaseError> {
         if segment.forgotten.is_none() {
             let timestamps = segment.batches.iter().map(|entry| entry.max_timestamp);
             prop_assert_eq!(segment.max_timestamp, timestamps.max().unwrap_or(Timestamp::NONE));
-            prop_assert!(segment.size <= rig.config.segment_bytes || segment.batches.len() == 1);
+            // No segment begins behind a cut until that is durable.
+            let holds_cut = |event: &Event| matches!(event, Event::Truncated(cut) if (segment.base_offset..segment.end).contains(&cut.to));
+            prop_assert!(
+                segment.size <= rig.config.segment_bytes
+                    || segment.batches.len() == 1
+                    || rig.events.iter().any(holds_cut)
+            );
         }
         prop_assert!(segment.base_offset <= segment.flushed_end && segment.flushed_end <= segment.asked_end);
         prop_assert!(segment.asked_end <= segment.end);

@@ -374,16 +374,16 @@ fn a_power_loss_after_a_segment_was_made_anew() {
 #[test]
 fn a_power_loss_after_a_segment_has_filled_behind_a_cut() {
     let segment_bytes = batch(1, 1).size() * 2;
-    for to in [2, 3] {
+    for to in [0, 1] {
         no_batch_is_made_of_two(LogConfig { segment_bytes, ..LAZY }, |rig, _| {
-            for _ in 0..4 {
+            for _ in 0..2 {
                 assert!(rig.lead(&batch(1, 1), 0).is_ok());
             }
             rig.call(|log, ctx| log.flush(ctx));
             rig.answer_all();
             rig.truncate(to);
-            for records in [4 - to, 1] {
-                assert!(rig.lead(&batch(records as _, 20), 1).is_ok());
+            for records in [2 - to, 1] {
+                assert!(rig.lead(&batch(records as _, 2), 1).is_ok());
             }
         });
     }
