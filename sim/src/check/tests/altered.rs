@@ -11,9 +11,10 @@ use broker_core::types::{NodeId, Offset};
 use crate::check::{Checks, Finish};
 use crate::history::{At, Entry, Link, Observer, Traffic, What};
 use crate::nemesis;
+use crate::scenario::Scenario;
 use crate::scenario::parse::parse;
 use crate::verdict::{Check, Findings};
-use crate::world::{self, End, Setup};
+use crate::world::{self, End, Report, Setup};
 
 const SCENARIO: &str = r#"
 duration = "25s"
@@ -382,22 +383,32 @@ fn findings(text: &str, altered: Altered) -> Findings {
         Altered::Scenario(word, other) => read(&text.replace(word, other)),
         _ => scenario.clone(),
     };
+    let (report, Between(_, checks)) = run(
+        &scenario,
+        0,
+        Between(altered, Checks::new(&judged, &world::names(&judged))),
+    );
+    finish(checks, &report)
+}
+
+pub(super) fn run<O: Observer>(scenario: &Scenario, seed: u64, observer: O) -> (Report, O) {
     let setup = Setup {
-        scenario: &scenario,
-        plan: &nemesis::plan(&scenario, 0),
-        seed: 0,
+        scenario,
+        plan: &nemesis::plan(scenario, seed),
+        seed,
         trace: false,
         gauge: None,
     };
-    let (report, Between(_, checks)) =
-        world::run(setup, Between(altered, Checks::new(&judged, &world::names(&judged))));
-    checks
-        .finish(Finish {
-            settled: report.end == End::Settled,
-            cut_off: None,
-            logs: &report.logs,
-        })
-        .findings
+    world::run(setup, observer)
+}
+
+pub(super) fn finish(checks: Checks, report: &Report) -> Findings {
+    let end = Finish {
+        settled: report.end == End::Settled,
+        cut_off: None,
+        logs: &report.logs,
+    };
+    checks.finish(end).findings
 }
 
 #[test]

@@ -2,20 +2,21 @@
 
 mod groups;
 mod replication;
+mod trials;
 
 use broker_core::protocol::{Acks, BatchBuilder, ErrorCode, RecordBatch};
 use broker_core::sorted::SortedSet;
 use broker_core::trace::*;
 use broker_core::types::{
-    BrokerEpoch, GroupEpoch, GroupInstanceId, LeaderEpoch, MemberId, NodeId, Offset, PartitionEpoch, Timestamp,
-    TopicId, TopicName, TopicPartition,
+    BrokerEpoch, GroupEpoch, GroupInstanceId, LeaderEpoch, MemberId, NodeId, Offset, PartitionEpoch, ProducerEpoch,
+    ProducerId, Sequence, Timestamp, TopicId, TopicName, TopicPartition,
 };
 
 use super::super::Finish;
 use super::script::{Contract, Step, steps, watch};
 use crate::history::{
-    CommitEnded, CommitInvoked, PolledRecord, ProcessEnded, ProcessOutcome, Processing, SendFailed, SendUnknown,
-    SendsOk, SentRecord, Uid, What,
+    CommitEnded, CommitInvoked, Paused, PolledRecord, ProcessEnded, ProcessOutcome, Processing, SendFailed,
+    SendUnknown, SendsOk, SentRecord, Sought, SoughtTo, Uid, What,
 };
 
 /// Changes that leave a history as good as it was, by the beginnings of their names, and why. `+` and `-` are the next
@@ -48,7 +49,16 @@ macro_rules! vary_other {
     };
 }
 
-vary_number!(Offset, LeaderEpoch, PartitionEpoch, BrokerEpoch, GroupEpoch);
+vary_number!(
+    Offset,
+    LeaderEpoch,
+    PartitionEpoch,
+    BrokerEpoch,
+    GroupEpoch,
+    ProducerId,
+    ProducerEpoch,
+    Sequence
+);
 vary_other!(
     NodeId: old => NodeId(if old.0 == 3 { 1 } else { old.0 + 1 }),
     TopicPartition: old => TopicPartition::new(old.topic, old.partition.0 + 1),
@@ -66,6 +76,9 @@ vary_other!(
     RemovalCause: old => if *old == RemovalCause::Left { RemovalCause::SessionTimeout } else { RemovalCause::Left },
     ProcessOutcome: old => if *old == ProcessOutcome::Processed { ProcessOutcome::Skipped } else { ProcessOutcome::Processed },
     u64: old => old + 1,
+    bool: old => !old,
+    Box<LogState>: _ => Box::new(LogState { epochs: Vec::new(), producers: Vec::new() }),
+    LogState: _ => LogState { epochs: Vec::new(), producers: Vec::new() },
 );
 
 impl Vary for u32 {
@@ -207,9 +220,16 @@ impl Vary for Processing {
 impl Vary for RecordBatch {
     fn varied(&self) -> Vec<(&'static str, Self)> {
         let mut other = BatchBuilder::new();
-        for record in self.records() {
-            let value = record.expect("a record").value.expect("a value");
-            other.push(Timestamp(1), None, Some(&[&value[..], b"?"].concat()), &[]);
+        for record in self.views().map_while(Result::ok) {
+            other.push(
+                Timestamp(1),
+                None,
+                Some(&[record.value.unwrap_or(&[]), b"?"].concat()),
+                &[],
+            );
+        }
+        if other.is_empty() {
+            return Vec::new();
         }
         let (base, epoch) = (self.base_offset(), self.leader_epoch());
         vec![
@@ -338,6 +358,27 @@ fn of_event(event: &Event) -> Vec<(String, Event)> {
     })
 }
 
+/// The same for the kinds that only histories of real trials have.
+fn of_event_in_trial(event: &Event) -> Vec<(String, Event)> {
+    changes!(event, Event {
+        SegmentBegun { partition, base_offset },
+        SegmentCleaned { partition, batches },
+        LogCleaned { partition, end },
+        LogStateRebuilt { partition, log },
+        LogWentOffline { partition },
+        BecameLeader { log },
+        BecameFollower { log },
+        IsrProposalRejected { partition, error },
+        VoteRecovered { epoch, voted_for },
+        BrokerChanged { offset, broker, broker_epoch, fenced },
+        HeartbeatRefused { member, epoch, error },
+        CommitRefused { member, epoch, error },
+        ProducerIdAssigned { producer_id, producer_epoch },
+        BatchSent { partition, to, attempt, base_sequence, records },
+        BatchCompleted { partition, error, base_offset, attempts },
+    })
+}
+
 fn of_line(what: &What) -> Vec<(String, What)> {
     let mut out = match what {
         What::SendInvoked(sent) => {
@@ -387,6 +428,9 @@ fn of_line(what: &What) -> Vec<(String, What)> {
         ProcessEnded { processing, outcome },
         CommitInvoked { offsets },
         CommitEnded { offsets, error },
+        Sought { partition, to },
+        SoughtTo { partition },
+        Paused { partition, is_paused },
     }));
     out
 }
