@@ -107,7 +107,7 @@ pub(super) fn committed_loss(
     }
     let is_in_new_folder = |slot: usize| partition.has_new_folder(slot, nodes);
     let is_damaged = |slot: usize| partition.replicas[slot].mirror.has_lost_to_damage(batch.base);
-    let struck = |slot: usize| {
+    let has_lost = |slot: usize| {
         if is_in_new_folder(slot) || is_damaged(slot) {
             return true;
         }
@@ -125,11 +125,11 @@ pub(super) fn committed_loss(
                     .into_iter()
                     .any(|crash| matches!(crash, DiskLoss::Unflushed(bytes) if *bytes > 0))
     };
-    let is_gone = commit.isr.iter().all(struck);
+    let is_gone = commit.isr.iter().all(has_lost);
     if is_gone && commit.isr.iter().any(|slot| is_in_new_folder(slot) || is_damaged(slot)) {
         return Clause::EveryDisk.into();
     }
-    if !struck(leader) || is_in_new_folder(leader) {
+    if !has_lost(leader) || is_in_new_folder(leader) {
         return Ruling::Violation;
     }
     if is_gone {
@@ -143,7 +143,7 @@ pub(super) fn committed_loss(
         };
     }
     let min = partition.effective_min_isr();
-    let hits = (0..partition.replicas.len()).filter(|slot| struck(*slot)).count() as u32;
+    let hits = (0..partition.replicas.len()).filter(|slot| has_lost(*slot)).count() as u32;
     // One loss is what every setting covers, even min.insync.replicas=1, while others are in sync.
     if hits >= min.max(2) {
         return Clause::Budget(min).into();
@@ -162,12 +162,12 @@ impl Partition {
             .iter()
             .filter(|loss| loss.slot == slot && loss.from <= offset);
         // It may have got the record again after the first of them.
-        let first = losses.find(|loss| loss.struck >= commit.at.time);
+        let first = losses.find(|loss| loss.failed_at >= commit.at.time);
         let node = self.replicas[slot].node;
-        let struck = first.map_or(nodes.ended_at(node).time, |loss| loss.struck);
+        let failed_at = first.map_or(nodes.ended_at(node).time, |loss| loss.failed_at);
         // Behind a cut it has copied the record again.
         let due = commit.at.time.max(self.replicas[slot].cut) + within;
-        struck > due && nodes.could_work(node, commit.at.time, due)
+        failed_at > due && nodes.could_work(node, commit.at.time, due)
     }
 
     /// What follows from a loss between the two moments, if there was one that the contract allows: with the records

@@ -273,7 +273,7 @@ impl Partition {
         let lacks = |member: &usize| {
             let follower = &self.replicas[*member];
             let fetched = leading.and_then(|leading| leading.fetched_by(*member));
-            // It may have been struck since its fetch.
+            // It may have lost records since its fetch.
             let is_same_run = self.is_live(*member, scene.nodes) && follower.mirror.lost.is_none();
             fetched.is_none_or(|fetched| fetched.end < needed)
                 || is_same_run && !follower.mirror.shares(replica.mirror.batches(), count)

@@ -66,7 +66,7 @@ impl Partition {
         replica.mirror.forget_records(&self.ledger.batches);
         if let Some(lost) = lost {
             self.losses.push(Loss {
-                struck: ended,
+                failed_at: ended,
                 at: scene.at,
                 slot,
                 from: lost.start,

@@ -108,7 +108,7 @@ pub(super) struct LeaderAppend {
 #[derive(Clone, Copy)]
 pub(super) struct Loss {
     /// When the power went.
-    pub struck: SimTime,
+    pub failed_at: SimTime,
     /// When the restarted node found out.
     pub at: At,
     /// Whose log.

@@ -67,7 +67,7 @@ struct Node {
     /// From when until when it was down or paused.
     away: Vec<(SimTime, Option<SimTime>)>,
     down: bool,
-    struck_at: At,
+    ended_at: At,
     started_at: At,
     /// Its program came to its end: nobody waits for it.
     ended: bool,
@@ -108,7 +108,7 @@ impl Nodes {
 
     /// When the node's process last ended.
     pub fn ended_at(&self, node: NodeId) -> At {
-        self.affected.get(&node).map_or(At::default(), |node| node.struck_at)
+        self.affected.get(&node).map_or(At::default(), |node| node.ended_at)
     }
 
     /// When this run of the node's process ended, if it has.
@@ -137,7 +137,7 @@ impl Nodes {
     /// Since when the node is down, if it is.
     pub fn down_since(&self, node: NodeId) -> Option<At> {
         let node = self.affected.get(&node).filter(|node| node.down)?;
-        Some(node.struck_at)
+        Some(node.ended_at)
     }
 
     /// A node as people call it.
@@ -235,7 +235,7 @@ impl Nodes {
         node.crashed_at.push(at.time);
         node.paused = false;
         node.down = true;
-        node.struck_at = at;
+        node.ended_at = at;
         node.ended = *what == Environment::Ended;
         Some(loss)
     }

@@ -166,7 +166,7 @@ impl Partition {
             let follower = &self.replicas[member];
             let has = follower.mirror.shares(mirror.batches(), count);
             // A member may lose power between its fetch and the leader's taking note of it.
-            let struck = follower.mirror.has_lost(to.plus(-1))
+            let has_lost = follower.mirror.has_lost(to.plus(-1))
                 || scene
                     .nodes
                     .crashes_since(follower.node, follower.mirror.life)
@@ -174,7 +174,7 @@ impl Partition {
                     .any(|crash| *crash != DiskLoss::Nothing);
             let shape = if fetched.is_none_or(|fetched| fetched < to) {
                 "a high watermark advanced beyond what an in-sync replica had fetched in the epoch"
-            } else if !has && !struck && !given_up {
+            } else if !has && !has_lost && !given_up {
                 "a high watermark advanced beyond what an in-sync replica holds"
             } else {
                 continue;
@@ -425,12 +425,12 @@ impl Partition {
         // In the same run it fetches again only after the answer.
         let is_same_run = now.broker_epoch.is_some() && now.broker_epoch == before.broker_epoch;
         let is_next = now.end > before.end && is_same_run;
-        let told = before.high_watermark.min(now.end);
-        if is_next && log.high_watermark < told && self.is_live(follower, scene.nodes) {
+        let sent = before.high_watermark.min(now.end);
+        if is_next && log.high_watermark < sent && self.is_live(follower, scene.nodes) {
             let shape = "a follower does not take over its leader's high watermark";
             scene.violation(Check::StalledHighWatermark, shape, &self.notes, || {
                 format!(
-                    "{name_of_follower}'s high watermark of {} is {}, but {leader} had told it {told}",
+                    "{name_of_follower}'s high watermark of {} is {}, but {leader} had sent it {sent}",
                     self.label, log.high_watermark
                 )
             });

@@ -39,7 +39,7 @@
 //! 1 overtakes 101         answers a request of node 101 before an earlier one of that connection
 //! 1 ignores 101 5         has not answered a request of node 101 after 5 seconds, when that gives up
 //! 1 hurries 101 5 30      says after 5 seconds that a request of node 101 has waited for its 30
-//! 1 lists 2               tells a consumer that the partition ends there (`first` after it: that it begins there; `now`:
+//! 1 lists 2               answers a consumer that the partition ends there (`first` after it: that it begins there; `now`:
 //!                         that new records begin there, `now old`: at an older one)
 //! 1 rolls                 goes on in a new segment
 //! 1 deletes 2             lets its log start at offset 2, for the age of what lay before (`by size`, `by request`, `by leader`)
