@@ -98,6 +98,14 @@ impl Groups {
         }
     }
 
+    /// The records that would give these groups.
+    pub(super) fn to_records(&self) -> impl Iterator<Item = GroupRecord> {
+        self.groups.iter().flat_map(|(id, group)| match group {
+            Group::Classic(group) => [group.to_record(id)].into(),
+            Group::Consumer(group) => group.to_records(id),
+        })
+    }
+
     /// Everything is replayed: every member gets a fresh session.
     pub fn loaded(&mut self, now: Instant) {
         self.loaded = true;

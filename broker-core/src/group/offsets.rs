@@ -53,6 +53,19 @@ impl Offsets {
         }
     }
 
+    /// The records that would give these positions.
+    pub fn to_records(&self) -> impl Iterator<Item = GroupRecord> {
+        self.by_group.iter().flat_map(|(group, positions)| {
+            positions
+                .iter()
+                .map(|(partition, committed)| GroupRecord::OffsetCommit {
+                    group: group.clone(),
+                    partition: *partition,
+                    value: Some(committed.clone()),
+                })
+        })
+    }
+
     /// Checks a commit position by position; its committer has been looked at before.
     pub fn check(request: &OffsetCommitRequest, topics: &dyn Topics, now: Timestamp, max_metadata: usize) -> Checked {
         let mut checked = Checked {

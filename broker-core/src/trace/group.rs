@@ -55,7 +55,7 @@ pub struct CoordinatorLoaded {
     pub leader_epoch: LeaderEpoch,
     /// The end of what it has read.
     pub end: Offset,
-    /// A digest of the state that was read: equal to that of the committed log up to `end`, by
+    /// A digest of the groups and positions that it serves now: equal to that of the committed log up to `end`, by
     /// [`Compacted`](crate::protocol::Compacted).
     pub digest: u64,
 }

@@ -252,7 +252,7 @@ impl ClassicGroup {
         if turn.quirks.static_member_id_in_memory {
             return self.rename(old, &new);
         }
-        let mut stored = self.to_stored(turn);
+        let mut stored = self.to_stored(turn.ctx.wall);
         for member in stored.members.iter_mut().filter(|member| member.member == *old) {
             member.member = new.clone();
         }
@@ -360,7 +360,7 @@ impl ClassicGroup {
             self.protocol = None;
             self.become_state(turn, GroupState::Empty);
             self.since = turn.ctx.wall;
-            let stored = self.to_stored(turn);
+            let stored = self.to_stored(turn.ctx.wall);
             return self.record(turn, stored);
         }
         if let Some(stored) = self

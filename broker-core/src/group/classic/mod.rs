@@ -436,8 +436,16 @@ impl ClassicGroup {
         renamed.then_some(stored)
     }
 
+    /// The record that would give this group.
+    pub(super) fn to_record(&self, group: &GroupId) -> GroupRecord {
+        GroupRecord::ClassicGroup {
+            group: group.clone(),
+            value: Some(self.to_stored(self.since)),
+        }
+    }
+
     /// The group as a record.
-    fn to_stored(&self, turn: &Turn<'_, '_>) -> StoredClassicGroup {
+    fn to_stored(&self, since: Timestamp) -> StoredClassicGroup {
         let member = |(id, member): (&MemberId, &Member)| StoredClassicMember {
             member: id.clone(),
             instance: member.instance.clone(),
@@ -451,7 +459,7 @@ impl ClassicGroup {
             generation: self.generation,
             protocol: self.protocol.clone(),
             leader: self.leader.clone(),
-            since: turn.ctx.wall,
+            since,
             members: self.members.iter().map(member).collect(),
         }
     }

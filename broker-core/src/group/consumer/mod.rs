@@ -153,6 +153,42 @@ impl ConsumerGroup {
         }
     }
 
+    /// The records that would give this group.
+    pub(super) fn to_records(&self, id: &GroupId) -> Vec<GroupRecord> {
+        let stored = StoredConsumerGroup {
+            epoch: self.epoch,
+            topics: self.topics.clone(),
+        };
+        let mut records = Vec::from([
+            GroupRecord::ConsumerGroup {
+                group: id.clone(),
+                value: Some(stored),
+            },
+            GroupRecord::TargetAssignmentEpoch {
+                group: id.clone(),
+                value: Some(self.target_epoch),
+            },
+        ]);
+        for (name, member) in &self.members {
+            records.push(GroupRecord::ConsumerMember {
+                group: id.clone(),
+                member: name.clone(),
+                value: Some(member.wishes.clone()),
+            });
+            records.push(GroupRecord::CurrentAssignment {
+                group: id.clone(),
+                member: name.clone(),
+                value: Some(member.current.clone()),
+            });
+        }
+        records.extend(self.targets.iter().map(|(name, target)| GroupRecord::TargetAssignment {
+            group: id.clone(),
+            member: name.clone(),
+            value: Some(target.clone()),
+        }));
+        records
+    }
+
     /// The member owns these, and nothing else any more.
     fn own(&mut self, member: &MemberId, partitions: &[TopicPartition]) {
         self.owners.retain(|_, owner| owner != member);

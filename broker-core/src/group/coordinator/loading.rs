@@ -8,7 +8,7 @@ use super::shard::{Loading, Shard};
 use super::{Cluster, Settings};
 use crate::group::GroupRecord;
 use crate::machine::{Context, HaltReason};
-use crate::protocol::{Compacted, RecordBatch};
+use crate::protocol::RecordBatch;
 use crate::trace::{self, Event};
 use crate::types::Offset;
 
@@ -30,7 +30,7 @@ impl Shard {
         let mut loading = Loading {
             next: start,
             until: self.end,
-            read: Compacted::default(),
+
             retry_at: None,
             answers,
         };
@@ -59,7 +59,7 @@ impl Shard {
             partition: self.partition,
             leader_epoch: self.leader_epoch,
             end: loading.until,
-            digest: loading.read.digest(),
+            digest: self.digest(),
         }));
         self.groups.loaded(ctx.now);
         // What changed while nobody looked.
@@ -89,8 +89,6 @@ impl Shard {
         for batch in batches.iter().filter(|batch| batch.next_offset() <= loading.until) {
             self.replay_batch(batch).map_err(HaltReason::CorruptState)?;
             loading.next = batch.next_offset();
-            let taken_in = loading.read.take_in(batch);
-            taken_in.expect("its records were just read");
         }
         self.load_further(ctx, settings, cluster, loading);
         Ok(())

@@ -5,15 +5,16 @@ use core::time::Duration;
 
 use super::{Cluster, Settings, answers};
 use crate::config::millis;
+use crate::digest::digest_of;
 use crate::group::offsets::Offsets;
 use crate::group::{Decision, GroupRecord, Groups};
 use crate::machine::{ConnectionId, Context, Instant, ReplyTo, earliest};
 use crate::protocol::{
-    BatchBuilder, Compacted, ErrorCode, HeartbeatResponse, OffsetAndMetadata, OffsetCommitRequest,
-    OffsetCommitResponse, OffsetFetchRequest, OffsetFetchResponse, Request, Response,
+    BatchBuilder, ErrorCode, HeartbeatResponse, OffsetAndMetadata, OffsetCommitRequest, OffsetCommitResponse,
+    OffsetFetchRequest, OffsetFetchResponse, Request, Response,
 };
 use crate::replicated::Replies;
-use crate::sorted::SortedSet;
+use crate::sorted::{SortedMap, SortedSet};
 use crate::trace::{self, Event};
 use crate::types::{ClientId, GroupId, LeaderEpoch, Offset, TopicPartition};
 
@@ -42,7 +43,7 @@ pub(super) struct Loading {
     pub(super) next: Offset,
     /// The log's end when leadership began.
     pub(super) until: Offset,
-    pub(super) read: Compacted,
+
     /// When to read on, if the last read failed.
     pub(super) retry_at: Option<Instant>,
     /// The quirk `group-load-partial-state`: it answers already.
@@ -83,6 +84,20 @@ impl Shard {
     pub fn replay(&mut self, record: &GroupRecord) {
         self.offsets.replay(record);
         self.groups.replay(record);
+    }
+
+    /// A digest of all that it serves, as the keys and values of records.
+    pub fn digest(&self) -> u64 {
+        let records = self
+            .offsets
+            .to_records()
+            .chain(self.groups.to_records())
+            .map(|record| record.encode());
+        digest_of(
+            &records
+                .filter_map(|(key, value)| Some((key, value?)))
+                .collect::<SortedMap<_, _>>(),
+        )
     }
 
     /// It knows all that its log says, or believes so.
