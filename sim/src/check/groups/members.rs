@@ -11,7 +11,7 @@ use broker_core::trace::{
     CommitRefused, GroupChanged, GroupState, HeartbeatRefused, HeartbeatTaken, MemberChanged, MemberRemoved,
     OffsetCommitted, RemovalCause,
 };
-use broker_core::types::{GroupEpoch, GroupInstanceId, MemberId, TopicId, TopicPartition};
+use broker_core::types::{GroupEpoch, GroupInstanceId, MemberId, NodeId, TopicId, TopicPartition};
 
 use super::Group;
 use super::assignments::Share;
@@ -27,6 +27,10 @@ use crate::words;
 pub(super) struct Members {
     /// The newest session that stated anything.
     session: u32,
+    /// Its node.
+    coordinator: NodeId,
+    /// When it stated the present epoch first.
+    epoch_since: SimTime,
     /// The group's state, if that session has stated it.
     state: Option<(GroupState, GroupEpoch, u32)>,
     /// When the group came into it.
@@ -120,6 +124,12 @@ impl Members {
         self.state.map(|(_, _, count)| count as usize)
     }
 
+    /// The generation of a classic group, if this node is its coordinator and has had that since before this time.
+    pub fn generation_since(&self, node: NodeId, since: SimTime) -> Option<GroupEpoch> {
+        let (_, generation, _) = self.state?;
+        (self.is_classic && self.coordinator == node && self.epoch_since < since).then_some(generation)
+    }
+
     /// The state that was stated last.
     pub fn state(&self) -> Option<GroupState> {
         self.last
@@ -202,6 +212,7 @@ impl Members {
         }
         if session.number > self.session {
             self.session = session.number;
+            self.coordinator = session.node;
             self.state = None;
             self.stable = None;
             self.rested = None;
@@ -234,6 +245,13 @@ pub(super) fn group_changed(
         scene.violation(Check::G2, "a group without members is not empty", &group.notes, || {
             format!("group {} is {state:?} in epoch {epoch}", group.id)
         });
+    }
+    if let Some(before) = members.state.filter(|before| !follows_by_rule(*before, fact)) {
+        scene.violation(Check::G2, "a group's epoch did not rise by rule", &group.notes, || { let (was, earlier, had) = before;
+format!("group {} was {was:?} in epoch {earlier} with {had} members, and is {state:?} in epoch {epoch} with {count}", group.id) });
+    }
+    if members.state.is_none_or(|(_, before, _)| before != epoch) {
+        members.epoch_since = scene.at.time;
     }
     let starts_over = matches!(members.last, None | Some(GroupState::Empty | GroupState::Dead));
     let before = members.state.map(|(_, epoch, _)| epoch);
@@ -275,6 +293,20 @@ pub(super) fn group_changed(
         group.members.received = GroupEpoch::NONE;
     } else if epoch < floor {
         group.members.received = epoch;
+    }
+}
+
+/// Each join phase ends in the next generation, which the assignment keeps. In the consumer protocol each member that comes or
+/// goes raises the epoch (KIP-848).
+fn follows_by_rule((state, epoch, members): (GroupState, GroupEpoch, u32), next: &GroupChanged) -> bool {
+    use GroupState as S;
+    match (state, next.state) {
+        (S::PreparingRebalance, S::CompletingRebalance) => next.epoch.0 == epoch.0 + 1,
+        (S::CompletingRebalance, S::Stable | S::PreparingRebalance) => next.epoch == epoch,
+        (S::Assigning | S::Reconciling | S::Stable, S::Assigning | S::Reconciling | S::Stable) => {
+            next.members == members || next.epoch > epoch
+        }
+        _ => true,
     }
 }
 

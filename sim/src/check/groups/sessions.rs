@@ -125,6 +125,12 @@ impl Groups {
                 }),
                 Response::LeaveGroup(answer),
             ) if answer.error.is_ok() => self.check_left(scene, group, member, sent),
+            (Request::JoinGroup(join), Response::JoinGroup(answer)) if answer.error.is_ok() => {
+                self.check_generation(scene, &join.group, (coordinator, sent), answer.generation)
+            }
+            (Request::SyncGroup(sync), Response::SyncGroup(answer)) if answer.error.is_ok() => {
+                self.check_generation(scene, &sync.group, (coordinator, sent), sync.generation)
+            }
             (Request::ConsumerGroupHeartbeat(asked), Response::ConsumerGroupHeartbeat(answer))
                 if asked.member_epoch == GroupEpoch::NONE && answer.error.is_ok() =>
             {
@@ -160,6 +166,30 @@ impl Groups {
         }
         if error.is_ok() || error == ErrorCode::RebalanceInProgress && matches!(request, Request::Heartbeat(_)) {
             member.renewed = Some((coordinator, sent));
+        }
+    }
+
+    /// A coordinator has accepted a join or a sync, which was sent at that time, in this generation. G3.
+    fn check_generation(
+        &mut self,
+        scene: &mut Scene<'_>,
+        id: &GroupId,
+        (coordinator, sent): (NodeId, SimTime),
+        generation: GroupEpoch,
+    ) {
+        let (place, name) = (self.place(id), scene.name());
+        let group = &self.list[place];
+        if let Some(current) = group
+            .members
+            .generation_since(coordinator, sent)
+            .filter(|current| *current != generation)
+        {
+            scene.violation(
+                Check::G3,
+                "a join or a sync was accepted in another generation",
+                &group.notes,
+                || format!("group {id} accepted {name} in generation {generation}, and is in {current}"),
+            );
         }
     }
 
