@@ -619,8 +619,11 @@ pub trait Observer {
     /// A machine has just stated that these offsets of a log are durable, and its disk has not synced them.
     fn not_durable(&mut self, _at: At, _node: NodeId, _partition: TopicPartition, _offsets: ops::Range<Offset>) {}
 
-    /// A machine wants to be woken again and again at one instant. The trial ends.
-    fn spins(&mut self, _at: At, _node: NodeId) {}
+    /// These segments are on the disk of a node that starts, or has just lost power: each with its log and its base offset, in order.
+    fn segments(&mut self, _node: NodeId, _segments: &[(TopicPartition, Offset, Bytes)]) {}
+
+    /// A machine was woken so often within a second, and did nothing.
+    fn spins(&mut self, _at: At, _node: NodeId, _wakes: u32) {}
 
     /// A node treated a request of a client in a way that clients do not expect.
     fn neglected(&mut self, _at: At, _node: NodeId, _client: NodeId, _how: Neglect) {}
@@ -629,8 +632,8 @@ pub trait Observer {
     fn traffic(&mut self, _at: At, _link: Link, _traffic: Traffic<'_>) {}
 
     /// About a second has passed, and no machine is in the middle of a step. These consumers are waited for by their programs, and
-    /// have nothing for them.
-    fn look(&mut self, _at: At, _awaited: &[NodeId]) {}
+    /// have nothing for them; and something is wrong with the links, disks or clocks of those nodes.
+    fn look(&mut self, _at: At, _awaited: &[NodeId], _hindered: &[NodeId]) {}
 
     /// The files of a node take up this many bytes of its disk from now on; so many of them are segments.
     fn stored(&mut self, _at: At, _node: NodeId, _bytes: u64, _segments: u64) {}

@@ -14,6 +14,9 @@ pub use judgement::{Judgement, Verdict};
 /// Of a trial in which no client could have been wronged.
 pub(crate) const NO_CONTRACT: &str = "no send was promised anything, and nobody got a record";
 
+/// Begins what [`Outcome::untested`] says of a trial in which more replicas lost records at one time than `min.insync.replicas` covers.
+pub const OVER_BUDGET: &str = "over the fault budget";
+
 /// Everything that is known after a trial.
 #[derive(Clone, Debug)]
 pub struct Outcome {

@@ -6,8 +6,10 @@ use std::fmt::{self, Display, Formatter};
 
 use broker_core::protocol::{ApiKey, ErrorCode, Response};
 use broker_core::trace::{
-    Event, GroupState, QuorumRole, RemovalCause, ReplicaRole, ResetCause, StartCause, TruncationCause,
+    Branch, Event, GroupState, QuorumRole, RemovalCause, ReplicaRole, ResetCause, StartCause, TruncationCause,
 };
+
+use crate::history::{Effect, Environment, What};
 
 /// `pattern => "what happened",`: the first that fits an event names it.
 macro_rules! facts {
@@ -16,7 +18,8 @@ macro_rules! facts {
         const FACTS: &[&str] = &[$($name,)*];
 
         fn name(event: &Event) -> &'static str {
-            match event { $($pattern $(if $guard)? => $name,)* }
+            match event { $($pattern $(if $guard)? => $name,)*
+                Event::Branch(branch) => branch.text(), }
         }
     };
 }
@@ -119,6 +122,34 @@ facts! {
     Event::PositionReset(_) => "a consumer went on at its committed position",
 }
 
+type IsIt = fn(&What) -> bool;
+
+/// What the simulator did, and what programs saw.
+#[rustfmt::skip]
+const LINES: &[(&str, IsIt)] = &[
+    ("a process was killed", |what| matches!(what, What::Environment(Environment::Killed))),
+    ("a process was paused", |what| matches!(what, What::Environment(Environment::Paused))),
+    ("a process ended in good order", |what| matches!(what, What::Environment(Environment::Ended))),
+    ("a power loss took bytes", |what| matches!(what, What::Environment(Environment::PowerLost { lost_bytes: 1.. }))),
+    ("a disk was replaced", |what| matches!(what, What::Environment(Environment::DiskReplaced { .. }))),
+    ("a disk failed", |what| matches!(what, What::Environment(Environment::DiskFailed { .. }))),
+    ("a disk was full", |what| matches!(what, What::Environment(Environment::DiskFull { .. }))),
+    ("a damaged batch was read", |what| matches!(what, What::Environment(Environment::DamageFound))),
+    ("nodes were cut off", |what| matches!(what, What::Environment(Environment::FaultBegan(_, Effect::Isolation)))),
+    ("messages vanished", |what| matches!(what, What::Environment(Environment::FaultBegan(_, Effect::VanishedMessages { .. })))),
+    ("a clock was wrong", |what| matches!(what, What::Environment(Environment::FaultBegan(_, Effect::WrongClock)))),
+    ("metadata lacked a topic", |what| matches!(what, What::Environment(Environment::FaultBegan(_, Effect::WrongMetadata)))),
+    ("a program did not poll", |what| matches!(what, What::Environment(Environment::FaultBegan(_, Effect::IdleProgram)))),
+    ("a send failed", |what| matches!(what, What::SendFailed(_))),
+    ("a send ended with an unknown outcome", |what| matches!(what, What::SendUnknown(_))),
+    ("a poll failed", |what| matches!(what, What::ConsumerFailed(_))),
+];
+
+const BUDGET: [&str; 2] = [
+    "the faults stayed within their budget",
+    "the faults went over their budget",
+];
+
 /// Something that a trial can come to.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Mark {
@@ -131,7 +162,13 @@ pub enum Mark {
 impl Mark {
     /// Every kind of fact. Which API can answer which error is written down nowhere.
     pub fn facts() -> impl Iterator<Item = Mark> {
-        FACTS.iter().copied().map(Mark::Fact)
+        FACTS
+            .iter()
+            .copied()
+            .chain(Branch::ALL.iter().map(|branch| branch.text()))
+            .chain(LINES.iter().map(|(name, _)| *name))
+            .chain(BUDGET)
+            .map(Mark::Fact)
     }
 }
 
@@ -152,6 +189,23 @@ impl Reached {
     /// A node stated a fact.
     pub fn fact(&mut self, event: &Event) {
         self.0.insert(Mark::Fact(name(event)));
+    }
+
+    /// A line was added to the history.
+    pub fn entry(&mut self, what: &What) {
+        self.0.extend(
+            LINES
+                .iter()
+                .filter(|(_, is_it)| is_it(what))
+                .map(|(name, _)| Mark::Fact(name)),
+        );
+    }
+
+    /// The trial has ended, within its fault budget or over it.
+    #[must_use]
+    pub fn finish(mut self, is_over_budget: bool) -> Reached {
+        self.0.insert(Mark::Fact(BUDGET[usize::from(is_over_budget)]));
+        self
     }
 
     /// An answer came to who had asked.

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use broker_core::sorted::SortedMap;
 use broker_core::trace::Event;
 use broker_core::types::{NodeId, Offset, TopicPartition};
+use bytes::Bytes;
 use guard::Guard;
 use reports::record::{FindingLine, Measured, NodeUsage, RunRecord, SCHEMA_VERSION};
 
@@ -17,6 +18,7 @@ use crate::history::{At, Entry, Link, Neglect, Observer, SimTime, Traffic};
 use crate::journey::{Journey, NoSuchRecord, RecordSelector, Station};
 use crate::metrics::{Length, Metrics, Series, Timer};
 use crate::nemesis;
+use crate::outcome::OVER_BUDGET;
 use crate::program::OwnProgram;
 use crate::reached::Reached;
 use crate::scenario::Scenario;
@@ -241,7 +243,10 @@ fn run_planned(scenario: &Scenario, own: Own<'_>, seed: u64, plan: FaultPlan, wa
         groups: judged.groups,
         measures,
         latencies,
-        reached: watch.reached.unwrap_or_default(),
+        reached: watch
+            .reached
+            .map(|reached| reached.finish(judged.over_budget.is_some()))
+            .unwrap_or_default(),
         findings: judged.findings,
         plan,
         record,
@@ -263,7 +268,8 @@ fn untested(idle_faults: &[String], judged: &Judged) -> Vec<String> {
     let faults = idle_faults.iter().map(|fault| format!("{fault} took no effect"));
     let has_contract = judged.promised > 0 || judged.totals.consumed > 0;
     let contract = (!has_contract).then(|| NO_CONTRACT.to_owned());
-    faults.chain(contract).collect()
+    let budget = judged.over_budget.as_ref().map(|how| format!("{OVER_BUDGET} {how}"));
+    faults.chain(contract).chain(budget).collect()
 }
 
 /// Everybody who watches a trial.
@@ -293,6 +299,9 @@ impl Observer for Watch {
     fn entry(&mut self, entry: &Entry) {
         self.checks.entry(entry);
         self.timer.entry(entry);
+        if let Some(reached) = &mut self.reached {
+            reached.entry(&entry.what);
+        }
         if let Some(own) = &mut self.own {
             own.entry(entry);
         }
@@ -308,12 +317,16 @@ impl Observer for Watch {
         }
     }
 
-    fn look(&mut self, at: At, awaited: &[NodeId]) {
-        self.checks.look(at, awaited);
+    fn look(&mut self, at: At, awaited: &[NodeId], hindered: &[NodeId]) {
+        self.checks.look(at, awaited, hindered);
     }
 
-    fn spins(&mut self, at: At, node: NodeId) {
-        self.checks.spins(at, node);
+    fn segments(&mut self, node: NodeId, segments: &[(TopicPartition, Offset, Bytes)]) {
+        self.checks.segments(node, segments);
+    }
+
+    fn spins(&mut self, at: At, node: NodeId, wakes: u32) {
+        self.checks.spins(at, node, wakes);
     }
 
     fn stored(&mut self, at: At, node: NodeId, bytes: u64, segments: u64) {

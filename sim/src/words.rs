@@ -84,6 +84,7 @@ impl Words<'_> {
                     of(partition)
                 )
             }
+            Event::Branch(branch) => branch.text().to_owned(),
             Event::LogCleaned(trace::LogCleaned { partition, end }) => {
                 format!("has cleaned {} up to offset {end}", of(partition))
             }

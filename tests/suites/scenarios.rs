@@ -8,6 +8,7 @@ use std::process::ExitCode;
 use std::sync::Mutex;
 
 use libtest_mimic::{Arguments, Failed, Trial};
+use sim::reached::Mark;
 use sim::scenario::Expectation;
 use sim::scenario::cost::estimate;
 use sim::scenario::files::{self, Found, Loaded};
@@ -36,8 +37,17 @@ fn main() -> ExitCode {
         return conclusion.exit_code();
     }
     let reached = REACHED.lock().expect("no test panics with it");
-    let wanted = WANTED.lines().filter(|line| !line.starts_with('#'));
-    let missing: Vec<&str> = wanted.filter(|mark| !reached.contains(*mark)).collect();
+    let (excused, answers): (Vec<&str>, Vec<&str>) = WANTED
+        .lines()
+        .filter(|line| !line.starts_with('#'))
+        .partition(|line| line.starts_with('-'));
+    let facts = Mark::facts()
+        .map(|mark| mark.to_string())
+        .filter(|mark| !excused.iter().any(|line| line.starts_with(&format!("- {mark}:"))));
+    let missing: Vec<String> = facts
+        .chain(answers.into_iter().map(str::to_owned))
+        .filter(|mark| !reached.contains(mark))
+        .collect();
     if missing.is_empty() {
         return ExitCode::SUCCESS;
     }
@@ -66,7 +76,8 @@ fn comes_out_as_expected(found: &Found) -> Result<(), Failed> {
         REACHED.lock().expect("no test panics with it").extend(marks);
         faults_fired += outcome.faults_fired();
         let (guess, events) = (estimate(&scenario.case(seed)).events, outcome.events);
-        if guess > 3 * events || events > 3 * guess {
+        let is_judged = !found.name.starts_with("swarm/short-") || seed == scenario.seeds.start;
+        if is_judged && (guess > 3 * events || events > 3 * guess) {
             return Err(format!("{guess} events were expected of seed {seed}, and there were {events}").into());
         }
         let ruled = judge(seed, &Ok(outcome), Duration::ZERO);
@@ -74,7 +85,8 @@ fn comes_out_as_expected(found: &Found) -> Result<(), Failed> {
             return Err(format!("seed {seed}: {:?}: {}", ruled.signature, ruled.evidence).into());
         }
         missing.retain(|name| !ruled.found.contains(&name.as_str()));
-        if missing.is_empty() && (faults_fired > 0 || !faults_planned) {
+        // Short swarms run all of their seeds, for the rare marks.
+        if !found.name.starts_with("swarm/short-") && missing.is_empty() && (faults_fired > 0 || !faults_planned) {
             break;
         }
     }

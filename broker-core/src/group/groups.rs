@@ -12,7 +12,7 @@ use crate::machine::{Context, Instant, ReplyTo};
 use crate::protocol::{
     ConsumerGroupHeartbeatRequest, ErrorCode, OffsetCommitRequest, OffsetFetchRequest, Request, Response,
 };
-use crate::trace::{self, Event, GroupState};
+use crate::trace::{self, Branch, Event, GroupState};
 use crate::types::{ClientId, GroupEpoch, GroupId, Timestamp, TopicPartition};
 
 /// What a coordinator decided: records for the log, and answers that leave when those, and everything before them, are
@@ -231,6 +231,7 @@ impl Groups {
         decision.records.splice(0..0, change_over);
         decision.facts.splice(0..0, facts);
         if upgrades {
+            ctx.out.reached(Branch::GroupUpgraded);
             group.restart_sessions(&request.group, config, timers, ctx.now);
             if let Some(Group::Classic(classic)) = groups.get_mut(&request.group) {
                 decision.replies.extend(classic.abandon(ErrorCode::RebalanceInProgress));
@@ -265,6 +266,7 @@ impl Groups {
     /// The records of a decision about `group` could not be appended: they were not replayed, and the replies went out
     /// as errors. What the decision changed in memory is undone, or settled anew.
     pub fn append_failed(&mut self, ctx: &mut Context<'_>, group: &GroupId) -> Decision {
+        ctx.out.reached(Branch::GroupAppendFailed);
         self.turn(ctx, &NoTopics, group.clone(), None, |group, turn| match group {
             Group::Classic(group) => group.append_failed(turn),
             Group::Consumer(group) => group.append_failed(turn),

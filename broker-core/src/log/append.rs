@@ -6,7 +6,7 @@ use super::{AppendOutcome, Log};
 use crate::disk::DiskOp;
 use crate::machine::Context;
 use crate::protocol::{ErrorCode, RecordBatch};
-use crate::trace::{self, Event, ReplicaRole};
+use crate::trace::{self, Branch, Event, ReplicaRole};
 use crate::types::{LeaderEpoch, ProducerEpoch, ProducerId, Sequence, Timestamp, TimestampType};
 
 impl Log {
@@ -47,6 +47,7 @@ impl Log {
                 true => 1,
             };
             if let Some(known) = self.producers.check(&producer_batch, remembered)? {
+                ctx.out.reached(Branch::DuplicateFound);
                 return Ok(AppendOutcome::Duplicate {
                     base_offset: known.base_offset,
                     last_offset: known.last_offset,
@@ -99,6 +100,7 @@ impl Log {
         if active.may_have_cut_bytes || is_due && self.may_roll() {
             self.begin_file(ctx, role);
         } else if is_due {
+            ctx.out.reached(Branch::RollPutOff);
             self.flush(ctx);
         }
         let active = self.segments.last_mut().expect("a log has an active segment");

@@ -18,7 +18,7 @@ use crate::disk::{DiskOp, FileName};
 use crate::machine::Context;
 use crate::protocol::RecordBatch;
 use crate::sorted::SortedMap;
-use crate::trace::{self, Event, FoundSegment};
+use crate::trace::{self, Branch, Event, FoundSegment};
 use crate::types::{Offset, TopicPartition};
 
 /// What a disk has of a log.
@@ -41,6 +41,7 @@ impl LogFiles {
             return;
         }
         for (base_offset, _) in self.segments.extract_if(.., |(base_offset, _)| *base_offset > begins) {
+            ctx.out.reached(Branch::SegmentsBehindGap);
             ctx.out.disk(DiskOp::Remove {
                 file: FileName::Segment { partition, base_offset },
             });

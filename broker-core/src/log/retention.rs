@@ -15,7 +15,7 @@ use super::Log;
 use super::segment::Segment;
 use crate::disk::{DiskOp, FileName, OpId};
 use crate::machine::Context;
-use crate::trace::{self, Event, ReplicaRole, StartCause};
+use crate::trace::{self, Branch, Event, ReplicaRole, StartCause};
 use crate::types::{LeaderEpoch, Offset};
 
 /// The files of segments that a log has no more.
@@ -110,6 +110,7 @@ impl Log {
         let is_durable = |segment: &&Segment| segment.end <= self.flushed_end && segment.flushed_end == segment.end;
         let count = self.segments[..due].iter().take_while(is_durable).count();
         if count < due {
+            ctx.out.reached(Branch::DeletionPutOff);
             self.flush(ctx);
         }
         if count == 0 {

@@ -14,7 +14,7 @@ use crate::protocol::ApiVersionsResponse;
 use crate::protocol::{Request, Response};
 use crate::random::Random;
 use crate::sorted::SortedMap;
-use crate::trace::Event;
+use crate::trace::{Branch, Event};
 use crate::types::{ClientId, Endpoint, Listener, NodeId, Timestamp};
 
 /// What a machine lends to its modules for one input: the time, randomness and the way out.
@@ -227,6 +227,7 @@ impl Outbox {
             let mut open = self.connections.open.iter();
             let late = open.find(|open| open.give_up_at.is_some_and(|at| at <= now));
             if let Some((channel, peer)) = late.map(|open| (open.channel, open.peer)) {
+                self.reached(Branch::SetUpTimedOut);
                 self.time_out(channel, peer);
             }
         }
@@ -286,6 +287,11 @@ impl Outbox {
     /// States a fact.
     pub fn trace(&mut self, event: Event) {
         self.queue.push_back(Output::Trace(event));
+    }
+
+    /// States that a rare branch is taken.
+    pub fn reached(&mut self, branch: Branch) {
+        self.trace(Event::Branch(branch));
     }
 
     /// Asks the host to stop the node.

@@ -9,6 +9,7 @@ use crate::machine::{Channel, Context, Instant, RequestId};
 use crate::protocol::{AlterPartitionRequest, AlterPartitionResponse, AlterPartitionResult, ErrorCode};
 use crate::replica::Replicas;
 use crate::sorted::SortedSet;
+use crate::trace::Branch;
 use crate::types::{LeaderEpoch, NodeId, TopicPartition};
 
 /// The pause after a failed AlterPartition.
@@ -195,6 +196,7 @@ impl Replicas {
         let Some(in_flight) = self.alter.in_flight.take() else {
             return;
         };
+        ctx.out.reached(Branch::ProposalSentAgain);
         for (id, _) in in_flight.sent {
             if let Some(partition) = self.partitions.get_mut(&id)
                 && partition.send_proposal_again()

@@ -8,6 +8,7 @@ use crate::machine::Context;
 use crate::protocol::ErrorCode;
 use crate::replica::{ReplicaFact, Replicas};
 use crate::sorted::SortedMap;
+use crate::trace::Branch;
 use crate::types::{Timestamp, TopicPartition};
 
 /// Names one answer to a fetch that waits for the disk.
@@ -46,6 +47,7 @@ struct Outstanding {
 impl Reads {
     /// Asks the disk.
     pub fn begin(&mut self, ctx: &mut Context<'_>, partition: TopicPartition, read: FileRead, purpose: ReadFor) {
+        ctx.out.reached(Branch::ReadFromDisk);
         let op = ctx.out.disk(read.op());
         let outstanding = Outstanding {
             partition,

@@ -3,6 +3,7 @@
 //! An event is stated by the machine that made it true, at the moment when it became true for that
 //! machine. Checkers and reports read only these and the clients' history, never a machine's fields.
 
+mod branch;
 mod client;
 mod group;
 mod log;
@@ -10,6 +11,7 @@ mod metadata;
 mod quorum;
 mod replication;
 
+pub use branch::Branch;
 pub use client::{
     BatchCompleted, BatchSent, PartitionsAssigned, PartitionsLost, PartitionsRevoked, PositionReset,
     ProducerIdAssigned, ResetCause,
@@ -95,6 +97,9 @@ pub enum Event {
     BatchSent(BatchSent),
     BatchCompleted(BatchCompleted),
     PositionReset(PositionReset),
+
+    // ---- anywhere
+    Branch(Branch),
 }
 
 // Facts are moved by value.

@@ -117,10 +117,16 @@ pub(super) fn committed_loss(
         }
         let replica = &partition.replicas[slot];
         let mirror = &replica.mirror;
-        // A node that lost power and is not back yet may have lost whatever it had not flushed.
+        // A node that lost power and is not back yet has lost what its disk does not have.
+        let first = mirror.oldest_segment().first().map_or(mirror.start, |first| first.base);
+        let on_disk = nodes
+            .disks
+            .intact_end(replica.node, partition.id, first)
+            .filter(|_| !mirror.has_unsynced_cut());
         let unknown_yet = nodes.crashes_since(replica.node, mirror.life).iter();
         mirror.has_lost(batch.base)
             || batch.next > mirror.flushed
+                && on_disk < Some(batch.next)
                 && unknown_yet
                     .into_iter()
                     .any(|crash| matches!(crash, DiskLoss::Unflushed(bytes) if *bytes > 0))

@@ -102,7 +102,8 @@ pub(super) struct Intact {
     pub base: Offset,
     /// The offset after its last record.
     pub next: Offset,
-    epoch: LeaderEpoch,
+    /// The epoch of the leader that appended it.
+    pub epoch: LeaderEpoch,
     crc: u32,
 }
 
@@ -118,7 +119,7 @@ impl Intact {
     }
 
     /// The batch at the front of `bytes` and its size, if it is whole and its content is what was written.
-    fn read(bytes: &[u8]) -> Option<(Intact, usize)> {
+    pub fn read(bytes: &[u8]) -> Option<(Intact, usize)> {
         if bytes.len() < HEADER {
             return None;
         }

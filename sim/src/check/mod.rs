@@ -10,9 +10,11 @@
 
 mod answers;
 mod blame;
+mod budget;
 mod causes;
 mod clients;
 mod compaction;
+mod disks;
 mod electorate;
 mod flow;
 mod format;
@@ -62,6 +64,7 @@ use broker_core::protocol::ErrorCode;
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::Event;
 use broker_core::types::{NodeId, Offset, TopicPartition};
+use bytes::Bytes;
 use reports::record::{GroupTotals, Totals};
 
 use crate::history::{At, Entry, Environment, Link, Neglect, Observer, SendPromise, Traffic, What};
@@ -104,6 +107,7 @@ pub struct Checks {
     now: At,
     /// When a fault last began or ended.
     quiet_since: At,
+    over_budget: Option<String>,
 }
 
 /// A group of consumers that must have read everything in the end.
@@ -139,6 +143,8 @@ pub struct Judged {
     pub groups: GroupTotals,
     /// The cluster did all that it could: what is still waited for is explained by findings about its clients.
     pub is_explained: bool,
+    /// When and where more replicas had lost records than their topic is made for, if ever.
+    pub over_budget: Option<String>,
 }
 
 impl Checks {
@@ -174,6 +180,7 @@ impl Checks {
             findings: Findings::default(),
             now: At::default(),
             quiet_since: At::default(),
+            over_budget: None,
         }
     }
 
@@ -243,6 +250,7 @@ impl Checks {
             findings: self.findings,
             totals,
             promised: self.sends.promised(),
+            over_budget: self.over_budget,
             is_explained,
         }
     }
@@ -280,6 +288,9 @@ impl Checks {
         let Some(loss) = self.nodes.environment_changed(at, node, event) else {
             return;
         };
+        if self.over_budget.is_none() {
+            self.over_budget = budget::exceeded(&self.model, &self.nodes).map(|how| format!("at {}: {how}", at.time));
+        }
         self.wire.libraries.forget(node);
         let crashed = match event {
             Environment::DiskFailed { .. } | Environment::DiskFull { .. } => Noted::WentOffline,
@@ -416,6 +427,7 @@ impl Observer for Checks {
             }
             Event::ProducerIdAssigned(fact) => self.producer_ids.assigned(scene, fact),
             Event::BatchSent(fact) => {
+                self.sends.batch_sent(at, node, fact);
                 let promise = self.sends.promise_of(node);
                 self.resends.sent(scene, fact, promise);
             }
@@ -428,6 +440,7 @@ impl Observer for Checks {
                 }
             }
             Event::SegmentBegun(fact) if fact.partition == METADATA => {}
+            Event::Branch(_) => {}
             Event::SegmentCleaned(fact) => model.partition(fact.partition).segment_cleaned(scene, fact),
             Event::LogCleaned(fact) => model.partition(fact.partition).log_cleaned(scene, fact),
             Event::SegmentBegun(fact) => model.partition(fact.partition).segment_begun(scene, fact),
@@ -504,7 +517,7 @@ impl Observer for Checks {
             .traffic(scene, (&self.model, &self.quorum), &mut self.groups, link, traffic);
     }
 
-    fn look(&mut self, at: At, awaited: &[NodeId]) {
+    fn look(&mut self, at: At, awaited: &[NodeId], hindered: &[NodeId]) {
         let scene = &mut Scene {
             at,
             node: NodeId::default(),
@@ -514,10 +527,27 @@ impl Observer for Checks {
         self.wire.look(scene, &self.model, &self.quorum);
         self.model.check_upkeep(scene);
         self.groups.look(scene, &self.model);
-        self.look_for_stalls(at, awaited);
+        self.look_for_stalls(at, awaited, hindered);
     }
 
-    fn spins(&mut self, at: At, node: NodeId) {
+    fn segments(&mut self, node: NodeId, segments: &[(TopicPartition, Offset, Bytes)]) {
+        self.nodes.disks.read(node, segments);
+    }
+
+    fn spins(&mut self, at: At, node: NodeId, wakes: u32) {
+        let config = &self.model.config;
+        let periods = [
+            config.log_flush_scheduler_interval_ms,
+            config.log_cleaner_backoff_ms,
+            config.log_retention_check_interval_ms,
+            config.offsets_retention_check_interval_ms,
+            config.producer_id_expiration_check_interval_ms,
+            config.replica_high_watermark_checkpoint_interval_ms,
+            config.replica_lag_time_max_ms / 2,
+        ];
+        if u64::from(wakes) <= periods.iter().map(|period| 1400 / period.max(&1)).sum() {
+            return;
+        }
         let scene = &mut Scene {
             at,
             node,
@@ -526,7 +556,7 @@ impl Observer for Checks {
         };
         let name = scene.name();
         scene.finds(Check::L11, "a node spins", || {
-            format!("{name} is woken for its deadline again and again, and that stays in the past")
+            format!("{name} was woken for its deadline {wakes} times within a second")
         });
     }
 

@@ -6,6 +6,7 @@ use core::time::Duration;
 use broker_core::sorted::SortedMap;
 use broker_core::types::NodeId;
 
+use super::disks::Disks;
 use crate::history::{At, Effect, Environment, SimTime};
 
 /// What is gone from the disk of a node whose process ended.
@@ -33,6 +34,8 @@ pub(super) struct Nodes {
     congested_at: Option<SimTime>,
     /// Whether a fault has ever damaged a batch on a disk.
     pub had_damage: bool,
+    /// What is on their disks.
+    pub disks: Disks,
 }
 
 /// A node as people call it: `broker 3`, `billing/1`.
@@ -262,6 +265,11 @@ impl Nodes {
         self.is_up(node) && self.affected.get(&node).is_none_or(|node| !node.paused)
     }
 
+    /// For how long no fault has begun or ended.
+    pub fn unchanged_for(&self, now: SimTime) -> Duration {
+        now.since(self.disturbed_at)
+    }
+
     /// For how long nothing has disturbed anybody; none while something does.
     pub fn calm_for(&self, now: SimTime) -> Option<Duration> {
         let is_disturbed = self
@@ -269,7 +277,7 @@ impl Nodes {
             .values()
             .any(|node| node.paused || node.down && !node.ended)
             || self.open_faults().next().is_some();
-        (!is_disturbed).then(|| Duration::from_nanos(now.0.saturating_sub(self.disturbed_at.0)))
+        (!is_disturbed).then(|| self.unchanged_for(now))
     }
 
     /// For how long nothing has changed for anybody, whoever is down or stands still; none while something is wrong with
@@ -282,7 +290,7 @@ impl Nodes {
             Effect::Disturbance | Effect::VanishedMessages { .. } | Effect::WrongClock | Effect::WrongMetadata => false,
         };
         let is_steady = self.open_faults().all(is_harmless) && !self.had_wrong_clocks();
-        is_steady.then(|| Duration::from_nanos(now.0.saturating_sub(self.disturbed_at.0)))
+        is_steady.then(|| self.unchanged_for(now))
     }
 
     /// Whether a fault ever let messages vanish from connections that went on.

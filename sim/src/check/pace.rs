@@ -220,14 +220,21 @@ impl Partition {
     /// For how long it has had its leader and its ISR, all of them awake and enough to commit, while nothing changed for
     /// anybody.
     pub fn works_for(&self, scene: &Scene<'_>) -> Option<Duration> {
+        Some(
+            self.is_led_for(scene)?
+                .min(scene.nodes.steady_for(scene.at.time, false)?),
+        )
+    }
+
+    /// The same, whatever else is wrong.
+    pub fn is_led_for(&self, scene: &Scene<'_>) -> Option<Duration> {
         let leader = &self.replicas[self.state.as_ref()?.leader?];
         let leading = leader.leading.as_ref()?;
         let is_awake = |member: usize| scene.nodes.is_awake(self.replicas[member].node);
         let works = leading.isr.len() >= self.effective_min_isr() && leading.maximal_isr.iter().all(is_awake);
         let since = leading.pace.since.max(leading.pace.isr_since);
         let led = Duration::from_nanos(scene.at.time.0.saturating_sub(since.0));
-        let steady = scene.nodes.steady_for(scene.at.time, false)?;
-        works.then(|| led.min(steady))
+        works.then_some(led)
     }
 
     /// A leader wants these replicas in sync. While nothing disturbs anybody, all keep up.

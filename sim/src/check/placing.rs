@@ -14,6 +14,8 @@ use super::partitioners;
 use super::reads::name;
 use super::retention::{CLOCKS, wall};
 use super::sends::{Outcome, Send, Sends};
+use super::witness::Line;
+use crate::history::At;
 use crate::verdict::{Check, Findings, Ruling};
 
 impl Sends {
@@ -135,7 +137,10 @@ impl Sends {
         let send = &self.sends[sent];
         let partition = finds.partition;
         let leader = partition.append_of(finds.offset, commit.at);
-        let ruling = if !commit.idempotent && self.promise(send).is_some_and(|promise| promise.may_double) {
+        let retry = self.retry(send, partition.id, commit.at);
+        let ruling = if retry == Some(None) {
+            Ruling::Violation
+        } else if !commit.idempotent && self.promise(send).is_some_and(|promise| promise.may_double) {
             Clause::RetryWithoutIdempotence.into()
         } else if leader.is_some_and(|append| partition.began_behind(append.slot as usize, first, append.at)) {
             Clause::BeganBehind.into()
@@ -151,7 +156,9 @@ impl Sends {
             "one record stands at two offsets",
             || {
                 let text = format!("{} is already committed at offset {first}", self.record(send));
-                by_send(self, send, finds.nodes, text).and(finds.stood(first))
+                by_send(self, send, finds.nodes, text)
+                    .and(finds.stood(first))
+                    .and(retry.flatten().map(|at| self.retry_line(send, at, finds)))
             },
         );
     }
@@ -159,6 +166,7 @@ impl Sends {
     /// nonmonotonic-send: `sent` stands here, behind `later`.
     fn judge_order(&self, sent: usize, later: usize, commit: &Commit, finds: &Found<'_>, findings: &mut Findings) {
         let send = &self.sends[sent];
+        let retry = self.retry(send, finds.partition.id, commit.at);
         let had_no_ack = match send.outcome {
             Outcome::Unknown | Outcome::Pending => true,
             Outcome::Ok(..) => self.ack(send).is_some_and(|ack| ack.acks == Acks::None),
@@ -167,7 +175,8 @@ impl Sends {
         let ruling = match (commit.idempotent, had_no_ack) {
             (false, _)
                 if self.promise(send).is_some_and(|promise| {
-                    promise.may_reorder || promise.may_reorder_parts && finds.partition.has_refused_large
+                    promise.may_reorder && retry != Some(None)
+                        || promise.may_reorder_parts && finds.partition.has_refused_large
                 }) =>
             {
                 Clause::InFlightWithoutIdempotence.into()
@@ -189,7 +198,17 @@ impl Sends {
             by_send(self, send, finds.nodes, text)
                 .and([sending(self, later, finds.nodes)])
                 .and(before)
+                .and(retry.flatten().map(|at| self.retry_line(send, at, finds)))
         });
+    }
+
+    fn retry_line(&self, send: &Send, at: At, finds: &Found<'_>) -> Line {
+        let text = format!(
+            "{} sent a batch for {} again",
+            self.sender(send, finds.nodes),
+            finds.partition.label
+        );
+        Line { at, text }
     }
 
     /// corruption: the record is as it was sent, and where it was sent to.

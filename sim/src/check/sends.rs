@@ -6,7 +6,8 @@ use std::collections::VecDeque;
 
 use broker_core::protocol::{Acks, ErrorCode};
 use broker_core::sorted::{SortedMap, SortedSet};
-use broker_core::types::{NodeId, Offset, TopicName};
+use broker_core::trace::BatchSent;
+use broker_core::types::{NodeId, Offset, TopicName, TopicPartition};
 use bytes::Bytes;
 
 use super::nodes::{Named, Nodes};
@@ -24,6 +25,8 @@ pub(super) struct Sends {
     pub sends: Vec<Send>,
     /// An ack for each batch that took effect, with the offset of its first record.
     acks: Vec<Ack>,
+    /// When each producer that has sent batches sent one again, and for which partition.
+    retries: SortedMap<NodeId, Vec<(At, TopicPartition)>>,
     /// Runs of producers' programs.
     pub programs: SortedMap<(NodeId, u32), u32>,
     /// The node of each of them, by [`Send::program`].
@@ -121,6 +124,7 @@ impl Sends {
             by_uid: Vec::new(),
             sends: Vec::with_capacity(expected(scenario)),
             acks: Vec::new(),
+            retries: SortedMap::new(),
             programs: SortedMap::new(),
             nodes: Vec::new(),
             promises: SortedMap::new(),
@@ -196,6 +200,27 @@ impl Sends {
         });
         self.last_program = Some((key, program));
         program
+    }
+
+    /// A producer sent a batch.
+    pub fn batch_sent(&mut self, at: At, node: NodeId, fact: &BatchSent) {
+        self.retries
+            .entry(node)
+            .or_default()
+            .extend((fact.attempt > 1).then_some((at, fact.partition)));
+    }
+
+    /// When the producer of a send last sent a batch for this partition again, between the send and `until`. The outer `None`: the
+    /// history does not have its batches.
+    pub fn retry(&self, send: &Send, partition: TopicPartition, until: At) -> Option<Option<At>> {
+        let retries = self.retries.get(&self.nodes[send.program as usize])?;
+        let before = retries[..retries.partition_point(|(at, _)| *at <= until)].iter().rev();
+        Some(
+            before
+                .take_while(|(at, _)| *at >= send.invoked)
+                .find(|(_, of)| *of == partition)
+                .map(|(at, _)| *at),
+        )
     }
 
     /// The sends of a batch took effect.

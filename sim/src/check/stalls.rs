@@ -1,8 +1,8 @@
-//! Progress while the trial runs, also while nodes are down: stalled-consumer, stalled-producer, L2, L3, L4, L5, L7 and G6.
+//! Progress while the trial runs, also while faults last: stalled-consumer, stalled-producer, L2, L3, L4, L5, L7 and G6.
 //!
 //! About once a second everything is listed that could get on and has not. Whatever is on the list for longer than the pauses and
 //! timers that may explain it, while nothing changes for anybody, stands still. A node that waits for one which is slow or gone
-//! is not on the list: its timeouts see to that.
+//! is not on the list: its timeouts see to that. Nor is one whose own links, disk or clock a fault is about.
 
 use core::time::Duration;
 
@@ -55,12 +55,13 @@ struct Look<'a, 'b> {
 
 impl Checks {
     /// Lists what does not get on, and reports what has not for too long.
-    pub(super) fn look_for_stalls(&mut self, at: At, awaited: &[NodeId]) {
+    pub(super) fn look_for_stalls(&mut self, at: At, awaited: &[NodeId], hindered: &[NodeId]) {
         let (before, now) = (core::mem::take(&mut self.stalls), at.time);
-        let held_up = self.wire.held_up(now, &self.nodes, &self.model.config);
+        let mut held_up = self.wire.held_up(now, &self.nodes, &self.model.config);
         for node in &held_up {
             self.groups.held_up.insert(*node, now);
         }
+        held_up.extend(hindered.iter().copied());
         let oldest_sends = self.sends.oldest_of_each();
         let mut findings = core::mem::take(&mut self.findings);
         let scene = &mut Scene {
@@ -72,11 +73,8 @@ impl Checks {
         for (node, send) in &oldest_sends {
             self.check_deadline(scene, *node, *send);
         }
-        let steady = self
-            .nodes
-            .steady_for(now, false)
-            .filter(|_| self.quorum.works(&self.nodes));
-        if let Some(steady) = steady {
+        let steady = self.nodes.unchanged_for(now);
+        if self.quorum.works(&self.nodes, hindered) {
             let mut look = Look {
                 checks: self,
                 scene,
@@ -195,7 +193,7 @@ impl Look<'_, '_> {
         let serves =
             |slot: usize| partition.is_live(slot, self.scene.nodes) && self.serves(partition.replicas[slot].node);
         partition.deleted.is_none()
-            && partition.works_for(self.scene).is_some()
+            && partition.is_led_for(self.scene).is_some()
             && partition
                 .state
                 .as_ref()

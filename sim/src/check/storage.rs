@@ -194,6 +194,25 @@ pub(super) fn not_durable(scene: &mut Scene<'_>, label: &str, notes: &Notes, off
 
 /// What a restart found is all that its files have: the longest intact prefix.
 pub(super) fn check_found(scene: &mut Scene<'_>, label: &str, notes: &Notes, fact: &LogRecovered) {
+    let first = fact
+        .files
+        .first()
+        .map_or(fact.log_start_offset, |file| file.base_offset);
+    // Damage below an index is found when it is read.
+    let on_disk = scene
+        .nodes
+        .disks
+        .intact_end(scene.node, fact.partition, first)
+        .filter(|_| !scene.nodes.had_damage);
+    if let Some(end) = on_disk.filter(|end| *end != fact.log_end_offset) {
+        let node = scene.name();
+        scene.violation(Check::D2, "a log was not recovered as its disk has it", notes, || {
+            format!(
+                "{node} recovered {label} up to offset {}; on its disk it is intact up to {end}",
+                fact.log_end_offset
+            )
+        });
+    }
     let (expected, left) = format::longest_prefix(&fact.files);
     let found: Vec<Intact> = fact.batches.iter().map(Intact::stated).collect();
     if found == expected && fact.cut_bytes == left {

@@ -65,11 +65,14 @@ impl Quorum {
     }
 
     /// Whether a majority of the voters is awake, and one of them leads the others.
-    pub fn works(&self, nodes: &Nodes) -> bool {
+    /// Those that are hindered do not count.
+    pub fn works(&self, nodes: &Nodes, hindered: &[NodeId]) -> bool {
         let awake = || {
             self.nodes
                 .iter()
-                .filter(|(node, voter)| nodes.is_awake(**node) && voter.mirror.life == nodes.life(**node))
+                .filter(|(node, voter)| {
+                    !hindered.contains(node) && nodes.is_awake(**node) && voter.mirror.life == nodes.life(**node)
+                })
                 .map(|(_, voter)| voter)
         };
         awake().filter(|voter| voter.role == QuorumRole::Leader).any(|leader| {

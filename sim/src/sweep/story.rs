@@ -7,7 +7,7 @@ use reports::numbers::decimal;
 use reports::record::Measured;
 
 use crate::capacity::busiest;
-use crate::outcome::{NO_CONTRACT, Outcome};
+use crate::outcome::{NO_CONTRACT, OVER_BUDGET, Outcome};
 use crate::units::show_count;
 use crate::verdict::{Finding, Ruling, readable};
 
@@ -62,10 +62,11 @@ pub fn latencies_text(outcome: &Outcome) -> String {
 /// What was not put to the test besides the faults without effect.
 #[must_use]
 pub fn untested_text(outcome: &Outcome) -> String {
-    match outcome.untested.iter().any(|untested| untested == NO_CONTRACT) {
-        true => format!("untested: {NO_CONTRACT}\n"),
-        false => String::new(),
-    }
+    let lines = outcome.untested.iter().filter_map(|untested| match untested.as_str() {
+        NO_CONTRACT => Some(format!("untested: {NO_CONTRACT}\n")),
+        _ => untested.starts_with(OVER_BUDGET).then(|| format!("{untested}\n")),
+    });
+    lines.collect()
 }
 
 /// The first finding of each check and ruling, violations first, and how many there are.

@@ -76,20 +76,10 @@ impl<O: Observer> Backlog<O> {
         self.observer.traffic(at, link, traffic);
     }
 
-    pub(super) fn spins(&mut self, at: At, node: NodeId) {
-        self.catch_up();
-        self.observer.spins(at, node);
-    }
-
-    pub(super) fn look(&mut self, at: At, awaited: &[NodeId]) {
-        self.catch_up();
-        self.observer.look(at, awaited);
-    }
-
     /// The observer, once it has seen everything so far.
-    pub(super) fn caught_up(&mut self) -> &O {
+    pub(super) fn caught_up(&mut self) -> &mut O {
         self.catch_up();
-        &self.observer
+        &mut self.observer
     }
 
     /// The observer, which has seen everything.

@@ -269,6 +269,17 @@ impl Disk {
         batches.into_iter().map(&mut damage).collect()
     }
 
+    /// Every segment with its log and its base offset, as processes see it.
+    pub(super) fn read_segments(&self) -> Vec<(TopicPartition, Offset, Bytes)> {
+        self.list()
+            .into_iter()
+            .filter_map(|(name, len)| match name {
+                FileName::Segment { partition, base_offset } => Some((partition, base_offset, self.read(name, 0, len))),
+                _ => None,
+            })
+            .collect()
+    }
+
     /// Whose files are there, each as often as it has some.
     pub(super) fn logs(&self) -> impl Iterator<Item = TopicPartition> {
         let seen = self.files.iter().filter(|(_, file)| file.cache.is_some());

@@ -41,6 +41,9 @@ const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 /// So many deadlines may fall on one instant, besides one for each node.
 const MOST_WAKES: usize = 10_000;
 
+/// So many in a second, with no output between them, need a reason.
+const MOST_IDLE_WAKES: u32 = 300;
+
 /// Runs a world with servers of any kind.
 pub(super) fn run<O: Observer>(setup: Setup<'_>, cast: Cast, node_factory: NodeFactory, observer: O) -> (Report, O) {
     host::block_on(setup.seed, async move {
@@ -326,11 +329,21 @@ impl<'a, O: Observer> World<'a, O> {
     }
 
     /// A machine is woken for its deadline. If that never moves, time would never go on.
-    pub(super) fn count_wake(&mut self, node: NodeId) {
+    pub(super) fn count_wake(&mut self, index: usize) {
+        let (at, node) = (self.at(), self.nodes[index].id);
+        let (idle, since) = &mut self.nodes[index].idle_wakes;
+        if *idle == 0 || at.time >= SimTime(*since) + LOOK_INTERVAL {
+            (*idle, *since) = (0, self.now);
+        }
+        *idle += 1;
+        if *idle == MOST_IDLE_WAKES {
+            self.observer.caught_up().spins(at, node, MOST_IDLE_WAKES);
+        }
+
         let before = if self.wakes.0 == self.now { self.wakes.1 } else { 0 };
         self.wakes = (self.now, before + 1);
         if before > MOST_WAKES + self.nodes.len() {
-            self.observer.spins(self.at(), node);
+            self.observer.caught_up().spins(at, node, before as u32);
             self.end = Some(End::Limit("a node never waits".to_owned()));
         }
     }
@@ -427,7 +440,13 @@ impl<'a, O: Observer> World<'a, O> {
     fn let_observer_look(&mut self) {
         self.next_observation = (SimTime(self.now) + LOOK_INTERVAL).0;
         let awaited = self.station.awaited(SimTime(self.now));
-        self.observer.look(self.at(), &awaited);
+        let lasting = self.faults.courses.iter().filter(|course| course.lasting.is_some());
+        let hindered: Vec<NodeId> = lasting
+            .flat_map(|course| &course.hindered)
+            .map(|node| self.nodes[*node].id)
+            .collect();
+        let at = self.at();
+        self.observer.caught_up().look(at, &awaited, &hindered);
     }
 
     fn look_at_gauge(&mut self) -> Option<End> {

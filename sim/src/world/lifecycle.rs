@@ -20,6 +20,7 @@ impl<O: Observer> World<'_, O> {
         let had_power = self.nodes[index].state != State::PowerOff;
         let node = &mut self.nodes[index];
         node.start();
+        node.durable_votes = 0;
         let (id, incarnation, directories) = (node.id, node.incarnation, node.directories);
         let now = node.clocks.at(SimTime(self.now));
         self.cluster.node_starts(id);
@@ -37,6 +38,7 @@ impl<O: Observer> World<'_, O> {
             Kind::Client(place) => self.start_client(place, incarnation),
         }
         self.note(index, Environment::Started);
+        self.show_disk(index);
         self.look_for_effects();
         if !had_power {
             self.end_silence();
@@ -195,6 +197,7 @@ impl<O: Observer> World<'_, O> {
         let label = format!("power {} loss {}", node.id, node.power_cycle);
         let lost_bytes = node.disk.lose_power(&mut Random::new(self.seed, &label));
         self.note(index, Environment::PowerLost { lost_bytes });
+        self.show_disk(index);
         self.state_size(index);
     }
 

@@ -69,6 +69,10 @@ pub(super) struct Node {
     pub(super) disk_slowness: Vec<f64>,
     /// How many faults keep the disk from answering.
     pub(super) stuck_disks: u32,
+    /// How often its disk has made a vote durable that this run has not said to be.
+    pub(super) durable_votes: u32,
+    /// How often it was woken and did nothing, and since when.
+    pub(super) idle_wakes: (u32, u64),
     /// What it would have answered meanwhile.
     pub(super) unanswered: Vec<DiskDone>,
     /// Why the disk fails, for each fault that makes it.
@@ -167,6 +171,8 @@ impl Node {
             fsyncs: None,
             disk_slowness: Vec::new(),
             stuck_disks: 0,
+            durable_votes: 0,
+            idle_wakes: (0, 0),
             unanswered: Vec::new(),
             disk_errors: Vec::new(),
             disk_failure: None,

@@ -28,6 +28,8 @@ pub(super) struct Course {
     /// When it ends, if it began later than planned.
     pub(super) ends_at: Option<u64>,
     pub(super) fired: bool,
+    /// The nodes whose links, disks or clocks it is about.
+    pub(super) hindered: Vec<usize>,
     /// What its end has to undo.
     pub(super) lasting: Option<Box<dyn Lasting>>,
 }

@@ -64,6 +64,12 @@ impl<O: Observer> World<'_, O> {
         say!(self, debug, node, "{}", Words(self).event(&event));
         let flushed = match event {
             Event::Flushed(trace::Flushed { partition, end }) => Some((partition, end)),
+            // Unless its disk has done that, it is no fact: the vote counts as given before it was durable.
+            Event::VoteStored(_) if self.nodes[index].durable_votes == 0 => return,
+            Event::VoteStored(_) => {
+                self.nodes[index].durable_votes -= 1;
+                None
+            }
             _ => None,
         };
         self.observer.fact(self.at(), node, event);
@@ -72,6 +78,12 @@ impl<O: Observer> World<'_, O> {
         {
             self.observer.not_durable(self.at(), node, partition, from..end);
         }
+    }
+
+    /// Shows the observer what is on the disk of a node.
+    pub(super) fn show_disk(&mut self, index: usize) {
+        let node = &self.nodes[index];
+        self.observer.caught_up().segments(node.id, &node.disk.read_segments());
     }
 
     /// Adds to the history what the environment did to a node.

@@ -139,7 +139,7 @@ impl<O: Observer> World<'_, O> {
                 self.connection_of(index, reply_to.connection),
                 Traffic::Received(reply_to.id),
             ),
-            Input::Wake => self.count_wake(id),
+            Input::Wake => self.count_wake(index),
             _ => {}
         }
         if matches!(input, Input::Request { .. } | Input::Response { .. }) {
@@ -215,6 +215,7 @@ impl<O: Observer> World<'_, O> {
     pub(super) fn drain_client(&mut self, place: usize) {
         let index = self.roles.len() + place;
         let coding = self.station.take_coding(place);
+        self.nodes[index].idle_wakes.0 = 0;
         if self.nodes[index].is_alive() {
             self.spend(index, coding);
             self.drain(index);
@@ -234,6 +235,7 @@ impl<O: Observer> World<'_, O> {
 
     fn carry_out_all(&mut self, index: usize, mut machine: Taken) {
         while let Some(output) = machine.as_machine().poll() {
+            self.nodes[index].idle_wakes.0 = 0;
             if let Some(halt) = self.carry_out(index, output) {
                 self.die(index, State::Dead);
                 self.note(index, halt.clone());
@@ -478,6 +480,7 @@ impl<O: Observer> World<'_, O> {
         }
         if let (Some(point), Some(file)) = (done.durable, done.file) {
             node.disk.done(file, point);
+            node.durable_votes += u32::from(file == FileName::QuorumState && node.is_in_run(done.incarnation));
         }
         let input = Input::Disk {
             op: done.op,

@@ -14,6 +14,7 @@ use super::draft::Draft;
 use super::*;
 use crate::group::classic::{ClassicGroup, Unreadable};
 use crate::group::records::{StoredClassicGroup, StoredClassicMember};
+use crate::trace::Branch;
 use crate::types::AssignorName;
 
 impl ConsumerGroup {
@@ -115,6 +116,7 @@ impl ConsumerGroup {
 impl Draft<'_, '_, '_, '_> {
     /// Ends the group, whose members all speak the classic protocol, and begins a classic one with them.
     pub(super) fn downgrade(&mut self) {
+        self.turn.ctx.out.reached(Branch::GroupDowngraded);
         let protocol = self.group.common_assignor();
         let stored = |(id, member): (&MemberId, &Member)| {
             let classic = member

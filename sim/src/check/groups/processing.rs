@@ -404,7 +404,11 @@ pub(super) fn begun(
     };
     let ruling = if is_committed {
         match losses::at(model, partition, offset) {
-            Ruling::Violation => log.forgotten(model, At::default(), scene.at),
+            // Only a commit before the work can have been lost before the work ended.
+            Ruling::Violation if contract.is_some_and(|contract| contract.commit != CommitMode::After) => {
+                log.forgotten(model, At::default(), scene.at)
+            }
+            Ruling::Violation => log.forgotten(model, ended, scene.at),
             ruling => ruling,
         }
     } else {

@@ -367,8 +367,8 @@ impl Observer for Between {
         }
     }
 
-    fn look(&mut self, at: At, awaited: &[NodeId]) {
-        self.1.look(at, awaited);
+    fn look(&mut self, at: At, awaited: &[NodeId], hindered: &[NodeId]) {
+        self.1.look(at, awaited, hindered);
     }
 
     fn settled(&self, _now: At) -> Result<(), Vec<String>> {

@@ -1,8 +1,8 @@
 //! wrong-answer and R12: what a broker says of partitions is what its logs and the metadata have, and each error has its reason.
 
-use broker_core::protocol::{ErrorCode, MetadataResponse, Request, Response};
+use broker_core::protocol::{ErrorCode, MetadataResponse, OffsetSpec, Request, Response};
 use broker_core::sorted::SortedMap;
-use broker_core::types::{EpochEndOffset, LeaderEpoch, NodeId, Offset, TopicPartition};
+use broker_core::types::{EpochEndOffset, LeaderEpoch, NodeId, Offset, Timestamp, TopicPartition};
 
 use super::connections::{Asked, Exchange};
 use crate::check::model::{Leading, Model, Partition, Replica, Scene};
@@ -83,7 +83,10 @@ pub(super) fn check(
             .iter()
             .for_each(|of| answer.check_error(of.partition, None, of.error)),
         (Some(Request::ListOffsets(asked)), Response::ListOffsets(body)) => {
-            for ((partition, epoch, _), of) in asked.partitions.iter().zip(&body.partitions) {
+            for ((partition, epoch, spec), of) in asked.partitions.iter().zip(&body.partitions) {
+                if let (OffsetSpec::AtTimestamp(time), ErrorCode::None, None) = (spec, of.error, of.offset) {
+                    answer.check_none_since(*partition, *time);
+                }
                 answer.check_error(*partition, *epoch, of.error);
             }
         }
@@ -165,6 +168,29 @@ impl<'a> Answer<'a, '_> {
                 partition.label, replica.epoch
             ),
         );
+    }
+
+    /// It said that no record is as new as this.
+    fn check_none_since(&mut self, id: TopicPartition, time: Timestamp) {
+        let Some((partition, replica, _)) = self.led(id).filter(|(partition, ..)| !partition.is_cleaned) else {
+            return;
+        };
+        let (log, committed) = (&replica.mirror, replica.high_watermark_at(self.exchange.sent));
+        if let Some(batch) = log
+            .kept()
+            .iter()
+            .find(|batch| batch.timestamp >= time && log.start <= batch.base && batch.next <= committed)
+        {
+            let what = format!(
+                "{} has no record from {} on; there is one in {}..{}",
+                partition.label, time.0, batch.base, batch.next
+            );
+            self.is_wrong(
+                Check::OffsetsForTimes,
+                "a leader found no record for a time for which it has one",
+                what,
+            );
+        }
     }
 
     /// An epoch ends where the first later one begins (KIP-279).

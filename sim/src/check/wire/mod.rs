@@ -255,7 +255,7 @@ impl Wire {
         self.fetches.look(scene, model);
         self.disconnects.look(scene);
         self.voters.look(scene, &model.config, quorum);
-        self.spinning.look(scene, model, &self.libraries);
+        self.spinning.look(scene, model, quorum, &self.libraries);
         for connection in self.connections.open_ones() {
             self.libraries.check_timeout(scene, connection);
             parked::check(scene, model, quorum, &self.connections, connection);

@@ -10,6 +10,7 @@ use broker_core::types::NodeId;
 use super::clients::Libraries;
 use super::connections::{Asked, Exchange};
 use crate::check::model::{Model, Scene};
+use crate::check::quorum::Quorum;
 use crate::history::{Link, SimTime};
 use crate::verdict::Check;
 
@@ -64,7 +65,7 @@ impl Spinning {
         *self.0.entry((link.client, link.server, api)).or_default() += 1;
     }
 
-    pub fn look(&mut self, scene: &mut Scene<'_>, model: &Model, libraries: &Libraries) {
+    pub fn look(&mut self, scene: &mut Scene<'_>, model: &Model, quorum: &Quorum, libraries: &Libraries) {
         for ((client, server, api), count) in core::mem::take(&mut self.0) {
             let (pause, purposes) = match libraries.timing(client) {
                 Some(timing) => (
@@ -73,7 +74,9 @@ impl Spinning {
                         .min(millis(model.config.group_consumer_heartbeat_interval_ms)),
                     2,
                 ),
-                None if model.brokers.contains_key(&client) => (least_pause(&model.config), PURPOSES),
+                None if model.brokers.contains_key(&client) || quorum.nodes.contains_key(&client) => {
+                    (least_pause(&model.config), PURPOSES)
+                }
                 None => continue,
             };
             // Each partition has pauses of its own.

@@ -10,7 +10,7 @@ use super::engine::World;
 use super::event::{Kind, NOWHERE, WorldEvent, fold};
 use super::plan::Course;
 use crate::faults::{Applied, Fault, PlannedFault, Primitives};
-use crate::history::{Environment, Observer, SimTime};
+use crate::history::{Effect, Environment, Observer, SimTime};
 use primitives::Acting;
 
 /// How often a fault that waits for a condition looks.
@@ -85,6 +85,11 @@ impl<O: Observer> World<'_, O> {
     }
 
     fn apply_fault(&mut self, number: usize, fault: &Fault) {
+        let targets: Vec<usize> = fault
+            .targets()
+            .iter()
+            .flat_map(|(_, target)| self.resolve(target))
+            .collect();
         match fault.apply(&mut self.acting(number)) {
             Applied::Nothing => {}
             Applied::AtOnce => self.faults.had_effect(number),
@@ -93,6 +98,11 @@ impl<O: Observer> World<'_, O> {
                 if fault.is_in_history() {
                     let name = self.faults.courses[number].name.clone();
                     let effect = fault.effect(&self.acting(number));
+                    self.faults.courses[number].hindered = match effect {
+                        Effect::IdleProgram => Vec::new(),
+                        _ if effect == Effect::WrongMetadata || targets.is_empty() => (0..self.nodes.len()).collect(),
+                        _ => targets,
+                    };
                     self.note_everywhere(Environment::FaultBegan(name, effect));
                 }
             }

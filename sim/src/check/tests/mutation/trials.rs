@@ -78,8 +78,8 @@ impl Observer for Replacing<'_> {
         self.checks.traffic(at, link, traffic);
     }
 
-    fn look(&mut self, at: At, awaited: &[NodeId]) {
-        self.checks.look(at, awaited);
+    fn look(&mut self, at: At, awaited: &[NodeId], hindered: &[NodeId]) {
+        self.checks.look(at, awaited, hindered);
     }
 
     fn congested(&mut self, at: At) {
