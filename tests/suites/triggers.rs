@@ -97,3 +97,14 @@ fn a_fault_comes_again() {
         "{begun:?}"
     );
 }
+
+#[test]
+fn a_standby_controller_runs_and_is_not_the_active_one() {
+    let votes = |times: u32| {
+        let kill = format!("at = \"2s\"\nevery = \"100ms\"\ntimes = {times}\nfor = \"6s\"");
+        let vote = "at = \"2s\"\nwhen = \"votes() >= 1\"";
+        beginnings(&format!("{kill}\nkill = \"a standby controller\"\n[[faults]]\n{vote}"))
+    };
+    assert!(votes(1).is_empty(), "the active one keeps its majority");
+    assert!(matches!(votes(2)[..], [at] if at >= 8.0), "without both it resigns");
+}

@@ -207,7 +207,7 @@ impl Surroundings {
     pub fn spares_votes_of(&self, target: &Target) -> Result<(), Wrong> {
         let votes = |target: &Target| match target {
             Target::Broker(number) => u32::from(self.controllers == 0 && *number <= self.voters),
-            Target::ControllerNode(_) | Target::Controller => 1,
+            Target::ControllerNode(_) | Target::Controller | Target::StandbyController => 1,
             Target::All => self.voters,
             _ => 0,
         };
@@ -246,9 +246,12 @@ impl Surroundings {
             Target::Client(program) => self.client_exists(program),
             Target::CoordinatorOf(group) => self.group_exists(group),
             Target::Several(targets) => targets.iter().try_for_each(|target| self.target_exists(target)),
-            Target::Broker(_) | Target::ControllerNode(_) | Target::Controller | Target::All | Target::AnyBroker => {
-                Ok(())
-            }
+            Target::Broker(_)
+            | Target::ControllerNode(_)
+            | Target::Controller
+            | Target::StandbyController
+            | Target::All
+            | Target::AnyBroker => Ok(()),
         }
     }
 
@@ -303,6 +306,9 @@ impl Surroundings {
         let (name, followers) = match target {
             Target::FollowerOf(name, _) => (name, 1),
             Target::AnotherFollowerOf(name, _) => (name, 2),
+            Target::StandbyController if self.voters == 1 => {
+                return Some(format!("the metadata quorum has one voter, too few for {target}"));
+            }
             Target::Several(targets) => return targets.iter().find_map(|target| self.too_few_replicas(target)),
             _ => return None,
         };

@@ -5,6 +5,9 @@ use core::fmt;
 use crate::toml_file::reader::Value;
 use crate::toml_file::writer::text;
 
+/// The metadata log, whose leader is the active controller and whose followers stand by.
+const METADATA: &str = "__cluster_metadata/0";
+
 /// Who is meant, decided when the fault begins.
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
 pub enum Target {
@@ -21,6 +24,8 @@ pub enum Target {
     AnotherFollowerOf(String, i32),
     /// The active controller.
     Controller,
+    /// A voter of the metadata quorum that is not the active controller, the one with the lowest number that runs.
+    StandbyController,
     /// Every broker and controller.
     All,
     /// The coordinator of a consumer group.
@@ -42,6 +47,7 @@ impl fmt::Display for Target {
             Target::FollowerOf(topic, partition) => write!(f, "a follower of {topic}/{partition}"),
             Target::AnotherFollowerOf(topic, partition) => write!(f, "another follower of {topic}/{partition}"),
             Target::Controller => f.write_str("the controller"),
+            Target::StandbyController => f.write_str("a standby controller"),
             Target::CoordinatorOf(group) => write!(f, "the coordinator of {group}"),
             Target::All => f.write_str("all"),
             Target::Client(name) => write!(f, "client {name}"),
@@ -69,7 +75,7 @@ impl Target {
 }
 
 /// How targets are written, and which nodes they mean when the fault begins.
-pub const TARGETS: [(&str, &str); 11] = [
+pub const TARGETS: [(&str, &str); 12] = [
     ("broker 2", "a broker by number, from 1"),
     ("controller 1", "a dedicated controller by number, from 1"),
     ("leader of orders/0", "the leader of a partition"),
@@ -78,14 +84,21 @@ pub const TARGETS: [(&str, &str); 11] = [
         "another follower of orders/0",
         "the next one; while one is down, the running follower with the lowest number",
     ),
-    ("the controller", "the active controller"),
+    (
+        "the controller",
+        "the active controller; also `leader of __cluster_metadata/0`",
+    ),
+    (
+        "a standby controller",
+        "the first running voter that is not active; also `a follower of __cluster_metadata/0`",
+    ),
     ("the coordinator of billing", "the coordinator of a consumer group"),
     (
         "client checkout/1",
         "a program by name and number, with all of its clients",
     ),
     ("all", "every broker and controller"),
-    ("any broker", "a broker that each seed draws for itself"),
+    ("any broker", "a broker that each seed draws for itself; also `random`"),
     ("broker 1 and the controller", "all of these"),
 ];
 
@@ -100,7 +113,7 @@ pub(super) fn read(value: &Value<'_>) -> Option<Target> {
                 "write `leader of orders/0`, `a follower of orders/0` or `another follower of orders/0`: topic and partition"
             }
             _ => {
-                "a target is `broker 2`, `controller 1`, `leader of orders/0`, `a follower of orders/0`, `the controller`, `the coordinator of billing`, `client app/1` or `all`"
+                "a target is `broker 2`, `controller 1`, `leader of orders/0`, `a follower of orders/0`, `the controller`, `a standby controller`, `the coordinator of billing`, `client app/1`, `any broker` or `all`; several are `broker 1 and the controller`"
             }
         };
         value.problem(format!("`{text}` is no target"), hint);
@@ -133,8 +146,9 @@ fn parse_one(words: &[&str]) -> Option<Target> {
     };
     match words {
         ["all"] => Some(Target::All),
-        ["any", "broker"] => Some(Target::AnyBroker),
-        ["controller"] => Some(Target::Controller),
+        ["any", "broker"] | ["random"] => Some(Target::AnyBroker),
+        ["controller"] | ["leader", "of", METADATA] => Some(Target::Controller),
+        ["standby", "controller"] | ["follower", "of", METADATA] => Some(Target::StandbyController),
         ["controller", number] => Some(Target::ControllerNode(
             number.parse().ok().filter(|number| *number > 0)?,
         )),
@@ -160,8 +174,8 @@ pub fn pattern() -> String {
     const NUMBER: &str = r"\+?0*[1-9][0-9]*";
     const PLACE: &str = r"\S*/\+?[0-9]+";
     let forms = [
-        &["(all|any broker)"][..],
-        &["controller"],
+        &["(all|any broker|random)"][..],
+        &["(standby )?controller"],
         &["(controller|broker)", NUMBER],
         &["(leader|(another )?follower)", "of", PLACE],
         &["coordinator", "of", r"(?!(the|a)(\s|$))\S+"],
@@ -218,6 +232,17 @@ mod tests {
             ]),
         ] {
             assert_eq!(parse(&target.to_string()), Some(target));
+        }
+    }
+
+    #[test]
+    fn some_targets_have_a_second_name() {
+        for (text, target) in [
+            ("random", Target::AnyBroker),
+            ("leader of __cluster_metadata/0", Target::Controller),
+            ("a follower of __cluster_metadata/0", Target::StandbyController),
+        ] {
+            assert_eq!(parse(text), Some(target), "{text}");
         }
     }
 

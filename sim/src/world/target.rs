@@ -2,6 +2,7 @@
 
 use std::cell::{Cell, RefCell};
 
+use broker_core::broker::Roles;
 use broker_core::group::partition_for;
 use broker_core::random::Random;
 use broker_core::types::{NodeId, TopicName};
@@ -29,6 +30,12 @@ impl<O: Observer> World<'_, O> {
                 others.take(1).collect()
             }
             Target::Controller => self.cluster.controller().map_or(Vec::new(), node),
+            Target::StandbyController => {
+                let active = self.cluster.controller().map(|id| self.place(id));
+                let voters = (0..self.roles.len()).filter(|place| self.roles[*place] != Roles::Broker);
+                let stands_by = |place: &usize| Some(*place) != active && self.nodes[*place].is_alive();
+                voters.filter(stands_by).take(1).collect()
+            }
             Target::CoordinatorOf(group) => {
                 let partitions = self.scenario.cluster.config.offsets_topic_num_partitions;
                 let partition = partition_for(&group.as_str().into(), partitions);
