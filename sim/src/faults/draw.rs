@@ -53,7 +53,7 @@ impl Draw<'_> {
         Some((first, second))
     }
 
-    /// The requests of one API, or its responses, between two that talk to each other.
+    /// The requests of one of the most common APIs, or its responses, between two that talk to each other.
     #[must_use]
     pub fn messages(&self) -> Option<Messages> {
         let topic = pick(&self.scenario.topics, self.who)?;
@@ -79,15 +79,64 @@ impl Draw<'_> {
             ApiKey::OffsetCommit,
             ApiKey::OffsetFetch,
         ];
-        for (programs, apis) in [
-            (&self.scenario.clients, &of_clients[..]),
-            (&self.scenario.workers, &of_workers),
-        ] {
+        let clients: Vec<Programs> = self.scenario.clients().cloned().collect();
+        for (programs, apis) in [(&clients, &of_clients[..]), (&self.scenario.workers, &of_workers)] {
             if let Some(client) = pick(programs, bits) {
                 let client = Target::Client(format!("{}/1", client.name));
                 talks.extend(apis.iter().map(|api| (client.clone(), Target::All, *api)));
             }
         }
+        self.one_way_of(talks)
+    }
+
+    /// The same of any API, between any that speak it.
+    #[must_use]
+    pub fn any_messages(&self) -> Option<Messages> {
+        let talk = |api: &ApiKey| Some((self.sender(*api)?, Target::All, *api));
+        self.one_way_of(ApiKey::ALL.iter().filter_map(talk).collect())
+    }
+
+    /// Somebody who sends requests of an API, if the scenario has one.
+    fn sender(&self, api: ApiKey) -> Option<Target> {
+        let Surroundings {
+            producers,
+            consumers,
+            workers,
+            brokers,
+            ..
+        } = self.scenario;
+        let reader = || self.program(consumers.iter().chain(workers));
+        match api {
+            ApiKey::ApiVersions | ApiKey::Metadata => self.client(),
+            ApiKey::Produce | ApiKey::InitProducerId => self.program(producers.iter()),
+            ApiKey::Fetch if below(self.other, 2) == 0 => self.one_of(self.free),
+            ApiKey::Fetch | ApiKey::ListOffsets | ApiKey::OffsetForLeaderEpoch => reader(),
+            ApiKey::FindCoordinator
+            | ApiKey::JoinGroup
+            | ApiKey::SyncGroup
+            | ApiKey::Heartbeat
+            | ApiKey::LeaveGroup
+            | ApiKey::ConsumerGroupHeartbeat
+            | ApiKey::OffsetCommit
+            | ApiKey::OffsetFetch => self.worker(),
+            ApiKey::BrokerHeartbeat => Some(Target::Broker(1 + below(self.who, u64::from(*brokers)) as u32)),
+            // These are rare, and nobody knows which node will send or forward the next.
+            ApiKey::BrokerRegistration
+            | ApiKey::AlterPartition
+            | ApiKey::AllocateProducerIds
+            | ApiKey::Vote
+            | ApiKey::BeginQuorumEpoch
+            | ApiKey::EndQuorumEpoch
+            | ApiKey::CreateTopics
+            | ApiKey::CreatePartitions
+            | ApiKey::DeleteTopics => Some(Target::All),
+            // Only the administrator sends it, who is no target.
+            ApiKey::DeleteRecords => None,
+        }
+    }
+
+    /// The requests or the responses of one of these: who asks, who answers, and by which API.
+    fn one_way_of(&self, talks: Vec<(Target, Target, ApiKey)>) -> Option<Messages> {
         let place = (self.degree * 2.0 * talks.len() as f64) as usize;
         let (from, to, api) = talks.into_iter().nth(place / 2)?;
         let response = place % 2 == 1;
@@ -108,7 +157,7 @@ impl Draw<'_> {
     /// A producer, a consumer or a worker.
     #[must_use]
     pub fn client(&self) -> Option<Target> {
-        self.program(self.scenario.clients.iter().chain(&self.scenario.workers))
+        self.program(self.scenario.clients().chain(&self.scenario.workers))
     }
 
     /// A topic.

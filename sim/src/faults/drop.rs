@@ -19,11 +19,18 @@ pub const ENTRY: Entry = Entry {
         "{ from = \"client billing/1\", to = \"the coordinator of billing-group\", api = \"ConsumerGroupHeartbeat\", response = true }",
     ],
     read: |value| Messages::read(value).map(|messages| Drop(messages).into()),
-    drawn: &[Drawn {
-        weight: weight("drop", "0", "lose the messages of one API"),
-        of: Victims::Nodes,
-        draw: |draw| draw.messages().map(|messages| Drop(messages).into()),
-    }],
+    drawn: &[
+        Drawn {
+            weight: weight("drop", "0", "lose the messages of one API"),
+            of: Victims::Nodes,
+            draw: |draw| draw.messages().map(|messages| Drop(messages).into()),
+        },
+        Drawn {
+            weight: weight("drop_any", "0", "as `drop`, of the rare APIs too, and of any client"),
+            of: Victims::Nodes,
+            draw: |draw| draw.any_messages().map(|messages| Drop(messages).into()),
+        },
+    ],
 };
 
 const SECTION: Section = Section {

@@ -14,11 +14,18 @@ pub const ENTRY: Entry = Entry {
              member whose heartbeats are held is replaced, as with `pause`",
     examples: &["{ from = \"broker 1\", to = \"broker 2\", api = \"AlterPartition\", response = true }"],
     read: |value| Messages::read(value).map(|messages| Hold(messages).into()),
-    drawn: &[Drawn {
-        weight: weight("hold", "0", "hold a message of one API, and all behind it"),
-        of: Victims::Nodes,
-        draw: |draw| draw.messages().map(|messages| Hold(messages).into()),
-    }],
+    drawn: &[
+        Drawn {
+            weight: weight("hold", "0", "hold a message of one API, and all behind it"),
+            of: Victims::Nodes,
+            draw: |draw| draw.messages().map(|messages| Hold(messages).into()),
+        },
+        Drawn {
+            weight: weight("hold_any", "0", "as `hold`, of the rare APIs too, and of any client"),
+            of: Victims::Nodes,
+            draw: |draw| draw.any_messages().map(|messages| Hold(messages).into()),
+        },
+    ],
 };
 
 const SECTION: Section = Section {

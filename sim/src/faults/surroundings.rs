@@ -22,8 +22,10 @@ pub struct Surroundings {
     pub topics: Vec<TopicShape>,
     /// How many partitions the offsets topic has.
     pub offsets_partitions: u32,
-    /// Producers and consumers.
-    pub clients: Vec<Programs>,
+    /// Producers.
+    pub producers: Vec<Programs>,
+    /// Consumers.
+    pub consumers: Vec<Programs>,
     /// Workers.
     pub workers: Vec<Programs>,
     /// Programs of a user.
@@ -99,6 +101,11 @@ impl Surroundings {
     #[must_use]
     pub fn topic(&self, name: &str) -> Option<&TopicShape> {
         self.topics.iter().find(|topic| topic.name == name)
+    }
+
+    /// Producers and consumers.
+    pub(super) fn clients(&self) -> impl Iterator<Item = &Programs> {
+        self.producers.iter().chain(&self.consumers)
     }
 
     /// The names of those who can be stopped and slowed: the workers and a user's programs.
@@ -273,13 +280,9 @@ impl Surroundings {
 
     fn client_exists(&self, program: &str) -> Result<(), Wrong> {
         let (name, number) = program.rsplit_once('/').unwrap_or((program, "0"));
-        let mut all = self.clients.iter().chain(self.programs());
+        let mut all = self.clients().chain(self.programs());
         let Some(Programs { count, .. }) = all.find(|programs| programs.name == name) else {
-            let names = self
-                .clients
-                .iter()
-                .chain(self.programs())
-                .map(|programs| &*programs.name);
+            let names = self.clients().chain(self.programs()).map(|programs| &*programs.name);
             let otherwise = "clients are the groups of `[[producers]]`, `[[consumers]]` and `[[workers]]`";
             return Err((
                 format!("there are no clients called `{name}`"),

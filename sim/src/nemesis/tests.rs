@@ -1,8 +1,11 @@
 use core::time::Duration;
 
+use broker_core::protocol::ApiKey;
 use proptest::prelude::*;
 
 use super::*;
+use crate::faults::drop::Drop;
+use crate::faults::hold::Hold;
 use crate::faults::link::Link;
 use crate::faults::pause::Pause;
 use crate::faults::power_loss::PowerLoss;
@@ -71,6 +74,35 @@ fn without_a_nemesis_the_plan_is_the_fixed_faults() {
     let mut scenario = scenario(3, 0, "");
     scenario.nemesis = None;
     assert_eq!(plan(&scenario, 1), scenario.faults);
+}
+
+#[test]
+fn messages_of_every_api_are_drawn_between_those_who_speak_it() {
+    let nemesis = "interval = \"10ms\"\nduration = \"1ms\"\nweights = { hold_any = 1, drop_any = 1 }\n\
+                   [[producers]]\nname = \"app\"\ntopic = \"orders\"\nrate = 1\n\
+                   [[workers]]\nname = \"billing\"\ncount = 2\ntopics = [\"orders\"]";
+    let plan = plan(&scenario(3, 0, nemesis), 7);
+    let faults = || plan.iter().map(|planned| &planned.fault);
+    let held: Vec<_> = faults().filter_map(|fault| Some(&fault.of_kind::<Hold>()?.0)).collect();
+    let lost: Vec<_> = faults().filter_map(|fault| Some(&fault.of_kind::<Drop>()?.0)).collect();
+    for drawn in [held, lost] {
+        let senders = |api: ApiKey, response: bool| {
+            let of_api = drawn.iter().filter(|one| one.api == api && one.response == response);
+            let mut senders: Vec<_> = of_api.map(|one| one.ends.from.to_string()).collect();
+            senders.sort();
+            senders.dedup();
+            senders
+        };
+        for api in ApiKey::ALL.iter().filter(|api| **api != ApiKey::DeleteRecords) {
+            assert!(!senders(*api, false).is_empty(), "{api:?}");
+            assert_eq!(senders(*api, true), ["all"], "{api:?}");
+        }
+        assert_eq!(senders(ApiKey::Produce, false), ["client app/1"]);
+        assert_eq!(
+            senders(ApiKey::LeaveGroup, false),
+            ["client billing/1", "client billing/2"]
+        );
+    }
 }
 
 proptest! {

@@ -29,7 +29,8 @@ impl Scenario {
             },
             topics: topics.collect(),
             offsets_partitions: self.cluster.config.offsets_topic_num_partitions,
-            clients: producers.chain(consumers).collect(),
+            producers: producers.collect(),
+            consumers: consumers.collect(),
             workers: self
                 .workers
                 .iter()
