@@ -53,6 +53,15 @@ impl Draw<'_> {
         Some((first, second))
     }
 
+    /// From `least` to `most` free nodes, as far as there is room for them.
+    #[must_use]
+    pub fn some_nodes(&self, least: usize, most: usize) -> Option<Vec<Target>> {
+        let most = most.min(self.room as usize).min(self.free.len());
+        let count = least + below(self.other, most.checked_sub(least)? as u64 + 1) as usize;
+        let first = below(self.who, self.free.len() as u64) as usize;
+        Some(self.free.iter().cycle().skip(first).take(count).cloned().collect())
+    }
+
     /// The requests of one of the most common APIs, or its responses, between two that talk to each other.
     #[must_use]
     pub fn messages(&self) -> Option<Messages> {

@@ -2,9 +2,7 @@
 
 use super::kind_keys::{kind, weight};
 use super::lasting::Cut;
-use super::{
-    Applied, Draw, Drawn, Entry, Fault, FaultKind, Node, Primitives, Surroundings, Target, Victims, below, target,
-};
+use super::{Applied, Draw, Drawn, Entry, Fault, FaultKind, Node, Primitives, Surroundings, Target, Victims, target};
 use crate::history::Effect;
 use crate::toml_file::keys::Type::{self, NonEmpty};
 use crate::toml_file::reader::Value;
@@ -23,11 +21,25 @@ pub const ENTRY: Entry = Entry {
              dropped (`reprocessed`, `overlapping-owners`)",
     examples: &["[[\"broker 1\", \"client app/1\"], [\"broker 2\", \"another follower of orders/5\"]]"],
     read: |value| read(value).map(|groups| Partition(groups).into()),
-    drawn: &[Drawn {
-        weight: weight("partition", "2", "cut nodes off from the others"),
-        of: Victims::Nodes,
-        draw,
-    }],
+    drawn: &[
+        Drawn {
+            weight: weight("partition", "2", "cut nodes off from the others"),
+            of: Victims::Nodes,
+            draw,
+        },
+        Drawn {
+            weight: weight(
+                "partial_partition",
+                "0",
+                "cut two nodes off from each other, and from nobody else",
+            ),
+            of: Victims::Nodes,
+            draw: |draw| {
+                let (free, other) = draw.two_nodes()?;
+                Some(Partition(vec![vec![other], vec![free]]).into())
+            },
+        },
+    ],
 };
 
 /// Nodes of different groups cannot reach each other; nodes in no group reach everybody. A single group is cut off
@@ -168,15 +180,7 @@ fn nothing_between(groups: &[Vec<Target>], servers: u32) -> Option<String> {
 /// A partition that cuts as many free nodes off from all others as there is room for. The clients stay with both sides.
 fn draw(draw: &Draw<'_>) -> Option<Fault> {
     // The smaller side is the one that counts as affected, so at most half of the nodes are cut off.
-    let most = (draw.room as usize).min(draw.free.len()).min(draw.nodes.len() / 2);
-    if most == 0 {
-        return None;
-    }
-    let count = 1 + below(draw.other, most as u64) as usize;
-    let first = below(draw.who, draw.free.len() as u64) as usize;
-    let inside: Vec<Target> = (0..count)
-        .map(|index| draw.free[(first + index) % draw.free.len()].clone())
-        .collect();
+    let inside = draw.some_nodes(1, draw.nodes.len() / 2)?;
     let outside = draw
         .nodes
         .iter()

@@ -27,6 +27,18 @@ pub const ENTRY: Entry = Entry {
             draw: |draw| draw.node().map(|node| PowerLoss(node).into()),
         },
         Drawn {
+            weight: weight(
+                "power_loss_of_some",
+                "0",
+                "cut the power of two or more nodes at once, but not of all, within `max_concurrent`",
+            ),
+            of: Victims::Nodes,
+            draw: |draw| {
+                let nodes = draw.some_nodes(2, draw.nodes.len() - 1)?;
+                Some(PowerLoss(Target::Several(nodes)).into())
+            },
+        },
+        Drawn {
             weight: weight("power_loss_of_all", "0", "cut the power of all nodes at once"),
             of: Victims::Nodes,
             draw: |_| Some(PowerLoss(Target::All).into()),

@@ -7,6 +7,7 @@ use super::*;
 use crate::faults::drop::Drop;
 use crate::faults::hold::Hold;
 use crate::faults::link::Link;
+use crate::faults::partition::Partition;
 use crate::faults::pause::Pause;
 use crate::faults::power_loss::PowerLoss;
 use crate::scenario::parse::parse;
@@ -102,6 +103,35 @@ fn messages_of_every_api_are_drawn_between_those_who_speak_it() {
             senders(ApiKey::LeaveGroup, false),
             ["client billing/1", "client billing/2"]
         );
+    }
+}
+
+#[test]
+fn a_partial_partition_is_between_two_nodes() {
+    let plan = plan(
+        &scenario(5, 0, "interval = \"1s\"\nweights = { partial_partition = 1 }"),
+        7,
+    );
+    let drawn: Vec<_> = plan
+        .iter()
+        .filter_map(|planned| planned.fault.of_kind::<Partition>())
+        .collect();
+    assert!(!drawn.is_empty());
+    for Partition(groups) in drawn {
+        assert_eq!(groups.iter().map(Vec::len).collect::<Vec<_>>(), [1, 1]);
+        assert_ne!(groups[0], groups[1]);
+    }
+}
+
+#[test]
+fn some_that_lose_power_are_neither_one_nor_all() {
+    let nemesis = "interval = \"100ms\"\nduration = \"1ms\"\nweights = { power_loss_of_some = 1 }";
+    for (room, most) in [(3, 3), (9, 4)] {
+        let plan = plan(&scenario(5, 0, &format!("{nemesis}\nmax_concurrent = {room}")), 7);
+        let drawn = plan.iter().filter_map(|planned| planned.fault.of_kind::<PowerLoss>());
+        let counts = drawn.map(|loss| loss.0.each().len());
+        assert_eq!((counts.clone().min(), counts.max()), (Some(2), Some(most)));
+        assert!(most_affected(&plan) <= room);
     }
 }
 
