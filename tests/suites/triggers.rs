@@ -70,6 +70,8 @@ fn a_fault_begins_when_what_it_waits_for_has_happened() {
         ("high_watermark(orders/0) >= 200", 12.0, 18.0),
         ("segments(orders/0) >= 1", 8.0, 25.0),
         ("lag(billing) >= 100", 10.0, 28.0),
+        ("requests(BrokerRegistration) >= 1", 14.9, 18.0),
+        ("requests(Produce) >= 50", 8.2, 10.0),
     ] {
         let begun = beginnings(&format!("at = \"8s\"\nwhen = \"{when}\""));
         assert!(matches!(begun[..], [at] if from < at && at < to), "{when}: {begun:?}");

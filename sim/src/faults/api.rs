@@ -8,10 +8,15 @@ use crate::toml_file::reader::Value;
 /// Every API that a message can belong to.
 pub const APIS: &[ApiKey] = ApiKey::ALL;
 
+/// The API of this name.
+pub(super) fn named(name: &str) -> Option<ApiKey> {
+    APIS.iter().copied().find(|api| format!("{api:?}") == name)
+}
+
 /// Reads the name of an API.
 pub(super) fn read(value: &Value<'_>) -> Option<ApiKey> {
     let name = value.text()?;
-    let found = APIS.iter().copied().find(|api| format!("{api:?}") == name);
+    let found = named(name);
     if found.is_none() {
         let names: Vec<String> = APIS.iter().map(|api| format!("{api:?}")).collect();
         let hint = match nearest(name, names.iter().map(String::as_str)) {

@@ -2,7 +2,9 @@
 
 use core::fmt;
 
-use super::{Surroundings, surroundings::Wrong};
+use broker_core::protocol::ApiKey;
+
+use super::{Surroundings, api, surroundings::Wrong};
 use crate::toml_file::keys::Form;
 use crate::toml_file::reader::Value;
 
@@ -38,10 +40,12 @@ pub enum Counted {
     Votes,
     /// Nodes that have begun to lead the quorum.
     Controllers,
+    /// Requests of an API that anybody has sent, whether they arrive or not.
+    Requests(ApiKey),
 }
 
 /// Every trigger with an example.
-pub const TRIGGERS: [(&str, &str); 10] = [
+pub const TRIGGERS: [(&str, &str); 11] = [
     (
         "high_watermark(orders/0) >= 500",
         "so many records of a partition are committed",
@@ -82,12 +86,16 @@ pub const TRIGGERS: [(&str, &str); 10] = [
         "votes() >= 1",
         "so many votes for a leader of the quorum were given since then",
     ),
+    (
+        "requests(JoinGroup) >= 3",
+        "so many requests of an API were sent since then, by anybody; the last is still on its way",
+    ),
 ];
 
 /// How a trigger is written.
 pub const FORM: Form = Form {
     words: "what happened before, such as `elections(orders/0) >= 1`",
-    pattern: r"^\s*((high_watermark|elections|isr_changes|segments|truncations|cleanings)\(\s*\S+/\+?[0-9]+\s*\)|(rebalances|lag)\(\s*[^\s()]+\s*\)|(votes|controllers)\(\s*\))\s*>=\s*\+?0*[1-9][0-9]*\s*$",
+    pattern: r"^\s*((high_watermark|elections|isr_changes|segments|truncations|cleanings)\(\s*\S+/\+?[0-9]+\s*\)|(rebalances|lag)\(\s*[^\s()]+\s*\)|requests\(\s*[A-Za-z]+\s*\)|(votes|controllers)\(\s*\))\s*>=\s*\+?0*[1-9][0-9]*\s*$",
 };
 
 impl fmt::Display for Trigger {
@@ -103,6 +111,7 @@ impl fmt::Display for Trigger {
             Counted::Lag(group) => write!(f, "lag({group})")?,
             Counted::Controllers => f.write_str("controllers()")?,
             Counted::Votes => f.write_str("votes()")?,
+            Counted::Requests(api) => write!(f, "requests({api:?})")?,
         }
         write!(f, " >= {}", self.bound)
     }
@@ -133,6 +142,7 @@ impl Trigger {
             "lag" => group().map(Counted::Lag),
             "controllers" if of.is_empty() => Some(Counted::Controllers),
             "votes" if of.is_empty() => Some(Counted::Votes),
+            "requests" => api::named(of).map(Counted::Requests),
             _ => None,
         };
         let bound = bound.trim().parse().ok().filter(|bound| *bound > 0)?;
@@ -167,7 +177,7 @@ impl Trigger {
             | Counted::Truncations(topic, partition)
             | Counted::Cleanings(topic, partition) => scenario.partition_exists(topic, *partition),
             Counted::Rebalances(group) | Counted::Lag(group) => scenario.group_exists(group),
-            Counted::Controllers | Counted::Votes => Ok(()),
+            Counted::Controllers | Counted::Votes | Counted::Requests(_) => Ok(()),
         }
     }
 }
@@ -195,6 +205,8 @@ mod tests {
             "elections(/0) >= 1",
             "votes(orders/0) >= 1",
             "lag() >= 1",
+            "requests() >= 1",
+            "requests(Join) >= 1",
             "leaders(orders/0) >= 1",
         ] {
             assert_eq!(Trigger::parse(text), None, "{text}");

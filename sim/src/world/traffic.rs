@@ -215,6 +215,11 @@ impl<O: Observer> World<'_, O> {
         if direction == Direction::ToServer && !body.is_answered() {
             self.write_to_socket(connection, id, body.size());
         }
+        if self.watch.is_needed && direction == Direction::ToServer {
+            for fault in self.watch.observe_request(body.api_key()) {
+                self.trigger(fault);
+            }
+        }
         let verdict = self.faults.filters.pass((from, to), &mut body, is_held);
         let sender = &mut self.nodes[from];
         let message = Message {

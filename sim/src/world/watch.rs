@@ -1,5 +1,6 @@
 //! What faults wait for: counts of what happens.
 
+use broker_core::protocol::ApiKey;
 use broker_core::sorted::SortedMap;
 use broker_core::trace::{self, Event, GroupState, ReplicaRole};
 use broker_core::types::{GroupEpoch, GroupId, NodeId, Offset, TopicPartition};
@@ -76,6 +77,16 @@ impl<'a> Watch<'a> {
         come
     }
 
+    /// Somebody sends a request. Returns the faults that wait no longer.
+    pub(super) fn observe_request(&mut self, api: ApiKey) -> Vec<usize> {
+        let has_come = |waiting: &mut Waiting<'_>| {
+            waiting.count += u64::from(waiting.trigger.counted == Counted::Requests(api));
+            waiting.count >= waiting.trigger.bound
+        };
+        let come = self.waiting.extract_if(.., has_come);
+        come.map(|waiting| waiting.fault).collect()
+    }
+
     /// What is not counted but measured.
     fn level(&self, cluster: &Cluster, counted: &Counted) -> Option<u64> {
         let records = |offset: Offset| u64::try_from(offset.0).unwrap_or(0);
@@ -100,7 +111,8 @@ impl<'a> Watch<'a> {
             | Counted::Cleanings(..)
             | Counted::Rebalances(_)
             | Counted::Controllers
-            | Counted::Votes => None,
+            | Counted::Votes
+            | Counted::Requests(_) => None,
         }
     }
 
