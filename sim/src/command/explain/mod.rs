@@ -43,6 +43,7 @@ fn explanation(name: &str) -> Result<String, String> {
     texts.extend(Check::from_name(name).map(findings::check));
     texts.extend(findings::quirk(name));
     texts.extend(findings::covered(name));
+    texts.extend(findings::not_modelled(name));
     texts.extend(keys::named(name));
     texts.extend(settings::named(name));
     texts.extend(meanings::of(name));

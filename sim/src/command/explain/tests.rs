@@ -152,6 +152,11 @@ fn every_check_is_accepted_by_id_and_name_wherever_checks_are_named() {
 }
 
 #[test]
+fn a_property_without_a_check_says_what_it_needs() {
+    assert!(said("R16").contains("reassignment of partitions, which is not modelled"));
+}
+
+#[test]
 fn every_quirk_is_explained() {
     for (quirk, mechanism) in Quirks::ALL {
         let text = text_of(quirk, &format!("{quirk} (quirk)"));
