@@ -1,5 +1,6 @@
 //! `trial quirks`: plants every defect in its story, and measures how soon which check finds it.
 
+use core::cmp::Reverse;
 use core::ops::ControlFlow;
 use std::collections::BTreeSet;
 
@@ -22,12 +23,17 @@ const MOST: u64 = 200;
 /// The width of the column of checks.
 const CHECK: usize = 32;
 
+/// How many of the checks that were violated with that of the quirk are named.
+const NAMED: usize = 3;
+
 /// What came of one round: trials with further and further seeds, until the check of the quirk was violated.
 struct Round {
     /// How many trials that took; `None` if it never was.
     trials: Option<u64>,
     /// Other checks that were violated in an earlier trial.
     others: BTreeSet<Check>,
+    /// Other checks that were violated in the same trial.
+    also: Vec<Check>,
 }
 
 /// Plants the quirks that are named, or all, each in so many rounds with seeds of their own.
@@ -101,11 +107,16 @@ fn one_round(runner: Runner, scenario: &Scenario, by: Check, first: u64) -> Roun
             return Round {
                 trials: Some(seed - first + 1),
                 others,
+                also: violated.into_iter().filter(|check| *check != by).collect(),
             };
         }
         others.extend(violated);
     }
-    Round { trials: None, others }
+    Round {
+        trials: None,
+        others,
+        also: Vec::new(),
+    }
 }
 
 /// What is said of a quirk beside its name, and whether its check found it in every round.
@@ -127,10 +138,44 @@ fn row(caught: &Caught, rounds: &[Round]) -> (String, bool) {
     if !others.is_empty() {
         remarks.push(format!("before it: {}", others.join(", ")));
     }
+    remarks.extend(also(rounds));
     let line = format!(
         "{:<CHECK$} {median:>6} {most:>5}  {}",
         caught.by.title(),
         remarks.join("; ")
     );
     (line.trim_end().to_owned(), survived == 0)
+}
+
+/// The other checks of the trials that found a quirk, the most frequent first.
+fn also(rounds: &[Round]) -> Option<String> {
+    let count = |check: &Check| rounds.iter().filter(|round| round.also.contains(check)).count();
+    let mut checks: Vec<Check> = Check::ALL.iter().copied().filter(|check| count(check) > 0).collect();
+    checks.sort_by_key(|check| Reverse(count(check)));
+    let named: Vec<&str> = checks.iter().take(NAMED).map(|check| check.id()).collect();
+    let more = match checks.len() - named.len() {
+        0 => String::new(),
+        more => format!(" +{more}"),
+    };
+    (!named.is_empty()).then(|| format!("with it: {}{more}", named.join(", ")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_row_names_the_most_frequent_of_the_other_checks() {
+        let round = |also: &[Check]| Round {
+            trials: Some(1),
+            others: BTreeSet::new(),
+            also: also.to_vec(),
+        };
+        let checks = [Check::R6, Check::R3, Check::R2, Check::R1];
+        for (count, end) in [(0, " 1"), (1, "with it: R6"), (4, "with it: R6, R3, R2 +1")] {
+            let rounds: Vec<Round> = (0..=count).map(|count| round(&checks[..count])).collect();
+            let (line, _) = row(&CAUGHT[0], &rounds);
+            assert!(line.ends_with(end), "{line}");
+        }
+    }
 }
