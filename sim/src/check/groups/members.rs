@@ -116,7 +116,7 @@ impl Members {
     /// Whether the group is stable, as far as its newest coordinator has said.
     pub fn may_be_stable(&self) -> bool {
         self.state
-            .is_none_or(|(state, ..)| matches!(state, GroupState::Stable | GroupState::Empty))
+            .is_none_or(|(state, ..)| matches!(state, GroupState::Stable | GroupState::Empty | GroupState::Dead))
     }
 
     /// How many members the group has, if its newest coordinator has said so.
