@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use super::classic::ClassicGroup;
 use super::consumer::{self, ConsumerGroup};
-use super::turn::{Timers, Turn};
+use super::turn::{Decision, Timers, Turn};
 use super::{GroupRecord, Topics};
 use crate::config::{BrokerConfig, Quirks};
 use crate::machine::{Context, Instant, ReplyTo};
@@ -14,18 +14,6 @@ use crate::protocol::{
 };
 use crate::trace::{self, Branch, Event, GroupState};
 use crate::types::{ClientId, GroupEpoch, GroupId, Timestamp, TopicPartition};
-
-/// What a coordinator decided: records for the log, and answers that leave when those, and everything before them, are
-/// committed.
-#[derive(Default, Debug)]
-pub struct Decision {
-    /// They are appended as one batch, and replayed at once.
-    pub records: Vec<GroupRecord>,
-    /// What is true once they are in the log, to be stated then. If they do not get there it never was.
-    pub facts: Vec<Event>,
-    /// To be sent once the records are committed.
-    pub replies: Vec<(ReplyTo, Response)>,
-}
 
 /// All groups of one partition of the offsets topic, of both protocols. What is durable changes only by
 /// [`Groups::replay`]; sessions, timers and parked requests are in memory alone.

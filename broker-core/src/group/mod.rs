@@ -27,11 +27,12 @@ mod turn;
 mod bench;
 
 pub use coordinator::{GroupCoordinator, partition_for};
-pub use groups::{Decision, Groups};
+pub use groups::Groups;
 pub use records::{
     GroupRecord, MemberState, StoredClassicGroup, StoredClassicMember, StoredClassicProtocol, StoredConsumerGroup,
     StoredConsumerMember, StoredCurrentAssignment,
 };
+pub use turn::Decision;
 
 use alloc::vec::Vec;
 

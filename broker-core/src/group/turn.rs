@@ -1,13 +1,26 @@
 //! What a group works with while it decides, and the timers of all groups.
 
-use super::{Decision, GroupRecord, Topics};
+use super::{GroupRecord, Topics};
 use crate::config::{BrokerConfig, Quirks};
 use crate::machine::{Context, Instant, ReplyTo};
 use crate::protocol::Response;
 use crate::sorted::{SortedMap, SortedSet};
 use crate::trace::Event;
 use crate::types::{ClientId, GroupId, MemberId};
+use alloc::vec::Vec;
 use core::time::Duration;
+
+/// What a coordinator decided: records for the log, and answers that leave when those, and everything before them, are
+/// committed.
+#[derive(Default, Debug)]
+pub struct Decision {
+    /// They are appended as one batch, and replayed at once.
+    pub records: Vec<GroupRecord>,
+    /// What is true once they are in the log, to be stated then. If they do not get there it never was.
+    pub facts: Vec<Event>,
+    /// To be sent once the records are committed.
+    pub replies: Vec<(ReplyTo, Response)>,
+}
 
 /// One input to one group: what it may look at, and what it decides.
 pub(super) struct Turn<'a, 'c> {

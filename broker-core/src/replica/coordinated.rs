@@ -11,48 +11,11 @@ use crate::machine::Context;
 use crate::protocol::{Acks, ErrorCode, RecordBatch};
 use crate::replica::partition::Partition;
 use crate::replica::reads::ReadFor;
-use crate::replica::{Replicas, produce};
-use crate::types::{LeaderEpoch, Offset, TopicId, TopicPartition};
+use crate::replica::{ReplicaFact, Replicas, produce};
+use crate::types::{Offset, TopicId, TopicPartition};
 
 /// How much of a log is read at once (Kafka's `offsets.load.buffer.size`).
 const READ_BYTES: u64 = 5_242_880;
-
-/// A fact about a partition of a watched topic.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub enum ReplicaFact {
-    /// This broker leads it, in a new epoch; whatever was under way in an earlier one is void.
-    BecameLeader {
-        /// The partition.
-        partition: TopicPartition,
-        /// The epoch.
-        leader_epoch: LeaderEpoch,
-        /// Where its log begins.
-        log_start_offset: Offset,
-        /// Where its log ends.
-        log_end_offset: Offset,
-        /// Everything below is known to be committed.
-        high_watermark: Offset,
-    },
-    /// This broker does not lead it any more, or its disk failed.
-    StoppedLeading {
-        /// The partition.
-        partition: TopicPartition,
-    },
-    /// Everything below `high_watermark` is committed.
-    Committed {
-        /// The partition.
-        partition: TopicPartition,
-        /// The new high watermark.
-        high_watermark: Offset,
-    },
-    /// What [`Replicas::read_for_coordinator`] asked for.
-    Read {
-        /// The partition.
-        partition: TopicPartition,
-        /// Batches from the asked offset on; none when the disk failed or gave back damaged bytes.
-        batches: Vec<RecordBatch>,
-    },
-}
 
 impl Replicas {
     /// From now on a coordinator keeps its state in this topic: facts about its partitions are reported, and producers may

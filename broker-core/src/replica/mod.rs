@@ -20,6 +20,7 @@
 mod cleaner;
 mod coordinated;
 mod deletion;
+mod fact;
 mod fetch;
 mod fetcher;
 mod isr;
@@ -71,7 +72,7 @@ use sessions::Sessions;
 use state::View;
 use upkeep::Upkeep;
 
-pub use coordinated::ReplicaFact;
+pub use fact::ReplicaFact;
 pub use state::PartitionState;
 
 /// All partitions of one broker.
