@@ -55,6 +55,14 @@ fn circles_are_found_however_they_come_about() {
         ),
         (
             &[
+                ("m/mod.rs", "pub use a::A; pub use b::{Inner as B};"),
+                ("m/a.rs", "use super::B;"),
+                ("m/b.rs", "use crate::m::A;"),
+            ],
+            Some("m: a → b → a"),
+        ),
+        (
+            &[
                 ("a.rs", "mod x; use crate::b::B;"),
                 ("a/x.rs", "use super::A;"),
                 ("b.rs", "struct B;"),
@@ -192,7 +200,7 @@ fn child(module: &[String], name: &str) -> Module {
     child
 }
 
-/// The module that a path leads to or into; none if it is of another crate.
+/// The module that a path leads to or into, through re-exports; none if it is of another crate.
 fn resolve(modules: &BTreeMap<Module, Scan>, from: &Module, path: &[String]) -> Option<Module> {
     let (mut module, mut rest) = match &*path[0] {
         "crate" => (Vec::new(), &path[1..]),
@@ -208,7 +216,11 @@ fn resolve(modules: &BTreeMap<Module, Scan>, from: &Module, path: &[String]) -> 
     for name in rest {
         let next = child(&module, name);
         if !modules.contains_key(&next) {
-            break;
+            let import = modules.get(&module).and_then(|scan| scan.imported.get(name));
+            return match import {
+                Some(import) => resolve(modules, &module, import),
+                None => Some(module),
+            };
         }
         module = next;
     }
@@ -220,6 +232,8 @@ fn resolve(modules: &BTreeMap<Module, Scan>, from: &Module, path: &[String]) -> 
 struct Scan {
     /// All paths of at least two names, and all that is imported.
     paths: BTreeSet<Vec<String>>,
+    /// The path behind each imported name. Submodules can reach these even without `pub`.
+    imported: BTreeMap<String, Vec<String>>,
     /// The modules that are there for tests.
     tests: Vec<String>,
 }
@@ -282,6 +296,7 @@ impl Scan {
     /// Takes what an import names behind `prefix`, and returns the place behind it.
     fn take_tree(&mut self, tokens: &[&str], mut at: usize, prefix: &[String]) -> usize {
         let mut path = prefix.to_vec();
+        let mut alias = None;
         while at < tokens.len() {
             match tokens[at] {
                 "{" => {
@@ -292,7 +307,10 @@ impl Scan {
                     }
                     return at + 1;
                 }
-                "as" => at += 2,
+                "as" => {
+                    alias = Some(tokens[at + 1].to_owned());
+                    at += 2;
+                }
                 "," | "}" | ";" => break,
                 "self" if !path.is_empty() => at += 1,
                 name => {
@@ -302,6 +320,9 @@ impl Scan {
                     at += 1;
                 }
             }
+        }
+        if let Some(name) = alias.or_else(|| path.last().cloned()) {
+            self.imported.insert(name, path.clone());
         }
         self.add(path);
         at
