@@ -8,6 +8,7 @@ use crate::config::millis;
 use crate::machine::{Channel, Context, Instant, RequestId};
 use crate::protocol::{AlterPartitionRequest, AlterPartitionResponse, AlterPartitionResult, ErrorCode};
 use crate::replica::Replicas;
+use crate::replica::partition::Moved;
 use crate::sorted::SortedSet;
 use crate::trace::Branch;
 use crate::types::{LeaderEpoch, NodeId, TopicPartition};
@@ -63,7 +64,9 @@ impl Replicas {
     pub(super) fn shrink_isrs(&mut self, ctx: &mut Context<'_>) {
         for (id, partition) in &mut self.partitions {
             let moved = partition.shrink_isr(ctx, self.own.view());
-            self.moved.push((*id, moved));
+            if moved != Moved::default() {
+                self.moved.push((*id, moved));
+            }
         }
     }
 
