@@ -25,6 +25,8 @@ const BROKERS: [u32; 4] = [3, 10, 30, 100];
 const PARTITIONS: [u32; 4] = [10, 100, 1_000, 10_000];
 /// The partitions with traffic, where the others are idle.
 const BUSY: u32 = 10;
+/// Brokers and idle partitions of a cluster, and of one with ten times the brokers and ten times the partitions in all.
+const TENFOLD: [(u32, u32); 2] = [(3, 100 - BUSY), (30, 1_000 - BUSY)];
 
 fn main() {
     // `cargo test` runs benches too, to see that they start.
@@ -45,6 +47,13 @@ fn main() {
     block(idle);
     let busy = PARTITIONS.map(|count| (format!("3 brokers, {count} busy partitions"), shape(3, count, 0)));
     block(busy);
+    let both = TENFOLD.map(|(brokers, count)| {
+        (
+            format!("{brokers} brokers, {BUSY} busy and {count} idle partitions"),
+            shape(brokers, BUSY, count),
+        )
+    });
+    block(both);
 }
 
 fn shape(brokers: u32, busy: u32, idle: u32) -> Shape {
@@ -52,7 +61,7 @@ fn shape(brokers: u32, busy: u32, idle: u32) -> Shape {
 }
 
 /// Runs a block of rows, and compares each with the first.
-fn block(rows: [(String, Shape); 4]) {
+fn block(rows: impl IntoIterator<Item = (String, Shape)>) {
     let mut first = None;
     for (name, shape) in rows {
         let (trial, events, records) = measure(&shape.cluster(WHOLE));
