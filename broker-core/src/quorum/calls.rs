@@ -98,7 +98,7 @@ impl Quorum {
         let timeouts = self.peers.values().filter_map(|peer| Some(peer.in_flight?.timeout));
         let calls = self.calls().map(|(_, due, _)| due);
         let parked = match &self.role {
-            Role::Leader(leader) => leader.parked.iter().map(|fetch| fetch.until).min(),
+            Role::Leader(leader) => leader.parked_deadline(),
             _ => None,
         };
         let first = timeouts

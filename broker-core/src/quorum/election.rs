@@ -178,7 +178,7 @@ impl Quorum {
         self.state_role(ctx);
         if let Role::Leader(leader) = old {
             self.facts.push_back(QuorumFact::LostLeadership);
-            for fetch in leader.parked {
+            for fetch in leader.into_parked() {
                 self.refuse_fetch(ctx, fetch.reply_to, ErrorCode::NotLeaderOrFollower);
             }
         }

@@ -12,15 +12,15 @@ use crate::types::{NodeId, Offset};
 /// The leader of one epoch. Pure bookkeeping: `Quorum` feeds it and acts on what it says.
 pub(super) struct LeaderState {
     /// Where the epoch's own entries begin: with the leader change.
-    pub epoch_start_offset: Offset,
+    epoch_start_offset: Offset,
     /// The leader resigns then. Pushed on whenever a majority has fetched since it was pushed last.
-    pub check_quorum_timeout: Instant,
+    check_quorum_timeout: Instant,
     check_quorum_interval: Duration,
     fetched_since: SortedSet<NodeId>,
     /// The other voters.
     voters: SortedMap<NodeId, VoterState>,
     /// Fetches that wait for entries or for news of the high watermark; at most one of each replica.
-    pub parked: Vec<ParkedFetch>,
+    parked: Vec<ParkedFetch>,
     /// The high watermark that each replica was last sent.
     sent: SortedMap<NodeId, Offset>,
     quirks: Quirks,
@@ -78,6 +78,16 @@ impl LeaderState {
             sent: SortedMap::new(),
             quirks,
         }
+    }
+
+    /// Where the epoch's own entries begin.
+    pub fn epoch_start_offset(&self) -> Offset {
+        self.epoch_start_offset
+    }
+
+    /// When it resigns, unless a majority fetches before.
+    pub fn check_quorum_timeout(&self) -> Instant {
+        self.check_quorum_timeout
     }
 
     /// A voter fetched: it is alive and knows the leader. `silent_after` later it is notified again.
@@ -140,9 +150,23 @@ impl LeaderState {
         earlier
     }
 
-    /// Whether `replica` knows of `high_watermark`.
-    pub fn has_been_sent(&self, replica: NodeId, high_watermark: Offset) -> bool {
-        self.sent.get(&replica).is_some_and(|sent| *sent >= high_watermark)
+    /// When the time of the first parked fetch is up.
+    pub fn parked_deadline(&self) -> Option<Instant> {
+        self.parked.iter().map(|fetch| fetch.until).min()
+    }
+
+    /// Takes the parked fetches that have entries below `end` to get, or news of `high_watermark`, or whose time is up.
+    pub fn take_ready(&mut self, now: Instant, end: Offset, high_watermark: Offset) -> Vec<ParkedFetch> {
+        let is_ready = |fetch: &mut ParkedFetch| {
+            let has_news = self.sent.get(&fetch.replica).is_none_or(|sent| *sent < high_watermark);
+            fetch.fetch_offset < end || has_news || fetch.until <= now
+        };
+        self.parked.extract_if(.., is_ready).collect()
+    }
+
+    /// The fetches that still wait when the leadership ends.
+    pub fn into_parked(self) -> Vec<ParkedFetch> {
+        self.parked
     }
 
     /// `replica` is sent `high_watermark` now.

@@ -220,7 +220,7 @@ impl Quorum {
     #[must_use]
     pub fn epoch_start_offset(&self) -> Option<Offset> {
         match &self.role {
-            Role::Leader(leader) => Some(leader.epoch_start_offset),
+            Role::Leader(leader) => Some(leader.epoch_start_offset()),
             _ => None,
         }
     }

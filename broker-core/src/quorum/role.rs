@@ -109,7 +109,7 @@ impl Role {
             Role::Unattached { election_timeout } | Role::Resigned { election_timeout, .. } => *election_timeout,
             Role::Follower(follower) => follower.fetch_timeout,
             Role::Prospective { ballot, .. } | Role::Candidate { ballot } => ballot.timeout,
-            Role::Leader(leader) => leader.check_quorum_timeout,
+            Role::Leader(leader) => leader.check_quorum_timeout(),
         }
     }
 }

@@ -89,16 +89,10 @@ impl Quorum {
     /// Answers the parked fetches for which there is something now, or whose time is up.
     pub(super) fn answer_parked(&mut self, ctx: &mut Context<'_>) {
         let end = self.log.ackable_end();
-        let high_watermark = self.high_watermark;
         let Role::Leader(leader) = &mut self.role else {
             return;
         };
-        let parked = core::mem::take(&mut leader.parked);
-        let (ready, waiting) = parked.into_iter().partition::<Vec<_>, _>(|fetch| {
-            fetch.fetch_offset < end || !leader.has_been_sent(fetch.replica, high_watermark) || fetch.until <= ctx.now
-        });
-        leader.parked = waiting;
-        for fetch in ready {
+        for fetch in leader.take_ready(ctx.now, end, self.high_watermark) {
             // A replica may be ahead of this node's own disk; then it has to wait like one at the end.
             let from = fetch.fetch_offset.min(end);
             let read = self.log.read(from, end, fetch.max_bytes);
