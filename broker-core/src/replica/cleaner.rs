@@ -67,7 +67,7 @@ impl Replicas {
         if let Some(partition) = self.partitions.get_mut(&work.partition) {
             let taken = work.pass.on_read(ctx.wall, partition.log(), batches, self.own.codecs);
             if taken.is_err() {
-                partition.log_mut().give_up_cleaning();
+                partition.give_up_cleaning();
                 self.cleaner.work = None;
                 return self.clean_next_log(ctx);
             }
@@ -100,7 +100,7 @@ impl Replicas {
         let Some(work) = &mut self.cleaner.work else { return };
         let id = work.partition;
         let partition = self.partitions.get_mut(&id);
-        match partition.map_or(Next::Nothing, |partition| work.pass.next(ctx, partition.log_mut())) {
+        match partition.map_or(Next::Nothing, |partition| partition.clean(ctx, &mut work.pass)) {
             Next::Read(read) => self.reads.begin(ctx, id, read, ReadFor::Cleaner),
             Next::Replace(op) => work.replacing = Some(op),
             Next::Nothing => {

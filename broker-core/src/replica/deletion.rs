@@ -37,7 +37,7 @@ impl Replicas {
         };
         self.alter.forget(id);
         self.stop_following(id, partition.current_leader().leader);
-        partition.log_mut().remove_files(ctx);
+        partition.remove_files(ctx);
         self.checkpoint_is_stale = true;
         self.tell_readers(ctx, id);
     }

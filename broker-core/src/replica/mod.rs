@@ -445,7 +445,7 @@ impl Replicas {
         self.alter = AlterPartitions::default();
         self.write_checkpoint(ctx);
         for partition in self.partitions.values_mut() {
-            partition.log_mut().close(ctx);
+            partition.close(ctx);
         }
     }
 

@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 
 use crate::config::{Quirks, Ratio, TopicConfig};
 use crate::disk::{DiskError, DiskReply, OpId};
-use crate::log::{AppendOutcome, DiskProgress, FileRead, Log, Pass};
+use crate::log::{AppendOutcome, DiskProgress, FileRead, Log, Next, Pass};
 use crate::machine::{Context, Instant};
 use crate::protocol::{
     AlterPartition, ErrorCode, FetchPartition, FetchPartitionResponse, FetchingReplica, RecordBatch,
@@ -565,9 +565,43 @@ impl Partition {
         Pass::new(&self.log, self.high_watermark, now)
     }
 
-    /// Its log, for who changes its files.
-    pub fn log_mut(&mut self) -> &mut Log {
-        &mut self.log
+    /// Takes the next step of a cleaner's pass over its log.
+    pub fn clean(&mut self, ctx: &mut Context<'_>, pass: &mut Pass) -> Next {
+        pass.next(ctx, &mut self.log)
+    }
+
+    /// See [`Log::give_up_cleaning`].
+    pub fn give_up_cleaning(&mut self) {
+        self.log.give_up_cleaning();
+    }
+
+    /// See [`Log::open_index`].
+    pub fn open_index(
+        &mut self,
+        read: &FileRead,
+        result: &Result<DiskReply, DiskError>,
+    ) -> Result<Option<FileRead>, ErrorCode> {
+        self.log.open_index(read, result)
+    }
+
+    /// See [`Log::flush_if_due`].
+    pub fn flush_if_due(&mut self, ctx: &mut Context<'_>) {
+        self.log.flush_if_due(ctx);
+    }
+
+    /// See [`Log::close`].
+    pub fn close(&mut self, ctx: &mut Context<'_>) {
+        self.log.close(ctx);
+    }
+
+    /// See [`Log::remove_indexes`].
+    pub fn remove_indexes(&mut self, ctx: &mut Context<'_>) {
+        self.log.remove_indexes(ctx);
+    }
+
+    /// See [`Log::remove_files`].
+    pub fn remove_files(&mut self, ctx: &mut Context<'_>) {
+        self.log.remove_files(ctx);
     }
 
     /// Forgets idempotent producers that have written nothing for so many milliseconds.

@@ -80,7 +80,7 @@ impl Replicas {
             .get_mut(&partition)
             .ok_or(ErrorCode::UnknownTopicOrPartition);
         let (batches, is_damaged) = match replica {
-            Ok(replica) if read.is_of_index() => match replica.log_mut().open_index(&read, result) {
+            Ok(replica) if read.is_of_index() => match replica.open_index(&read, result) {
                 Ok(Some(next)) => {
                     self.reads.begin(ctx, partition, next, purpose);
                     return true;
@@ -99,7 +99,7 @@ impl Replicas {
             self.damaged = Some(partition);
             // The next process reads everything: there may be more.
             for partition in self.partitions.values_mut() {
-                partition.log_mut().remove_indexes(ctx);
+                partition.remove_indexes(ctx);
             }
         }
         match purpose {

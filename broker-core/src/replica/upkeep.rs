@@ -59,7 +59,7 @@ impl Replicas {
         if ctx.now >= self.upkeep.flush {
             self.upkeep.flush = ctx.now + self.upkeep.flush_interval;
             for partition in self.partitions.values_mut() {
-                partition.log_mut().flush_if_due(ctx);
+                partition.flush_if_due(ctx);
             }
         }
         if ctx.now >= self.upkeep.producers {
