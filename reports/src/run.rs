@@ -39,7 +39,7 @@ pub struct ScenarioSummary {
     pub key: String,
     /// Its file, as it was named.
     pub file: String,
-    /// The seeds that were held: from, and up to but not including; more than one stretch after a merge.
+    /// The seeds that were run: from, and up to but not including; more than one stretch after a merge.
     pub seeds: Vec<(u64, u64)>,
     /// The line of the table.
     pub row: SummaryRow,
@@ -61,7 +61,7 @@ pub struct FailureSummary {
     pub seed: u64,
     /// One sentence or more.
     pub evidence: String,
-    /// The command that holds it again.
+    /// The command that runs it again.
     pub replay: String,
 }
 

@@ -85,7 +85,7 @@ pub struct Uid(pub u64);
 pub struct Entry {
     /// When.
     pub at: At,
-    /// Whose doing: a client's node, or the node that the environment struck.
+    /// Whose doing: a client's node, or the node that the environment affected.
     pub process: NodeId,
     /// Which run of that process, from 0.
     pub incarnation: u32,
@@ -159,7 +159,7 @@ pub enum What {
     CommitEnded(CommitEnded),
     /// A program called a service.
     ServiceCalled(ServiceCalled),
-    /// The environment struck, or let go.
+    /// A fault began or ended.
     Environment(Environment),
 }
 

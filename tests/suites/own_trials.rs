@@ -479,9 +479,9 @@ fn bounds_and_measures_of_the_scenario_count_for_own_code() {
 
 #[test]
 fn a_sweep_of_trials_that_test_nothing_says_so() {
-    let struck = format!("{STAGE}faults = [{{ at = \"5s\", for = \"1s\", kill = \"client shop/1\" }}]\n");
+    let with_kill = format!("{STAGE}faults = [{{ at = \"5s\", for = \"1s\", kill = \"client shop/1\" }}]\n");
     let on = |stage: &str| Trial::from_toml(stage).keep(Keep::Nothing);
-    let idle = on(&struck).program("shop", |_| async {}).sweep(0..2);
+    let idle = on(&with_kill).program("shop", |_| async {}).sweep(0..2);
     idle.assert_pass();
     let said = idle.to_string();
     for expected in [
@@ -490,7 +490,7 @@ fn a_sweep_of_trials_that_test_nothing_says_so() {
     ] {
         assert!(said.contains(expected), "{said}");
     }
-    let busy = on(&struck).program("shop", shop).sweep(0..2).to_string();
+    let busy = on(&with_kill).program("shop", shop).sweep(0..2).to_string();
     assert!(!busy.contains("warning"), "{busy}");
 }
 

@@ -499,7 +499,7 @@ impl Running {
         if let Some(broker) = &mut self.broker {
             if is_due(broker.replicas.deadline()) {
                 broker.replicas.on_wake(ctx);
-                broker.tell_coordinators(ctx, &self.image)?;
+                broker.notify_coordinators(ctx, &self.image)?;
             }
             if is_due(broker.groups.deadline()) {
                 broker.groups.on_wake(ctx, &mut broker.replicas, &self.image);
@@ -537,7 +537,7 @@ impl Running {
             }
         }
         if let Some(broker) = &mut self.broker {
-            broker.tell_coordinators(ctx, &self.image)?;
+            broker.notify_coordinators(ctx, &self.image)?;
             let controller = self.quorum.leader();
             broker.replicas.set_controller(ctx, controller);
             broker.lifecycle.drive(ctx, controller, self.applied);
@@ -656,7 +656,7 @@ impl BrokerRole {
 
     /// Notifies coordinators of what became of their partitions, and then of the cluster's topics: a coordinator that is none
     /// any more must not decide about those.
-    fn tell_coordinators(&mut self, ctx: &mut Context<'_>, image: &ClusterImage) -> Result<(), HaltReason> {
+    fn notify_coordinators(&mut self, ctx: &mut Context<'_>, image: &ClusterImage) -> Result<(), HaltReason> {
         loop {
             while let Some(fact) = self.replicas.next_fact() {
                 self.groups.on_replica(ctx, &mut self.replicas, image, fact)?;

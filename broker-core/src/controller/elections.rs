@@ -103,7 +103,7 @@ pub(super) fn to_preferred(view: &View<'_>) -> Vec<MetadataRecord> {
     moved.collect()
 }
 
-/// A broker whose state changes with the decision, so that the view does not tell about it yet.
+/// A broker whose state changes with the decision, so that the view does not show it yet.
 enum Acceptable {
     Also(NodeId),
     Except(NodeId),

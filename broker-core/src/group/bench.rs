@@ -187,7 +187,7 @@ impl Bench {
     }
 
     /// The facts since the last call, in short, without heartbeats.
-    pub(super) fn told(&mut self) -> Vec<String> {
+    pub(super) fn stated(&mut self) -> Vec<String> {
         let mut facts = core::mem::take(&mut self.facts);
         facts.retain(|fact| !matches!(fact, Event::HeartbeatTaken(_) | Event::HeartbeatRefused(_)));
         facts

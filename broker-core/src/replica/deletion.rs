@@ -39,7 +39,7 @@ impl Replicas {
         self.stop_following(id, partition.current_leader().leader);
         partition.remove_files(ctx);
         self.checkpoint_is_stale = true;
-        self.tell_readers(ctx, id);
+        self.notify_all_readers(ctx, id);
     }
 
     /// Removes the files of a partition of which this run of the broker has no replica.

@@ -180,7 +180,7 @@ impl Replicas {
     pub(super) fn refuse_waiting(&mut self, ctx: &mut Context<'_>, id: TopicPartition) {
         self.refuse_appends(ctx, id, ErrorCode::NotLeaderOrFollower);
         self.answer_deletions(ctx);
-        self.tell_readers(ctx, id);
+        self.notify_all_readers(ctx, id);
     }
 
     /// Answers the produce requests that wait at a partition with an error.
@@ -192,7 +192,7 @@ impl Replicas {
     }
 
     /// Lets the fetches that wait at a partition, and its coordinator, know what became of it.
-    pub(super) fn tell_readers(&mut self, ctx: &mut Context<'_>, id: TopicPartition) {
+    pub(super) fn notify_all_readers(&mut self, ctx: &mut Context<'_>, id: TopicPartition) {
         self.notify_readers(id, |_| true);
         self.complete_fetches(ctx, id);
         self.report_leadership(id);

@@ -76,7 +76,7 @@ impl Trio {
                 replicas.set_controller(ctx, Some(CONTROLLER));
             });
         }
-        trio.tell(&[1, 2, 3]);
+        trio.notify(&[1, 2, 3]);
         trio
     }
 
@@ -87,7 +87,7 @@ impl Trio {
     }
 
     /// The controller's state reaches these brokers.
-    fn tell(&mut self, brokers: &[u32]) {
+    fn notify(&mut self, brokers: &[u32]) {
         let (state, config) = (self.state.clone(), self.config.clone());
         for id in brokers {
             self.with(*id, |replicas, ctx| replicas.apply(ctx, TP, &config, state.clone()));
@@ -95,13 +95,13 @@ impl Trio {
         self.run();
     }
 
-    /// The controller elects another leader; only `told` hear of it.
-    fn elect(&mut self, leader: u32, isr: &[u32], told: &[u32]) {
+    /// The controller elects another leader; only `notified` hear of it.
+    fn elect(&mut self, leader: u32, isr: &[u32], notified: &[u32]) {
         self.state.leader = Some(NodeId(leader));
         self.state.leader_epoch.0 += 1;
         self.state.partition_epoch.0 += 1;
         self.state.isr = isr.iter().map(|id| NodeId(*id)).collect();
-        self.tell(told);
+        self.notify(notified);
     }
 
     /// The controller commits the oldest proposal and answers it.
@@ -360,7 +360,7 @@ fn a_deposed_leader_answers_what_waits_and_cuts_its_own_suffix() {
     assert_eq!(trio.ends().map(|(end, _)| end), [2, 2, 2]);
 
     trio.cut.clear();
-    trio.tell(&[1]);
+    trio.notify(&[1]);
     trio.pass(Duration::from_secs(32));
     assert_eq!(trio.answer(lost), Some(ErrorCode::NotLeaderOrFollower));
     assert_eq!(trio.answer(kept), Some(ErrorCode::None));
@@ -462,7 +462,7 @@ fn a_proposal_that_may_have_been_committed_stays_in_the_maximal_isr() {
         let mut trio = Trio::new(min_isr(1), Quirks::default());
         trio.state.isr = vec![NodeId(1), NodeId(2)];
         trio.state.partition_epoch.0 += 1;
-        trio.tell(&[1, 2, 3]);
+        trio.notify(&[1, 2, 3]);
         trio.pass(FETCH_WAIT);
         let (from, id, _) = trio.proposals.remove(0);
         trio.cut.insert((3, 1));

@@ -147,7 +147,7 @@ pub fn between_any_two_operations() {
     }
 }
 
-/// Tells the story until the process dies. The last of the `power_loss`es is none: then only the process has died.
+/// Plays the story until the process dies. The last of the `power_loss`es is none: then only the process has died.
 fn crash(left: u64, power_loss: u64, after: &[Records]) {
     let disk = Disk::default();
     let mut replica = Replica::start(Dying { disk, left }, config());

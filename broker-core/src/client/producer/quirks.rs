@@ -15,8 +15,8 @@ impl Producer {
     pub(super) fn forget_lost_topics(&mut self, answer: &MetadataResponse) {
         for topic in 0..self.topics.len() {
             let name = self.topics.name(topic);
-            let mut told = answer.topics.iter();
-            if told.any(|told| told.name == *name && told.error.is_ok()) {
+            let mut answered = answer.topics.iter();
+            if answered.any(|topic| topic.name == *name && topic.error.is_ok()) {
                 continue;
             }
             for index in self.topics.partitions(topic) {

@@ -2,7 +2,7 @@
 
 use crate::types::{ProducerEpoch, ProducerId, Sequence};
 
-/// How many unanswered batches of one producer and partition a broker can tell duplicates of
+/// How many unanswered batches of one producer and partition a broker can detect duplicates of
 /// (`ProducerStateEntry.NUM_BATCHES_TO_RETAIN`).
 pub(super) const DUPLICATE_WINDOW: usize = 5;
 

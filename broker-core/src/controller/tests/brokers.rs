@@ -281,7 +281,7 @@ fn a_controlled_shutdown_moves_the_leaders_and_waits_for_everybody_to_know() {
     cell.heartbeat(3);
     assert_eq!(shut_down(&mut cell), (true, true));
     assert!(cell.is_fenced(2));
-    assert_eq!(shut_down(&mut cell), (true, true), "told again if the answer was lost");
+    assert_eq!(shut_down(&mut cell), (true, true), "said again if the answer was lost");
 }
 
 #[test]

@@ -27,7 +27,7 @@ use crate::types::{
     BrokerEpoch, DirectoryId, Listeners, NodeId, Offset, ReplicaKey, TopicId, TopicName, TopicPartition,
 };
 
-/// A controller with its quorum, the image of what is committed, and a disk that answers at once or when told.
+/// A controller with its quorum, the image of what is committed, and a disk that answers at once or on demand.
 struct Cell {
     now: Instant,
     quorum: Quorum,

@@ -238,7 +238,7 @@ impl Choices {
     }
 }
 
-/// Tells a story that ends with a power loss, once for each thing that may be left of the files. The log then has
+/// Plays a story that ends with a power loss, once for each thing that may be left of the files. The log then has
 /// batches that were appended, as they were and behind the same: none with the offset or epoch of one and the records of another.
 fn no_batch_is_made_of_two(config: LogConfig, story: impl Fn(&mut Rig, &mut Choices)) {
     let mut outcomes = 1;

@@ -70,7 +70,7 @@ fn fetch(cluster: &mut Cluster, to: NodeId, epoch: i32, offset: i64, last_epoch:
 fn a_fetch_waits_for_news_and_gives_way_to_the_next() {
     let (mut cluster, leader, _) = two_epochs();
     let at_end = || fetch_request(NodeId(77), 2, 6, 2);
-    // It has not been told the high watermark yet, so it is answered at once; then there is nothing to tell.
+    // It has not been sent the high watermark yet, so it is answered at once; then there is nothing to send.
     cluster.post(leader, at_end());
     assert_eq!(cluster.answers.len(), 1);
     cluster.post(leader, at_end());
@@ -102,7 +102,7 @@ fn high_watermark(response: &Response) -> Offset {
 }
 
 #[test]
-fn a_leader_tells_where_a_log_parts_from_its_own() {
+fn a_leader_says_where_a_log_parts_from_its_own() {
     let (mut cluster, leader, _) = two_epochs();
     // Epoch, offset and epoch before it; then the error, where the logs part, the first entry given.
     for (epoch, offset, last_epoch, error, diverging, first) in [

@@ -61,7 +61,7 @@ pub(super) struct Node {
     /// Counts the runs of the process.
     run: u64,
     running: Option<Running>,
-    /// What facts told in this run, without `Committed`.
+    /// What facts reported in this run, without `Committed`.
     pub leaderships: Vec<Option<LeaderEpoch>>,
     pub roles: Vec<(QuorumRole, LeaderEpoch, Option<NodeId>)>,
     pub events: Vec<Event>,
@@ -259,7 +259,7 @@ impl Cluster {
             .map(|(id, _)| id)
     }
 
-    /// All running nodes know one leader, and all that it has is committed, told, and known to be so.
+    /// All running nodes know one leader, and all that it has is committed, reported, and known to be so.
     pub fn is_settled(&self) -> bool {
         let Some(leader) = self.leader() else {
             return false;

@@ -35,7 +35,7 @@ struct Observed {
     epoch: LeaderEpoch,
     log: Vec<Entry>,
     high_watermark: Offset,
-    told: Offset,
+    reported: Offset,
 }
 
 impl Rules {
@@ -198,20 +198,20 @@ impl Rules {
     pub fn on_committed(&mut self, node: NodeId, entries: &[(Offset, Bytes)], end: Offset) {
         let observed = self.nodes.entry(node).or_default();
         assert!(
-            end > observed.told && end <= observed.high_watermark,
-            "{node} tells {end}"
+            end > observed.reported && end <= observed.high_watermark,
+            "{node} reports {end}"
         );
         for (offset, value) in entries {
             assert!(
-                *offset >= observed.told && *offset < end,
-                "{node} tells {offset} in ..{end}"
+                *offset >= observed.reported && *offset < end,
+                "{node} reports {offset} in ..{end}"
             );
             let known = self.values.entry(*offset).or_insert_with(|| value.clone());
-            assert_eq!(known, value, "Q5: {node} tells another value at {offset}");
+            assert_eq!(known, value, "Q5: {node} reports another value at {offset}");
         }
-        let told = self.values.range(observed.told..end).count();
-        assert_eq!(told, entries.len(), "Q5: {node} leaves values out before {end}");
-        observed.told = end;
+        let reported = self.values.range(observed.reported..end).count();
+        assert_eq!(reported, entries.len(), "Q5: {node} leaves values out before {end}");
+        observed.reported = end;
     }
 }
 

@@ -116,7 +116,7 @@ impl Consumer {
             Vec::new()
         };
         let release = if offsets.is_empty() {
-            self.tell_release(partitions)
+            self.announce_release(partitions)
         } else {
             Release::Committing(partitions, self.begin_commit(now, offsets, Occasion::Parting))
         };
@@ -132,7 +132,7 @@ impl Consumer {
         };
         match core::mem::replace(&mut membership.release, Release::None) {
             Release::Committing(partitions, awaited) if awaited == id => {
-                let release = self.tell_release(partitions);
+                let release = self.announce_release(partitions);
                 if let Some(membership) = &mut self.membership {
                     membership.release = release;
                 }
@@ -141,7 +141,7 @@ impl Consumer {
         }
     }
 
-    fn tell_release(&mut self, partitions: Vec<TopicPartition>) -> Release {
+    fn announce_release(&mut self, partitions: Vec<TopicPartition>) -> Release {
         if let Some(membership) = &mut self.membership {
             membership.notices.push_back(Rebalance::Revoked(partitions));
         }
@@ -207,12 +207,12 @@ impl Consumer {
             }));
         }
         // What the application is notified of as revoked already it need not be notified of again.
-        let is_told = |id: &TopicPartition| {
+        let is_announced = |id: &TopicPartition| {
             let mut notices = membership.notices.iter();
             notices.any(|notice| matches!(notice, Rebalance::Revoked(revoked) if revoked.contains(id)))
         };
         let lost = self.assigned.ids();
-        let lost: Vec<_> = lost.filter(|id| !is_told(id)).collect();
+        let lost: Vec<_> = lost.filter(|id| !is_announced(id)).collect();
         if !lost.is_empty() {
             membership.notices.push_back(Rebalance::Lost(lost));
         }

@@ -136,7 +136,7 @@ fn an_eager_member_gives_up_everything_before_it_joins_again() {
     assert_eq!(bench.poll(), [revoked(0..2), assigned(0..2)]);
     let kinds = bench.coordinator.kinds();
     assert_eq!(kinds, [ApiKey::JoinGroup, ApiKey::SyncGroup, ApiKey::OffsetFetch]);
-    let told: Vec<_> = bench
+    let announced: Vec<_> = bench
         .events
         .iter()
         .filter_map(|event| match event {
@@ -145,7 +145,7 @@ fn an_eager_member_gives_up_everything_before_it_joins_again() {
             _ => None,
         })
         .collect();
-    assert_eq!(told, [("revoked", 1), ("assigned", 2)]);
+    assert_eq!(announced, [("revoked", 1), ("assigned", 2)]);
     // The fetch of before is still out.
     bench.lose(1);
     bench.pass(ms(100));

@@ -520,7 +520,7 @@ impl World {
     }
 }
 
-fn hold(seed: u64, style: Style, quirks: Quirks, faults: Faults) {
+fn run(seed: u64, style: Style, quirks: Quirks, faults: Faults) {
     let mut world = World::new(seed, style, quirks, faults, 4, 6);
     let until = world.now + Duration::from_secs(60);
     while world.now < until {
@@ -545,7 +545,7 @@ fn hold(seed: u64, style: Style, quirks: Quirks, faults: Faults) {
 }
 
 /// Holds with a planted defect until it shows.
-fn hold_with(quirk: &str, style: Style) {
+fn run_with(quirk: &str, style: Style) {
     let mut quirks = Quirks::default();
     quirks.enable(quirk).unwrap();
     for seed in 0..20 {
@@ -556,20 +556,20 @@ fn hold_with(quirk: &str, style: Style) {
             failover: 5,
             close: 10,
         };
-        hold(seed, style, quirks, faults);
+        run(seed, style, quirks, faults);
     }
 }
 
 #[test]
 #[should_panic(expected = "before that was done")]
 fn a_commit_of_what_nobody_got_is_noticed() {
-    hold_with("prefetch-autocommit", Style::Eager("range"));
+    run_with("prefetch-autocommit", Style::Eager("range"));
 }
 
 #[test]
 #[should_panic(expected = "is owned by")]
 fn a_coordinator_that_gives_away_what_is_still_owned_is_noticed() {
-    hold_with("two-owners-one-epoch", Style::Consumer);
+    run_with("two-owners-one-epoch", Style::Consumer);
 }
 
 proptest! {
@@ -578,16 +578,16 @@ proptest! {
     #[test]
     fn eager_members_share_and_lose_nothing(seed: u64, faults in faults()) {
         let strategy = ["range", "roundrobin", "sticky"][seed as usize % 3];
-        hold(seed, Style::Eager(strategy), Quirks::default(), faults);
+        run(seed, Style::Eager(strategy), Quirks::default(), faults);
     }
 
     #[test]
     fn cooperative_members_share_and_lose_nothing(seed: u64, faults in faults()) {
-        hold(seed, Style::Cooperative, Quirks::default(), faults);
+        run(seed, Style::Cooperative, Quirks::default(), faults);
     }
 
     #[test]
     fn members_of_the_consumer_protocol_share_and_lose_nothing(seed: u64, faults in faults()) {
-        hold(seed, Style::Consumer, Quirks::default(), faults);
+        run(seed, Style::Consumer, Quirks::default(), faults);
     }
 }

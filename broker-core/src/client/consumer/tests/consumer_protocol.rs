@@ -1,4 +1,4 @@
-//! The consumer protocol (KIP-848): what the member tells, when, and what it makes of the answers.
+//! The consumer protocol (KIP-848): what the member sends, when, and what it makes of the answers.
 
 use alloc::string::ToString;
 
@@ -20,7 +20,7 @@ fn heartbeat(sent: &Sent) -> &ConsumerGroupHeartbeatRequest {
 }
 
 /// What the member owns, as its heartbeats say, with the epochs in them.
-fn told(bench: &mut Bench) -> Vec<(i32, Option<Vec<i32>>)> {
+fn sent(bench: &mut Bench) -> Vec<(i32, Option<Vec<i32>>)> {
     let owned = |owned: Vec<TopicPartition>| owned.iter().map(|id| id.partition.0).collect();
     let heartbeats = bench.coordinator.heartbeats().into_iter();
     heartbeats
@@ -29,7 +29,7 @@ fn told(bench: &mut Bench) -> Vec<(i32, Option<Vec<i32>>)> {
 }
 
 #[test]
-fn the_first_heartbeat_tells_everything_and_later_ones_only_what_is_new() {
+fn the_first_heartbeat_sends_everything_and_later_ones_only_what_is_new() {
     let config = ConsumerConfig {
         group_remote_assignor: Some("range".to_string()),
         group_instance_id: Some("a".to_string()),
@@ -51,7 +51,7 @@ fn the_first_heartbeat_tells_everything_and_later_ones_only_what_is_new() {
         bench.consumer.group_metadata(),
         Some((first.member.clone(), GroupEpoch(1)))
     );
-    // What it has got it tells as soon as the application has heard.
+    // What it has got it sends as soon as the application has heard.
     assert_eq!(bench.poll(), [assigned(0..2)]);
     let next = bench.coordinator.heartbeats().remove(0);
     assert_eq!((next.member_epoch, next.owned), (GroupEpoch(1), Some(ids(0..2))));
@@ -64,7 +64,7 @@ fn the_first_heartbeat_tells_everything_and_later_ones_only_what_is_new() {
         bench.pass(ms(5_000));
         bench.settle();
     }
-    assert_eq!(told(&mut bench), [(1, None), (1, None), (1, None)]);
+    assert_eq!(sent(&mut bench), [(1, None), (1, None), (1, None)]);
     bench.consumer.subscribe(bench.now(), vec!["t".into(), "u".into()]);
     bench.settle();
     let topics = bench.coordinator.heartbeats().remove(0).subscribed_topics;
@@ -72,7 +72,7 @@ fn the_first_heartbeat_tells_everything_and_later_ones_only_what_is_new() {
 }
 
 #[test]
-fn what_must_go_is_committed_told_and_acknowledged_before_anything_comes() {
+fn what_must_go_is_committed_announced_and_acknowledged_before_anything_comes() {
     let config = ConsumerConfig {
         enable_auto_commit: true,
         ..config()
@@ -85,27 +85,27 @@ fn what_must_go_is_committed_told_and_acknowledged_before_anything_comes() {
     bench.poll();
     assert_eq!(bench.take(), ["0@0", "1@0"]);
     bench.settle();
-    told(&mut bench);
+    sent(&mut bench);
     bench.coordinator.target = ids(1..3);
     bench.coordinator.generation = 2;
     bench.pass(ms(5_000));
     bench.settle();
-    assert_eq!(told(&mut bench), [(1, None)], "the application is at work");
+    assert_eq!(sent(&mut bench), [(1, None)], "the application is at work");
     assert_eq!(bench.consumer.rebalance(), None);
     bench.consumer.polled(bench.now());
     bench.settle();
     assert_eq!(bench.coordinator.stored[&tp(0)].offset, Offset(2));
     assert_eq!(bench.consumer.rebalance(), Some(&revoked([0])));
-    assert_eq!(told(&mut bench), []);
+    assert_eq!(sent(&mut bench), []);
     bench.consumer.rebalance_done(bench.now());
     bench.settle();
     assert_eq!(
-        told(&mut bench),
+        sent(&mut bench),
         [(2, Some(vec![1, 2]))],
         "at once, with what the application is about to hear of"
     );
     assert_eq!(bench.poll(), [assigned([2])]);
-    assert_eq!(told(&mut bench), [(2, Some(vec![1, 2]))]);
+    assert_eq!(sent(&mut bench), [(2, Some(vec![1, 2]))]);
     let story: Vec<_> = bench
         .events
         .iter()
@@ -138,7 +138,7 @@ fn an_assignment_that_was_never_taken_over_is_acknowledged_when_it_goes() {
     bench.coordinator.target = ids([0]);
     bench.pass(ms(5_000));
     bench.settle();
-    assert_eq!(told(&mut bench), [(1, None), (1, Some(vec![0]))]);
+    assert_eq!(sent(&mut bench), [(1, None), (1, Some(vec![0]))]);
 }
 
 #[test]
@@ -199,7 +199,7 @@ fn every_error_of_a_heartbeat() {
         let heartbeats = bench.coordinator.heartbeats();
         let first = heartbeats.first();
         assert_eq!(first.map(|request| request.member_epoch.0), next, "{error:?}");
-        // After an error everything is told again.
+        // After an error everything is sent again.
         assert_eq!(
             first.map(|request| request.subscribed_topics.is_some()),
             next.map(|_| true)
@@ -214,7 +214,7 @@ fn every_error_of_a_heartbeat() {
 }
 
 #[test]
-fn a_new_coordinator_is_told_everything() {
+fn a_new_coordinator_is_sent_everything() {
     let mut bench = Bench::member(config(), 1);
     bench.coordinator.node = 1;
     bench.lose(2);
@@ -290,16 +290,16 @@ fn leaving_says_whether_it_means_to_come_back() {
         bench.coordinator.asked.clear();
         bench.pass(ms(2_000));
         bench.settle();
-        assert_eq!(told(&mut bench), [(epoch, None)]);
+        assert_eq!(sent(&mut bench), [(epoch, None)]);
         bench.pass(ms(60_000));
         bench.settle();
-        assert_eq!(told(&mut bench), []);
+        assert_eq!(sent(&mut bench), []);
         assert_eq!(bench.poll(), [lost([0]), assigned([0])]);
 
         let mut bench = Bench::member(config, 1);
         bench.consumer.close(bench.now());
         assert_eq!(bench.poll(), [revoked([0])]);
-        assert_eq!(told(&mut bench), [(epoch, None)]);
+        assert_eq!(sent(&mut bench), [(epoch, None)]);
         assert!(bench.consumer.is_closed());
     }
 }

@@ -184,8 +184,8 @@ impl Bench {
         self.consumer.polled(self.now());
         self.settle();
         let mut heard = Vec::new();
-        while let Some(told) = self.consumer.rebalance() {
-            heard.push(told.clone());
+        while let Some(rebalance) = self.consumer.rebalance() {
+            heard.push(rebalance.clone());
             assert!(!self.consumer.has_records(), "first the rebalance, then records");
             self.consumer.rebalance_done(self.now());
             self.settle();

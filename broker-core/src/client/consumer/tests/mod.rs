@@ -357,7 +357,7 @@ impl Bench {
     fn take(&mut self) -> Vec<alloc::string::String> {
         let had = self.consumer.has_records();
         let records = self.consumer.take_records(self.now());
-        assert_eq!(had, !records.is_empty(), "has_records() tells the truth");
+        assert_eq!(had, !records.is_empty(), "has_records() is right");
         let value = |record: ConsumerRecord| {
             let value = record.record.value.unwrap().to_vec();
             let value = alloc::string::String::from_utf8(value).unwrap();

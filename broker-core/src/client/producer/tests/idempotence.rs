@@ -281,7 +281,7 @@ fn a_refused_epoch_costs_the_batch_and_the_id() {
 }
 
 #[test]
-fn no_more_are_unanswered_than_a_broker_can_tell_duplicates_of() {
+fn no_more_are_unanswered_than_a_broker_can_detect_duplicates_of() {
     let mut bench = Bench::warm(config(), 1);
     let old = sends(&mut bench, &["a", "b", "c", "d", "e"]);
     assert_eq!(old.len(), 5);

@@ -142,9 +142,9 @@ fn metadata_is_asked_for_while_a_leader_is_missing() {
 #[test]
 fn older_metadata_does_not_undo_newer() {
     let mut bench = Bench::warm(config(), 1);
-    // (epoch, leader told, leader used)
-    for (epoch, told, used) in [(3, 2, 2), (2, 1, 2), (3, 2, 2), (4, 1, 1)] {
-        (bench.leaders[0], bench.epoch) = (Some(told), epoch);
+    // (epoch, leader announced, leader used)
+    for (epoch, announced, used) in [(3, 2, 2), (2, 1, 2), (3, 2, 2), (4, 1, 1)] {
+        (bench.leaders[0], bench.epoch) = (Some(announced), epoch);
         bench.pass(ms(301_000));
         bench.settle();
         bench.send("a");

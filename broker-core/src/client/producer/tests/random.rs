@@ -332,7 +332,7 @@ proptest! {
     }
 
     #[test]
-    fn a_producer_without_idempotence_tells_the_truth(seed: u64, faults in faults(), in_flight in 1..=6u32) {
+    fn a_producer_without_idempotence_reports_the_truth(seed: u64, faults in faults(), in_flight in 1..=6u32) {
         let config = ProducerConfig {
             enable_idempotence: false,
             max_in_flight_requests_per_connection: in_flight,

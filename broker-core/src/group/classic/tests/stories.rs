@@ -23,7 +23,7 @@ fn two_members_share_a_topic() {
     assert_eq!((follower.leader, follower.members.len()), (leader.leader, 0));
     assert_eq!(leader.protocol, Some(AssignorName::from("range")));
     assert_eq!(
-        club.bench.told(),
+        club.bench.stated(),
         ["PreparingRebalance 0 of 1", "CompletingRebalance 1 of 2"]
     );
 
@@ -36,10 +36,10 @@ fn two_members_share_a_topic() {
     let leader = club.sync("a", &[("a", &[0, 1]), ("b", &[2, 3])]);
     assert_eq!(club.synced(leader), Ok([0, 1].into()));
     assert_eq!(club.synced(follower), Ok([2, 3].into()));
-    let mut told = club.bench.told();
-    told[1..].sort();
+    let mut stated = club.bench.stated();
+    stated[1..].sort();
     assert_eq!(
-        told,
+        stated,
         [
             "Stable 1 of 2",
             "member at 1 has [AAAAAAAAAAAAAAAAAAAAZA-0, AAAAAAAAAAAAAAAAAAAAZA-1] and gives []",
@@ -114,7 +114,7 @@ fn a_member_that_comes_and_one_that_goes_call_for_rebalances() {
 fn who_does_not_join_in_time_is_out_but_for_static_members() {
     let mut club = Club::new();
     club.bring_to(GroupState::Stable);
-    club.bench.told();
+    club.bench.stated();
     let rejoin = club.join("a");
     for _ in 0..11 {
         club.bench.pass_ms(5 * SECOND);
@@ -127,7 +127,7 @@ fn who_does_not_join_in_time_is_out_but_for_static_members() {
     let members: Vec<MemberId> = answer.members.into_iter().map(|member| member.member).collect();
     assert!(members.contains(&club.id("s")) && !members.contains(&club.id("b")));
     assert_eq!(
-        club.bench.told(),
+        club.bench.stated(),
         [
             "PreparingRebalance 1 of 3",
             "removed: RebalanceTimeout",
@@ -150,18 +150,18 @@ fn who_is_silent_is_out() {
         partitions: Vec::new(),
     };
     club.bench.groups.committed(club.bench.now, &commit);
-    club.bench.told();
+    club.bench.stated();
     club.bench.pass_ms(2 * SECOND);
     assert_eq!(
-        club.bench.told(),
+        club.bench.stated(),
         ["removed: SessionTimeout", "PreparingRebalance 1 of 2"]
     );
     assert_eq!(club.heartbeat("b"), ErrorCode::UnknownMemberId);
     assert_eq!(club.heartbeat("s"), ErrorCode::RebalanceInProgress, "its commit counts");
     // Nobody joins, and nobody is left in the end.
     club.bench.pass_ms(120 * SECOND);
-    let told = club.bench.told();
-    assert_eq!(told.last().map(String::as_str), Some("Empty 2 of 0"));
+    let stated = club.bench.stated();
+    assert_eq!(stated.last().map(String::as_str), Some("Empty 2 of 0"));
 }
 
 /// A member that joins and is gone before it syncs holds up the others no longer than the rebalance timeout: a session
@@ -271,14 +271,14 @@ fn a_new_member_is_dropped_after_five_minutes() {
 fn a_static_member_comes_back_without_a_rebalance() {
     let mut club = Club::new();
     club.bring_to(GroupState::Stable);
-    club.bench.told();
+    club.bench.stated();
     let old = club.ids.remove("s").expect("it is a member");
     let answer = club.join("s");
     let answer = club.joined("s", answer);
     assert_eq!((answer.generation, answer.members.len()), (GroupEpoch(1), 0));
     assert_ne!(answer.member, Some(old.clone()));
     assert_eq!(
-        club.bench.told(),
+        club.bench.stated(),
         [
             "removed: Replaced",
             "member at 1 has [AAAAAAAAAAAAAAAAAAAAZA-3] and gives []"
@@ -425,12 +425,12 @@ fn a_failover_brings_back_the_last_complete_generation() {
 fn a_log_that_fails_costs_a_rebalance() {
     let mut club = Club::new();
     club.bring_to(GroupState::CompletingRebalance);
-    club.bench.told();
+    club.bench.stated();
     club.bench.log_fails = true;
     club.sync("a", &[("a", &[0, 1, 2, 3])]);
     assert!(club.bench.log.is_empty());
     assert_eq!(
-        club.bench.told(),
+        club.bench.stated(),
         ["PreparingRebalance 1 of 3"],
         "what is not written is not stated"
     );

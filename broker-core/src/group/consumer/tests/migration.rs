@@ -298,7 +298,7 @@ fn the_policy_says_which_way_is_open() {
 }
 
 #[test]
-fn who_waits_in_a_classic_rebalance_is_told_to_join_again() {
+fn who_waits_in_a_classic_rebalance_is_asked_to_join_again() {
     let mut crew = Crew::new();
     let olds = crew.two_old();
     let mut third = Old::new();

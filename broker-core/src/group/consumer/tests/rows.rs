@@ -62,7 +62,7 @@ fn heartbeats() {
         ("member=x", E::UnknownMemberId),
         ("member=x epoch=1", E::UnknownMemberId),
         ("member=a epoch=5", E::FencedMemberEpoch),
-        // The answer that told the member of epoch 4 was lost.
+        // The answer that notified the member of epoch 4 was lost.
         ("member=a epoch=3 owned=t0,t1", E::None),
         ("member=a epoch=3 owned=t1", E::None),
         ("member=a epoch=3 owned=", E::None),

@@ -11,7 +11,7 @@ fn a_newcomer_waits_until_partitions_are_released() {
         (GroupEpoch(1), "t0 t1 t2 t3".into())
     );
     assert_eq!(
-        crew.bench.told(),
+        crew.bench.stated(),
         [
             "member at 1 has [AAAAAAAAAAAAAAAAAAAAZA-0, AAAAAAAAAAAAAAAAAAAAZA-1, AAAAAAAAAAAAAAAAAAAAZA-2, AAAAAAAAAAAAAAAAAAAAZA-3] and gives []",
             "Stable 1 of 1"
@@ -25,16 +25,16 @@ fn a_newcomer_waits_until_partitions_are_released() {
         (GroupEpoch(2), Some(Vec::new()))
     );
     assert_eq!(
-        crew.bench.told(),
+        crew.bench.stated(),
         ["member at 2 has [] and gives []", "Reconciling 2 of 2"]
     );
-    let told = crew.beat("a");
+    let answer = crew.beat("a");
     assert_eq!(
-        (told.member_epoch, told.assignment),
+        (answer.member_epoch, answer.assignment),
         (GroupEpoch(1), Some(partitions("t0 t1")))
     );
     assert_eq!(
-        crew.bench.told(),
+        crew.bench.stated(),
         [
             "member at 1 has [AAAAAAAAAAAAAAAAAAAAZA-0, AAAAAAAAAAAAAAAAAAAAZA-1] and gives [AAAAAAAAAAAAAAAAAAAAZA-2, AAAAAAAAAAAAAAAAAAAAZA-3]"
         ]
@@ -42,15 +42,15 @@ fn a_newcomer_waits_until_partitions_are_released() {
     // It has not said that it has released them.
     assert_eq!(crew.beat("a").assignment, None);
     assert_eq!(crew.beat("b").assignment, None);
-    let told = crew.report("a");
-    assert_eq!((told.member_epoch, told.assignment), (GroupEpoch(2), None));
-    let told = crew.beat("b");
+    let answer = crew.report("a");
+    assert_eq!((answer.member_epoch, answer.assignment), (GroupEpoch(2), None));
+    let answer = crew.beat("b");
     assert_eq!(
-        (told.member_epoch, told.assignment),
+        (answer.member_epoch, answer.assignment),
         (GroupEpoch(2), Some(partitions("t2 t3")))
     );
     assert_eq!(
-        crew.bench.told(),
+        crew.bench.stated(),
         [
             "member at 2 has [AAAAAAAAAAAAAAAAAAAAZA-0, AAAAAAAAAAAAAAAAAAAAZA-1] and gives []",
             "member at 2 has [AAAAAAAAAAAAAAAAAAAAZA-2, AAAAAAAAAAAAAAAAAAAAZA-3] and gives []",
@@ -87,8 +87,8 @@ fn a_lost_answer_costs_nothing() {
         assert_eq!(crew.report("a").member_epoch, GroupEpoch(2));
         crew.members.insert("a", before.clone());
     }
-    let told = crew.report("a");
-    assert_eq!((told.error, told.member_epoch), (ErrorCode::None, GroupEpoch(2)));
+    let answer = crew.report("a");
+    assert_eq!((answer.error, answer.member_epoch), (ErrorCode::None, GroupEpoch(2)));
     // A full heartbeat is answered in full.
     let request = ConsumerGroupHeartbeatRequest {
         member_epoch: GroupEpoch(2),
@@ -135,11 +135,11 @@ fn who_is_silent_is_out() {
     crew.join("a", "t");
     crew.join("b", "t");
     crew.settle();
-    crew.bench.told();
+    crew.bench.stated();
     crew.bench.pass_ms(44 * SECOND);
     assert_eq!(crew.beat("a").error, ErrorCode::None);
     crew.bench.pass_ms(SECOND);
-    assert_eq!(crew.bench.told(), ["removed: SessionTimeout", "Assigning 3 of 1"]);
+    assert_eq!(crew.bench.stated(), ["removed: SessionTimeout", "Assigning 3 of 1"]);
     assert_eq!(crew.beat("b").error, ErrorCode::UnknownMemberId);
     crew.beat("a");
     assert_eq!(crew.owned("a"), "t0 t1 t2 t3");
@@ -156,9 +156,9 @@ fn who_does_not_release_in_time_is_out() {
         assert_eq!(crew.beat("a").error, ErrorCode::None);
         assert_eq!(crew.beat("b").error, ErrorCode::None);
     }
-    crew.bench.told();
+    crew.bench.stated();
     crew.bench.pass_ms(5 * SECOND);
-    assert_eq!(crew.bench.told(), ["removed: RebalanceTimeout", "Assigning 3 of 1"]);
+    assert_eq!(crew.bench.stated(), ["removed: RebalanceTimeout", "Assigning 3 of 1"]);
     assert_eq!(crew.beat("a").error, ErrorCode::UnknownMemberId);
     crew.beat("b");
     assert_eq!(crew.owned("b"), "t0 t1 t2 t3");
@@ -184,14 +184,14 @@ fn a_static_member_goes_and_comes_back() {
     assert_eq!(crew.leave("s1a", GroupEpoch::LEAVE_STATIC), ErrorCode::None);
     crew.beat("a");
     assert_eq!(crew.owned("a"), "t0 t1", "nothing moves");
-    crew.bench.told();
+    crew.bench.stated();
     crew.bench.pass_ms(30 * SECOND);
     crew.beat("a");
     let back = crew.join("s1b", "t");
     assert_eq!((back.error, back.member_epoch), (ErrorCode::None, GroupEpoch(2)));
     assert_eq!(crew.owned("s1b"), kept);
     assert_eq!(
-        crew.bench.told(),
+        crew.bench.stated(),
         [
             "removed: Replaced",
             "member at 2 has [AAAAAAAAAAAAAAAAAAAAZA-2, AAAAAAAAAAAAAAAAAAAAZA-3] and gives []",
@@ -242,9 +242,9 @@ fn subscriptions_change() {
         subscribed_topics: Some(topics("u")),
         ..crew.request("a")
     };
-    let told = crew.send("a", request);
+    let answer = crew.send("a", request);
     assert_eq!(
-        (told.member_epoch, told.assignment),
+        (answer.member_epoch, answer.assignment),
         (GroupEpoch(2), Some(Vec::new())),
         "it has to release t"
     );
@@ -355,28 +355,28 @@ fn a_failover_in_the_middle_of_a_rebalance() {
     crew.beat("a");
     crew.beat("b");
     crew.bench.failover();
-    crew.bench.told();
+    crew.bench.stated();
     for _ in 0..12 {
         crew.bench.pass_ms(5 * SECOND);
         for name in ["a", "b", "c"] {
             crew.beat(name);
         }
     }
-    assert!(crew.bench.told().contains(&"removed: RebalanceTimeout".into()));
+    assert!(crew.bench.stated().contains(&"removed: RebalanceTimeout".into()));
     crew.bench.failover();
     crew.bench.pass_ms(45 * SECOND);
-    assert!(crew.bench.told().contains(&"removed: SessionTimeout".into()));
+    assert!(crew.bench.stated().contains(&"removed: SessionTimeout".into()));
 }
 
 #[test]
 fn a_log_that_fails_changes_nothing() {
     let mut crew = Crew::new();
     crew.join("a", "t");
-    crew.bench.told();
+    crew.bench.stated();
     crew.bench.log_fails = true;
     let request = Request::from(crew.join_request("b", "t"));
     assert!(crew.bench.ask(request).is_none());
-    assert!(crew.bench.told().is_empty(), "what is not written is not stated");
+    assert!(crew.bench.stated().is_empty(), "what is not written is not stated");
     assert_eq!(crew.beat("a").assignment, None, "nobody has joined");
     assert_eq!(crew.join("b", "t").member_epoch, GroupEpoch(2));
     crew.beat("a");

@@ -49,9 +49,9 @@ struct Process {
     subscription: usize,
     /// What it works on.
     owned: SortedSet<TopicPartition>,
-    /// What it was told to own.
+    /// What it was asked to own.
     assigned: SortedSet<TopicPartition>,
-    /// It has to tell what it owns.
+    /// It has to say what it owns.
     reports: bool,
 }
 

@@ -140,7 +140,7 @@ impl Desk {
         result
     }
 
-    /// Tells facts and answers the disk until nothing is left.
+    /// Delivers facts and answers the disk until nothing is left.
     fn pump(&mut self) -> Result<(), HaltReason> {
         loop {
             if let Some(output) = self.out.poll() {

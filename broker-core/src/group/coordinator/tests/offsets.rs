@@ -1,4 +1,4 @@
-//! Positions: stored, told and expired.
+//! Positions: stored, returned and expired.
 
 use alloc::string::String;
 
@@ -11,7 +11,7 @@ fn word_of(bytes: usize) -> OffsetAndMetadata {
     }
 }
 
-/// Each position by itself: what it is told, and whether it is stored.
+/// Each position by itself: how it is answered, and whether it is stored.
 #[test]
 fn commits_are_stored_position_by_position() {
     let unknown = TopicPartition::new(TopicId(999), 0);
@@ -68,7 +68,7 @@ fn commits_are_stored_position_by_position() {
 }
 
 #[test]
-fn positions_are_told_as_asked_for() {
+fn positions_are_returned_as_asked_for() {
     let mut desk = Desk::new();
     let at = |offset| OffsetAndMetadata::at(Offset(offset));
     desk.ask(commit_of(GROUP, &[(orders(0), at(5)), (orders(1), at(7))]));

@@ -86,15 +86,15 @@ fn a_reply_waits_for_the_isr_but_not_for_ever() {
         (body.error, body.partitions.len()),
         (ErrorCode::CoordinatorNotAvailable, 0)
     );
-    let told = desk
+    let answered = desk
         .events
         .iter()
         .any(|event| matches!(event, Event::OffsetsFetched(_)));
-    assert!(!told);
+    assert!(!answered);
 }
 
 #[test]
-fn nobody_is_told_over_a_closed_connection() {
+fn nobody_is_answered_over_a_closed_connection() {
     let mut desk = Desk::idle(BrokerConfig::default(), Quirks::default(), TopicConfig::default());
     desk.lead(&[1, 2], &[1, 2]);
     let position = OffsetAndMetadata::at(Offset(1));
