@@ -38,7 +38,9 @@ use crate::machine::{
     Channel, ConnectionId, Context, HaltReason, Input, Instant, Machine, Now, Outbox, Output, ReplyTo, RequestId,
     earliest,
 };
-use crate::protocol::{ApiVersionsResponse, Codecs, ErrorCode, Request, Response};
+use crate::protocol::{
+    ApiVersionsResponse, Codecs, ErrorCode, FetchRequest, IsolationLevel, ListOffsetsRequest, Request, Response,
+};
 use crate::quorum::{Quorum, QuorumFact};
 use crate::random::Random;
 use crate::replica::{PartitionState, Replicas};
@@ -584,6 +586,13 @@ impl BrokerRole {
         request: Request,
     ) {
         match request {
+            Request::Fetch(FetchRequest { isolation, .. })
+            | Request::ListOffsets(ListOffsetsRequest { isolation, .. })
+                if isolation == IsolationLevel::ReadCommitted =>
+            {
+                ctx.out
+                    .respond(reply_to, request.error_response(ErrorCode::InvalidRequest));
+            }
             Request::Produce(body) => self.replicas.on_produce(ctx, reply_to, body),
             Request::Fetch(body) => self.replicas.on_fetch(ctx, reply_to, body),
             Request::ListOffsets(body) => self.replicas.on_list_offsets(ctx, reply_to, &body),

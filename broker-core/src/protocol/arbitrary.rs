@@ -221,6 +221,14 @@ impl Arbitrary<'_> {
         }
     }
 
+    /// Mostly the one that is served.
+    fn isolation(&mut self) -> IsolationLevel {
+        match self.0.chance(0.1) {
+            true => IsolationLevel::ReadCommitted,
+            false => IsolationLevel::ReadUncommitted,
+        }
+    }
+
     fn epoch_end(&mut self) -> EpochEndOffset {
         EpochEndOffset {
             leader_epoch: self.epoch(),
@@ -261,7 +269,7 @@ impl Arbitrary<'_> {
                 max_wait_ms: self.one_of(&[0, 1, 500, u32::MAX]),
                 min_bytes: self.one_of(&[0, 1, u32::MAX]),
                 max_bytes: self.one_of(&[0, 1, 1 << 20, u32::MAX]),
-                isolation: self.one_of(&[IsolationLevel::ReadUncommitted, IsolationLevel::ReadCommitted]),
+                isolation: self.isolation(),
                 partitions: self.list(|draw| FetchPartition {
                     partition: draw.partition(),
                     current_leader_epoch: draw.some(Self::epoch),
@@ -274,7 +282,7 @@ impl Arbitrary<'_> {
             }
             .into(),
             2 => ListOffsetsRequest {
-                isolation: self.one_of(&[IsolationLevel::ReadUncommitted, IsolationLevel::ReadCommitted]),
+                isolation: self.isolation(),
                 partitions: self.list(|draw| {
                     let timestamp = Timestamp(draw.number());
                     let specs = [

@@ -55,8 +55,7 @@ pub struct ProducePartitionResponse {
     pub current_leader: Option<LeaderIdAndEpoch>,
 }
 
-/// Which records a reader may see. A leader takes no transactional batches, so its last stable offset is its high watermark,
-/// and both levels read the same.
+/// Which records a reader may see. Transactions are not modelled, so brokers refuse `ReadCommitted` with INVALID_REQUEST.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
 pub enum IsolationLevel {
     /// All below the high watermark.

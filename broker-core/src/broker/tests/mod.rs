@@ -3,6 +3,7 @@
 mod any_request;
 mod groups;
 mod inbound;
+mod isolation;
 mod log_dir;
 mod members;
 mod producer_ids;
