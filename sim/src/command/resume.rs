@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn a_torn_line_is_cut_off_and_its_seeds_are_held_again() {
+    fn a_torn_line_is_cut_off_and_its_seeds_are_run_again() {
         let folder = scratch("torn");
         let mut file = SweepFile::open(&folder).expect("opens");
         file.note("a", 0, one()).expect("is written");
