@@ -97,14 +97,8 @@ fn document(sources: &Sources) -> Result<DeTable<'_>, Vec<Problem>> {
 
 /// Reads all sections. After a mistake a default stands in: the result is used only when there was none.
 fn read(name: &str, top: &Table<'_>) -> Scenario {
-    let duration = top
-        .get("duration")
-        .and_then(|value| value.duration())
-        .unwrap_or(Duration::from_secs(60));
-    let settle = top
-        .get("settle")
-        .and_then(|value| value.duration())
-        .unwrap_or(Duration::from_secs(180));
+    let duration = top.or_default("duration", |value| value.duration());
+    let settle = top.or_default("settle", |value| value.duration());
     let quirks = top.get("quirks").and_then(|value| value.list()).unwrap_or_default();
     let quirks: Vec<String> = quirks.iter().filter_map(quirk).collect();
     let quirk_set = quirk_set(&quirks);
@@ -115,7 +109,7 @@ fn read(name: &str, top: &Table<'_>) -> Scenario {
     } else {
         Vec::new()
     };
-    let cluster = cluster(top.get("cluster").and_then(|value| value.table()).as_ref());
+    let cluster = top.or_default("cluster", |value| Some(cluster(&value.table()?)));
     let topics: Vec<Topic> = topics.iter().filter_map(|table| topic(table, &cluster)).collect();
     Scenario {
         name: name.to_owned(),
@@ -127,7 +121,7 @@ fn read(name: &str, top: &Table<'_>) -> Scenario {
         compare: top.get("compare").and_then(|value| value.text().map(str::to_owned)),
         duration,
         settle,
-        seeds: top.get("seeds").and_then(|value| seeds(&value)).unwrap_or(0..3),
+        seeds: top.or_default("seeds", |value| seeds(&value)),
         producers: tables("producers")
             .iter()
             .filter_map(|table| producer(table, &topics))
@@ -150,10 +144,7 @@ fn read(name: &str, top: &Table<'_>) -> Scenario {
         forbid: wanted.forbid,
         at_most: wanted.at_most,
         at_least: wanted.at_least,
-        warm_up: top
-            .get("warm_up")
-            .and_then(|value| value.duration())
-            .unwrap_or_default(),
+        warm_up: top.or_default("warm_up", |value| value.duration()),
         measures: wanted.measures,
         limits: limits(
             top.get("limits").and_then(|value| value.table()).as_ref(),
@@ -217,14 +208,11 @@ fn seeds(value: &Value<'_>) -> Option<Range<u64>> {
     }
 }
 
-fn cluster(table: Option<&Table<'_>>) -> Cluster {
-    let get = |name: &str| table.and_then(|table| table.get(name));
-    let brokers = get("brokers").and_then(|value| value.count()).unwrap_or(3);
-    let dedicated = get("dedicated_controllers")
-        .and_then(|value| value.count())
-        .unwrap_or(0);
-    let combined = get("controllers").and_then(|value| value.count());
-    if let (Some(table), Some(_), 1..) = (table, combined, dedicated) {
+fn cluster(table: &Table<'_>) -> Cluster {
+    let brokers: u32 = table.or_default("brokers", |value| value.count());
+    let dedicated = table.or_default("dedicated_controllers", |value| value.count());
+    let combined = table.get("controllers").and_then(|value| value.count());
+    if combined.is_some() && dedicated > 0 {
         table.problem(
             "`controllers` and `dedicated_controllers` exclude each other",
             "`controllers` makes brokers voters of the quorum too, `dedicated_controllers` adds nodes for it",
@@ -237,14 +225,18 @@ fn cluster(table: Option<&Table<'_>>) -> Cluster {
         offsets_topic_replication_factor: brokers.min(3) as u16,
         ..BrokerConfig::default()
     };
-    let config = get("config").and_then(|value| value.settings(BrokerConfig::KEYS, &config_default));
-    let machine = get("hardware").map_or_else(Profile::default, |value| machine(&value));
+    let config = table
+        .get("config")
+        .and_then(|value| value.settings(BrokerConfig::KEYS, &config_default));
+    let machine = table
+        .get("hardware")
+        .map_or_else(Profile::default, |value| machine(&value));
     Cluster {
         brokers,
         dedicated_controllers: dedicated,
         combined_controllers: if dedicated > 0 { 0 } else { combined.unwrap_or(default) },
         config: config.map_or(config_default, |(config, _)| config),
-        network: match get("network").and_then(|value| value.table()) {
+        network: match table.get("network").and_then(|value| value.table()) {
             Some(table) => network(&table, &machine.network),
             None => machine.network,
         },
@@ -317,10 +309,7 @@ fn topic(table: &Table<'_>, cluster: &Cluster) -> Option<Topic> {
         .and_then(|value| value.settings(TopicConfig::KEYS, &defaults));
     let topic = Topic {
         name: name?.to_owned(),
-        partitions: table
-            .get("partitions")
-            .map_or(Some(1), |value| value.count())
-            .unwrap_or(1),
+        partitions: table.or_default("partitions", |value| value.count()),
         replication_factor: table
             .get("replication_factor")
             .and_then(|value| value.count())
@@ -352,24 +341,21 @@ fn producer(table: &Table<'_>, all: &[Topic]) -> Option<ProducerGroup> {
         .and_then(|value| record_keys(&value))
         .unwrap_or((default_keys, KeyStrategy::Plain));
     let group = ProducerGroup {
-        count: table.get("count").and_then(|value| value.count()).unwrap_or(1),
-        record_size: table.get("record_size").and_then(|value| value.bytes()).unwrap_or(100) as u32,
+        count: table.or_default("count", |value| value.count()),
+        record_size: table.or_default("record_size", |value| value.bytes()) as u32,
         keys,
         key_strategy,
-        headers: table.get("headers").and_then(|value| value.count()).unwrap_or(0),
+        headers: table.or_default("headers", |value| value.count()),
         behind: table
             .get("timestamps")
             .and_then(|value| value.table())
             .and_then(|timestamps| timestamps.required("behind")?.duration())
             .unwrap_or_default(),
-        tombstones: table.get("tombstones").and_then(|value| value.number()).unwrap_or(0.0),
+        tombstones: table.or_default("tombstones", |value| value.number()),
         backpressure: table
             .get("backpressure")
             .and_then(|value| workers::backpressure(&value)),
-        start: table
-            .get("start")
-            .and_then(|value| value.duration())
-            .unwrap_or_default(),
+        start: table.or_default("start", |value| value.duration()),
         stop: table.get("stop").and_then(|value| value.duration()),
         config: config.unwrap_or_default(),
         name: name?.to_owned(),
@@ -418,16 +404,16 @@ fn record_keys(value: &Value<'_>) -> Option<(Keys, KeyStrategy)> {
     let distribution = table.required("distribution")?.word()?;
     let strategy = workers::key_strategy(&table);
     table.refuse_keys_of_others("distribution", distribution);
-    let number = |name: &str, default| table.get(name).map_or(Some(default), |value| value.number());
+    let number = |name: &str| table.read(name, |value| value.number());
     let keys = match distribution {
         "uniform" => Keys::Uniform { count: count? },
         "zipf" => Keys::Zipf {
             count: count?,
-            exponent: number("exponent", 1.0)?,
+            exponent: number("exponent")?,
         },
         _ => Keys::Hot {
             count: count?,
-            share: number("share", 0.5)?,
+            share: number("share")?,
         },
     };
     Some((keys, strategy))
@@ -441,15 +427,9 @@ fn consumer(table: &Table<'_>) -> Option<ConsumerGroup> {
         .get("config")
         .and_then(|value| value.settings(ConsumerConfig::KEYS, &default));
     let group = ConsumerGroup {
-        count: table.get("count").and_then(|value| value.count()).unwrap_or(1),
-        processing: table
-            .get("processing")
-            .and_then(|value| value.duration())
-            .unwrap_or_default(),
-        start: table
-            .get("start")
-            .and_then(|value| value.duration())
-            .unwrap_or_default(),
+        count: table.or_default("count", |value| value.count()),
+        processing: table.or_default("processing", |value| value.duration()),
+        start: table.or_default("start", |value| value.duration()),
         schedule: schedule::schedule(table, topic.unwrap_or_default()),
         config: config.map_or(default, |(config, _)| config),
         name: name?.to_owned(),

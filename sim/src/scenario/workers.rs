@@ -1,7 +1,5 @@
 //! Reads workers and services, and what producers do about keys and lag.
 
-use core::time::Duration;
-
 use broker_core::config::{ConsumerConfig, ProducerConfig};
 use broker_core::topic_pattern::TopicPattern;
 
@@ -12,8 +10,8 @@ use crate::toml_file::settings::{self, consumer_defaults};
 /// Reads one `[[workers]]` of a scenario with these topics.
 pub fn worker(table: &Table<'_>, existing: &[Topic]) -> Option<WorkerGroup> {
     let text = |name: &str| table.get(name).and_then(|value| value.text()).map(str::to_owned);
-    let duration = |name: &str| table.get(name).and_then(|value| value.duration());
-    let chance = |name: &str| table.get(name).map_or(Some(0.0), |value| value.number());
+    let duration = |name: &str| table.or_default(name, |value| value.duration());
+    let chance = |name: &str| table.read(name, |value| value.number());
     let name = table.required("name").and_then(|value| value.text());
     let pattern = table.get("pattern");
     let topics = match &pattern {
@@ -27,19 +25,19 @@ pub fn worker(table: &Table<'_>, existing: &[Topic]) -> Option<WorkerGroup> {
     let commit = commit(table);
     let (failure, poison) = (chance("failure"), chance("poison"));
     let group = WorkerGroup {
-        count: table.get("count").and_then(|value| value.count()).unwrap_or(1),
+        count: table.or_default("count", |value| value.count()),
         group: text("group").or(name.map(str::to_owned)).unwrap_or_default(),
         topics: topics?,
         pattern: text("pattern"),
         program: program?,
         commit: commit?,
-        processing: duration("processing").unwrap_or_default(),
+        processing: duration("processing"),
         failure: failure?,
         poison: poison?,
         service: text("service"),
-        start: duration("start").unwrap_or_default(),
-        stagger: duration("stagger").unwrap_or_default(),
-        stop: duration("stop"),
+        start: duration("start"),
+        stagger: duration("stagger"),
+        stop: table.get("stop").and_then(|value| value.duration()),
         consumer: consumer(table),
         producer: producer(table),
         name: name?.to_owned(),
@@ -70,14 +68,11 @@ fn matching(table: &Table<'_>, pattern: &Value<'_>, existing: &[Topic]) -> Optio
 }
 
 fn program(table: &Table<'_>) -> Option<WorkerProgram> {
-    let name = table.get("program").map_or(Some("plain"), |value| value.word())?;
+    let name = table.read("program", |value| value.word())?;
     table.refuse_keys_of_others("program", name);
     let text = |name: &str| table.required(name).and_then(|value| value.text()).map(str::to_owned);
-    let backoff = || {
-        let backoff = table.get("backoff").and_then(|value| value.duration());
-        backoff.unwrap_or(Duration::from_secs(1))
-    };
-    let attempts = |least| table.get("attempts").map_or(Some(5), |value| value.count_from(least));
+    let backoff = || table.or_default("backoff", |value| value.duration());
+    let attempts = |least| table.read("attempts", |value| value.count_from(least));
     let program = match name {
         "plain" => WorkerProgram::Plain,
         "retry-topic" => {
@@ -87,7 +82,7 @@ fn program(table: &Table<'_>) -> Option<WorkerProgram> {
                 backoff: backoff(),
                 retry_topic: retry?,
                 dead_letter_topic: dead?,
-                copy_first: table.get("copy_first").map_or(Some(true), |value| value.boolean())?,
+                copy_first: table.read("copy_first", |value| value.boolean())?,
             }
         }
         "blocking-retry" => WorkerProgram::BlockingRetry {
@@ -99,7 +94,7 @@ fn program(table: &Table<'_>) -> Option<WorkerProgram> {
             },
         },
         "batch" => WorkerProgram::Batch {
-            size: table.get("batch_size").map_or(Some(100), |value| value.count())?,
+            size: table.read("batch_size", |value| value.count())?,
         },
         _ => WorkerProgram::Aggregator {
             output_topic: text("output_topic")?,
@@ -109,16 +104,15 @@ fn program(table: &Table<'_>) -> Option<WorkerProgram> {
 }
 
 fn commit(table: &Table<'_>) -> Option<CommitMode> {
-    let name = table.get("commit").map_or(Some("after"), |value| value.word())?;
+    let name = table.read("commit", |value| value.word())?;
     table.refuse_keys_of_others("commit", name);
-    let tasks = table.get("tasks");
     let mode = match name {
         "before" => CommitMode::Before,
         "after" => CommitMode::After,
         "async" => CommitMode::Async,
         "auto" => CommitMode::Auto,
         "async-pool" => CommitMode::AsyncPool {
-            tasks: tasks.map_or(Some(8), |value| value.count())?,
+            tasks: table.read("tasks", |value| value.count())?,
         },
         _ => CommitMode::None,
     };
@@ -146,13 +140,13 @@ fn producer(table: &Table<'_>) -> ProducerConfig {
 
 /// Reads one `[[services]]`.
 pub fn service(table: &Table<'_>) -> Option<Service> {
-    let chance = |name: &str| table.get(name).map_or(Some(0.0), |value| value.number());
+    let chance = |name: &str| table.read(name, |value| value.number());
     let name = table.required("name").and_then(|value| value.text());
     let (failure, ambiguous) = (chance("failure"), chance("ambiguous"));
-    let latency = table.get("latency").and_then(|value| value.duration());
+    let latency = table.or_default("latency", |value| value.duration());
     Some(Service {
         name: name?.to_owned(),
-        latency: latency.unwrap_or(Duration::from_millis(10)),
+        latency,
         failure: failure?,
         ambiguous: ambiguous?,
     })

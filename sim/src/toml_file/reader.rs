@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use toml::de::{DeTable, DeValue};
 
 use super::error::Problem;
-use super::keys::{Rule, Section, Type};
+use super::keys::{self, Key, Rule, Section, Type};
 use crate::nearest::nearest;
 
 /// Where each key of a file stands, by its path: `topics.0.config`.
@@ -137,6 +137,42 @@ impl<'a> Table<'a> {
             path,
             span: value.span(),
         })
+    }
+
+    /// Reads the value of `name`, or its key's default if the file gives none. `None` after a mistake.
+    pub fn read<T>(&self, name: &str, read: impl Fn(Value<'_>) -> Option<T>) -> Option<T> {
+        match self.get(name) {
+            Some(value) => read(value),
+            None => Some(self.default_of(name, read)),
+        }
+    }
+
+    /// As [`Table::read`], but the default also stands in after a mistake.
+    pub fn or_default<T>(&self, name: &str, read: impl Fn(Value<'_>) -> Option<T>) -> T {
+        self.get(name)
+            .and_then(&read)
+            .unwrap_or_else(|| self.default_of(name, read))
+    }
+
+    fn default_of<T>(&self, name: &str, read: impl Fn(Value<'_>) -> Option<T>) -> T {
+        let Some(&Key {
+            takes,
+            default: keys::Default::Value(text),
+            ..
+        }) = self.section.key(name)
+        else {
+            panic!("`{name}` in section `{}` has no default value", self.section.name)
+        };
+        let parsed = DeValue::parse(text).expect("a default is TOML");
+        let notes = Notes::default();
+        let value = Value {
+            notes: &notes,
+            value: parsed.get_ref(),
+            takes,
+            path: join(&self.path, name),
+            span: self.span(),
+        };
+        read(value).expect("a default is of its key's type")
     }
 
     /// The value of `name`, which must be given.
