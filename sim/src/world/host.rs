@@ -171,3 +171,27 @@ impl Host {
         self.shared.swap(station);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicBool, Ordering};
+
+    use super::*;
+
+    /// [`Host::run_programs`] depends on this, and madsim does not promise it.
+    #[test]
+    fn a_timer_rings_late_by_the_rounding_once_no_task_is_ready() {
+        block_on(0, async {
+            let time = TimeHandle::current();
+            let mut timer = Box::pin(madsim::time::sleep(PATIENCE));
+            let has_run = Arc::new(AtomicBool::new(false));
+            let of_task = Arc::clone(&has_run);
+            let _task = madsim::task::spawn(async move { of_task.store(true, Ordering::Relaxed) });
+            let deadline = time.now_instant() + STEP * 2;
+            timer.as_mut().reset(deadline);
+            timer.await;
+            assert!(has_run.load(Ordering::Relaxed));
+            assert_eq!(time.now_instant(), deadline + ROUNDING);
+        });
+    }
+}
