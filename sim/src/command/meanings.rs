@@ -11,7 +11,7 @@ use crate::sweep::Came;
 use crate::toml_file::draws::EXAMPLES as EXAMPLES_OF_DRAWS;
 use crate::units::EXAMPLES as EXAMPLES_OF_UNITS;
 
-/// The names that mean something here, besides words of verdicts and quantities.
+/// The names that mean something here, besides words of verdicts, quantities and the glossary.
 pub const NAMES: [&str; 15] = [
     "draw",
     "draws",
@@ -28,6 +28,34 @@ pub const NAMES: [&str; 15] = [
     "unit",
     "units",
     "schema",
+];
+
+/// Trial's own terms, as in the README.
+pub const GLOSSARY: [(&str, &str); 5] = [
+    (
+        "contract",
+        "what Kafka promises under a scenario's settings; an anomaly that it permits, such as a lost write at \
+         acks=1, is allowed, any other is a violation",
+    ),
+    (
+        "heal",
+        "the moment after a scenario's `duration` when faults end and nodes come back; the cluster then has the \
+         time `settle` to recover",
+    ),
+    (
+        "probe",
+        "a built-in producer that writes to every partition after the heal, to see that each takes records again; \
+         programs do not get its records",
+    ),
+    (
+        "signature",
+        "a failure's check and kind, without the details of its trial; failures with the same signature are \
+         reported together",
+    ),
+    (
+        "digest",
+        "a hash of all events of a trial; the same scenario and seed give the same digest on every machine",
+    ),
 ];
 
 /// What is said of `name`; nothing if it is none of ours.
@@ -57,6 +85,9 @@ pub fn of(name: &str) -> Vec<String> {
         let title = "draws: values that each seed draws anew; a combination that is impossible is drawn again, and the files of \
                      a trial have its scenario with all values fixed";
         texts.push(columns(title, &EXAMPLES_OF_DRAWS));
+    }
+    if let Some((term, meaning)) = GLOSSARY.iter().find(|(term, _)| *term == name) {
+        texts.push(format!("{term} (term)\n  It means: {meaning}.\n"));
     }
     if name == "schema" {
         texts.push(SCHEMA.to_owned());

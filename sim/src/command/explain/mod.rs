@@ -71,7 +71,8 @@ fn unknown(name: &str) -> String {
         .chain(quirks)
         .chain(keys)
         .chain(settings)
-        .chain(shipped);
+        .chain(shipped)
+        .chain(meanings::GLOSSARY.map(|(term, _)| term));
     match nearest(name, names).filter(|_| !name.is_empty()) {
         Some(near) => format!("did you mean `{near}`?"),
         None => "`trial list` lists checks, quirks, faults and scenarios; `trial explain scenario` the keys of a scenario file"

@@ -409,7 +409,7 @@ fn every_other_name_is_explained() {
     let quantities = Quantity::ALL
         .iter()
         .map(|(_, name, _, _, _, meaning)| (*name, *meaning));
-    for (name, meaning) in words.chain(quantities).chain(TARGETS) {
+    for (name, meaning) in words.chain(quantities).chain(TARGETS).chain(meanings::GLOSSARY) {
         assert!(said(name).contains(meaning), "{name}");
     }
     for api in APIS {
