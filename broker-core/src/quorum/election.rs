@@ -15,6 +15,10 @@ use crate::types::{LeaderEpoch, NodeId, Offset};
 impl Quorum {
     /// Takes note of an epoch, and of its leader if the news has it. A higher epoch ends whatever this node was.
     pub(super) fn observe(&mut self, ctx: &mut Context<'_>, epoch: LeaderEpoch, leader: Option<NodeId>) {
+        // Nobody could stand after it.
+        if epoch == LeaderEpoch(i32::MAX) {
+            return;
+        }
         // News that this node itself leads are of an earlier run of it: it cannot follow itself.
         let leader = leader.filter(|leader| *leader != self.id && self.voters.contains(leader));
         let election = match epoch > self.election.epoch {

@@ -94,7 +94,7 @@ impl Quorum {
     fn append_fetched(&mut self, ctx: &mut Context<'_>, body: &FetchPartitionResponse) {
         for batch in &body.records {
             let is_next = batch.base_offset() == self.log.log_end_offset();
-            let is_of_leader = batch.leader_epoch() <= self.election.epoch;
+            let is_of_leader = (0..=self.election.epoch.0).contains(&batch.leader_epoch().0);
             if !is_next || !is_of_leader || self.log.append_as_follower(ctx, batch).is_err() {
                 break;
             }
