@@ -78,7 +78,8 @@ impl ProducerIds {
         if self.in_flight.take_if(|(sent, ..)| *sent == id).is_none() {
             return;
         }
-        if body.error.is_ok() {
+        let is_possible = body.start.0 >= 0 && body.start.0.checked_add(i64::from(body.len)).is_some();
+        if body.error.is_ok() && is_possible {
             self.next = body.start;
             self.left = body.len;
             self.serve(ctx);
