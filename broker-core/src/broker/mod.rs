@@ -531,8 +531,10 @@ impl Running {
     /// the controller.
     fn follow_up(&mut self, ctx: &mut Context<'_>) -> Result<(), HaltReason> {
         while let Some(fact) = self.quorum.next_fact() {
-            if let QuorumFact::Committed { entries, end } = &fact {
-                self.apply(ctx, entries, *end);
+            match &fact {
+                QuorumFact::Committed { entries, end } => self.apply(ctx, entries, *end)?,
+                QuorumFact::Unreadable { offset } => return Err(corrupt_metadata(*offset, "unreadable records")),
+                QuorumFact::BecameLeader { .. } | QuorumFact::LostLeadership => {}
             }
             if let Some(controller) = &mut self.controller {
                 controller.on_quorum(ctx, &mut self.quorum, &self.image, &fact);
@@ -550,21 +552,23 @@ impl Running {
     }
 
     /// Replays committed records into the image and hands their effects to the partitions.
-    fn apply(&mut self, ctx: &mut Context<'_>, entries: &[(Offset, Bytes)], end: Offset) {
+    fn apply(&mut self, ctx: &mut Context<'_>, entries: &[(Offset, Bytes)], end: Offset) -> Result<(), HaltReason> {
         let mut changed = Vec::new();
         for (offset, value) in entries {
-            let record = MetadataRecord::decode(value).expect("the quorum holds only what a controller encoded");
+            let record = MetadataRecord::decode(value).map_err(|why| corrupt_metadata(*offset, &why))?;
             if record == MetadataRecord::NoOp {
                 continue;
             }
-            self.image.replay(*offset, &record);
+            self.image
+                .replay(*offset, &record)
+                .map_err(|why| corrupt_metadata(*offset, why))?;
             metadata::learn(ctx, &record);
             metadata::trace(ctx, &self.image, *offset, &record);
             changed.push(record);
         }
         self.applied = end;
         if changed.is_empty() {
-            return;
+            return Ok(());
         }
         ctx.out.trace(Event::MetadataApplied(trace::MetadataApplied {
             end,
@@ -573,6 +577,7 @@ impl Running {
         if let Some(broker) = &mut self.broker {
             broker.take_metadata(ctx, &self.image, &changed);
         }
+        Ok(())
     }
 }
 
@@ -695,6 +700,11 @@ impl BrokerRole {
         };
         self.replicas.apply(ctx, partition, &topic.config, state);
     }
+}
+
+/// A committed record cannot be skipped: the node would go on with another image than the others.
+fn corrupt_metadata(offset: Offset, why: &str) -> HaltReason {
+    HaltReason::CorruptState(alloc::format!("the metadata log at offset {offset} ({why})"))
 }
 
 /// Whether a record gives the cluster a topic or a topic a partition, or takes a topic away.

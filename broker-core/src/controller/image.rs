@@ -91,9 +91,9 @@ impl PartitionImage {
 impl ClusterImage {
     /// Applies the record at `offset`.
     ///
-    /// # Panics
-    /// When the record does not fit the state: metadata is applied in the order of the log, without gaps.
-    pub fn replay(&mut self, offset: Offset, record: &MetadataRecord) {
+    /// # Errors
+    /// Why the record does not fit the state, which is unchanged then.
+    pub fn replay(&mut self, offset: Offset, record: &MetadataRecord) -> Result<(), &'static str> {
         match record {
             MetadataRecord::RegisterBroker {
                 broker,
@@ -101,7 +101,9 @@ impl ClusterImage {
                 broker_epoch,
                 listeners,
             } => {
-                assert_eq!(broker_epoch.0, offset.0, "a registration is named by its offset");
+                if broker_epoch.0 != offset.0 {
+                    return Err("a registration whose epoch is not its offset");
+                }
                 let former = self.brokers.get(broker);
                 let registered = BrokerImage {
                     broker_epoch: *broker_epoch,
@@ -117,8 +119,10 @@ impl ClusterImage {
                 broker_epoch,
                 fenced,
             } => {
-                let registered = self.brokers.get_mut(broker).expect("a broker registers first");
-                assert_eq!(registered.broker_epoch, *broker_epoch, "broker {broker} at {offset}");
+                let registered = self.brokers.get_mut(broker).ok_or("an unknown broker")?;
+                if registered.broker_epoch != *broker_epoch {
+                    return Err("a change of another registration");
+                }
                 registered.fenced = *fenced;
             }
             MetadataRecord::Topic { name, id, config } => {
@@ -139,8 +143,13 @@ impl ClusterImage {
                 partition_epoch,
             } => {
                 let topic = self.topics.get_mut(&partition.topic);
-                let topic = topic.expect("a topic comes before its partitions");
-                let index = usize::try_from(partition.partition.0).expect("partitions count from 0");
+                let topic = topic.ok_or("an unknown topic")?;
+                let index = usize::try_from(partition.partition.0).ok();
+                let index = index.filter(|index| *index <= topic.partitions.len());
+                let index = index.ok_or("a partition out of sequence")?;
+                if !isr.iter().chain(leader).all(|member| replicas.contains(member)) {
+                    return Err("a leader or ISR member that is no replica");
+                }
                 let before = topic.partitions.get(index);
                 let state = PartitionImage {
                     replicas: replicas.clone(),
@@ -159,11 +168,11 @@ impl ClusterImage {
             MetadataRecord::ProducerIds { next_producer_id } => self.next_producer_id = *next_producer_id,
             MetadataRecord::NoOp => {}
             MetadataRecord::RemoveTopic { id } => {
-                let topic = self.topics.remove(id).expect("a topic is deleted once");
+                let topic = self.topics.remove(id).ok_or("an unknown topic")?;
                 self.topic_ids.remove(&topic.name);
             }
             MetadataRecord::DirectoryReplaced { broker, directory } => {
-                let registered = self.brokers.get_mut(broker).expect("a broker registers first");
+                let registered = self.brokers.get_mut(broker).ok_or("an unknown broker")?;
                 registered.directory = *directory;
                 for topic in self.topics.values_mut() {
                     for partition in &mut topic.partitions {
@@ -172,6 +181,7 @@ impl ClusterImage {
                 }
             }
         }
+        Ok(())
     }
 
     /// A partition's state.

@@ -107,7 +107,7 @@ impl Controller {
     ) {
         match fact {
             QuorumFact::BecameLeader { .. } => self.state = State::Waiting(Vec::new()),
-            QuorumFact::LostLeadership => self.refuse_all(ctx),
+            QuorumFact::Unreadable { .. } | QuorumFact::LostLeadership => self.refuse_all(ctx),
             QuorumFact::Committed { end, .. } => match &mut self.state {
                 State::Inactive => {}
                 State::Waiting(requests) => {
@@ -269,7 +269,9 @@ impl Active {
         let values: Vec<Bytes> = records.iter().map(MetadataRecord::encode).collect();
         let offsets = quorum.append(ctx, &values)?;
         for (offset, record) in offsets.into_iter().zip(records) {
-            self.image.replay(offset, record);
+            self.image
+                .replay(offset, record)
+                .expect("a decision fits the image that it was made on");
             self.follow_sessions(ctx.now, record);
         }
         self.last_append = ctx.now;

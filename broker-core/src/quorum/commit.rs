@@ -47,10 +47,9 @@ impl Quorum {
             let limit = self.high_watermark;
             let read = self.log.read(self.delivered, limit, MAX_DELIVERY_BYTES);
             match read.expect("committed entries stay in the log") {
-                Read::Batches(batches) => {
-                    assert!(!batches.is_empty(), "below the high watermark there are whole batches");
-                    self.deliver_committed(&batches);
-                }
+                // A leader has named a high watermark inside a batch, which waits until all of it is committed.
+                Read::Batches(batches) if batches.is_empty() => break,
+                Read::Batches(batches) => self.deliver_committed(&batches),
                 Read::OnDisk(read) => {
                     let op = ctx.out.disk(read.op());
                     self.reads.insert(op, (read, PendingRead::Delivery));
@@ -63,7 +62,11 @@ impl Quorum {
         let mut entries = Vec::new();
         for batch in batches.iter().filter(|batch| !batch.is_control()) {
             for record in batch.records() {
-                let record = record.expect("a batch whose CRC is right is well-formed");
+                let Ok(record) = record else {
+                    let offset = batch.base_offset();
+                    self.facts.push_back(QuorumFact::Unreadable { offset });
+                    break;
+                };
                 if let Some(value) = record.value {
                     entries.push((record.offset, value));
                 }

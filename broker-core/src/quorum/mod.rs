@@ -93,6 +93,11 @@ pub enum QuorumFact {
         /// Everything below is committed and has been reported.
         end: Offset,
     },
+    /// A committed batch has the right CRC, but its records cannot be read. The node must halt: later facts lack them.
+    Unreadable {
+        /// Where the batch begins.
+        offset: Offset,
+    },
 }
 
 /// This node does not lead.

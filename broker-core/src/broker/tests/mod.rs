@@ -1,6 +1,7 @@
 //! Whole nodes without a world: three of them, a client that asks, and a disk each.
 
 mod any_request;
+mod corrupt_metadata;
 mod groups;
 mod inbound;
 mod isolation;
@@ -13,6 +14,7 @@ mod roles;
 mod shutdown;
 mod topics;
 
+use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -66,7 +68,13 @@ struct Cluster {
     accepted: SortedSet<(u32, u64, ConnectionId)>,
     /// What nodes stated about groups and their logs.
     events: Vec<(u32, Event)>,
+    forger: Option<Forger>,
+    /// Why nodes have halted over forged answers.
+    halts: Vec<HaltReason>,
 }
+
+/// Sees each request of a node, and may answer it in the place of the peer.
+type Forger = Box<dyn FnMut(&Request) -> Option<Response>>;
 
 #[derive(Default)]
 struct Node {
@@ -116,6 +124,8 @@ impl Cluster {
             requests: 0,
             accepted: SortedSet::new(),
             events: Vec::new(),
+            forger: None,
+            halts: Vec::new(),
         };
         for id in BROKERS {
             cluster.nodes.insert(id, Node::default());
@@ -241,6 +251,10 @@ impl Cluster {
         };
         match output {
             Output::Request { connection, id, body } => {
+                if let Some(body) = self.forger.as_mut().and_then(|forge| forge(&body)) {
+                    let run = Some(node.run);
+                    return self.post(from, run, Input::Response { connection, id, body });
+                }
                 let Some(endpoint) = node.peers.endpoint(connection) else {
                     let reason = CloseReason::Refused;
                     let run = Some(node.run);
@@ -283,6 +297,10 @@ impl Cluster {
             Output::Halt {
                 reason: HaltReason::Stopped | HaltReason::LogDirOffline(_),
             } => self.kill(from),
+            Output::Halt { reason } if self.forger.is_some() => {
+                self.halts.push(reason);
+                self.kill(from);
+            }
             Output::Halt { reason } => panic!("node {from}: {reason:?}"),
             Output::Open { .. } | Output::Close { .. } => {}
         }

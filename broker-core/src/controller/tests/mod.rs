@@ -128,7 +128,7 @@ impl Cell {
             if let QuorumFact::Committed { entries, .. } = &fact {
                 let records = entries.iter().map(|(offset, value)| {
                     let record = MetadataRecord::decode(value).expect("the controller's own");
-                    self.committed.replay(*offset, &record);
+                    self.committed.replay(*offset, &record).unwrap();
                     record
                 });
                 self.decisions.push(records.collect());

@@ -440,6 +440,7 @@ impl Cluster {
             let node = self.nodes.get_mut(&id).expect("a node");
             match fact {
                 QuorumFact::BecameLeader { epoch } => node.leaderships.push(Some(epoch)),
+                QuorumFact::Unreadable { offset } => panic!("{id} cannot read {offset}"),
                 QuorumFact::LostLeadership => node.leaderships.push(None),
                 QuorumFact::Committed { entries, end } => self.rules.on_committed(id, &entries, end),
             }
