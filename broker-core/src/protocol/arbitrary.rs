@@ -586,6 +586,54 @@ impl Arbitrary<'_> {
                 }
                 .into()
             }
+            Request::Vote(_) => VoteResponse {
+                error: self.error(),
+                epoch: self.epoch(),
+                leader: self.some(Self::node),
+                granted: self.bool(),
+                pre_vote: self.bool(),
+            }
+            .into(),
+            Request::BeginQuorumEpoch(_) => BeginQuorumEpochResponse {
+                error: self.error(),
+                epoch: self.epoch(),
+                leader: self.some(Self::node),
+            }
+            .into(),
+            Request::BrokerRegistration(_) => BrokerRegistrationResponse {
+                error: self.error(),
+                broker_epoch: BrokerEpoch(self.number()),
+            }
+            .into(),
+            Request::BrokerHeartbeat(_) => BrokerHeartbeatResponse {
+                error: self.error(),
+                is_caught_up: self.bool(),
+                is_fenced: self.bool(),
+                should_shut_down: self.bool(),
+            }
+            .into(),
+            Request::AllocateProducerIds(_) => AllocateProducerIdsResponse {
+                error: self.error(),
+                start: ProducerId(self.number()),
+                len: self.one_of(&[0, 1, 1_000, u32::MAX]),
+            }
+            .into(),
+            Request::AlterPartition(body) => {
+                let asked: Vec<TopicPartition> = body.partitions.iter().map(|proposal| proposal.partition).collect();
+                let partitions = self.about(&asked, |draw, partition| AlterPartitionResult {
+                    partition,
+                    error: draw.error(),
+                    leader: draw.some(Self::node),
+                    leader_epoch: draw.epoch(),
+                    isr: draw.list(Self::node),
+                    partition_epoch: PartitionEpoch(draw.small()),
+                });
+                AlterPartitionResponse {
+                    error: self.error(),
+                    partitions,
+                }
+                .into()
+            }
             other => other.error_response(self.error()),
         }
     }

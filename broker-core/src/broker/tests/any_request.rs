@@ -1,4 +1,4 @@
-//! Any requests in any order: no node panics or halts of them, and each is answered.
+//! Any requests in any order: no node panics or halts of them, and each is answered. Any responses: no node panics.
 
 use proptest::prelude::*;
 
@@ -160,8 +160,39 @@ fn play(roles: [Roles; 3], seed: u64, whose: Whose, acts: Vec<Act>) -> Result<()
     Ok(())
 }
 
+/// Forges some of the answers that nodes get, while clients ask anything and nodes restart.
+fn forge(roles: [Roles; 3], seed: u64) {
+    let (mut cluster, topics) = cluster(roles, seed);
+    let (mut random, known) = (Random::new(seed, "responses"), topics.clone());
+    cluster.forger = Some(Box::new(move |request| {
+        let other = random
+            .chance(0.05)
+            .then(|| Arbitrary(&mut random, &known).request(true));
+        let about = other.as_ref().unwrap_or(request);
+        random
+            .chance(0.3)
+            .then(|| Arbitrary(&mut random, &known).response(about))
+    }));
+    let mut random = Random::new(seed, "requests");
+    for connection in 100..160 {
+        let node = BROKERS[random.below(3) as usize];
+        if random.chance(0.05) {
+            cluster.kill(node);
+            cluster.start(node);
+        }
+        cluster.send_over(connection, node, Arbitrary(&mut random, &topics).request(false));
+        cluster.pass(SECOND);
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 8, failure_persistence: None, ..ProptestConfig::default() })]
+
+    #[test]
+    fn any_responses(seed in any::<u64>()) {
+        forge([Roles::Combined; 3], seed);
+        forge(DEDICATED, seed);
+    }
 
     #[test]
     fn clients_of_nodes_that_are_everything(seed in any::<u64>(), acts in proptest::collection::vec(act(), 1..80)) {
