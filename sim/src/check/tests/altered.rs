@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use broker_core::config::{AutoOffsetReset, ConsumerConfig, ProducerConfig};
 use broker_core::protocol::{Acks, ErrorCode, Request, Response};
-use broker_core::trace::Event;
-use broker_core::types::{NodeId, Offset};
+use broker_core::trace::{Event, GroupState};
+use broker_core::types::{NodeId, Offset, TopicPartition};
+use bytes::Bytes;
 
 use crate::check::{Checks, Finish};
 use crate::history::{At, Entry, Link, Observer, Traffic, What};
@@ -94,6 +95,8 @@ pub(super) enum Altered {
     Responses(fn(&mut Response)),
     /// Each such answer is given a thousand times.
     Repeated(fn(&Response) -> bool),
+    /// The last byte of each segment is missing.
+    Disks,
 }
 
 /// What is altered, the check that finds it, and words of its finding.
@@ -209,6 +212,27 @@ pub(super) const BROKEN: &[(Altered, Check, &str)] = &[
 
 /// The same of the trial with faults.
 const BROKEN_UNDER_FAULTS: &[(Altered, Check, &str)] = &[
+    (Altered::Disks, Check::D2, "as its disk has it"),
+    (
+        Altered::Facts(|seen| {
+            if let Event::GroupChanged(fact) = seen
+                && fact.state == GroupState::CompletingRebalance
+            {
+                fact.epoch.0 += 1;
+            }
+        }),
+        Check::G2,
+        "rise by rule",
+    ),
+    (
+        Altered::Requests(|seen| {
+            if let Request::SyncGroup(sync) = seen {
+                sync.generation.0 -= 1;
+            }
+        }),
+        Check::G3,
+        "in another generation",
+    ),
     (
         Altered::Scenario("2001", "9000"),
         Check::SettingNotKept,
@@ -367,6 +391,16 @@ impl Observer for Between {
         }
     }
 
+    fn segments(&mut self, node: NodeId, segments: &[(TopicPartition, Offset, Bytes)]) {
+        let mut segments = segments.to_vec();
+        if let Altered::Disks = self.0 {
+            segments
+                .iter_mut()
+                .for_each(|(.., bytes)| bytes.truncate(bytes.len().saturating_sub(1)));
+        }
+        self.1.segments(node, &segments);
+    }
+
     fn look(&mut self, at: At, awaited: &[NodeId], hindered: &[NodeId]) {
         self.1.look(at, awaited, hindered);
     }
@@ -434,4 +468,47 @@ fn each_alteration_is_found_by_its_check() {
         (!is_found).then(|| format!("{words}: {instead:?}"))
     });
     assert_eq!(missed.collect::<Vec<_>>(), [""; 0]);
+}
+
+#[test]
+fn a_fault_excuses_only_the_nodes_that_it_is_about() {
+    for (target, is_found) in [
+        ("client checkout/1", true),
+        ("client billing/1 and client billing/2", false),
+    ] {
+        let text = format!(
+            "settle = \"1s\"\n{SCENARIO}[[faults]]\nat = \"1s\"\nclock = {{ target = \"{target}\", jump = \"1s\" }}"
+        );
+        let findings = findings(&text, Altered::Missing(|what| matches!(what, What::Polled(_))));
+        assert_eq!(findings.violations(Check::StalledConsumer) > 0, is_found, "{target}");
+    }
+}
+
+#[test]
+fn a_duplicate_needs_a_retry() {
+    let text = SCENARIO.replace(
+        "\"linger.ms\" = 300",
+        "\"enable.idempotence\" = false, \"request.timeout.ms\" = 1000",
+    ) + "[[faults]]\nat = \"5s\"\nfor = \"3s\"\nhold = { from = \"all\", to = \"client checkout/1\", api = \"Produce\", response = true }";
+    let without_retries = Altered::Facts(|seen| {
+        if let Event::BatchSent(fact) = seen {
+            fact.attempt = 1;
+        }
+    });
+    assert!(findings(&text, Altered::Nothing).is_clean());
+    assert!(findings(&text, without_retries).violations(Check::Duplicate) > 0);
+}
+
+#[test]
+fn wakes_without_an_output_need_a_short_period() {
+    for (period, spins) in [(1, 0), (100, 1)] {
+        let text = SCENARIO.replace(
+            "[cluster.config]",
+            &format!("[cluster.config]\n\"log.flush.scheduler.interval.ms\" = {period}"),
+        );
+        let scenario = parse("altered", "altered.toml", &text).expect("it is valid").scenario;
+        let mut checks = Checks::new(&scenario, &world::names(&scenario));
+        checks.spins(At::default(), NodeId(1), 300);
+        assert_eq!(checks.findings.violations(Check::L11), spins);
+    }
 }
