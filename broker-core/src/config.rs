@@ -176,7 +176,8 @@ config! {
         fetch_max_bytes: u32 = 57_671_680, "fetch.max.bytes";
         /// How many fetch sessions a broker remembers; readers beyond name all their partitions in each fetch.
         max_incremental_fetch_session_cache_slots: u32 = 1_000, "max.incremental.fetch.session.cache.slots";
-        /// How many bytes of the newest batches of each partition stay in memory; older ones are read from the disk.
+        /// How many bytes of the newest batches of each partition stay in memory; older ones are read from the disk. The metadata log has
+        /// twice as many. Below 256 KiB a log also knows the places of fewer batches.
         log_tail_cache_bytes: u64 = 4_194_304, "log.tail.cache.bytes";
         /// How many partitions the topic of groups and their offsets gets.
         offsets_topic_num_partitions: u32 = 50, "offsets.topic.num.partitions";

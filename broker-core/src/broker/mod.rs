@@ -224,7 +224,7 @@ struct BrokerRole {
 
 impl Running {
     fn start(ctx: &mut Context<'_>, identity: &Identity, disk: Disk, early: Vec<Input>) -> Result<Running, HaltReason> {
-        let log = recover_metadata_log(ctx, identity.quirks, disk.metadata_segments);
+        let log = recover_metadata_log(ctx, identity, disk.metadata_segments);
         let voters = identity.voters.clone();
         let quorum = Quorum::new(
             ctx,
@@ -724,11 +724,11 @@ fn refuse(ctx: &mut Context<'_>, reply_to: ReplyTo, request: &Request) {
     }
 }
 
-fn recover_metadata_log(ctx: &mut Context<'_>, quirks: Quirks, segments: Vec<(Offset, Bytes)>) -> Log {
+fn recover_metadata_log(ctx: &mut Context<'_>, identity: &Identity, segments: Vec<(Offset, Bytes)>) -> Log {
     let config = LogConfig {
         // Every voter answers for what it has acknowledged, so each append is flushed before it counts.
-        flush_messages: if quirks.quorum_ack_before_fsync { 2 } else { 1 },
-        tail_cache_bytes: 8 << 20,
+        flush_messages: if identity.quirks.quorum_ack_before_fsync { 2 } else { 1 },
+        tail_cache_bytes: identity.config.log_tail_cache_bytes.saturating_mul(2),
         ..LogConfig::PLAIN
     };
     if segments.is_empty() {

@@ -24,9 +24,15 @@ impl Ratio {
     }
 }
 
+impl From<Ratio> for f64 {
+    fn from(ratio: Ratio) -> f64 {
+        f64::from(ratio.0) / f64::from(WHOLE)
+    }
+}
+
 impl Serialize for Ratio {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_f64(f64::from(self.0) / f64::from(WHOLE))
+        serializer.serialize_f64((*self).into())
     }
 }
 

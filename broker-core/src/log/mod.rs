@@ -144,7 +144,8 @@ impl LogConfig {
             flush_ms: topic.flush_ms,
             tail_cache_bytes,
             has_indexes: true,
-            max_batches: MAX_BATCHES,
+            // A broker with little memory for records has little for their places.
+            max_batches: (tail_cache_bytes / 64).clamp(4, MAX_BATCHES as u64) as usize,
             quirks,
         }
     }

@@ -72,10 +72,13 @@ impl Partition {
 
     /// L10: a pass leaves one record of each key, and no tombstone whose time is over.
     fn check_left(&mut self, scene: &mut Scene<'_>, slot: usize, batch: &RecordBatch) {
-        let (end, keys) = &mut self.replicas[slot].pass;
+        let replica = &mut self.replicas[slot];
+        let (end, keys) = &mut replica.pass;
         if core::mem::replace(end, batch.next_offset()) != batch.base_offset() {
             keys.clear();
+            replica.pass_bytes = 0;
         }
+        replica.pass_bytes += batch.size();
         let began = SimTime(scene.at.time.0.saturating_sub(PASSES.as_nanos() as u64));
         let is_due = batch
             .delete_horizon()
@@ -136,8 +139,44 @@ impl Partition {
     /// The cleaner has gone over a log.
     pub fn log_cleaned(&mut self, scene: &mut Scene<'_>, fact: &LogCleaned) {
         let slot = self.speaker(scene);
+        self.check_ratio(scene, slot, fact.end);
         self.replicas[slot].mirror.cleaned_end = fact.end;
         self.replicas[slot].pass.1.clear();
+    }
+
+    /// A pass up to `end` needs enough that is new since the one before, or something that has waited for too long.
+    fn check_ratio(&mut self, scene: &mut Scene<'_>, slot: usize, end: Offset) {
+        let replica = &mut self.replicas[slot];
+        let (before, clean) = core::mem::replace(
+            &mut replica.last_pass,
+            (scene.at.time, core::mem::take(&mut replica.pass_bytes)),
+        );
+        let log = &replica.mirror;
+        let Some(new) = log
+            .batches()
+            .get(count_below(log.batches(), log.cleaned_end)..count_below(log.batches(), end))
+        else {
+            return;
+        };
+        let dirty: u64 = new.iter().map(|batch| u64::from(batch.size)).sum();
+        let is_as_left = replica.lowered < before && log.start == Offset::ZERO;
+        let oldest = wall(scene.at.time)
+            .0
+            .saturating_sub_unsigned(self.promise.max_compaction_lag_ms / 2);
+        let may_wait = !scene.nodes.had_wrong_clocks()
+            && new
+                .iter()
+                .all(|batch| batch.timestamp.0 > oldest.saturating_add(CLOCKS));
+        // What a follower copies may have grown by the time that its tombstones were given.
+        if is_as_left && may_wait && (dirty as f64) < 0.8 * self.promise.min_dirty_ratio * (clean + dirty) as f64 {
+            let name = scene.name();
+            scene.setting_not_kept("min.cleanable.dirty.ratio", || {
+                format!(
+                    "{name} cleaned {} for {dirty} new bytes behind {clean} clean ones",
+                    self.label
+                )
+            });
+        }
     }
 
     /// L10: the cleaner comes to every log, if nothing disturbs it.
@@ -239,7 +278,21 @@ impl Partition {
         let left = plain.iter().flat_map(RecordBatch::views).map_while(Result::ok);
         let mut left = left.skip_while(|record| record.offset < start).peekable();
         let end = batch.next_offset().min(self.ledger.end());
-        let mut found = None;
+        let newest = plain
+            .iter()
+            .flat_map(RecordBatch::views)
+            .map_while(Result::ok)
+            .map(|record| record.timestamp)
+            .max();
+        let mut found = newest.filter(|newest| *newest != batch.max_timestamp()).map(|_| {
+            (
+                batch.base_offset(),
+                (
+                    Check::C2,
+                    "compaction left a batch with the timestamp of a record that is gone",
+                ),
+            )
+        });
         for offset in (batch.base_offset().max(start).0..end.0).map(Offset) {
             let Some(committed) = self.ledger.at(offset).copied().filter(|committed| committed.visible) else {
                 continue;

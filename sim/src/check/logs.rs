@@ -10,6 +10,7 @@ use broker_core::types::{LeaderEpoch, NodeId, Offset, PartitionEpoch};
 use super::format;
 use super::mirror::span;
 use super::model::{LeaderAppend, Loss, Partition, Replica, Scene};
+use super::retention::{CLOCKS, wall};
 use super::storage::{self, Recovery};
 use super::witness::Noted;
 use crate::history::SimTime;
@@ -202,6 +203,13 @@ impl Partition {
             (ReplicaRole::Leader, _) if promise.timestamps.is_some_and(|of| of != batch.timestamp_type()) => {
                 "message.timestamp.type"
             }
+            (ReplicaRole::Leader, _)
+                if time.0 > 0
+                    && time.0.saturating_add_unsigned(promise.oldest_ms) < wall(scene.at.time).0 - CLOCKS
+                    && !scene.nodes.had_wrong_clocks() =>
+            {
+                "message.timestamp.before.max.ms"
+            }
             _ if !may_roll => return,
             (_, Some((bytes, Some(_)))) if bytes + batch.size() > promise.segment_bytes => "segment.bytes",
             (_, Some((_, Some(first))))
@@ -255,6 +263,7 @@ impl Partition {
     pub fn truncated(&mut self, scene: &mut Scene<'_>, fact: &Truncated) {
         let (to, epoch, cause) = (fact.to, fact.leader_epoch, fact.cause);
         let slot = self.speaker(scene);
+        let is_needless = cause == TruncationCause::OutOfRange && self.could_keep(scene, slot, to);
         let node = scene.name();
         let replica = &mut self.replicas[slot];
         let from = replica.mirror.end();
@@ -281,6 +290,8 @@ impl Partition {
             "a log was cut without a leader's answer"
         } else if to > from && to > self.deleted_below {
             "a log began anew behind records that nobody has deleted"
+        } else if is_needless {
+            "a log began anew although it has records of its leader"
         } else if stay < held && !self.is_giving_up() && self.is_in_sync(slot) {
             "an in-sync replica cut committed records"
         } else if self.replicas[slot].mirror.end() != to {
@@ -298,6 +309,24 @@ impl Partition {
         if self.is_in_sync(slot) {
             self.check_holds_all(scene, slot);
         }
+    }
+
+    /// Whether a follower that is cut to `to` gives up all that it has, and its leader has the first of that, too.
+    fn could_keep(&self, scene: &Scene<'_>, slot: usize, to: Offset) -> bool {
+        let (own, epoch) = (&self.replicas[slot].mirror, self.replicas[slot].epoch);
+        let leader = self
+            .leaders
+            .get(&epoch)
+            .filter(|leader| self.is_live(**leader, scene.nodes))
+            .map(|leader| &self.replicas[*leader]);
+        leader
+            .filter(|leader| leader.epoch == epoch && to <= own.start)
+            .is_some_and(|leader| {
+                let shared = &own.batches()[..own.common(leader.mirror.batches())];
+                shared
+                    .last()
+                    .is_some_and(|last| last.next > own.start.max(leader.mirror.start))
+            })
     }
 
     /// Part of the log is durable.

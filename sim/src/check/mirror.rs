@@ -400,6 +400,16 @@ impl Mirror {
         self.uncut.last().is_some_and(|last| last.to >= self.flushed)
     }
 
+    /// Whether its last segment has grown beyond so many bytes, and stays open for a cut that is not durable.
+    pub fn is_overgrown(&self, most: u64) -> bool {
+        let active = &self.batches[count_below(&self.batches, self.segments.last().copied().unwrap_or(self.start))..];
+        let behind_cut = |cut: &Uncut| active.iter().filter(|batch| batch.base >= cut.to).count();
+        self.has_unsynced_cut()
+            && self.uncut.last().map(behind_cut) > Some(1)
+            && !self.is_cleaned
+            && active.iter().map(|batch| u64::from(batch.size)).sum::<u64>() > most
+    }
+
     fn forget_durable_cuts(&mut self) {
         if !self.has_unsynced_cut() {
             self.uncut.clear();

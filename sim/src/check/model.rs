@@ -185,6 +185,10 @@ pub(super) struct Replica {
     pub active: Option<(u64, Option<Timestamp>)>,
     /// How far the cleaner's pass has come, and the hashes of the keys that it has left.
     pub pass: (Offset, BTreeSet<u64>),
+    /// The bytes that this pass has left.
+    pub pass_bytes: u64,
+    /// When the last pass ended, and what it left.
+    pub last_pass: (SimTime, u64),
 }
 
 /// What a leader knows.
@@ -355,6 +359,8 @@ impl Partition {
             has_new_folder: false,
             active: Some((0, None)),
             pass: Default::default(),
+            pass_bytes: 0,
+            last_pass: Default::default(),
         });
         self.replicas.len() - 1
     }

@@ -28,6 +28,10 @@ pub(super) struct Promise {
     pub min_compaction_lag_ms: u64,
     /// `max.compaction.lag.ms`.
     pub max_compaction_lag_ms: u64,
+    /// `min.cleanable.dirty.ratio`.
+    pub min_dirty_ratio: f64,
+    /// `message.timestamp.before.max.ms`.
+    pub oldest_ms: u64,
     /// Whatever is committed and not written to any more may be compacted at once.
     pub cleans_at_once: bool,
     /// `compression.type`, unless producers choose the codec.
@@ -58,6 +62,8 @@ impl Promise {
             delete_retention_ms: 0,
             min_compaction_lag_ms: 0,
             max_compaction_lag_ms: NEVER,
+            min_dirty_ratio: 0.0,
+            oldest_ms: NEVER,
             cleans_at_once: false,
             codec: None,
             max_batch_bytes: NEVER,
@@ -84,6 +90,8 @@ impl Promise {
             delete_retention_ms: topic.delete_retention_ms,
             min_compaction_lag_ms: topic.min_compaction_lag_ms,
             max_compaction_lag_ms: topic.max_compaction_lag_ms,
+            min_dirty_ratio: topic.min_cleanable_dirty_ratio.into(),
+            oldest_ms: topic.message_timestamp_before_max_ms,
             codec: topic.compression_type.codec(),
             max_batch_bytes: topic.max_message_bytes.into(),
             segment_bytes: topic.segment_bytes,

@@ -120,7 +120,7 @@ impl Checks {
             Stall::PreferredLeader(_) => (Check::SettingNotKept, "auto.leader.rebalance.enable"),
             Stall::Follower(..) => (Check::L4, "a follower does not copy what its leader has"),
             Stall::OutOfSync(..) => (Check::L4, "a replica that has caught up stays out of the ISR"),
-            Stall::Unflushed(..) => (Check::SettingNotKept, "flush.messages or flush.ms"),
+            Stall::Unflushed(..) => (Check::SettingNotKept, "flush.messages, flush.ms or segment.bytes"),
             Stall::Image(..) => (Check::L3, "a node does not follow the metadata log"),
             Stall::Send(_) => (
                 Check::StalledProducer,
@@ -259,7 +259,11 @@ impl Look<'_, '_> {
             let unflushed = u64::try_from(log.end().0 - log.flushed.max(log.start).0).unwrap_or(0);
             let flush = match unflushed {
                 0 => None,
-                _ if unflushed >= partition.promise.flush_messages => Some(Duration::ZERO),
+                _ if unflushed >= partition.promise.flush_messages
+                    || log.is_overgrown(partition.promise.segment_bytes) =>
+                {
+                    Some(Duration::ZERO)
+                }
                 _ => partition.promise.flushes_within,
             };
             if let Some(within) = flush.filter(|_| partition.is_live(slot, self.scene.nodes) && self.is_free(node)) {

@@ -224,8 +224,24 @@ fn flaw(assignor: &str, shares: &[Share]) -> Option<&'static str> {
                 .iter()
                 .any(|had| all.contains(had) && !share.gets.contains(had))
     };
-    (is_sticky && are_alike && shares.iter().any(swaps))
-        .then_some("a sticky assignor took a partition from a member and gave it another")
+    // With other subscriptions a member may trade one topic for another, but two members never a partition of the same.
+    let passes = |from: &Share, to: &Share, topic: &TopicName| {
+        from.had.iter().any(|had| had.0 == *topic && to.gets.contains(had))
+    };
+    let exchanges = |one: &Share| {
+        shares.iter().any(|other| {
+            other.member != one.member
+                && one
+                    .topics
+                    .iter()
+                    .any(|topic| passes(one, other, topic) && passes(other, one, topic))
+        })
+    };
+    (is_sticky
+        && shares
+            .iter()
+            .any(|share| swaps(share) && (are_alike || exchanges(share))))
+    .then_some("a sticky assignor took a partition from a member and gave it another")
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@
 
 use core::time::Duration;
 
+use broker_core::config::MigrationPolicy;
 use broker_core::protocol::ErrorCode;
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::{
@@ -252,6 +253,20 @@ format!("group {} was {was:?} in epoch {earlier} with {had} members, and is {sta
     }
     if members.state.is_none_or(|(_, before, _)| before != epoch) {
         members.epoch_since = scene.at.time;
+    }
+    let is_downgraded = state == GroupState::PreparingRebalance && !members.is_classic && members.count() > Some(0);
+    if is_downgraded
+        && matches!(
+            model.config.group_consumer_migration_policy,
+            MigrationPolicy::Upgrade | MigrationPolicy::Disabled
+        )
+    {
+        scene.setting_not_kept("group.consumer.migration.policy", || {
+            format!(
+                "group {} went back to the classic protocol with members in it",
+                group.id
+            )
+        });
     }
     let starts_over = matches!(members.last, None | Some(GroupState::Empty | GroupState::Dead));
     let before = members.state.map(|(_, epoch, _)| epoch);

@@ -143,6 +143,14 @@ impl Groups {
             Response::JoinGroup(answer) => (answer.member.as_ref(), answer.error),
             Response::SyncGroup(answer) => (member, answer.error),
             Response::Heartbeat(answer) => (member, answer.error),
+            Response::OffsetCommit(answer)
+                if answer.partitions.iter().all(|(_, error)| error.is_ok())
+                    && self.named(&id.0).is_some_and(|place| {
+                        self.list[place].members.generation_since(coordinator, sent).is_some()
+                    }) =>
+            {
+                (member, ErrorCode::None)
+            }
             Response::ConsumerGroupHeartbeat(answer) if answer.member_epoch >= GroupEpoch::ZERO => {
                 (member, answer.error)
             }

@@ -39,6 +39,8 @@ pub(in crate::check) struct Consumer {
     pub heartbeat_due: Option<SimTime>,
     /// The last that it said to its coordinator was that it leaves.
     is_leaving: bool,
+    /// A heartbeat was taken while it owned partitions, and it has had no reason since to think that it is no member.
+    is_member: bool,
     pub commits: Commits,
     /// What its program owns, by what it has been notified of.
     owned: SortedSet<TopicPartition>,
@@ -87,6 +89,7 @@ impl Libraries {
                 config: Arc::clone(config),
                 heartbeat_due: None,
                 is_leaving: false,
+                is_member: false,
                 commits: Commits::default(),
                 owned: SortedSet::new(),
             },
@@ -163,6 +166,10 @@ impl Libraries {
             Response::LeaveGroup(_) | Response::JoinGroup(_) => None,
             _ if response.errors().is_empty() => return,
             _ => None,
+        };
+        consumer.is_member = match interval {
+            Some(_) => !consumer.is_leaving && !consumer.owned.is_empty(),
+            None => consumer.is_member && response.errors().into_iter().all(ErrorCode::is_retriable),
         };
         consumer.heartbeat_due = interval
             .filter(|_| !consumer.is_leaving)
@@ -289,9 +296,10 @@ impl Libraries {
 
     /// overlapping-owners: a program hears that a partition has come and that it has gone, in turns.
     pub fn notified(&mut self, scene: &mut Scene<'_>, model: &Model, rebalance: &Rebalance) {
-        let Some(Consumer { owned, .. }) = self.consumers.get_mut(&scene.node) else {
+        let Some(Consumer { owned, is_member, .. }) = self.consumers.get_mut(&scene.node) else {
             return;
         };
+        *is_member &= !matches!(rebalance, Rebalance::Lost(_));
         let wrong = match rebalance {
             Rebalance::Assigned(partitions) => partitions.iter().filter(|of| !owned.insert(**of)).min(),
             Rebalance::Revoked(partitions) | Rebalance::Lost(partitions) => {
@@ -323,7 +331,8 @@ impl Libraries {
     /// `commit` is when one was sent that has no answer yet.
     pub(super) fn closed(&mut self, scene: &mut Scene<'_>, took: Duration, commit: Option<SimTime>) {
         let consumer = self.consumers.get(&scene.node);
-        let stays = consumer.is_some_and(|of| of.heartbeat_due.is_some() && of.config.group_instance_id.is_none());
+        let stays = consumer
+            .is_some_and(|of| (of.heartbeat_due.is_some() || of.is_member) && of.config.group_instance_id.is_none());
         let has_time = consumer.is_some_and(|of| {
             commit.is_some_and(|sent| sent >= of.commits.since)
                 && scene.is_before(of.commits.since, millis(of.config.default_api_timeout_ms))
@@ -359,6 +368,7 @@ impl Consumer {
                 Request::ConsumerGroupHeartbeat(body) => body.member_epoch < GroupEpoch::ZERO,
                 _ => matches!(request, Request::LeaveGroup(_)),
             };
+            self.is_member &= !self.is_leaving && !matches!(request, Request::JoinGroup(_));
         }
         let poll_interval = || millis(config.max_poll_interval_ms);
         let instance = match request {

@@ -31,6 +31,8 @@ pub(super) struct Connection {
 
     /// Who is passed over by the answers to its fetches.
     pub turns: Turns,
+    /// The session of its last fetch, and the number of that in it.
+    pub session: (i32, i32),
     /// When its client last sent or got anything.
     pub used: SimTime,
     /// The same of its server, unless that has not yet, or knows that the connection is gone.
@@ -82,6 +84,7 @@ impl Connections {
             is_open: true,
 
             turns: Turns::default(),
+            session: (0, 0),
             used: scene.at.time,
             served: None,
             opening: Some(scene.at.time),

@@ -3,12 +3,14 @@
 use core::time::Duration;
 
 use broker_core::config::millis;
-use broker_core::protocol::{AlterPartitionRequest, AlterPartitionResponse, BrokerHeartbeatRequest, Request, Response};
+use broker_core::protocol::{
+    AlterPartitionRequest, AlterPartitionResponse, BrokerHeartbeatRequest, BrokerHeartbeatResponse, Request, Response,
+};
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::BrokerChanged;
 use broker_core::types::{BrokerEpoch, NodeId};
 
-use crate::check::model::{Model, Scene};
+use crate::check::model::{Model, Registration, Scene};
 use crate::history::{Link, SimTime};
 use crate::verdict::Check;
 
@@ -28,6 +30,10 @@ pub(in crate::check) struct Heartbeats {
     started: SortedSet<BrokerEpoch>,
     /// When each broker last sent proposals for ISRs.
     proposed: SortedMap<NodeId, SimTime>,
+    /// When each broker last sent a heartbeat.
+    spoke: SortedMap<NodeId, SimTime>,
+    /// The registrations that were not let go at once, and when they had asked.
+    handing_over: SortedMap<BrokerEpoch, (NodeId, SimTime)>,
 }
 
 impl Heartbeats {
@@ -38,6 +44,7 @@ impl Heartbeats {
                 format!("{broker} asked for a controlled shutdown")
             });
         }
+        self.spoke.insert(heartbeat.broker, scene.at.time);
         let known = self
             .known
             .entry(heartbeat.broker)
@@ -155,6 +162,48 @@ impl Heartbeats {
                 request.api_key()
             )
         });
+    }
+
+    /// A broker that has handed leaderships over is let go only when all others have said that they know of that (KIP-631). The
+    /// controller has led since `leads_since`, and answers a heartbeat that was sent at `sent`.
+    pub fn check_leave(
+        &mut self,
+        scene: &mut Scene<'_>,
+        model: &Model,
+        (controller, leads_since): (NodeId, SimTime),
+        sent: SimTime,
+        (asked, answer): (&BrokerHeartbeatRequest, &BrokerHeartbeatResponse),
+    ) {
+        if asked.want_shut_down && answer.error.is_ok() && !answer.should_shut_down {
+            self.handing_over
+                .entry(asked.broker_epoch)
+                .or_insert((controller, sent));
+        }
+        let Some(&(first, since)) = self
+            .handing_over
+            .get(&asked.broker_epoch)
+            .filter(|_| answer.should_shut_down)
+        else {
+            return;
+        };
+        let is_unaware = |(other, known): &(&NodeId, &Registration)| {
+            !known.fenced
+                && known.changed.time < since
+                && !self.is_leaving(known.epoch)
+                && self.spoke.get(other).is_some_and(|spoke| *spoke < since)
+        };
+        if first == controller
+            && leads_since < since
+            && scene.is_before(since, millis(model.config.broker_session_timeout_ms))
+            && let Some((other, _)) = model.brokers.iter().find(is_unaware)
+        {
+            let (broker, other) = (scene.name(), scene.nodes.named(*other));
+            scene.finds(
+                Check::L3,
+                "a broker was let go before the others knew its successors",
+                || format!("{broker} handed its partitions over at {since}, and {other} has sent no heartbeat since"),
+            );
+        }
     }
 
     /// The controller has committed this, and is the first to say so. A broker has its session from its last heartbeat.

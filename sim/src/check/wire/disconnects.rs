@@ -5,6 +5,7 @@ use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::NodeId;
 
 use super::connections::Connection;
+use super::voters::LATE;
 use crate::check::model::Scene;
 use crate::history::{Link, SimTime};
 use crate::verdict::Check;
@@ -55,6 +56,29 @@ impl Disconnects {
         let Link { client, server, .. } = connection.link;
         let (count, last) = self.failures.entry((client, connection.life, server)).or_default();
         (*count, *last) = (if connection.opening.is_some() { *count + 1 } else { 0 }, now);
+    }
+
+    /// Only after a failure does a producer give the next connection more time (KIP-601).
+    pub(super) fn check_set_up(&self, scene: &mut Scene<'_>, config: &ProducerConfig, connection: &Connection) {
+        let Link { client, server, .. } = connection.link;
+        let is_first = || {
+            self.failures
+                .get(&(client, connection.life, server))
+                .is_none_or(|(count, _)| *count == 0)
+        };
+        if let Some(since) = connection.opening
+            && is_first()
+            && scene.is_overdue(
+                client,
+                since,
+                millis(config.socket_connection_setup_timeout_ms) * 6 / 5 + LATE,
+            )
+        {
+            let (client, server) = (scene.nodes.named(client), scene.nodes.named(server));
+            scene.setting_not_kept("socket.connection.setup.timeout.ms", || {
+                format!("{client} has tried to connect to {server} since {since}")
+            });
+        }
     }
 
     /// A producer, which has one connection to each broker, opens one. After each failure it waits twice as long, less a fifth by

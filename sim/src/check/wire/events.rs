@@ -2,12 +2,14 @@
 
 use broker_core::protocol::{Acks, ErrorCode};
 use broker_core::trace::{BatchCompleted, Event};
+use broker_core::types::TopicPartition;
 
 use super::Wire;
 use crate::check::model::{Model, Scene};
 use crate::check::quorum::Quorum;
 use crate::check::sends::Sends;
 use crate::history::{ConsumerFailure, What};
+use crate::verdict::Check;
 
 impl Wire {
     /// A node states a fact, which the other checks have yet to see.
@@ -27,6 +29,14 @@ impl Wire {
                 self.voters.role_ends(scene, &model.config, quorum, fact);
                 self.lifecycles.knows(scene, fact.leader);
             }
+            Event::Appended(fact) if fact.partition == TopicPartition::CLUSTER_METADATA => {
+                self.voters.appended = scene.at.time
+            }
+            Event::TopicCreated(fact) if fact.topic.to_string().starts_with('-') => scene.finds(
+                Check::WrongAnswer,
+                "a topic got an id that command lines take for an option",
+                || format!("{} has the id {}", fact.name, fact.topic),
+            ),
             Event::MetadataApplied(fact) => self.applied.note(scene, fact.end, fact.digest),
             Event::PartitionsAssigned(fact) => self.positions.assigned(scene, &fact.partitions),
             Event::PartitionsRevoked(_) | Event::PartitionsLost(_) => {

@@ -144,7 +144,17 @@ impl Wire {
         connection.asked(scene.at.time, id, request);
         self.libraries.asked(scene, connection, request);
         match request {
-            Request::Produce(_) | Request::Fetch(_) => {}
+            Request::Produce(_) => {}
+            Request::Fetch(fetch) => {
+                let (session, epoch) = (fetch.metadata.session_id, fetch.metadata.epoch);
+                let before = core::mem::replace(&mut connection.session, (session, epoch));
+                if session == before.0 && epoch > 0 && before.1 > 0 && epoch - 1 != before.1 {
+                    let client = scene.name();
+                    scene.finds(Check::WrongAnswer, "the fetches of a session are not counted", || {
+                        format!("{client} sent fetch {epoch} of a session after fetch {}", before.1)
+                    });
+                }
+            }
             Request::BrokerRegistration(_) => self.lifecycles.sent(scene, &model.config),
             Request::BrokerHeartbeat(heartbeat) => {
                 self.lifecycles.sent(scene, &model.config);
@@ -188,6 +198,17 @@ impl Wire {
                 self.fetches.answered(scene, link, exchange.turn, fetch, answer)
             }
             (Asked::Other(request), _) => {
+                if let (Request::BrokerHeartbeat(asked), Response::BrokerHeartbeat(answer), Some(voter)) =
+                    (&**request, response, quorum.nodes.get(&link.server))
+                {
+                    self.heartbeats.check_leave(
+                        scene,
+                        model,
+                        (link.server, voter.since),
+                        exchange.sent,
+                        (asked, answer),
+                    );
+                }
                 admin::check(scene, model, link, exchange.sent, request, response);
                 self.heartbeats
                     .answered(scene, model, link, exchange.sent, request, response);
@@ -258,6 +279,9 @@ impl Wire {
         self.spinning.look(scene, model, quorum, &self.libraries);
         for connection in self.connections.open_ones() {
             self.libraries.check_timeout(scene, connection);
+            if let Some(config) = self.libraries.producers.get(&connection.link.client) {
+                self.disconnects.check_set_up(scene, config, connection);
+            }
             parked::check(scene, model, quorum, &self.connections, connection);
         }
         self.heartbeats.check_proposals(scene, model);

@@ -14,6 +14,8 @@ use crate::verdict::Check;
 
 /// Any answer may wait so long, for a disk or a processor.
 const MOMENT: Duration = Duration::from_millis(600);
+/// A broker waits so long for a block of producer ids.
+const ALLOCATION: Duration = Duration::from_secs(5);
 
 /// Looks at the request whose turn it is on a connection; if there is none, at how long the server has kept it open.
 pub(super) fn check(scene: &mut Scene<'_>, model: &Model, quorum: &Quorum, all: &Connections, connection: &Connection) {
@@ -71,7 +73,7 @@ pub(super) fn check(scene: &mut Scene<'_>, model: &Model, quorum: &Quorum, all: 
         (A::CreateTopics | A::DeleteTopics | A::CreatePartitions, _) if is_controller || all.awaits(server, api) => {
             return;
         }
-        (A::InitProducerId, _) if all.awaits(server, A::AllocateProducerIds) => return,
+        (A::InitProducerId, _) if all.awaits(server, A::AllocateProducerIds) => ALLOCATION,
         _ => Duration::ZERO,
     };
     if is_over(exchange.turn, may_wait) {

@@ -29,6 +29,8 @@ pub(in crate::check) struct Voters {
     resignations: SortedMap<NodeId, (SimTime, bool)>,
     /// When each node was last asked for its vote.
     canvassed: SortedMap<NodeId, SimTime>,
+    /// When a node last appended to the metadata log.
+    pub appended: SimTime,
 }
 
 impl Voters {
@@ -109,6 +111,24 @@ impl Voters {
     }
 
     pub(super) fn look(&self, scene: &mut Scene<'_>, config: &BrokerConfig, quorum: &Quorum) {
+        let since = quorum
+            .nodes
+            .values()
+            .map(|voter| voter.since)
+            .fold(self.appended, SimTime::max);
+        let interval = millis(config.metadata_max_idle_interval_ms);
+        let idle = scene
+            .nodes
+            .calm_for(scene.at.time)
+            .map(|calm| calm.min(scene.at.time.since(since)));
+        if !interval.is_zero()
+            && idle > Some(interval * 2 + quorum.electorate.check_quorum * 2)
+            && quorum.works(scene.nodes, &[])
+        {
+            scene.setting_not_kept("metadata.max.idle.interval.ms", || {
+                format!("the metadata log has not grown since {since}")
+            });
+        }
         for (node, voter) in &quorum.nodes {
             self.check(scene, config, quorum, *node, voter);
         }
