@@ -51,6 +51,12 @@ impl Log {
         }
     }
 
+    /// Whether a follower may say that it has all up to its end.
+    #[must_use]
+    pub fn is_ackable(&self) -> bool {
+        self.ackable_end() == self.log_end_offset() && self.starting_over.is_none()
+    }
+
     /// Takes a disk answer about one of its files (not the data of a read).
     pub fn on_disk(&mut self, ctx: &mut Context<'_>, op: OpId, result: &Result<DiskReply, DiskError>) -> DiskProgress {
         if self.is_offline() {
@@ -64,6 +70,9 @@ impl Log {
                 error,
             }));
             return DiskProgress::Failed(error);
+        }
+        if self.starting_over.take_if(|awaited| *awaited == op).is_some() {
+            return DiskProgress::Flushed;
         }
         if self.on_beginning_durable(ctx, op) || self.on_replaced(ctx, op) || self.on_indexed(op) {
             return DiskProgress::Nothing;

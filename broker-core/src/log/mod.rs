@@ -183,6 +183,8 @@ pub struct Log {
     epoch_before_start: Option<LeaderEpoch>,
     /// Where it was last cut, unless a sync of the file that was cut has succeeded since.
     unsynced_cut: Option<Offset>,
+    /// It has begun anew, and a power loss would bring the old log back until this is done.
+    starting_over: Option<OpId>,
     producers: ProducerStates,
     /// What the deleted segments left behind.
     beginning: Beginning,
@@ -313,6 +315,7 @@ impl Log {
             cuts: 0,
             epoch_before_start: None,
             unsynced_cut: None,
+            starting_over: None,
             offline: false,
         }
     }

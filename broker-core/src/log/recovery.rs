@@ -194,6 +194,13 @@ impl Log {
         // What a file says of the start is a hint.
         let log = &mut recovered.log;
         log.start = start.clamp(first, log.log_end_offset());
+        if log.start < start {
+            // It would count again once the log has grown, and hide records that nobody has deleted.
+            recovered.repairs.push(DiskOp::Replace {
+                file: FileName::LogBeginning { partition },
+                bytes: log.beginning.encode(log.start),
+            });
+        }
         log.epoch_before_start = log.beginning.epoch;
         log.forget_epochs_before_start();
         // Any file may have been cut, here or by the process before; but then its index is gone.

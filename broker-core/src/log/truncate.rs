@@ -46,6 +46,9 @@ impl Log {
             partition: self.partition,
             log: self.state(),
         }));
+        if self.active().forgotten.is_some() {
+            self.begin_segment(ctx, ReplicaRole::Follower);
+        }
         None
     }
 
@@ -85,7 +88,7 @@ impl Log {
         if start > Offset::ZERO {
             self.name_end(ctx);
             self.beginning.base = start;
-            self.write_beginning(ctx);
+            self.starting_over = Some(self.write_beginning(ctx)).filter(|_| self.config.flush_messages == 1);
         }
     }
 
@@ -124,9 +127,6 @@ impl Log {
         self.epochs.truncate_from_end(end);
         if had_producers {
             self.rebuild_producers();
-        }
-        if self.active().forgotten.is_some() {
-            self.begin_segment(ctx, ReplicaRole::Follower);
         }
     }
 

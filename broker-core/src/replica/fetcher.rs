@@ -130,7 +130,7 @@ impl Replicas {
                     .filter(|partition| is_wanted && !partition.log().is_offline())
                 {
                     Some(partition) => {
-                        is_flushed &= partition.log().ackable_end() == partition.log().log_end_offset();
+                        is_flushed &= partition.log().is_ackable();
                         fetcher.session.set(wanted(*id, partition, &self.config, self.quirks));
                     }
                     None => fetcher.session.forget(*id),

@@ -341,3 +341,32 @@ fn a_segment_whose_cut_is_not_durable_stays() {
     assert!(delete(&mut rig));
     assert_eq!(left(&rig), (1, 1));
 }
+
+#[test]
+fn a_start_behind_what_a_power_loss_left_does_not_come_back() {
+    let mut rig = Rig::new(LogConfig::PLAIN);
+    rig.lead(&batch(3, 1), 0).expect("it is taken");
+    rig.call(|log, ctx| log.raise_start(ctx, Offset(2), Offset(3), StartCause::Request));
+    rig.answer_all();
+    rig.disk.lose_power(|_| false);
+    rig.restart();
+    assert_eq!(rig.log.log_end_offset(), Offset(0));
+    rig.lead(&batch(3, 1), 1).expect("it is taken");
+    rig.answer_all();
+    rig.restart();
+    assert_eq!(rig.log.log_start_offset(), Offset(0));
+}
+
+#[test]
+fn a_log_that_flushes_each_batch_counts_once_its_new_start_is_durable() {
+    for (flush_messages, at_once) in [(1, false), (u64::MAX, true)] {
+        let mut rig = Rig::new(LogConfig {
+            flush_messages,
+            ..LogConfig::PLAIN
+        });
+        rig.call(|log, ctx| log.truncate_fully_and_start_at(ctx, Offset(12), LeaderEpoch(1)));
+        assert_eq!(rig.log.is_ackable(), at_once);
+        rig.answer_all();
+        assert!(rig.log.is_ackable());
+    }
+}
