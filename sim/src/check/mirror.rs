@@ -197,6 +197,13 @@ struct Uncut {
     to: Offset,
 }
 
+impl Uncut {
+    /// Whether a log that began anew, and so starts at `start`, was found with its old beginning.
+    fn is_back(&self, start: Offset, found: &LogRecovered) -> bool {
+        start >= self.to && self.start < self.to && found.log_end_offset < self.to
+    }
+}
+
 impl Mirror {
     /// An empty log whose records nobody will ask for.
     pub fn outline(life: usize) -> Mirror {
@@ -402,7 +409,10 @@ impl Mirror {
 
     /// Whether its last segment has grown beyond so many bytes, and stays open for a cut that is not durable.
     pub fn is_overgrown(&self, most: u64) -> bool {
-        let active = &self.batches[count_below(&self.batches, self.segments.last().copied().unwrap_or(self.start))..];
+        let active = &self.batches[count_below(
+            &self.batches,
+            self.segments.last().map_or(self.start, |base| self.start.max(*base)),
+        )..];
         let behind_cut = |cut: &Uncut| active.iter().filter(|batch| batch.base >= cut.to).count();
         self.has_unsynced_cut()
             && self.uncut.last().map(behind_cut) > Some(1)
@@ -437,11 +447,9 @@ impl Mirror {
             .filter(|file| file.known_bytes > 0 && file.known_end <= found.log_end_offset)
             .map(|file| file.known_end);
         let durable = indexed.fold(found.log_start_offset, Offset::max);
-        if self
-            .uncut
-            .last()
-            .is_none_or(|last| durable <= last.to.max(self.start) && fits(&self.batches, self.start))
-        {
+        if self.uncut.last().is_none_or(|last| {
+            !last.is_back(self.start, found) && durable <= last.to.max(self.start) && fits(&self.batches, self.start)
+        }) {
             return;
         }
         let Some(place) = self.uncut.iter().rposition(|uncut| fits(&uncut.batches, uncut.start)) else {

@@ -238,8 +238,13 @@ impl Partition {
             let content = replica.mirror.records(index);
             let idempotent = content.is_none_or(|content| content.producer_id().0 >= 0);
             let numbered = batch.numbered;
+            // An earlier leader may have taken it.
+            let writer = self.leaders.get(&batch.epoch).filter(|writer| **writer != slot);
             if let Some(id) = numbered.map(|numbered| numbered.producer)
-                && (self.is_unknown(slot, id, scene.at) || self.may_lack_producers(slot))
+                && [slot]
+                    .iter()
+                    .chain(writer)
+                    .any(|slot| self.is_unknown(*slot, id, scene.at) || self.may_lack_producers(*slot))
             {
                 self.ledger.numbering.forget(id);
             }

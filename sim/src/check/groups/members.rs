@@ -275,6 +275,10 @@ format!("group {} was {was:?} in epoch {earlier} with {had} members, and is {sta
         GroupState::PreparingRebalance | GroupState::CompletingRebalance => members.is_classic = true,
         // A group that changed its protocol with members in it states that it does so.
         GroupState::Assigning | GroupState::Reconciling => members.is_classic = false,
+        // Classic members join first.
+        GroupState::Stable if matches!(members.last, Some(GroupState::Empty | GroupState::Dead)) => {
+            members.is_classic = false
+        }
         GroupState::Empty | GroupState::Stable | GroupState::Dead => {}
     }
     members.empty_since = match state {

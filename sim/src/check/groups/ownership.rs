@@ -40,6 +40,11 @@ impl Owners {
         self.alive(nodes, partition).last().map(|owner| owner.node)
     }
 
+    /// The same as a member.
+    pub fn member<'a>(&'a self, nodes: &'a Nodes, partition: TopicPartition) -> Option<&'a MemberId> {
+        self.alive(nodes, partition).last().map(|owner| &owner.member)
+    }
+
     /// Each partition with the newest owner whose process runs, and since when it owns that.
     pub fn now<'a>(&'a self, nodes: &'a Nodes) -> impl Iterator<Item = (TopicPartition, NodeId, At)> + 'a {
         self.owners.keys().filter_map(|partition| {

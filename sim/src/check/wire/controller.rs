@@ -32,6 +32,8 @@ pub(in crate::check) struct Heartbeats {
     proposed: SortedMap<NodeId, SimTime>,
     /// When each broker last sent a heartbeat.
     spoke: SortedMap<NodeId, SimTime>,
+    /// When each last changed its mind about who is the controller: it reads no answers to earlier heartbeats.
+    pub turned: SortedMap<NodeId, SimTime>,
     /// The registrations that were not let go at once, and when they had asked.
     handing_over: SortedMap<BrokerEpoch, (NodeId, SimTime)>,
 }
@@ -94,8 +96,9 @@ impl Heartbeats {
     }
 
     /// A broker gets an answer.
-    pub fn returned(&mut self, scene: &Scene<'_>, response: &Response) {
-        if let Response::BrokerHeartbeat(answer) = response
+    pub fn returned(&mut self, scene: &Scene<'_>, sent: SimTime, response: &Response) {
+        if self.turned.get(&scene.node) <= Some(&sent)
+            && let Response::BrokerHeartbeat(answer) = response
             && let Some((_, is_unfenced)) = self.known.get_mut(&scene.node)
         {
             *is_unfenced |= answer.error.is_ok() && !answer.is_fenced;

@@ -27,6 +27,7 @@ impl Wire {
             }
             Event::QuorumRoleChanged(fact) => {
                 self.voters.role_ends(scene, &model.config, quorum, fact);
+                self.heartbeats.turned.insert(scene.node, scene.at.time);
                 self.lifecycles.knows(scene, fact.leader);
             }
             Event::Appended(fact) if fact.partition == TopicPartition::CLUSTER_METADATA => {

@@ -246,7 +246,7 @@ impl Wire {
             }
             (Asked::Other(request), _) if is_of_lifecycle(request.api_key()) => {
                 self.lifecycles.ended(scene, exchange.sent);
-                self.heartbeats.returned(scene, response);
+                self.heartbeats.returned(scene, exchange.sent, response);
             }
             (Asked::Other(request), _) => {
                 self.libraries.returned(scene, exchange.sent, response);
