@@ -33,6 +33,29 @@ pub(super) struct ReadingFetch {
     pub is_replica: bool,
     /// How many reads are still to come.
     pub reads: usize,
+    /// How many bytes the answer may have, and each of its partitions that is read from the disk, by its place.
+    limits: (u64, Vec<(usize, u64)>),
+}
+
+impl ReadingFetch {
+    /// Leaves out what does not fit, but for the first batch. Where an index had to be read first, sizes were not known before.
+    fn trim(&mut self) {
+        let ((most, of_each), mut bytes) = (&self.limits, 0);
+        for (place, answer) in self.response.partitions.iter_mut().enumerate() {
+            let end = of_each
+                .iter()
+                .find(|(index, _)| *index == place)
+                .map_or(*most, |(_, room)| (bytes + room).min(*most));
+            let mut fitting = 0;
+            for batch in &answer.records {
+                if bytes > 0 && bytes + batch.size() > end {
+                    break;
+                }
+                (bytes, fitting) = (bytes + batch.size(), fitting + 1);
+            }
+            answer.records.truncate(fitting);
+        }
+    }
 }
 
 /// An answer to a fetch as far as memory gives it.
@@ -43,6 +66,7 @@ struct Found {
 
 struct WantedRead {
     read: FileRead,
+    room: u64,
     index: usize,
     partition: TopicPartition,
 }
@@ -190,9 +214,16 @@ impl Replicas {
             response,
             is_replica: replica.is_some(),
             reads: found.reads.len(),
+            limits: (
+                max_bytes,
+                found.reads.iter().map(|wanted| (wanted.index, wanted.room)).collect(),
+            ),
         };
         self.readings.insert(answer, waiting);
-        for WantedRead { read, index, partition } in found.reads {
+        for WantedRead {
+            read, index, partition, ..
+        } in found.reads
+        {
             self.reads
                 .begin(ctx, partition, read, ReadFor::Answer { answer, index });
         }
@@ -216,8 +247,9 @@ impl Replicas {
         }
         reading.reads -= 1;
         if reading.reads == 0
-            && let Some(reading) = self.readings.remove(&answer)
+            && let Some(mut reading) = self.readings.remove(&answer)
         {
+            reading.trim();
             self.respond_fetch(ctx, reading.reply_to, reading.is_replica, reading.response);
         }
     }
@@ -355,6 +387,7 @@ fn find(partitions: &BTreeMap<TopicPartition, Partition>, session: &mut Session,
         found.reads.extend(read.map(|read| WantedRead {
             read,
             index: found.partitions.len(),
+            room: fetch.max_bytes.into(),
             partition: fetch.partition,
         }));
         if !has_nothing || known != Some(high) || answers_all {
@@ -434,4 +467,48 @@ fn refuse(ctx: &mut Context<'_>, reply_to: ReplyTo, error: ErrorCode) {
         partitions: Vec::new(),
     };
     ctx.out.respond(reply_to, response.into());
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::machine::{ConnectionId, RequestId};
+    use crate::protocol::BatchBuilder;
+    use crate::types::{NodeId, Timestamp, TopicId};
+
+    #[test]
+    fn what_the_disk_gave_keeps_to_the_limits_but_for_the_first_batch() {
+        let mut batch = BatchBuilder::new();
+        batch.push(Timestamp(1), None, None, &[]);
+        let batch = batch.build();
+        let two = |index| FetchPartitionResponse {
+            records: [batch.clone(), batch.clone()].into(),
+            ..FetchPartitionResponse::error(TopicPartition::new(TopicId(100), index), ErrorCode::None)
+        };
+        for (most, of_each, left) in [(4, 2, [2, 2]), (3, 2, [2, 1]), (4, 0, [1, 0])] {
+            let mut reading = ReadingFetch {
+                reply_to: ReplyTo {
+                    node: NodeId(9),
+                    connection: ConnectionId::Inbound(1),
+                    id: RequestId(1),
+                },
+                response: FetchResponse {
+                    error: ErrorCode::None,
+                    session_id: 0,
+                    partitions: [0, 1].map(two).into(),
+                },
+                is_replica: false,
+                reads: 0,
+                limits: (
+                    most * batch.size(),
+                    [0, 1].map(|place| (place, of_each * batch.size())).into(),
+                ),
+            };
+            reading.trim();
+            assert_eq!(
+                [0, 1].map(|place| reading.response.partitions[place].records.len()),
+                left
+            );
+        }
+    }
 }
