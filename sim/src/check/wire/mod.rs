@@ -282,6 +282,7 @@ impl Wire {
             if let Some(config) = self.libraries.producers.get(&connection.link.client) {
                 self.disconnects.check_set_up(scene, config, connection);
             }
+            voters::check_timeout(scene, &model.config, quorum, connection);
             parked::check(scene, model, quorum, &self.connections, connection);
         }
         self.heartbeats.check_proposals(scene, model);

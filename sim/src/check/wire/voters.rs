@@ -9,6 +9,7 @@ use broker_core::sorted::SortedMap;
 use broker_core::trace::{QuorumRole, QuorumRoleChanged};
 use broker_core::types::NodeId;
 
+use super::connections::{Asked, Connection};
 use crate::check::model::Scene;
 use crate::check::quorum::{Quorum, Voter};
 use crate::history::{Link, SimTime};
@@ -193,5 +194,28 @@ impl Voters {
         times.push(scene.at.time);
         times.sort_unstable();
         times.into_iter().rev().nth(quorum.electorate.voters / 2)
+    }
+}
+
+/// A connection is given up with a fetch of the metadata log that has no answer in time: it may be half open.
+pub(super) fn check_timeout(scene: &mut Scene<'_>, config: &BrokerConfig, quorum: &Quorum, connection: &Connection) {
+    let Link { client, server, .. } = connection.link;
+    // Nobody waits for what was asked in an earlier role.
+    if let Some(voter) = quorum.nodes.get(&client)
+        && let Some(oldest) = connection.exchanges.iter().find(|of| of.sent > voter.since)
+        && matches!(&oldest.asked, Asked::Fetch(fetch) if fetch.is_of_metadata)
+        && scene.is_overdue(
+            client,
+            oldest.sent,
+            millis(config.controller_quorum_request_timeout_ms) + LATE,
+        )
+    {
+        let (client, server) = (scene.nodes.named(client), scene.nodes.named(server));
+        scene.setting_not_kept("controller.quorum.request.timeout.ms", || {
+            format!(
+                "{client} keeps a connection to {server} that has not got on since {}",
+                oldest.sent
+            )
+        });
     }
 }
