@@ -459,6 +459,12 @@ impl Mirror {
         let shared = uncut.batches[..self.common(&uncut.batches)]
             .last()
             .map_or(Offset::ZERO, |last| last.next);
+        // A log that begins anew has its files removed, however durable they were.
+        let shared = if self.start >= uncut.to {
+            shared.min(found.log_end_offset)
+        } else {
+            shared
+        };
         self.undone = Some(shared..self.end());
         (self.batches, self.recent, self.start) = (
             uncut.batches,

@@ -49,6 +49,7 @@ impl Resends {
             return;
         }
         let batches = self.batches.entry((scene.node, fact.partition)).or_default();
+        batches.retain(|batch| batch.since >= scene.nodes.started_at(scene.node).time);
         // A number may be given again.
         let known = |batch: &&mut Resent| (batch.first, batch.attempts + 1) == (fact.base_sequence, fact.attempt);
         let Some(batch) = batches.iter_mut().find(known) else {

@@ -251,7 +251,7 @@ pub(super) fn group_changed(
         scene.violation(Check::G2, "a group's epoch did not rise by rule", &group.notes, || { let (was, earlier, had) = before;
 format!("group {} was {was:?} in epoch {earlier} with {had} members, and is {state:?} in epoch {epoch} with {count}", group.id) });
     }
-    if members.state.is_none_or(|(_, before, _)| before != epoch) {
+    if !members.is_classic || members.state.is_none_or(|(_, before, _)| before != epoch) {
         members.epoch_since = scene.at.time;
     }
     let is_downgraded = state == GroupState::PreparingRebalance && !members.is_classic && members.count() > Some(0);

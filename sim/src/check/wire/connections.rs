@@ -37,6 +37,8 @@ pub(super) struct Connection {
     pub used: SimTime,
     /// The same of its server, unless that has not yet, or knows that the connection is gone.
     pub served: Option<SimTime>,
+    /// Its server has closed it, and drops what still comes.
+    pub is_hung_up: bool,
     /// When it was opened, until a request is sent over it.
     pub opening: Option<SimTime>,
     /// The oldest first.
@@ -87,6 +89,7 @@ impl Connections {
             session: (0, 0),
             used: scene.at.time,
             served: None,
+            is_hung_up: false,
             opening: Some(scene.at.time),
             exchanges: VecDeque::new(),
             partition_bytes: 0,
@@ -162,7 +165,7 @@ impl Connection {
 
     /// The server reads a request.
     pub fn received(&mut self, now: SimTime, id: RequestId) -> Option<&Asked> {
-        self.served = Some(now);
+        self.served = (!self.is_hung_up).then_some(now);
         let exchange = self.exchanges.iter_mut().find(|exchange| exchange.id == id)?;
         (exchange.turn, exchange.is_received) = (now, true);
         Some(&exchange.asked)

@@ -114,7 +114,7 @@ impl Wire {
             Traffic::HungUp => {
                 let connection = self.connections.get(link);
                 self.disconnects.hung_up(scene, &model.config, connection);
-                connection.served = None;
+                (connection.served, connection.is_hung_up) = (None, true);
             }
             Traffic::Abandoned => self.connections.get(link).served = None,
             Traffic::Closed | Traffic::Lost => {
@@ -282,7 +282,12 @@ impl Wire {
             if let Some(config) = self.libraries.producers.get(&connection.link.client) {
                 self.disconnects.check_set_up(scene, config, connection);
             }
-            voters::check_timeout(scene, &model.config, quorum, connection);
+            voters::check_timeout(
+                scene,
+                &model.config,
+                self.heartbeats.turned.get(&connection.link.client).copied(),
+                connection,
+            );
             parked::check(scene, model, quorum, &self.connections, connection);
         }
         self.heartbeats.check_proposals(scene, model);

@@ -198,11 +198,15 @@ impl Voters {
 }
 
 /// A connection is given up with a fetch of the metadata log that has no answer in time: it may be half open.
-pub(super) fn check_timeout(scene: &mut Scene<'_>, config: &BrokerConfig, quorum: &Quorum, connection: &Connection) {
+pub(super) fn check_timeout(
+    scene: &mut Scene<'_>,
+    config: &BrokerConfig,
+    turned: Option<SimTime>,
+    connection: &Connection,
+) {
     let Link { client, server, .. } = connection.link;
-    // Nobody waits for what was asked in an earlier role.
-    if let Some(voter) = quorum.nodes.get(&client)
-        && let Some(oldest) = connection.exchanges.iter().find(|of| of.sent > voter.since)
+    // Nobody waits for what was asked before the last change of role or leader.
+    if let Some(oldest) = connection.exchanges.iter().find(|of| Some(of.sent) > turned)
         && matches!(&oldest.asked, Asked::Fetch(fetch) if fetch.is_of_metadata)
         && scene.is_overdue(
             client,
