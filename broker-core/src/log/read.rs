@@ -25,7 +25,8 @@ impl Log {
         self.read_files(from, limit, max_bytes)
     }
 
-    /// How many bytes [`Log::read`] can give, counted until there are `enough`. Limits are where batches end.
+    /// How many bytes [`Log::read`] can give, counted until there are `enough`. Limits are where batches end, unless the cleaner
+    /// has joined these.
     ///
     /// # Errors
     /// When `from` is below the start or above the end.
@@ -33,7 +34,7 @@ impl Log {
         if !self.has_to_read(from, limit)? {
             return Ok(0);
         }
-        if enough <= 1 {
+        if enough <= 1 && (!self.config.compacts || limit == self.log_end_offset()) {
             // Whatever there is, it is enough.
             return Ok(1);
         }

@@ -88,7 +88,7 @@ impl Log {
         if start > Offset::ZERO {
             self.name_end(ctx);
             self.beginning.base = start;
-            self.starting_over = Some(self.write_beginning(ctx)).filter(|_| self.config.flush_messages == 1);
+            self.starting_over = Some(self.write_beginning(ctx));
         }
     }
 
@@ -123,6 +123,11 @@ impl Log {
             self.flush_cut(ctx);
         }
 
+        if end < self.start {
+            // It started within a batch that is gone.
+            (self.start, self.epoch_before_start) = (end, None);
+            self.write_beginning(ctx);
+        }
         self.tail.cut(end);
         self.epochs.truncate_from_end(end);
         if had_producers {

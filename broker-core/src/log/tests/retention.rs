@@ -358,15 +358,32 @@ fn a_start_behind_what_a_power_loss_left_does_not_come_back() {
 }
 
 #[test]
-fn a_log_that_flushes_each_batch_counts_once_its_new_start_is_durable() {
-    for (flush_messages, at_once) in [(1, false), (u64::MAX, true)] {
-        let mut rig = Rig::new(LogConfig {
-            flush_messages,
-            ..LogConfig::PLAIN
-        });
-        rig.call(|log, ctx| log.truncate_fully_and_start_at(ctx, Offset(12), LeaderEpoch(1)));
-        assert_eq!(rig.log.is_ackable(), at_once);
-        rig.answer_all();
-        assert!(rig.log.is_ackable());
-    }
+fn a_log_that_begins_anew_goes_on_once_that_is_durable() {
+    let mut rig = Rig::new(LogConfig::PLAIN);
+    rig.call(|log, ctx| log.truncate_fully_and_start_at(ctx, Offset(12), LeaderEpoch(1)));
+    assert!(!rig.log.is_ackable());
+    rig.answer_all();
+    assert!(rig.log.is_ackable());
+}
+
+#[test]
+fn a_cut_of_the_batch_in_which_a_log_starts_takes_the_start_back() {
+    let mut rig = Rig::new(LogConfig::PLAIN);
+    rig.lead(&batch(3, 1), 0).expect("it is taken");
+    rig.call(|log, ctx| log.raise_start(ctx, Offset(1), Offset(3), StartCause::Request));
+    rig.truncate(2);
+    rig.lead(&batch(3, 1), 1).expect("it is taken");
+    rig.answer_all();
+    rig.restart();
+    assert_eq!(rig.log.log_start_offset(), Offset(0));
+}
+
+#[test]
+fn nothing_is_readable_of_a_cleaned_batch_that_is_committed_in_part() {
+    let mut rig = Rig::new(LogConfig {
+        compacts: true,
+        ..LogConfig::PLAIN
+    });
+    rig.lead(&batch(3, 1), 0).expect("it is taken");
+    assert_eq!(rig.log.readable_bytes(Offset(0), Offset(2), 1), Ok(0));
 }
