@@ -147,10 +147,9 @@ impl Partition {
     /// A pass up to `end` needs enough that is new since the one before, or something that has waited for too long.
     fn check_ratio(&mut self, scene: &mut Scene<'_>, slot: usize, end: Offset) {
         let replica = &mut self.replicas[slot];
-        let (before, clean) = core::mem::replace(
-            &mut replica.last_pass,
-            (scene.at.time, core::mem::take(&mut replica.pass_bytes)),
-        );
+        // A pass that was broken off has left bytes behind its end.
+        let left = core::mem::take(&mut replica.pass_bytes) * u64::from(replica.pass.0 == end);
+        let (before, clean) = core::mem::replace(&mut replica.last_pass, (scene.at.time, left));
         let log = &replica.mirror;
         let Some(new) = log
             .batches()

@@ -279,6 +279,9 @@ impl Partition {
         replica.pass.1.clear();
         replica.mirror.start = replica.mirror.start.min(to);
         replica.high_watermark = replica.high_watermark.min(to);
+        for (_, past) in replica.past.iter_mut().chain([&mut replica.moved]) {
+            *past = to.min(*past);
+        }
         (replica.lowered, replica.cut) = (scene.at.time, scene.at.time);
         self.notes
             .add(scene.at, scene.node, Noted::Truncated { from, to, epoch, cause });

@@ -218,7 +218,7 @@ impl Checks {
 
             partition.check_followers(scene);
             if end.settled {
-                partition.check_left_over(scene, end.logs);
+                partition.check_left_over(scene, end.logs, |scene, node| !self.wire.applied.is_behind(scene, node));
             }
         }
         let is_explained = self.judge_progress(&end);

@@ -52,7 +52,7 @@ impl Resends {
         batches.retain(|batch| batch.since >= scene.nodes.started_at(scene.node).time);
         // A number may be given again.
         let known = |batch: &&mut Resent| (batch.first, batch.attempts + 1) == (fact.base_sequence, fact.attempt);
-        let Some(batch) = batches.iter_mut().find(known) else {
+        let Some(batch) = batches.iter_mut().rfind(known) else {
             batches.push(Resent {
                 first: fact.base_sequence,
                 attempts: fact.attempt,

@@ -130,12 +130,18 @@ impl Partition {
     }
 
     /// L10: the logs of a deleted topic go, also from brokers that were away.
-    pub fn check_left_over(&self, scene: &mut Scene<'_>, logs: &SortedSet<(NodeId, TopicPartition)>) {
+    pub fn check_left_over(
+        &self,
+        scene: &mut Scene<'_>,
+        logs: &SortedSet<(NodeId, TopicPartition)>,
+        knows: impl Fn(&Scene<'_>, NodeId) -> bool,
+    ) {
         if self.deleted.is_none() {
             return;
         }
         let brokers = self.replicas.iter().map(|replica| replica.node);
-        let mut left = brokers.filter(|node| scene.nodes.is_awake(*node) && logs.contains(&(*node, self.id)));
+        let mut left = brokers
+            .filter(|node| scene.nodes.is_awake(*node) && knows(scene, *node) && logs.contains(&(*node, self.id)));
         let Some(node) = left.next() else { return };
         let shape = "the log of a deleted topic stays on a disk";
         scene.violation(Check::L10, shape, &self.notes, || {

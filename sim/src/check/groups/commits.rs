@@ -297,7 +297,11 @@ pub(super) fn expired(
     partition: TopicPartition,
     retention: Duration,
 ) {
-    let taken = group.positions.taken.get(&partition).and_then(|taken| taken.last());
+    let taken = group.positions.taken.get(&partition).and_then(|taken| {
+        taken
+            .iter()
+            .rfind(|taken| taken.position.is_some() && has(model, scene.node, taken))
+    });
     let log = taken.map_or((partition, Offset::ZERO), |taken| taken.log);
     let unused = group.members.unused_since();
     let since = taken.map(|taken| unused.map_or(taken.at, |unused| unused.max(taken.at)));

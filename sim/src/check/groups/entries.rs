@@ -84,9 +84,11 @@ impl Groups {
             let words = format!("a commit of {} was not taken ({error:?}): {positions}", scene.name());
             let partitions: Vec<TopicPartition> = offsets.iter().map(|(partition, _)| *partition).collect();
             group.note(scene, OfGroup::Refused, &partitions, words);
-            // A deleted topic is no reason against the positions in others.
+            // A deleted topic is no reason against the positions in others. Of a new one the coordinator may not know yet.
             if *error == ErrorCode::UnknownTopicOrPartition {
-                let others = offsets.iter().filter(|(partition, _)| !model.is_deleted(*partition));
+                let others = offsets.iter().filter(|(partition, _)| {
+                    !model.is_deleted(*partition) && group.positions.last(*partition).is_some()
+                });
                 let others: Vec<(TopicPartition, Offset)> = others.copied().collect();
                 commits::check_acked(scene, model, group, &others);
             }

@@ -159,6 +159,7 @@ impl Groups {
         let (Some(member), place) = (member, self.place(id)) else {
             return;
         };
+        let had_begun = self.list[place].members.generation_since(coordinator, sent).is_some();
         let member = self.list[place].sessions.0.entry(member.clone()).or_default();
         match request {
             Request::JoinGroup(join) => (member.timeout, member.is_synced) = (join.session_timeout, false),
@@ -168,7 +169,7 @@ impl Groups {
         // An answer that is only repeated renews nothing.
         if let Response::JoinGroup(answer) = response
             && error.is_ok()
-            && member.joined.replace(answer.generation) == Some(answer.generation)
+            && (member.joined.replace(answer.generation) == Some(answer.generation) || had_begun)
         {
             return;
         }

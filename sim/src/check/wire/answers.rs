@@ -26,6 +26,11 @@ impl Applied {
         self.newest = self.newest.max((end, digest));
     }
 
+    /// Whether some node knows more than this one.
+    pub fn is_behind(&self, scene: &Scene<'_>, node: NodeId) -> bool {
+        !self.nodes.is_empty() && !self.is_current(scene, node)
+    }
+
     /// Whether a node knows all that any node does.
     pub fn is_current(&self, scene: &Scene<'_>, node: NodeId) -> bool {
         self.nodes.get(&node) == Some(&(scene.nodes.life(node), self.newest.1))
