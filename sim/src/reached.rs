@@ -295,7 +295,7 @@ mod tests {
         reach.add(&second);
         let text = reach.to_string();
         let (never, reached) = text.split_once("in so many of 2 trials:\n").expect("both parts");
-        assert_eq!(never.lines().count(), 1 + FACTS.len() - 3);
+        assert_eq!(never.lines().count(), 1 + Mark::facts().count() - 3);
         insta::assert_snapshot!(reached, @"
                1  a batch was sent again
                1  the cleaner had gone over a log

@@ -189,7 +189,12 @@ impl Bench {
     /// The facts since the last call, in short, without heartbeats.
     pub(super) fn stated(&mut self) -> Vec<String> {
         let mut facts = core::mem::take(&mut self.facts);
-        facts.retain(|fact| !matches!(fact, Event::HeartbeatTaken(_) | Event::HeartbeatRefused(_)));
+        facts.retain(|fact| {
+            !matches!(
+                fact,
+                Event::HeartbeatTaken(_) | Event::HeartbeatRefused(_) | Event::Branch(_)
+            )
+        });
         facts
             .iter()
             .map(|fact| match fact {

@@ -282,7 +282,7 @@ pub struct OffsetOutOfRange;
 pub enum DiskProgress {
     /// Nothing that its owner would want to know.
     Nothing,
-    /// The flushed end moved.
+    /// The flushed end moved, or the start of a log that has begun anew is durable.
     Flushed,
     /// The log is offline from now on.
     Failed(DiskError),

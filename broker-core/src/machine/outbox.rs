@@ -496,6 +496,10 @@ mod tests {
                 let before = Instant(now.0 - 1);
                 assert_eq!(out.next_timed_out(before), None);
                 assert_eq!(out.next_timed_out(now), Some((PEER, Channel::Client)));
+                assert!(matches!(
+                    out.poll(),
+                    Some(Output::Trace(Event::Branch(Branch::SetUpTimedOut)))
+                ));
                 assert!(matches!(out.poll(), Some(Output::Close { connection }) if Some(connection) == open));
             }
             assert_eq!((out.deadline(), out.next_timed_out(now)), (None, None));

@@ -2,7 +2,7 @@
 //! leader takes for true.
 
 use broker_core::trace::{BrokerChanged, IsrChanged, IsrProposed, PartitionChanged};
-use broker_core::types::{NodeId, PartitionEpoch, TopicPartition};
+use broker_core::types::{NodeId, PartitionEpoch};
 
 use super::mirror::count_below;
 use super::model::{ControllerState, Model, Partition, Proposal, Registration, Scene};
@@ -47,9 +47,7 @@ impl Model {
     /// The controller committed a partition's state. R7, R8.
     pub fn partition_changed(&mut self, scene: &mut Scene<'_>, fact: &PartitionChanged) {
         let place = self.place(fact.partition);
-        let of_first = self
-            .find(TopicPartition::new(fact.partition.topic, 0))
-            .and_then(|first| Some(first.state.as_ref()?.replicas.len() as usize));
+
         let partition = &mut self.partitions[place];
         let before = partition.state.clone();
         partition.state_changed(scene, fact);
@@ -61,20 +59,7 @@ impl Model {
                 format!("{label} has {count} replicas, and offsets.topic.replication.factor asks for {wanted}")
             });
         }
-        if let Some(wanted) = of_first.filter(|wanted| before.is_none() && fact.replicas.len() < *wanted) {
-            scene.violation(
-                Check::R8,
-                "a partition was added with too few replicas",
-                &partition.notes,
-                || {
-                    format!(
-                        "{} has {} replicas, and its topic {wanted}",
-                        partition.label,
-                        fact.replicas.len()
-                    )
-                },
-            );
-        }
+
         partition.check_state(scene, before.as_ref(), fact, |node| {
             self.brokers.get(&node).is_some_and(|broker| broker.fenced)
         });

@@ -343,9 +343,12 @@ fn run(rig: &mut Rig, model: &mut Model, step: Step) -> Result<(), TestCaseError
         }
         Step::Answer(which) => {
             if rig.disk.open_syncs() > 0 {
-                let before = rig.log.flushed_end();
+                let (before, starting) = (rig.log.flushed_end(), rig.log.starting_over);
                 let progress = rig.answer(which.index(rig.disk.open_syncs()));
-                prop_assert_eq!(progress == DiskProgress::Flushed, rig.log.flushed_end() > before);
+                prop_assert_eq!(
+                    progress == DiskProgress::Flushed,
+                    rig.log.flushed_end() > before || rig.log.starting_over != starting
+                );
             }
         }
         Step::End { is_closed } => {

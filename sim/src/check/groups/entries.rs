@@ -86,9 +86,17 @@ impl Groups {
             group.note(scene, OfGroup::Refused, &partitions, words);
             // A deleted topic is no reason against the positions in others. Of a new one the coordinator may not know yet.
             if *error == ErrorCode::UnknownTopicOrPartition {
-                let others = offsets.iter().filter(|(partition, _)| {
-                    !model.is_deleted(*partition) && group.positions.last(*partition).is_some()
-                });
+                let is_anew = |id| {
+                    model.find(id).is_none_or(|new| {
+                        model
+                            .partitions
+                            .iter()
+                            .any(|old| old.topic == new.topic && old.deleted.is_some())
+                    })
+                };
+                let others = offsets
+                    .iter()
+                    .filter(|(partition, _)| !model.is_deleted(*partition) && !is_anew(*partition));
                 let others: Vec<(TopicPartition, Offset)> = others.copied().collect();
                 commits::check_acked(scene, model, group, &others);
             }

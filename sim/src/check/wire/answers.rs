@@ -241,6 +241,14 @@ impl<'a> Answer<'a, '_> {
             let Some((partition, state)) = partition.and_then(|of| Some((of, of.state.as_ref()?))) else {
                 continue;
             };
+            let first = self
+                .model
+                .find(TopicPartition::new(partition.id.topic, 0))
+                .and_then(|first| first.state.as_ref());
+            if first.is_some_and(|first| state.replicas.len() < first.replicas.len()) {
+                let what = format!("{} has {} replicas", partition.label, state.replicas.len());
+                self.is_wrong(Check::R8, "a partition was added with too few replicas", what);
+            }
             let leader = state.leader.map(|slot| partition.replicas[slot].node);
             if (said.leader, said.leader_epoch, said.isr.len())
                 != (leader, state.leader_epoch, state.isr.len() as usize)
