@@ -109,7 +109,7 @@ impl Clients {
         for (node, (at, failure)) in self
             .failed
             .iter()
-            .filter(|(node, _)| !(self.early.contains(node) && nodes.is_up(**node)))
+            .filter(|(node, _)| !(self.early.contains(node) && (nodes.is_up(**node) || nodes.was_stopped(**node))))
         {
             findings.add(gave_up(&nodes.named(*node), *at, failure, model));
         }

@@ -522,8 +522,8 @@ impl Model {
             newly_changed: Vec::new(),
             offsets_topic: None,
             config: scenario.cluster.config.clone(),
-            // A commit takes a follower some round trips, and the slowest of many messages is a multiple of the mean.
-            round_trips: scenario.cluster.network.latency_mean * 40,
+            // A commit takes a follower some round trips and syncs, and the slowest of many messages is a multiple of the mean.
+            round_trips: scenario.cluster.network.latency_mean * 40 + scenario.cluster.hardware.fsync * 10,
         }
     }
 
@@ -632,6 +632,13 @@ impl Model {
                 replica.leading = None;
             }
         }
+    }
+
+    /// Whether a topic of the same name was ever deleted: nodes that lag may know of none.
+    pub fn was_ever_deleted(&self, partition: &Partition) -> bool {
+        self.partitions
+            .iter()
+            .any(|other| other.topic == partition.topic && other.deleted.is_some())
     }
 
     /// Whether the topic of a partition was deleted.

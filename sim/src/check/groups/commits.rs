@@ -320,10 +320,11 @@ pub(super) fn expired(
             );
             Evidence::from(text).on(partition).and(lines)
         });
-    } else if group
-        .owners
-        .member(scene.nodes, partition)
-        .is_some_and(|member| group.members.removal(member).is_none())
+    } else if session.is_none_or(|session| session.newest)
+        && group
+            .owners
+            .member(scene.nodes, partition)
+            .is_some_and(|member| group.members.removal(member).is_none())
     {
         scene.violation(Check::G5, "a position expired that was in use", &group.notes, || {
             let text = format!(

@@ -86,17 +86,9 @@ impl Groups {
             group.note(scene, OfGroup::Refused, &partitions, words);
             // A deleted topic is no reason against the positions in others. Of a new one the coordinator may not know yet.
             if *error == ErrorCode::UnknownTopicOrPartition {
-                let is_anew = |id| {
-                    model.find(id).is_none_or(|new| {
-                        model
-                            .partitions
-                            .iter()
-                            .any(|old| old.topic == new.topic && old.deleted.is_some())
-                    })
-                };
                 let others = offsets
                     .iter()
-                    .filter(|(partition, _)| !model.is_deleted(*partition) && !is_anew(*partition));
+                    .filter(|(partition, _)| model.find(*partition).is_some_and(|of| !model.was_ever_deleted(of)));
                 let others: Vec<(TopicPartition, Offset)> = others.copied().collect();
                 commits::check_acked(scene, model, group, &others);
             }

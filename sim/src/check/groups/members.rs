@@ -17,7 +17,7 @@ use broker_core::types::{GroupEpoch, GroupInstanceId, MemberId, NodeId, TopicId,
 use super::Group;
 use super::assignments::Share;
 use super::coordinator::Session;
-use crate::check::model::{Model, Partition, Scene};
+use crate::check::model::{Model, Scene};
 use crate::check::witness::Evidence;
 use crate::history::{At, SimTime};
 use crate::verdict::{Check, Ruling};
@@ -177,8 +177,8 @@ impl Members {
         let Some(owned) = model.find(partition) else {
             return false;
         };
-        let is_of_old_topic = |other: &Partition| other.deleted.is_some() && other.topic == owned.topic;
-        given.any(|given| *given == partition) || model.partitions.iter().any(is_of_old_topic)
+
+        given.any(|given| *given == partition) || model.was_ever_deleted(owned)
     }
 
     /// A coordinator stated this epoch.
@@ -552,7 +552,7 @@ fn check_forgotten(
             continue;
         };
         let name = second.topic.map(|place| &model.topics[place].name);
-        let Some(name) = name.filter(|name| second.deleted.is_none() && group.topics.contains(name)) else {
+        let Some(name) = name.filter(|name| !model.was_ever_deleted(second) && group.topics.contains(name)) else {
             continue;
         };
         let id = &group.id;

@@ -37,7 +37,7 @@ pub(in crate::check) struct Consumer {
     pub config: Arc<ConsumerConfig>,
     /// When its next heartbeat is due, if all has been well since the answer to its last.
     pub heartbeat_due: Option<SimTime>,
-    /// The last that it said to its coordinator was that it leaves.
+    /// The last that it said to its coordinator was that it leaves its generation.
     is_leaving: bool,
     /// A heartbeat was taken while it owned partitions, and it has had no reason since to think that it is no member.
     is_member: bool,
@@ -366,9 +366,9 @@ impl Consumer {
             self.heartbeat_due = None;
             self.is_leaving = match request {
                 Request::ConsumerGroupHeartbeat(body) => body.member_epoch < GroupEpoch::ZERO,
-                _ => matches!(request, Request::LeaveGroup(_)),
+                _ => matches!(request, Request::LeaveGroup(_) | Request::JoinGroup(_)),
             };
-            self.is_member &= !self.is_leaving && !matches!(request, Request::JoinGroup(_));
+            self.is_member &= !self.is_leaving;
         }
         let poll_interval = || millis(config.max_poll_interval_ms);
         let instance = match request {
