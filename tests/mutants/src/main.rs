@@ -27,7 +27,7 @@ struct Arguments {
     #[arg(default_value_t = 30)]
     count: usize,
     /// Draws them
-    #[arg(long, default_value_t = 1)]
+    #[arg(long, default_value_t = 2)]
     seed: u64,
     /// How many trials each gets at most
     #[arg(long, default_value_t = 500)]
