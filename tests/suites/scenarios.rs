@@ -66,6 +66,7 @@ fn comes_out_as_expected(found: &Found) -> Result<(), Failed> {
     };
     let faults_planned = !scenario.faults.is_empty() || scenario.nemesis.is_some();
     let mut faults_fired = 0;
+    let mut has_shown_all = false;
     for seed in scenario.seeds.clone() {
         let wanted = Wanted {
             reached: true,
@@ -76,8 +77,7 @@ fn comes_out_as_expected(found: &Found) -> Result<(), Failed> {
         REACHED.lock().expect("no test panics with it").extend(marks);
         faults_fired += outcome.faults_fired();
         let (guess, events) = (estimate(&scenario.case(seed)).events, outcome.events);
-        let is_judged = !found.name.starts_with("swarm/short-") || seed == scenario.seeds.start;
-        if is_judged && (guess > 3 * events || events > 3 * guess) {
+        if !has_shown_all && (guess > 3 * events || events > 3 * guess) {
             return Err(format!("{guess} events were expected of seed {seed}, and there were {events}").into());
         }
         let ruled = judge(seed, &Ok(outcome), Duration::ZERO);
@@ -85,8 +85,9 @@ fn comes_out_as_expected(found: &Found) -> Result<(), Failed> {
             return Err(format!("seed {seed}: {:?}: {}", ruled.signature, ruled.evidence).into());
         }
         missing.retain(|name| !ruled.found.contains(&name.as_str()));
+        has_shown_all = missing.is_empty() && (faults_fired > 0 || !faults_planned);
         // Short swarms run all of their seeds, for the rare marks.
-        if !found.name.starts_with("swarm/short-") && missing.is_empty() && (faults_fired > 0 || !faults_planned) {
+        if has_shown_all && !found.name.starts_with("swarm/short-") {
             break;
         }
     }
