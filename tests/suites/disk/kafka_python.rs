@@ -60,6 +60,9 @@ fn kafka_python_reads_what_a_log_writes(python: &str, codec: Compression) -> Res
     replica.truncate(Offset(cut), LeaderEpoch(1));
     records.truncate(cut as usize);
     replica.log.begin_epoch(LeaderEpoch(1));
+    produce(&mut replica, &mut records, codec, 260);
+    // No further segment begins until the cut is durable.
+    replica.flush();
     produce(&mut replica, &mut records, codec, 500);
     replica.flush();
     let files = segments(&folder.0);
