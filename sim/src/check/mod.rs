@@ -8,6 +8,18 @@
 //!
 //! The cost of a fact does not depend on the length of any log, except where one is cut, recovered or takes another role.
 
+/// The scene of something that happened at a node. Unlike a method, it leaves the other fields free to be borrowed.
+macro_rules! scene {
+    ($checks:ident, $at:expr, $node:expr) => {
+        $crate::check::model::Scene {
+            at: $at,
+            node: $node,
+            nodes: &$checks.nodes,
+            findings: &mut $checks.findings,
+        }
+    };
+}
+
 mod answers;
 mod blame;
 mod budget;
@@ -16,6 +28,7 @@ mod clients;
 mod compaction;
 mod disks;
 mod electorate;
+mod facts;
 mod flow;
 mod format;
 mod found;
@@ -60,7 +73,6 @@ use core::ops::Range;
 use core::time::Duration;
 
 use broker_core::config::AutoOffsetReset;
-use broker_core::protocol::ErrorCode;
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::Event;
 use broker_core::types::{NodeId, Offset, TopicPartition};
@@ -74,7 +86,7 @@ use answers::Answers;
 use clients::Clients;
 use groups::Groups;
 use judge::Quiescence;
-use model::{Model, Scene};
+use model::Model;
 use nodes::Nodes;
 use producers::ProducerIds;
 use quorum::Quorum;
@@ -208,12 +220,7 @@ impl Checks {
     #[must_use]
     pub fn finish(mut self, end: Finish<'_>) -> Judged {
         for partition in &mut self.model.partitions {
-            let scene = &mut Scene {
-                at: self.now,
-                node: NodeId::default(),
-                nodes: &self.nodes,
-                findings: &mut self.findings,
-            };
+            let scene = &mut scene!(self, self.now, NodeId::default());
             partition.check_divergence(scene);
 
             partition.check_followers(scene);
@@ -234,12 +241,7 @@ impl Checks {
             nodes: &self.nodes,
         };
         let totals = self.sends.judge(&mut self.model, &quiescence, &mut self.findings);
-        let scene = &mut Scene {
-            at: self.now,
-            node: NodeId::default(),
-            nodes: &self.nodes,
-            findings: &mut self.findings,
-        };
+        let scene = &mut scene!(self, self.now, NodeId::default());
         self.model.check_upkeep(scene);
         self.groups.finish(scene, &self.model, &self.sends);
         if end.cut_off.is_none() {
@@ -269,12 +271,7 @@ impl Checks {
             self.clients.started(node);
         }
         if *event == Environment::Ended {
-            let scene = &mut Scene {
-                at,
-                node,
-                nodes: &self.nodes,
-                findings: &mut self.findings,
-            };
+            let scene = &mut scene!(self, at, node);
             self.quorum.check_shutdown(scene);
             self.model.check_shutdown(scene, self.wire.heartbeats.is_starting(node));
         }
@@ -302,160 +299,24 @@ impl Checks {
                 partition.notes.add(at, node, crashed.clone());
             }
         }
-        let scene = Scene {
-            at,
-            node,
-            nodes: &self.nodes,
-            findings: &mut self.findings,
-        };
+        let scene = scene!(self, at, node);
         self.groups.died(&scene);
     }
 }
 
 impl Observer for Checks {
     fn fact(&mut self, at: At, node: NodeId, event: &Event) {
-        const METADATA: TopicPartition = TopicPartition::CLUSTER_METADATA;
         self.now = at;
-        let (model, quorum, groups) = (&mut self.model, &mut self.quorum, &mut self.groups);
-        let scene = &mut Scene {
-            at,
-            node,
-            nodes: &self.nodes,
-            findings: &mut self.findings,
-        };
-        self.wire.fact(scene, (model, quorum), &mut self.sends, event);
-        match event {
-            Event::LogRecovered(fact) if fact.partition == METADATA => quorum.recovered(scene, fact),
-            Event::LogRecovered(fact) => model.partition(fact.partition).recovered(scene, fact),
-            Event::Appended(fact) if fact.partition == METADATA => quorum.appended(scene, fact),
-            Event::Appended(fact) => {
-                let partition = model.partition(fact.partition);
-                partition.appended(scene, fact);
-                if partition.is_internal {
-                    groups.appended(fact);
-                }
-            }
-            Event::RecordsDeleted(fact) => model.partition(fact.partition).records_deleted(scene, fact),
-            Event::LogStartRaised(fact) => model.partition(fact.partition).start_raised(scene, fact),
-            Event::Truncated(fact) if fact.partition == METADATA => quorum.truncated(scene, fact),
-            Event::Truncated(fact) => model.partition(fact.partition).truncated(scene, fact),
-            Event::LogStateRebuilt(fact) if fact.partition == METADATA => {}
-            Event::LogStateRebuilt(fact) => model.partition(fact.partition).state_rebuilt(scene, &fact.log),
-            Event::Flushed(fact) if fact.partition == METADATA => quorum.flushed(scene, fact),
-            Event::Flushed(fact) => model.partition(fact.partition).flushed(scene, fact),
-            Event::LogWentOffline(fact) => model.partition(fact.partition).went_offline(scene),
-
-            Event::BecameLeader(fact) => model.partition(fact.partition).became_leader(scene, fact),
-            Event::BecameFollower(fact) => model.partition(fact.partition).became_follower(scene, fact),
-            Event::HighWatermarkChanged(fact) if fact.partition == METADATA => {
-                quorum.high_watermark_changed(scene, fact);
-                quorum.look_at_others(scene, model);
-                model.look_at_leaders(scene);
-            }
-            Event::HighWatermarkChanged(fact) => model.partition(fact.partition).high_watermark_changed(scene, fact),
-            Event::FollowerFetched(fact) if fact.partition == METADATA => {}
-            Event::FollowerFetched(fact) => model.partition(fact.partition).follower_fetched(scene, fact),
-            Event::IsrProposed(fact) => model.partition(fact.partition).isr_proposed(scene, fact),
-            Event::IsrChanged(fact) => model.partition(fact.partition).isr_changed(scene, fact),
-            Event::IsrProposalRejected(fact) => model.partition(fact.partition).isr_settled(scene, None),
-            Event::ProduceAnswered(fact) => {
-                self.answers.given(fact);
-                let partition = model.partition(fact.partition);
-                partition.has_refused_large |= fact.error == ErrorCode::MessageTooLarge;
-                partition.produce_answered(scene, fact);
-            }
-            Event::FetchServed(fact) => reads::served(scene, model.partition(fact.partition), fact),
-            Event::OffsetListed(fact) => reads::listed(scene, model.partition(fact.partition), fact),
-
-            Event::QuorumRoleChanged(fact) => quorum.role_changed(scene, fact),
-            Event::VoteRecovered(fact) => quorum.vote_recovered(scene, fact),
-            Event::VoteStored(fact) => quorum.vote_stored(scene, fact),
-            Event::VoteGranted(fact) => quorum.vote_granted(scene, fact),
-            Event::MetadataApplied(fact) => {
-                quorum.applied(scene, fact);
-                model.metadata_applied(scene);
-            }
-
-            // Every node states these; they count once.
-            Event::TopicCreated(fact) if quorum.is_stated(scene, fact.offset, fact) => {}
-            Event::TopicCreated(fact) => model.topic_created(fact),
-            Event::TopicDeleted(fact) => {
-                groups.topic_deleted(scene, fact.topic);
-                if !quorum.is_stated(scene, fact.offset, fact) {
-                    model.topic_deleted(at, fact);
-                }
-            }
-            Event::PartitionChanged(fact) if quorum.is_stated(scene, fact.offset, fact) => {}
-            Event::PartitionChanged(fact) => model.partition_changed(scene, fact),
-            Event::BrokerChanged(fact) if quorum.is_stated(scene, fact.offset, fact) => {}
-            Event::BrokerChanged(fact) => {
-                self.wire.heartbeats.broker_changed(scene, model, fact);
-                model.broker_changed(scene, fact);
-            }
-
-            Event::CoordinatorLoading(fact) => groups.coordinator_loading(scene, fact),
-            Event::CoordinatorLoaded(fact) => groups.coordinator_loaded(scene, model, fact),
-            Event::CoordinatorUnloaded(fact) => groups.coordinator_unloaded(scene, fact),
-            Event::GroupChanged(fact) => groups.group_changed(scene, model, fact),
-            Event::MemberChanged(fact) => groups.member_changed(scene, model, fact),
-            Event::MemberRemoved(fact) => groups.member_removed(scene, model, fact),
-            Event::OffsetCommitted(fact) => groups.offset_committed(scene, model, fact),
-            Event::OffsetsFetched(fact) => groups.offsets_fetched(scene, model, fact),
-            Event::HeartbeatTaken(fact) => groups.heartbeat_taken(scene, model, fact),
-            Event::HeartbeatRefused(fact) => groups.heartbeat_refused(scene, fact),
-            Event::CommitRefused(fact) => groups.commit_refused(scene, fact),
-            Event::OffsetExpired(fact) => groups.offset_expired(scene, model, fact),
-            Event::OffsetDeleted(fact) => groups.offset_deleted(scene, model, fact),
-
-            Event::PartitionsAssigned(fact) => {
-                self.reads.owner_changed(scene, model, &fact.partitions);
-                groups.partitions_assigned(scene, model, fact);
-            }
-            Event::PartitionsRevoked(fact) => {
-                self.reads.owner_changed(scene, model, &fact.partitions);
-                groups.partitions_revoked(scene, model, fact);
-            }
-            Event::PartitionsLost(fact) => {
-                self.reads.owner_changed(scene, model, &fact.partitions);
-                groups.partitions_lost(scene, model, fact);
-            }
-            Event::PositionReset(fact) => {
-                self.reads.reset(scene, model, fact);
-                retention::position_gone(scene, model, fact);
-                self.clients.has_position(node, fact.partition);
-                groups.position_reset(scene, model, fact);
-            }
-            Event::ProducerIdAssigned(fact) => self.producer_ids.assigned(scene, fact),
-            Event::BatchSent(fact) => {
-                self.sends.batch_sent(at, node, fact);
-                let promise = self.sends.promise_of(node);
-                self.resends.sent(scene, fact, promise);
-            }
-            Event::BatchCompleted(fact) => {
-                let promise = self.sends.promise_of(node);
-                let within = promise.map(|promise| promise.within);
-                self.resends.completed(scene, model, fact, within, quorum.led_since());
-                if let Some(promise) = promise {
-                    self.answers.taken(scene, model, fact, promise);
-                }
-            }
-            Event::SegmentBegun(fact) if fact.partition == METADATA => {}
-            Event::Branch(_) => {}
-            Event::SegmentCleaned(fact) => model.partition(fact.partition).segment_cleaned(scene, fact),
-            Event::LogCleaned(fact) => model.partition(fact.partition).log_cleaned(scene, fact),
-            Event::SegmentBegun(fact) => model.partition(fact.partition).segment_begun(scene, fact),
-        }
+        let scene = &mut scene!(self, at, node);
+        self.wire
+            .fact(scene, (&self.model, &self.quorum), &mut self.sends, event);
+        self.route(at, node, event);
     }
 
     fn entry(&mut self, entry: &Entry) {
         self.now = entry.at;
         let (model, sends, groups) = (&mut self.model, &mut self.sends, &mut self.groups);
-        let scene = &mut Scene {
-            at: entry.at,
-            node: entry.process,
-            nodes: &self.nodes,
-            findings: &mut self.findings,
-        };
+        let scene = &mut scene!(self, entry.at, entry.process);
         self.wire.entry(scene, model, sends, &entry.what);
         match &entry.what {
             What::SendInvoked(record) => {
@@ -507,23 +368,13 @@ impl Observer for Checks {
     }
 
     fn traffic(&mut self, at: At, link: Link, traffic: Traffic<'_>) {
-        let scene = &mut Scene {
-            at,
-            node: link.client,
-            nodes: &self.nodes,
-            findings: &mut self.findings,
-        };
+        let scene = &mut scene!(self, at, link.client);
         self.wire
             .traffic(scene, (&self.model, &self.quorum), &mut self.groups, link, traffic);
     }
 
     fn look(&mut self, at: At, awaited: &[NodeId], hindered: &[NodeId]) {
-        let scene = &mut Scene {
-            at,
-            node: NodeId::default(),
-            nodes: &self.nodes,
-            findings: &mut self.findings,
-        };
+        let scene = &mut scene!(self, at, NodeId::default());
         self.wire.look(scene, &self.model, &self.quorum);
         self.model.check_upkeep(scene);
         self.groups.look(scene, &self.model);
@@ -548,12 +399,7 @@ impl Observer for Checks {
         if u64::from(wakes) <= periods.iter().map(|period| 1400 / period.max(&1)).sum() {
             return;
         }
-        let scene = &mut Scene {
-            at,
-            node,
-            nodes: &self.nodes,
-            findings: &mut self.findings,
-        };
+        let scene = &mut scene!(self, at, node);
         let name = scene.name();
         scene.finds(Check::L11, "a node spins", || {
             format!("{name} was woken for its deadline {wakes} times within a second")
@@ -565,12 +411,7 @@ impl Observer for Checks {
     }
 
     fn not_durable(&mut self, at: At, node: NodeId, partition: TopicPartition, offsets: Range<Offset>) {
-        let scene = &mut Scene {
-            at,
-            node,
-            nodes: &self.nodes,
-            findings: &mut self.findings,
-        };
+        let scene = &mut scene!(self, at, node);
         let (label, notes) = if partition == TopicPartition::CLUSTER_METADATA {
             (quorum::LABEL, &self.quorum.notes)
         } else {
@@ -581,12 +422,7 @@ impl Observer for Checks {
     }
 
     fn neglected(&mut self, at: At, node: NodeId, client: NodeId, how: Neglect) {
-        let scene = &mut Scene {
-            at,
-            node,
-            nodes: &self.nodes,
-            findings: &mut self.findings,
-        };
+        let scene = &mut scene!(self, at, node);
         answers::neglected(scene, client, how);
     }
 
