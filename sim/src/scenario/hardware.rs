@@ -42,27 +42,3 @@ pub struct Hardware {
     /// The median time for which it does; one of a hundred lasts ten times as long.
     pub stall: Duration,
 }
-
-impl Default for Hardware {
-    /// A small server with one flash disk and a 1 Gbit/s network card.
-    fn default() -> Hardware {
-        Hardware {
-            cpu_per_request: Duration::from_micros(20),
-            cpu_per_byte_ns: 1.0,
-            cores: None,
-            cpu_per_sent_record: Duration::ZERO,
-            cpu_per_read_record: Duration::ZERO,
-            nic_bytes_per_sec: 125_000_000,
-            nic_is_shared: false,
-            disks: 1,
-            disk_bytes_per_sec: 200_000_000,
-            disk_size: None,
-            disk_price: None,
-            dirty_limit: None,
-            fsync: Duration::from_millis(2),
-            fsync_p99: None,
-            stall_every: None,
-            stall: Duration::from_millis(10),
-        }
-    }
-}

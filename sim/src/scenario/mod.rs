@@ -125,16 +125,6 @@ pub struct Network {
     pub latency_mean: Duration,
 }
 
-impl Default for Network {
-    /// One data centre.
-    fn default() -> Network {
-        Network {
-            latency_min: Duration::from_micros(200),
-            latency_mean: Duration::from_micros(500),
-        }
-    }
-}
-
 /// A topic.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Topic {
@@ -435,17 +425,4 @@ pub struct Limits {
     pub sim_time: Duration,
     /// Bytes of logs and history.
     pub memory: u64,
-}
-
-impl Limits {
-    /// The limits of trials that are planned to last this long: generous, but a run that stands still ends.
-    #[must_use]
-    pub fn for_trials_of(planned: Duration) -> Limits {
-        Limits {
-            events: 50_000_000,
-            records: 5_000_000,
-            sim_time: planned.saturating_mul(2),
-            memory: 1 << 30,
-        }
-    }
 }

@@ -68,22 +68,6 @@ pub struct NemesisSpec {
     pub weights: Weights,
 }
 
-impl NemesisSpec {
-    /// The defaults in a scenario of this duration.
-    #[must_use]
-    pub fn lasting(scenario_duration: Duration) -> NemesisSpec {
-        NemesisSpec {
-            start: Duration::from_secs(5).min(scenario_duration / 10),
-            stop: scenario_duration,
-            interval: Duration::from_secs(10),
-            duration: Duration::from_secs(5),
-            max_concurrent: 1,
-            recoverable: false,
-            weights: Weights::default(),
-        }
-    }
-}
-
 /// How often each kind of fault is drawn, relative to the others.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Weights([u32; WEIGHT_COUNT]);
@@ -125,28 +109,20 @@ impl fmt::Debug for Weights {
 
 /// Reads `[nemesis]`.
 pub fn read(table: &Table<'_>, scenario_duration: Duration) -> NemesisSpec {
-    let default = NemesisSpec::lasting(scenario_duration);
-    let duration =
-        |name: &str, default: Duration| table.get(name).and_then(|value| value.duration()).unwrap_or(default);
-    let positive =
-        |name: &str, default: Duration| table.get(name).and_then(|value| value.duration()).unwrap_or(default);
+    let given = |name| table.get(name).and_then(|value| value.duration());
+    let usual_start = NEMESIS.default_of("start", |value| value.duration());
     NemesisSpec {
-        start: duration("start", default.start),
-        stop: duration("stop", default.stop),
-        interval: positive("interval", default.interval),
-        duration: positive("duration", default.duration),
-        max_concurrent: table
-            .get("max_concurrent")
-            .and_then(|value| value.count())
-            .unwrap_or(default.max_concurrent),
-        recoverable: table
-            .get("recoverable")
-            .and_then(|value| value.boolean())
-            .unwrap_or(default.recoverable),
+        // A short scenario would be over before its first fault.
+        start: given("start").unwrap_or(usual_start.min(scenario_duration / 10)),
+        stop: given("stop").unwrap_or(scenario_duration),
+        interval: table.or_default("interval", |value| value.duration()),
+        duration: table.or_default("duration", |value| value.duration()),
+        max_concurrent: table.or_default("max_concurrent", |value| value.count()),
+        recoverable: table.or_default("recoverable", |value| value.boolean()),
         weights: table
             .get("weights")
             .and_then(|value| weights(&value))
-            .unwrap_or(default.weights),
+            .unwrap_or_default(),
     }
 }
 

@@ -146,10 +146,7 @@ fn read(name: &str, top: &Table<'_>) -> Scenario {
         at_least: wanted.at_least,
         warm_up: top.or_default("warm_up", |value| value.duration()),
         measures: wanted.measures,
-        limits: limits(
-            top.get("limits").and_then(|value| value.table()).as_ref(),
-            duration + settle,
-        ),
+        limits: top.or_default("limits", |value| Some(limits(&value.table()?, duration + settle))),
         cluster,
         cases: None,
     }
@@ -290,6 +287,31 @@ fn hardware(table: &Table<'_>, default: Hardware) -> Hardware {
     }
 }
 
+impl Default for Hardware {
+    /// A small server with one flash disk and a 1 Gbit/s network card.
+    fn default() -> Hardware {
+        let duration = |name| keys::HARDWARE.default_of(name, |value| value.duration());
+        Hardware {
+            cpu_per_request: duration("cpu_per_request"),
+            cpu_per_byte_ns: keys::HARDWARE.default_of("cpu_per_byte", |value| value.nanoseconds()),
+            cores: None,
+            cpu_per_sent_record: duration("cpu_per_sent_record"),
+            cpu_per_read_record: duration("cpu_per_read_record"),
+            nic_bytes_per_sec: keys::HARDWARE.default_of("nic", |value| value.bytes()),
+            nic_is_shared: keys::HARDWARE.default_of("shared_nic", |value| value.boolean()),
+            disks: keys::HARDWARE.default_of("disks", |value| value.count()),
+            disk_bytes_per_sec: keys::HARDWARE.default_of("disk", |value| value.bytes()),
+            disk_size: None,
+            disk_price: None,
+            dirty_limit: None,
+            fsync: duration("fsync"),
+            fsync_p99: None,
+            stall_every: None,
+            stall: duration("stall"),
+        }
+    }
+}
+
 fn network(table: &Table<'_>, default: &Network) -> Network {
     let get = |name: &str| table.get(name).and_then(|value| value.duration());
     let latency_min = get("latency_min").unwrap_or(default.latency_min);
@@ -298,6 +320,16 @@ fn network(table: &Table<'_>, default: &Network) -> Network {
     Network {
         latency_min,
         latency_mean,
+    }
+}
+
+impl Default for Network {
+    /// One data centre.
+    fn default() -> Network {
+        Network {
+            latency_min: keys::NETWORK.default_of("latency_min", |value| value.duration()),
+            latency_mean: keys::NETWORK.default_of("latency_mean", |value| value.duration()),
+        }
     }
 }
 
@@ -438,17 +470,15 @@ fn consumer(table: &Table<'_>) -> Option<ConsumerGroup> {
     Some(group)
 }
 
-fn limits(table: Option<&Table<'_>>, planned: Duration) -> Limits {
-    let get = |name: &str| table.and_then(|table| table.get(name));
-    let default = Limits::for_trials_of(planned);
+/// The limits of trials that are planned to last this long: by default generous, but a run that stands still ends.
+fn limits(table: &Table<'_>, planned: Duration) -> Limits {
     Limits {
-        events: get("events").and_then(|value| value.count()).unwrap_or(default.events),
-        records: get("records")
-            .and_then(|value| value.count())
-            .unwrap_or(default.records),
-        sim_time: get("sim_time")
+        events: table.or_default("events", |value| value.count()),
+        records: table.or_default("records", |value| value.count()),
+        sim_time: table
+            .get("sim_time")
             .and_then(|value| value.duration())
-            .unwrap_or(default.sim_time),
-        memory: get("memory").and_then(|value| value.bytes()).unwrap_or(default.memory),
+            .unwrap_or(planned.saturating_mul(2)),
+        memory: table.or_default("memory", |value| value.bytes()),
     }
 }

@@ -143,7 +143,7 @@ impl<'a> Table<'a> {
     pub fn read<T>(&self, name: &str, read: impl Fn(Value<'_>) -> Option<T>) -> Option<T> {
         match self.get(name) {
             Some(value) => read(value),
-            None => Some(self.default_of(name, read)),
+            None => Some(self.section.default_of(name, read)),
         }
     }
 
@@ -151,28 +151,7 @@ impl<'a> Table<'a> {
     pub fn or_default<T>(&self, name: &str, read: impl Fn(Value<'_>) -> Option<T>) -> T {
         self.get(name)
             .and_then(&read)
-            .unwrap_or_else(|| self.default_of(name, read))
-    }
-
-    fn default_of<T>(&self, name: &str, read: impl Fn(Value<'_>) -> Option<T>) -> T {
-        let Some(&Key {
-            takes,
-            default: keys::Default::Value(text),
-            ..
-        }) = self.section.key(name)
-        else {
-            panic!("`{name}` in section `{}` has no default value", self.section.name)
-        };
-        let parsed = DeValue::parse(text).expect("a default is TOML");
-        let notes = Notes::default();
-        let value = Value {
-            notes: &notes,
-            value: parsed.get_ref(),
-            takes,
-            path: join(&self.path, name),
-            span: self.span(),
-        };
-        read(value).expect("a default is of its key's type")
+            .unwrap_or_else(|| self.section.default_of(name, read))
     }
 
     /// The value of `name`, which must be given.
@@ -245,6 +224,33 @@ impl<'a> Table<'a> {
         } else {
             format!(" in `{}`", self.section.name)
         }
+    }
+}
+
+impl Section {
+    /// Reads the default of the key `name` as if a file gave it.
+    ///
+    /// # Panics
+    /// When the key has no default value, or `read` does not take it.
+    pub fn default_of<T>(&self, name: &str, read: impl Fn(Value<'_>) -> Option<T>) -> T {
+        let Some(&Key {
+            takes,
+            default: keys::Default::Value(text),
+            ..
+        }) = self.key(name)
+        else {
+            panic!("`{name}` in section `{}` has no default value", self.name)
+        };
+        let parsed = DeValue::parse(text).expect("a default is TOML");
+        let notes = Notes::default();
+        let value = Value {
+            notes: &notes,
+            value: parsed.get_ref(),
+            takes,
+            path: join(self.name, name),
+            span: 0..0,
+        };
+        read(value).expect("a default is of its key's type")
     }
 }
 
