@@ -16,7 +16,14 @@ pub(super) enum Asked {
         kind: Kind,
         turns: Vec<(TopicPartition, u64)>,
     },
-    /// Something of the group's coordinator, or who that is.
+    /// Who the group's coordinator is.
+    Coordinator,
+    /// The positions that the group has stored, for the partitions' turns.
+    Committed {
+        to: NodeId,
+        turns: Vec<(TopicPartition, u64)>,
+    },
+    /// Something that the group session wanted of the coordinator.
     Group { to: NodeId, what: GroupAsked },
 }
 
@@ -29,12 +36,10 @@ pub(super) enum Kind {
 
 /// What a consumer remembers of an unanswered request about its group. A turn says whether the answer still counts.
 pub(super) enum GroupAsked {
-    Coordinator,
     Join { turn: u64 },
     Sync { turn: u64 },
     Heartbeat { turn: u64 },
     ConsumerHeartbeat { turn: u64 },
     Leave,
     Commit(CommitId),
-    Offsets(Vec<(TopicPartition, u64)>),
 }

@@ -7,25 +7,33 @@ use alloc::vec::Vec;
 
 use crate::client::network::Reply;
 use crate::config::millis;
-use crate::machine::{Instant, Now};
-use crate::protocol::{ErrorCode, OffsetAndMetadata, OffsetCommitRequest, Response};
-use crate::types::{GroupEpoch, MemberId, NodeId, Offset, TopicPartition};
+use crate::machine::Instant;
+use crate::protocol::{ErrorCode, OffsetAndMetadata, OffsetCommitRequest, Request, Response};
+use crate::types::{GroupEpoch, GroupId, MemberId, Offset, TopicPartition};
 
 use super::asked::GroupAsked;
 use super::assignment::{Assigned, Tenure};
-use super::{CommitId, Consumer, ConsumerNotice};
+use super::step::{Action, Question, Step};
+use super::{CommitId, ConsumerNotice};
+
+/// Positions to be stored.
+pub(super) type Offsets = Vec<(TopicPartition, OffsetAndMetadata)>;
 
 /// All commits that have not ended, and when the next one by the way is due.
 #[derive(Default)]
 pub(super) struct Commits {
     queue: VecDeque<Commit>,
     auto_due: Option<Instant>,
+    /// How many there ever were.
+    count: u64,
+    /// Counts what ends the right to commit positions of before: a new generation, a partition given up, a loss.
+    term: u64,
 }
 
 struct Commit {
     id: CommitId,
     occasion: Occasion,
-    offsets: Vec<(TopicPartition, OffsetAndMetadata)>,
+    offsets: Offsets,
     /// The term in which it was asked for: in another it is not sent any more.
     term: u64,
     expires: Instant,
@@ -38,7 +46,7 @@ struct Commit {
 
 /// Why something is committed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Occasion {
+enum Occasion {
     /// The application wants it.
     Asked,
     /// `auto.commit.interval.ms` has passed. It is not tried again: the next one comes soon.
@@ -47,201 +55,152 @@ pub(super) enum Occasion {
     Parting,
 }
 
-/// In whose name a commit is sent.
-pub(super) struct Committer {
-    pub member: Option<MemberId>,
-    pub epoch: GroupEpoch,
-    /// Counts what ends the right to commit positions of before: a new generation, a partition given up, a loss.
-    pub term: u64,
-}
-
+// A `refusal` is why the consumer may not commit at present, if it may not.
 impl Commits {
     pub fn is_empty(&self) -> bool {
         self.queue.is_empty()
     }
-}
 
-impl Consumer {
-    /// Sends a commit of these positions, or of all current ones. Its end comes as a notice. Retries what may be tried
-    /// again, within `default.api.timeout.ms`, while the consumer remains the member that it was.
-    pub fn commit(&mut self, now: Now, offsets: Option<Vec<(TopicPartition, OffsetAndMetadata)>>) -> CommitId {
-        let now = self.note(now);
-        let offsets = offsets.unwrap_or_else(|| self.consumed(|_| true));
-        let id = self.begin_commit(now, offsets, Occasion::Asked);
-        self.pump(now);
-        id
+    pub fn has_ended(&self, id: CommitId) -> bool {
+        self.queue.iter().all(|commit| commit.id != id)
+    }
+
+    /// What was asked for until now is not sent any more.
+    pub fn end_term(&mut self) {
+        self.term += 1;
+    }
+
+    /// The application commits these positions, or all current ones.
+    pub fn asked(&mut self, step: &mut Step<'_>, offsets: Option<Offsets>, refusal: Option<ErrorCode>) -> CommitId {
+        let offsets = offsets.unwrap_or_else(|| consumed(step, |_| true));
+        self.begin(step, offsets, Occasion::Asked, refusal)
     }
 
     /// The application has polled: commits by the way if it is time to.
-    pub(super) fn commit_by_the_way(&mut self, now: Instant) {
-        if !self.config.enable_auto_commit || self.committer().is_err() {
+    pub fn by_the_way(&mut self, step: &mut Step<'_>) {
+        let next = step.now + millis(step.config.auto_commit_interval_ms);
+        if *self.auto_due.get_or_insert(next) > step.now {
             return;
         }
-        let interval = millis(self.config.auto_commit_interval_ms);
-        let Some(group) = &mut self.group else {
-            return;
-        };
-        if *group.commits.auto_due.get_or_insert(now + interval) > now {
+        self.auto_due = Some(next);
+        if self.queue.iter().any(|commit| commit.occasion == Occasion::Interval) {
             return;
         }
-        group.commits.auto_due = Some(now + interval);
-        if group
-            .commits
-            .queue
-            .iter()
-            .any(|commit| commit.occasion == Occasion::Interval)
-        {
-            return;
-        }
-        let offsets = self.auto_committed(|partition| partition.tenure() == Tenure::Owned);
+        let offsets = auto_committed(step, |partition| partition.tenure() == Tenure::Owned);
         if !offsets.is_empty() {
-            self.begin_commit(now, offsets, Occasion::Interval);
+            self.begin(step, offsets, Occasion::Interval, None);
         }
     }
 
-    /// The positions that `enable.auto.commit` stores.
-    pub(super) fn auto_committed(&self, of: impl Fn(&Assigned) -> bool) -> Vec<(TopicPartition, OffsetAndMetadata)> {
-        let mut offsets = self.consumed(of);
-        if self.quirks.prefetch_autocommit {
-            for (id, position) in &mut offsets {
-                let end = self.assigned.find(*id).and_then(Assigned::fetched_end);
-                position.offset = end.unwrap_or(position.offset);
-            }
-        }
-        offsets
-    }
-
-    /// Queues a commit. One that may not be sent at all has ended when this returns.
-    pub(super) fn begin_commit(
-        &mut self,
-        now: Instant,
-        offsets: Vec<(TopicPartition, OffsetAndMetadata)>,
-        occasion: Occasion,
-    ) -> CommitId {
-        let id = CommitId(self.commits);
-        self.commits += 1;
-        self.notices.push_back(sent(id, &offsets));
-        match (self.committer(), &mut self.group) {
-            (Err(error), _) => self.notices.push_back(completed(id, &offsets, error)),
-            (Ok(committer), Some(group)) if !offsets.is_empty() => group.commits.queue.push_back(Commit {
-                id,
-                occasion,
-                offsets,
-                term: committer.term,
-                expires: now + millis(self.config.default_api_timeout_ms),
-                is_out: false,
-                retry_at: Instant(0),
-                failures: 0,
-                in_doubt: None,
-            }),
-            (Ok(_), _) => self.notices.push_back(completed(id, &offsets, ErrorCode::None)),
-        }
-        id
+    /// Commits the positions of partitions that are to be given up, if they have any.
+    pub fn parting(&mut self, step: &mut Step<'_>, of: impl Fn(&Assigned) -> bool) -> Option<CommitId> {
+        let offsets = auto_committed(step, of);
+        (!offsets.is_empty()).then(|| self.begin(step, offsets, Occasion::Parting, None))
     }
 
     /// The consumer closes: what has not ended never will.
-    pub(super) fn abandon_commits(&mut self, now: Instant) {
-        while self.group.as_ref().is_some_and(|group| !group.commits.is_empty()) {
-            self.end_commit(now, ErrorCode::RequestTimedOut);
+    pub fn abandon(&mut self, step: &mut Step<'_>) {
+        while !self.is_empty() {
+            self.end(step, ErrorCode::RequestTimedOut);
         }
     }
 
-    /// Sends the first commit, if it may be sent.
-    pub(super) fn pump_commits(&mut self, now: Instant) {
-        while let Some(group) = &self.group
-            && let Some(commit) = group.commits.queue.front()
-        {
-            let (expires, retry_at) = (commit.expires, commit.retry_at);
-            let (is_out, term) = (commit.is_out, commit.term);
-            if expires <= now {
-                self.end_commit(now, ErrorCode::RequestTimedOut);
-                continue;
-            }
-            if is_out {
-                return self.wake_at(expires);
-            }
-            let committer = match self.committer() {
-                Ok(committer) if committer.term == term => committer,
-                Ok(_) => {
-                    self.end_commit(now, ErrorCode::RebalanceInProgress);
-                    continue;
-                }
-                Err(error) => {
-                    self.end_commit(now, error);
-                    continue;
+    /// Ends the commits that may not be sent any more, and wants the first of the others sent.
+    pub fn pump(&mut self, step: &mut Step<'_>, refusal: Option<ErrorCode>) {
+        while let Some(commit) = self.queue.front() {
+            let error = match refusal {
+                _ if commit.expires <= step.now => ErrorCode::RequestTimedOut,
+                _ if commit.is_out => return step.wake_at(commit.expires),
+                Some(error) => error,
+                None if commit.term != self.term => ErrorCode::RebalanceInProgress,
+                None => {
+                    step.wake_at(commit.expires);
+                    return step.ask_at(commit.retry_at, Question::Commit);
                 }
             };
-            self.wake_at(expires);
-            if retry_at > now {
-                return self.wake_at(retry_at);
-            }
-            if let Some(to) = self.ready_coordinator(now) {
-                self.send_commit(now, to, committer);
-            }
-            return;
+            self.end(step, error);
         }
     }
 
-    /// A commit was answered, or its connection was lost.
-    pub(super) fn commit_answered(&mut self, now: Instant, from: NodeId, id: CommitId, reply: Reply) {
-        let error = match &reply {
-            Reply::Answer(Response::OffsetCommit(answer)) => {
-                let failed = answer.partitions.iter().find(|(_, error)| !error.is_ok());
-                failed.map_or(ErrorCode::None, |(_, error)| *error)
-            }
-            Reply::Answer(_) => ErrorCode::UnknownServerError,
-            Reply::Lost(error) => *error,
+    /// The first commit goes out, in the name of a member or of nobody.
+    pub fn request(
+        &mut self,
+        step: &Step<'_>,
+        group: GroupId,
+        committer: Option<(MemberId, GroupEpoch)>,
+    ) -> Option<(Request, GroupAsked)> {
+        let commit = self.queue.front_mut()?;
+        commit.is_out = true;
+        let (member, epoch) = committer.unzip();
+        let request = OffsetCommitRequest {
+            group,
+            generation_id_or_member_epoch: epoch.unwrap_or(GroupEpoch::NONE),
+            instance: step.instance().filter(|_| member.is_some()),
+            member,
+            partitions: commit.offsets.clone(),
         };
-        self.follow_coordinator_error(from, error);
-        let committer = self.committer();
-        let Some(group) = &mut self.group else {
-            return;
-        };
+        Some((request.into(), GroupAsked::Commit(commit.id)))
+    }
+
+    /// An attempt has ended; true if that ends a commit of the present member, whom `error` then concerns.
+    pub fn answered(
+        &mut self,
+        step: &mut Step<'_>,
+        id: CommitId,
+        error: ErrorCode,
+        refusal: Option<ErrorCode>,
+    ) -> bool {
         // Else it has ended already, for want of time.
-        let Some(commit) = group.commits.queue.front_mut().filter(|commit| commit.id == id) else {
-            return;
+        let Some(commit) = self.queue.front_mut().filter(|commit| commit.id == id) else {
+            return false;
         };
         commit.is_out = false;
-        let is_current = committer.is_ok_and(|committer| committer.term == commit.term);
+        let is_current = refusal.is_none() && commit.term == self.term;
         if error.is_retriable() {
             commit.in_doubt = Some(error);
         }
         // Its member has reached another epoch in the meantime, and is the same (KIP-848).
         let may_retry = error.is_retriable() || error == ErrorCode::StaleMemberEpoch;
         if may_retry && is_current && commit.occasion != Occasion::Interval {
-            commit.retry_at = now + self.retry_backoff.after(commit.failures, &mut self.rng);
+            commit.retry_at = step.retry_at(commit.failures);
             commit.failures += 1;
-            return;
+            return false;
         }
-        self.end_commit(now, error);
-        if is_current {
-            self.commit_refused(now, from, error);
-        }
+        self.end(step, error);
+        is_current
     }
 
-    fn send_commit(&mut self, now: Instant, to: NodeId, committer: Committer) {
-        let instance = self.instance();
-        let is_member = committer.member.is_some();
-        let Some(group) = &mut self.group else {
-            return;
-        };
-        let Some(commit) = group.commits.queue.front_mut() else {
-            return;
-        };
-        commit.is_out = true;
-        let request = OffsetCommitRequest {
-            group: group.id.clone(),
-            generation_id_or_member_epoch: committer.epoch,
-            member: committer.member,
-            instance: instance.filter(|_| is_member),
-            partitions: commit.offsets.clone(),
-        };
-        let what = GroupAsked::Commit(commit.id);
-        self.ask_coordinator(now, to, request.into(), what);
+    /// Queues a commit. One that may not be sent at all has ended when this returns.
+    fn begin(
+        &mut self,
+        step: &mut Step<'_>,
+        offsets: Offsets,
+        occasion: Occasion,
+        refusal: Option<ErrorCode>,
+    ) -> CommitId {
+        let id = CommitId(self.count);
+        self.count += 1;
+        step.want(Action::Notify(sent(id, &offsets)));
+        match refusal {
+            Some(error) => step.want(Action::Notify(completed(id, &offsets, error))),
+            None if offsets.is_empty() => step.want(Action::Notify(completed(id, &offsets, ErrorCode::None))),
+            None => self.queue.push_back(Commit {
+                id,
+                occasion,
+                offsets,
+                term: self.term,
+                expires: step.now + millis(step.config.default_api_timeout_ms),
+                is_out: false,
+                retry_at: Instant(0),
+                failures: 0,
+                in_doubt: None,
+            }),
+        }
+        id
     }
 
-    fn end_commit(&mut self, now: Instant, error: ErrorCode) {
-        let Some(commit) = self.group.as_mut().and_then(|group| group.commits.queue.pop_front()) else {
+    fn end(&mut self, step: &mut Step<'_>, error: ErrorCode) {
+        let Some(commit) = self.queue.pop_front() else {
             return;
         };
         // What an earlier attempt did is not known: an error that excludes it would be a lie.
@@ -249,41 +208,58 @@ impl Consumer {
             Some(in_doubt) if !error.is_ok() => in_doubt,
             _ => error,
         };
-        self.notices.push_back(completed(commit.id, &commit.offsets, error));
-        match commit.occasion {
-            Occasion::Asked => {}
-            Occasion::Interval if error.is_retriable() => {
-                let retry_at = now + self.retry_backoff.after(0, &mut self.rng);
-                if let Some(group) = &mut self.group {
-                    group.commits.auto_due = group.commits.auto_due.map(|due| due.min(retry_at));
-                }
-            }
-            Occasion::Interval => {}
-            Occasion::Parting => self.parting_commit_ended(commit.id),
+        step.want(Action::Notify(completed(commit.id, &commit.offsets, error)));
+        if commit.occasion == Occasion::Interval && error.is_retriable() {
+            let retry_at = step.retry_at(0);
+            self.auto_due = self.auto_due.map(|due| due.min(retry_at));
         }
     }
+}
 
-    /// All valid positions; those in deleted topics are none, and no coordinator would take them. The epoch is that of the
-    /// record before, if that was read.
-    fn consumed(&self, of: impl Fn(&Assigned) -> bool) -> Vec<(TopicPartition, OffsetAndMetadata)> {
-        let position = |partition: &Assigned| {
-            let id = partition.id()?;
-            let position = partition.valid_position()?;
-            if self.metadata.is_gone(&partition.topic, id.topic) {
-                return None;
-            }
-            let stored = OffsetAndMetadata {
-                leader_epoch: position.offset_epoch,
-                ..OffsetAndMetadata::at(position.offset)
-            };
-            Some((id, stored))
-        };
-        self.assigned
-            .iter()
-            .filter(|partition| of(partition))
-            .filter_map(position)
-            .collect()
+/// How an attempt to commit has ended.
+pub(super) fn error_of(reply: &Reply) -> ErrorCode {
+    match reply {
+        Reply::Answer(Response::OffsetCommit(answer)) => {
+            let failed = answer.partitions.iter().find(|(_, error)| !error.is_ok());
+            failed.map_or(ErrorCode::None, |(_, error)| *error)
+        }
+        Reply::Answer(_) => ErrorCode::UnknownServerError,
+        Reply::Lost(error) => *error,
     }
+}
+
+/// The positions that `enable.auto.commit` stores.
+fn auto_committed(step: &Step<'_>, of: impl Fn(&Assigned) -> bool) -> Offsets {
+    let mut offsets = consumed(step, of);
+    if step.quirks.prefetch_autocommit {
+        for (id, position) in &mut offsets {
+            let end = step.assigned.find(*id).and_then(Assigned::fetched_end);
+            position.offset = end.unwrap_or(position.offset);
+        }
+    }
+    offsets
+}
+
+/// All valid positions; those in deleted topics are none, and no coordinator would take them. The epoch is that of the
+/// record before, if that was read.
+fn consumed(step: &Step<'_>, of: impl Fn(&Assigned) -> bool) -> Offsets {
+    let position = |partition: &Assigned| {
+        let id = partition.id()?;
+        let position = partition.valid_position()?;
+        if step.metadata.is_gone(&partition.topic, id.topic) {
+            return None;
+        }
+        let stored = OffsetAndMetadata {
+            leader_epoch: position.offset_epoch,
+            ..OffsetAndMetadata::at(position.offset)
+        };
+        Some((id, stored))
+    };
+    step.assigned
+        .iter()
+        .filter(|partition| of(partition))
+        .filter_map(position)
+        .collect()
 }
 
 fn offsets_of(offsets: &[(TopicPartition, OffsetAndMetadata)]) -> Vec<(TopicPartition, Offset)> {

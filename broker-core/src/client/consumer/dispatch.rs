@@ -28,7 +28,7 @@ impl Consumer {
     pub(super) fn connection_lost(&mut self, now: Instant, lost: Lost<Asked>) {
         self.metadata.request_update();
         if let (node, Channel::Coordinator) = lost.peer {
-            self.coordinator_lost(node);
+            self.step(now, |session, step| session.coordinator_lost(step, node));
         }
         for asked in lost.requests {
             self.replied(now, asked, Reply::Lost(lost.error));
@@ -55,7 +55,11 @@ impl Consumer {
                     self.conclude(now, place, outcome);
                 }
             }
-            (Asked::Group { to, what }, reply) => self.group_replied(now, to, what, reply),
+            (Asked::Coordinator, reply) => self.coordinator_found(now, reply),
+            (Asked::Committed { to, turns }, reply) => self.committed_found(now, to, turns, reply),
+            (Asked::Group { to, what }, reply) => {
+                self.step(now, |session, step| session.replied(step, to, what, reply))
+            }
         }
     }
 
@@ -69,7 +73,7 @@ impl Consumer {
                 continue;
             };
             // A member gives the partition of the old topic up, and takes over that of the new one.
-            if self.membership.is_some() && partition.id().is_some_and(|id| id.topic != topic.id) {
+            if self.session.membership().is_some() && partition.id().is_some_and(|id| id.topic != topic.id) {
                 self.assigned.follow(place, None);
                 continue;
             }
@@ -84,8 +88,7 @@ impl Consumer {
             }
             self.assigned.follow(place, self.metadata.leader(id));
         }
-        self.follow_pattern();
-        self.target_changed();
+        self.session.follow_metadata(&self.metadata);
     }
 
     fn fetch_replied(&mut self, now: Instant, from: NodeId, reply: Reply) {

@@ -21,22 +21,23 @@ mod commits;
 mod coordinator;
 mod dispatch;
 mod fetcher;
+mod group;
 mod membership;
 mod offset_fetcher;
 mod offsets;
 mod output;
 mod pump;
+mod session;
+mod step;
 
 #[cfg(test)]
 mod tests;
 
 use asked::Asked;
 use assignment::{Assigned, Assignment, Stage};
-use commits::Commits;
-use coordinator::Coordinator;
 use fetcher::Fetcher;
-use membership::Membership;
 pub use output::{CommitId, ConsumerNotice, ConsumerRecord, ConsumerRecords, Rebalance};
+use session::Session;
 
 /// How many requests to one broker may be unanswered (a constant of the Java consumer).
 const MAX_IN_FLIGHT: usize = 100;
@@ -69,39 +70,13 @@ pub struct Consumer {
     assigned: Assignment,
     fetcher: Fetcher,
     notices: VecDeque<ConsumerNotice>,
-    /// Its group, with `group.id`.
-    group: Option<Group>,
-    /// Its part in the group, while it subscribes.
-    membership: Option<Membership>,
+    session: Session,
     /// The application has got records since it last polled, and may still be at work on them.
     is_busy: bool,
-    closing: Closing,
-    /// How many commits there ever were.
-    commits: u64,
     /// What the wall clock shows at this input or call.
     wall: Timestamp,
     /// When something that waits for nothing but time comes due.
     wake: Option<Instant>,
-}
-
-/// What a consumer of a group knows of it, member or not.
-struct Group {
-    id: GroupId,
-    coordinator: Coordinator,
-    commits: Commits,
-    /// Counts what ends the right to commit positions of before: a new generation, a partition given up, a loss.
-    term: u64,
-}
-
-/// How far [`Consumer::close`] has come.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Closing {
-    Open,
-    /// Commits, and gives up its partitions; it closes then at the latest.
-    Releasing(Instant),
-    /// Leaves its group; it closes then at the latest.
-    Leaving(Instant),
-    Closed,
 }
 
 impl Consumer {
@@ -116,12 +91,7 @@ impl Consumer {
             initial: millis(config.reconnect_backoff_ms),
             max: millis(config.reconnect_backoff_max_ms),
         };
-        let group = config.group_id.as_deref().map(|id| Group {
-            id: GroupId::from(id),
-            coordinator: Coordinator::default(),
-            commits: Commits::default(),
-            term: 0,
-        });
+        let session = Session::new(config.group_id.as_deref().map(GroupId::from));
         let mut out = Outbox::with_set_up_timeout(
             millis(config.socket_connection_setup_timeout_ms),
             millis(config.socket_connection_setup_timeout_max_ms),
@@ -144,11 +114,8 @@ impl Consumer {
             assigned: Assignment::default(),
             fetcher: Fetcher::default(),
             notices: VecDeque::new(),
-            group,
-            membership: None,
+            session,
             is_busy: false,
-            closing: Closing::Open,
-            commits: 0,
             wall: Timestamp::NONE,
             wake: None,
         }
@@ -173,10 +140,13 @@ impl Consumer {
     /// what was owned through it is given up, and the group is left.
     pub fn assign(&mut self, now: Now, partitions: Vec<(TopicName, PartitionIndex)>) {
         let now = self.note(now);
-        if self.closing != Closing::Open {
+        if !self.session.is_open() {
             return;
         }
-        self.unsubscribe(now);
+        if self.session.membership().is_some() {
+            self.step(now, Session::unsubscribe);
+            self.metadata.want_matching(None, false);
+        }
         let first_stage = self.first_stage();
         let kept = self.assigned.take_all().into_iter();
         let mut kept: SortedMap<_, _> = kept.map(|old| ((old.topic.clone(), old.partition), old)).collect();
@@ -293,7 +263,7 @@ impl Consumer {
 
     /// What a new partition needs first: the position that its group has stored, or one by `auto.offset.reset`.
     fn first_stage(&self) -> Stage {
-        match self.group {
+        match self.session.group() {
             Some(_) => Stage::Committed,
             None => Stage::Reset(ResetCause::NoPosition),
         }
@@ -320,7 +290,7 @@ impl Consumer {
 
 impl Machine for Consumer {
     fn handle(&mut self, now: Now, input: Input) {
-        if self.closing == Closing::Closed {
+        if self.is_closed() {
             return;
         }
         let now = self.note(now);
@@ -360,7 +330,7 @@ impl Machine for Consumer {
     }
 
     fn deadline(&self) -> Option<Instant> {
-        if self.closing == Closing::Closed {
+        if self.is_closed() {
             return None;
         }
         let own = earliest([self.wake, self.network.deadline(), self.out.deadline()]);

@@ -4,13 +4,14 @@ use alloc::vec::Vec;
 
 use crate::client::network::Reply;
 use crate::machine::Instant;
-use crate::protocol::{ErrorCode, OffsetAndMetadata, OffsetFetchRequest, Response};
+use crate::protocol::{OffsetAndMetadata, OffsetFetchRequest, Response};
 use crate::sorted::SortedMap;
 use crate::types::{GroupEpoch, NodeId, TopicPartition};
 
 use super::Consumer;
-use super::asked::GroupAsked;
+use super::asked::Asked;
 use super::assignment::Stage;
+use super::membership::Membership;
 
 impl Consumer {
     /// Asks for the stored positions of all partitions that wait for theirs.
@@ -34,19 +35,19 @@ impl Consumer {
         if waiting.is_empty() {
             return;
         }
-        let (Some(to), Some(group)) = (self.ready_coordinator(now), &self.group) else {
+        let (Some(to), Some(group)) = (self.ready_coordinator(now), self.session.group()) else {
             return;
         };
-        let (member, member_epoch) = self.offset_fetch_member().unwrap_or((None, GroupEpoch::NONE));
+        let (member, epoch) = self.session.membership().and_then(Membership::offset_reader).unzip();
         let turns = self.assigned.begin_turns(&waiting);
         let request = OffsetFetchRequest {
-            group: group.id.clone(),
+            group: group.clone(),
             member,
-            member_epoch,
+            member_epoch: epoch.unwrap_or(GroupEpoch::NONE),
             partitions: Some(turns.iter().map(|(id, _)| *id).collect()),
             require_stable: true,
         };
-        self.ask_coordinator(now, to, request.into(), GroupAsked::Offsets(turns));
+        self.ask_coordinator(now, to, request.into(), Asked::Committed { to, turns });
     }
 
     /// The stored positions were answered.
@@ -67,12 +68,9 @@ impl Consumer {
                 }
             }
             Reply::Answer(Response::OffsetFetch(answer)) => {
-                self.follow_coordinator_error(from, answer.error);
+                self.step(now, |session, step| session.offsets_refused(step, from, answer.error));
                 if self.quirks.reset_on_transient_error && answer.error.is_retriable() {
                     return self.begin_anywhere(turns);
-                }
-                if answer.error == ErrorCode::UnknownMemberId || answer.error == ErrorCode::StaleMemberEpoch {
-                    self.heartbeat_soon();
                 }
             }
             Reply::Answer(_) | Reply::Lost(_) => {}

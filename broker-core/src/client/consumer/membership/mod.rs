@@ -1,37 +1,38 @@
 //! A consumer as a member of its group: what both protocols have in common.
 //!
-//! A protocol says which partitions the member is to own (its target). [`Consumer::reconcile`] leads from what it owns
+//! A protocol says which partitions the member is to own (its target). [`Membership::reconcile`] leads from what it owns
 //! to the target in steps, one at a time: what must go is released (its records are kept back, its positions
 //! committed, the application notified), then what has come is announced. Only when the application is done does the protocol
 //! go on.
 
+use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 use alloc::string::String;
 use alloc::vec::Vec;
-use core::time::Duration;
 
+use crate::client::metadata::Metadata;
 use crate::config::{GroupProtocol, millis};
-use crate::machine::{Instant, Now};
-use crate::protocol::ErrorCode;
-use crate::sorted::SortedSet;
-use crate::topic_pattern::{InvalidPattern, TopicPattern};
-use crate::types::{GroupEpoch, GroupInstanceId, MemberId, NodeId, PartitionIndex, TopicName, TopicPartition};
+use crate::machine::Instant;
+use crate::protocol::{ErrorCode, LeaveGroupRequest};
+use crate::types::{GroupEpoch, GroupId, MemberId, PartitionIndex, TopicName, TopicPartition};
 
 use super::assignment::Assigned;
-use super::commits::Committer;
-use super::{Closing, CommitId, Consumer, ConsumerNotice, Rebalance};
+use super::commits::Commits;
+use super::step::{Action, Question, Step};
+use super::{CommitId, Rebalance};
 
 mod classic;
-mod closing;
 mod consumer;
 mod next;
 mod reconcile;
 
 use classic::Classic;
 use consumer::Heartbeating;
+pub(super) use next::Next;
 
 /// A consumer's part in its group.
 pub(super) struct Membership {
+    group: GroupId,
     /// What it subscribes to, in order, each once; of a classic member with a pattern what matches.
     topics: Vec<TopicName>,
     /// The pattern that it subscribes by.
@@ -91,9 +92,57 @@ impl Target<'_> {
     }
 }
 
+/// What a member attends to again and again.
+#[derive(Clone, Copy)]
+pub(super) enum Duty {
+    /// Classic: keeps its generation alive.
+    Heartbeat,
+    /// Classic: assigns, if it leads.
+    Assign,
+    /// Classic: moves towards its target, or joins.
+    Rebalance,
+    /// Consumer protocol: moves towards its target.
+    Reconcile,
+    /// Consumer protocol: joins, or says what it owns.
+    ConsumerHeartbeat,
+}
+
 impl Membership {
+    /// One that is yet to join. The application is still notified of what a `former` one has lost.
+    pub fn new(
+        step: &mut Step<'_>,
+        group: GroupId,
+        topics: Vec<TopicName>,
+        pattern: Option<String>,
+        former: Option<Membership>,
+    ) -> Membership {
+        Membership {
+            group,
+            topics,
+            pattern,
+            protocol: match step.config.group_protocol {
+                GroupProtocol::Classic => Protocol::Classic(Classic::new(step.config)),
+                GroupProtocol::Consumer => Protocol::Consumer(Heartbeating::new(step.rng)),
+            },
+            standing: Standing::Active,
+            notices: former.map(|former| former.notices).unwrap_or_default(),
+            release: Release::None,
+            is_dirty: true,
+            poll_deadline: step.now + millis(step.config.max_poll_interval_ms),
+        }
+    }
+
+    /// Whether it is a member or wants to be one.
+    pub fn is_active(&self) -> bool {
+        self.standing == Standing::Active
+    }
+
+    pub fn has_failed(&self) -> bool {
+        self.standing == Standing::Failed
+    }
+
     /// Nothing is under way between the consumer and its application.
-    fn is_idle(&self) -> bool {
+    pub fn is_idle(&self) -> bool {
         self.notices.is_empty() && matches!(self.release, Release::None)
     }
 
@@ -104,297 +153,170 @@ impl Membership {
         }
     }
 
-    fn member(&self) -> Option<(MemberId, GroupEpoch)> {
+    /// Its id and epoch, while it is a member.
+    pub fn member(&self) -> Option<(MemberId, GroupEpoch)> {
         match &self.protocol {
             Protocol::Classic(classic) => classic.member(),
             Protocol::Consumer(heartbeating) => heartbeating.member(),
         }
     }
-}
 
-impl Consumer {
-    /// Shares the partitions of these topics with the other members of `group.id`. What was assigned by hand is given
-    /// up; what was owned by an earlier subscription is handed over in good order. Topics that do not exist yet are
-    /// waited for.
-    pub fn subscribe(&mut self, now: Now, topics: Vec<TopicName>) {
-        self.metadata.want_matching(None, false);
-        let topics: SortedSet<TopicName> = topics.into_iter().collect();
-        self.begin_subscription(now, topics.into_iter().collect(), None);
-    }
-
-    /// Shares the partitions of the topics whose whole names match a regular expression. A classic member looks for them
-    /// itself in each metadata answer, and leaves the cluster's own out; in the consumer protocol the coordinator does
-    /// (KIP-848), and refuses what is no pattern (INVALID_REGULAR_EXPRESSION, as [`ConsumerNotice::GroupFailed`]).
-    ///
-    /// # Errors
-    /// When a classic member's pattern is none.
-    pub fn subscribe_pattern(&mut self, now: Now, pattern: &str) -> Result<(), InvalidPattern> {
-        let is_looked_for_by_coordinator = self.config.group_protocol == GroupProtocol::Consumer;
-        let compiled = match TopicPattern::new(pattern) {
-            Ok(compiled) => Some(compiled),
-            Err(_) if is_looked_for_by_coordinator => None,
-            Err(error) => return Err(error),
-        };
-        self.metadata.want_matching(compiled, is_looked_for_by_coordinator);
-        self.begin_subscription(now, Vec::new(), Some(pattern.into()));
-        Ok(())
-    }
-
-    fn begin_subscription(&mut self, now: Now, topics: Vec<TopicName>, pattern: Option<String>) {
-        let now = self.note(now);
-        if self.closing != Closing::Open {
-            return;
+    /// As whom it may commit.
+    pub fn committer(&self) -> Result<(MemberId, GroupEpoch), ErrorCode> {
+        match &self.protocol {
+            Protocol::Classic(classic) => classic.committer(),
+            Protocol::Consumer(heartbeating) => heartbeating.member().ok_or(ErrorCode::UnknownMemberId),
         }
-        let Some(group) = &mut self.group else {
-            self.notices
-                .push_back(ConsumerNotice::GroupFailed(ErrorCode::InvalidGroupId));
-            return;
-        };
-        match &mut self.membership {
-            Some(membership) if membership.standing != Standing::Failed => {
-                membership.topics = topics;
-                membership.pattern = pattern;
-                match &mut membership.protocol {
-                    Protocol::Classic(classic) => classic.rejoin(),
-                    Protocol::Consumer(heartbeating) => heartbeating.heartbeat_soon(),
-                }
-            }
-            _ => {
-                group.term += 1;
-                self.assigned.take_all();
-                let protocol = match self.config.group_protocol {
-                    GroupProtocol::Classic => Protocol::Classic(Classic::new(&self.config)),
-                    GroupProtocol::Consumer => Protocol::Consumer(Heartbeating::new(&mut self.rng)),
-                };
-                let notices = self.membership.take().map(|old| old.notices);
-                self.membership = Some(Membership {
-                    topics,
-                    pattern,
-                    protocol,
-                    standing: Standing::Active,
-                    notices: notices.unwrap_or_default(),
-                    release: Release::None,
-                    is_dirty: true,
-                    poll_deadline: now + millis(self.config.max_poll_interval_ms),
-                });
-            }
-        }
-        self.watch_topics();
-        self.pump(now);
-    }
-
-    /// An application that does not poll for longer than this is taken for dead (`max.poll.interval.ms`).
-    #[must_use]
-    pub fn max_poll_interval(&self) -> Duration {
-        millis(self.config.max_poll_interval_ms)
-    }
-
-    /// The application polls: it is alive, takes part in rebalances, and is done with what it got before, so that
-    /// positions may be committed by the way (`enable.auto.commit`). One that waits in its poll for longer than
-    /// `max.poll.interval.ms` says so again in between.
-    pub fn polled(&mut self, now: Now) {
-        let now = self.note(now);
-        self.is_busy = false;
-        if self.group.is_none() {
-            return;
-        }
-        if let Some(membership) = &mut self.membership {
-            membership.poll_deadline = now + millis(self.config.max_poll_interval_ms);
-            if membership.standing == Standing::Silent {
-                membership.standing = Standing::Active;
-            }
-        }
-        self.commit_by_the_way(now);
-        self.pump(now);
-    }
-
-    /// What the application must be notified of next, before it gets more records.
-    #[must_use]
-    pub fn rebalance(&self) -> Option<&Rebalance> {
-        self.membership.as_ref()?.notices.front()
-    }
-
-    /// The application is done with the rebalance that [`Consumer::rebalance`] announces.
-    pub fn rebalance_done(&mut self, now: Now) {
-        let now = self.note(now);
-        let Some(membership) = &mut self.membership else {
-            return;
-        };
-        membership.is_dirty = true;
-        match membership.notices.pop_front() {
-            Some(Rebalance::Revoked(partitions)) => self.released(&partitions),
-            Some(Rebalance::Assigned(partitions)) => self.taken_over(&partitions),
-            Some(Rebalance::Lost(_)) | None => {}
-        }
-        self.pump(now);
-    }
-
-    /// Its member id and epoch, while it is a member.
-    #[must_use]
-    pub fn group_metadata(&self) -> Option<(MemberId, GroupEpoch)> {
-        self.membership.as_ref()?.member()
-    }
-
-    // ---- what drives it
-
-    /// Does what is due about the group.
-    pub(super) fn pump_group(&mut self, now: Instant) {
-        if self.closing != Closing::Open {
-            self.pump_closing(now);
-        }
-        if self.group.is_none() || self.closing == Closing::Closed {
-            return;
-        }
-        self.mind_poll_interval(now);
-        self.pump_membership(now);
-        self.pump_commits(now);
-        self.fetch_committed(now);
-        self.find_coordinator(now);
-    }
-
-    fn mind_poll_interval(&mut self, now: Instant) {
-        let Some(membership) = &mut self.membership else {
-            return;
-        };
-        if membership.standing != Standing::Active || self.closing != Closing::Open {
-            return;
-        }
-        let deadline = membership.poll_deadline;
-        if deadline > now {
-            return self.wake_at(deadline);
-        }
-        membership.standing = Standing::Silent;
-        self.leave(now);
-        self.lose_membership(false);
-    }
-
-    fn pump_membership(&mut self, now: Instant) {
-        self.advance_release(now);
-        match &self.membership {
-            Some(membership) if membership.standing == Standing::Active => match membership.protocol {
-                Protocol::Classic(_) => self.pump_classic(now),
-                Protocol::Consumer(_) => self.pump_consumer(now),
-            },
-            _ => {}
-        }
-    }
-
-    /// Ends a subscription because partitions are assigned by hand.
-    pub(super) fn unsubscribe(&mut self, now: Instant) {
-        if self.membership.is_none() {
-            return;
-        }
-        self.leave(now);
-        let owned = self.assigned.owned().collect::<Vec<_>>();
-        self.released(&owned);
-        self.membership = None;
-        self.metadata.want_matching(None, false);
-        self.assigned.take_all();
-    }
-
-    // ---- what others ask
-
-    /// In whose name it commits now.
-    pub(super) fn committer(&self) -> Result<Committer, ErrorCode> {
-        let term = self.group.as_ref().ok_or(ErrorCode::InvalidGroupId)?.term;
-        let (member, epoch) = match self.membership.as_ref().map(|membership| &membership.protocol) {
-            None => (None, GroupEpoch::NONE),
-            Some(Protocol::Classic(classic)) => {
-                let (member, generation) = classic.committer()?;
-                (Some(member), generation)
-            }
-            Some(Protocol::Consumer(heartbeating)) => {
-                let (member, epoch) = heartbeating.member().ok_or(ErrorCode::UnknownMemberId)?;
-                (Some(member), epoch)
-            }
-        };
-        Ok(Committer { member, epoch, term })
     }
 
     /// As whom it asks for stored positions: only members of the consumer protocol have a name there.
-    pub(super) fn offset_fetch_member(&self) -> Option<(Option<MemberId>, GroupEpoch)> {
-        match &self.membership.as_ref()?.protocol {
-            Protocol::Classic(_) => None,
-            Protocol::Consumer(heartbeating) => {
-                let (member, epoch) = heartbeating.member()?;
-                Some((Some(member), epoch))
-            }
-        }
+    pub fn offset_reader(&self) -> Option<(MemberId, GroupEpoch)> {
+        self.member().filter(|_| matches!(self.protocol, Protocol::Consumer(_)))
     }
 
-    /// The coordinator refused a commit of the present member.
-    pub(super) fn commit_refused(&mut self, now: Instant, from: NodeId, error: ErrorCode) {
-        match self.membership.as_ref().map(|membership| &membership.protocol) {
-            Some(Protocol::Classic(_)) => self.classic_commit_refused(now, from, error),
-            Some(Protocol::Consumer(_)) if error == ErrorCode::UnknownMemberId => self.heartbeat_soon(),
-            _ => {}
-        }
-    }
-
-    /// Lets the coordinator say at once what has become of the membership (consumer protocol).
-    pub(super) fn heartbeat_soon(&mut self) {
-        if let Some(membership) = &mut self.membership
-            && let Protocol::Consumer(heartbeating) = &mut membership.protocol
-        {
-            heartbeating.heartbeat_soon();
-        }
-    }
-
-    pub(super) fn membership_lost_coordinator(&mut self) {
-        if let Some(membership) = &mut self.membership
-            && let Protocol::Consumer(heartbeating) = &mut membership.protocol
-        {
-            heartbeating.coordinator_lost();
-        }
-    }
-
-    /// Whether it is a member or wants to be one.
-    pub(super) fn is_active_member(&self) -> bool {
-        let standing = self.membership.as_ref().map(|membership| membership.standing);
-        standing == Some(Standing::Active)
-    }
-
-    pub(super) fn instance(&self) -> Option<GroupInstanceId> {
-        self.config.group_instance_id.as_deref().map(GroupInstanceId::from)
-    }
-
-    /// Metadata has changed: the target may be known by now, or be another.
-    pub(super) fn target_changed(&mut self) {
-        if let Some(membership) = &mut self.membership {
-            membership.is_dirty = true;
-        }
-    }
-
-    /// Metadata may name more topics that match a classic member's pattern: then it joins again for them.
-    pub(super) fn follow_pattern(&mut self) {
-        let Some(membership) = self
-            .membership
-            .as_mut()
-            .filter(|membership| membership.pattern.is_some())
-        else {
-            return;
+    /// The topics whose metadata it needs.
+    pub fn watched_topics(&self) -> impl Iterator<Item = &TopicName> {
+        let of_group = match &self.protocol {
+            Protocol::Classic(classic) => Some(classic.group_topics()),
+            Protocol::Consumer(_) => None,
         };
-        if let Protocol::Classic(classic) = &mut membership.protocol
-            && let Some(topics) = self.metadata.matching()
-            && topics != membership.topics
+        self.topics.iter().chain(of_group.into_iter().flatten())
+    }
+
+    /// Its duties, in order. One that closes only keeps alive what it has.
+    pub fn duties(&self, is_open: bool) -> &'static [Duty] {
+        match &self.protocol {
+            _ if !self.is_active() => &[],
+            Protocol::Classic(_) if is_open => &[Duty::Heartbeat, Duty::Assign, Duty::Rebalance],
+            Protocol::Classic(_) => &[Duty::Heartbeat],
+            Protocol::Consumer(member) => match (member.has_joined(), is_open) {
+                (true, true) => &[Duty::Reconcile, Duty::ConsumerHeartbeat],
+                (true, false) | (false, true) => &[Duty::ConsumerHeartbeat],
+                (false, false) => &[],
+            },
+        }
+    }
+
+    // ---- the application
+
+    pub fn resubscribe(&mut self, topics: Vec<TopicName>, pattern: Option<String>) {
+        self.topics = topics;
+        self.pattern = pattern;
+        match &mut self.protocol {
+            Protocol::Classic(classic) => classic.rejoin(),
+            Protocol::Consumer(heartbeating) => heartbeating.heartbeat_soon(),
+        }
+    }
+
+    pub fn polled(&mut self, step: &Step<'_>) {
+        self.poll_deadline = step.now + millis(step.config.max_poll_interval_ms);
+        if self.standing == Standing::Silent {
+            self.standing = Standing::Active;
+        }
+    }
+
+    pub fn mind_poll_interval(&mut self, step: &mut Step<'_>, commits: &mut Commits) {
+        if !self.is_active() {
+            return;
+        }
+        if self.poll_deadline > step.now {
+            return step.wake_at(self.poll_deadline);
+        }
+        self.standing = Standing::Silent;
+        self.leave(step);
+        self.lose(step, commits, false);
+    }
+
+    /// What the application must be notified of next.
+    pub fn rebalance(&self) -> Option<&Rebalance> {
+        self.notices.front()
+    }
+
+    pub fn rebalance_done(&mut self, step: &mut Step<'_>, commits: &mut Commits) {
+        self.is_dirty = true;
+        match self.notices.pop_front() {
+            Some(Rebalance::Revoked(partitions)) => self.released(step, commits, &partitions),
+            Some(Rebalance::Assigned(partitions)) => self.taken_over(step, &partitions),
+            Some(Rebalance::Lost(_)) | None => {}
+        }
+    }
+
+    /// Leaves the group and gives everything up, without waiting for anybody.
+    pub fn end(mut self, step: &mut Step<'_>, commits: &mut Commits) {
+        self.leave(step);
+        let owned: Vec<_> = step.assigned.owned().collect();
+        self.released(step, commits, &owned);
+        step.assigned.take_all();
+    }
+
+    // ---- the cluster
+
+    /// Says farewell, as far as that is the custom; false if the coordinator cannot know it.
+    pub fn leave(&self, step: &mut Step<'_>) -> bool {
+        let (group, instance) = (self.group.clone(), step.instance());
+        let request = match &self.protocol {
+            Protocol::Classic(classic) => match classic.id().cloned() {
+                None => return false,
+                Some(_) if instance.is_some() => None,
+                member => {
+                    let request = LeaveGroupRequest {
+                        group,
+                        member,
+                        instance,
+                    };
+                    Some(request.into())
+                }
+            },
+            Protocol::Consumer(heartbeating) => match heartbeating.farewell(group, instance) {
+                None => return false,
+                Some(request) => Some(request.into()),
+            },
+        };
+        step.ask(Question::Leave(request.map(Box::new)));
+        true
+    }
+
+    /// Does what an answer leads to.
+    pub fn go_on(&mut self, step: &mut Step<'_>, commits: &mut Commits, next: Next) {
+        match next {
+            Next::Wait | Next::GoOn(_) => {}
+            Next::Lead => step.want(Action::WatchTopics),
+            Next::Sync => step.ask(Question::Sync(Vec::new())),
+            Next::Assigned => self.is_dirty = true,
+            Next::JoinLater(_) | Next::HeartbeatLater(_) => self.retry_later(step),
+            Next::Lost { keeps_id } => self.lose(step, commits, keeps_id),
+            Next::Failed(error) => self.fail(step, commits, error),
+        }
+    }
+
+    /// It joins again, or sends its next heartbeat, after a pause.
+    pub fn retry_later(&mut self, step: &mut Step<'_>) {
+        match &mut self.protocol {
+            Protocol::Classic(classic) => classic.join_after_failure(step.retry_at(classic.failures())),
+            Protocol::Consumer(heartbeating) => heartbeating.failed(step.retry_at(heartbeating.failures())),
+        }
+    }
+
+    /// Metadata has changed: the target may be known by now, or be another. A classic member whose pattern matches other
+    /// topics now joins again for them.
+    pub fn follow_metadata(&mut self, metadata: &Metadata) {
+        self.is_dirty = true;
+        if let (Protocol::Classic(classic), Some(_)) = (&mut self.protocol, &self.pattern)
+            && let Some(topics) = metadata.matching()
+            && topics != self.topics
         {
-            membership.topics = topics;
+            self.topics = topics;
             classic.rejoin();
         }
     }
 
-    /// Asks for the metadata of all topics that matter, and of no others.
-    pub(super) fn watch_topics(&mut self) {
-        let mut wanted: SortedSet<TopicName> = self.assigned.iter().map(|assigned| assigned.topic.clone()).collect();
-        if let Some(membership) = &self.membership {
-            wanted.extend(membership.topics.iter().cloned());
-            if let Protocol::Classic(classic) = &membership.protocol {
-                wanted.extend(classic.group_topics().cloned());
-            }
+    /// A commit in its name has ended.
+    pub fn commit_answered(&mut self, error: ErrorCode) -> Next {
+        match &mut self.protocol {
+            Protocol::Classic(classic) => return classic.commit_refused(error),
+            Protocol::Consumer(heartbeating) if error == ErrorCode::UnknownMemberId => heartbeating.heartbeat_soon(),
+            Protocol::Consumer(_) => {}
         }
-        for topic in &wanted {
-            self.metadata.want(topic);
-        }
-        self.metadata.retain(|topic| wanted.contains(topic));
+        Next::Wait
     }
 }

@@ -359,7 +359,7 @@ impl Classic {
     }
 
     /// The coordinator refused a commit of this generation.
-    pub(super) fn commit_refused(&mut self, error: ErrorCode) -> Next {
+    pub(in super::super) fn commit_refused(&mut self, error: ErrorCode) -> Next {
         match error {
             ErrorCode::RebalanceInProgress => {
                 self.must_rejoin = true;

@@ -1,15 +1,18 @@
 //! The consumer protocol (KIP-848): heartbeats that say what the member owns and are answered with what it is to own
 //! (Kafka `ConsumerMembershipManager`, `ConsumerHeartbeatRequestManager`).
 //!
-//! [`Heartbeating`] knows what the coordinator has been sent, and says what an answer leads to; the consumer does that.
+//! [`Heartbeating`] knows what the coordinator has been sent, and says what an answer leads to; the membership does that.
 
 use super::super::asked::GroupAsked;
-use super::super::{Closing, Consumer};
+use super::super::commits::Commits;
+use super::super::step::{Question, Step};
+use super::next::Next;
 use super::{Membership, Protocol};
 use crate::client::network::Reply;
 use crate::machine::Instant;
+use crate::protocol::Request;
 use crate::sorted::SortedSet;
-use crate::types::{NodeId, TopicPartition};
+use crate::types::TopicPartition;
 
 mod state;
 #[cfg(test)]
@@ -18,121 +21,73 @@ mod tests;
 pub(super) use state::Heartbeating;
 use state::Sent;
 
-impl Consumer {
+impl Protocol {
     fn heartbeating(&mut self) -> Option<&mut Heartbeating> {
-        match &mut self.membership.as_mut()?.protocol {
+        match self {
             Protocol::Consumer(heartbeating) => Some(heartbeating),
             Protocol::Classic(_) => None,
         }
     }
+}
 
-    /// Does what is due.
-    pub(super) fn pump_consumer(&mut self, now: Instant) {
-        let is_open = self.closing == Closing::Open;
-        let has_joined = self.heartbeating().is_some_and(|member| member.has_joined());
-        if matches!(self.closing, Closing::Leaving(_)) || !is_open && !has_joined {
-            return;
+impl Membership {
+    /// Moves towards the target; progress makes a heartbeat due.
+    pub fn reconcile_and_report(&mut self, step: &mut Step<'_>, commits: &mut Commits) {
+        let is_underway = self.reconcile(step);
+        self.advance_release(step, commits);
+        if let Some(member) = self.protocol.heartbeating() {
+            member.report_progress(&claimed(step, member), is_underway);
         }
-        if has_joined && is_open {
-            let is_underway = self.reconcile();
-            self.advance_release(now);
-            let owned = self.claimed();
-            if let Some(member) = self.heartbeating() {
-                member.report_progress(&owned, is_underway);
-            }
-        }
+    }
+
+    pub fn pump_consumer_heartbeat(&self, step: &mut Step<'_>) {
         // One that was fenced joins again when its application has been notified of it.
-        let Some(membership) = self.membership.as_ref().filter(|m| has_joined || m.is_idle()) else {
-            return;
-        };
-        let Protocol::Consumer(member) = &membership.protocol else {
-            return;
-        };
-        let Some(due) = member.due() else {
-            return;
-        };
-        if due > now {
-            return self.wake_at(due);
-        }
-        if let Some(to) = self.ready_coordinator(now) {
-            self.send_heartbeat(now, to);
+        if let Protocol::Consumer(member) = &self.protocol
+            && (member.has_joined() || self.is_idle())
+            && let Some(due) = member.due()
+        {
+            step.ask_at(due, Question::ConsumerHeartbeat);
         }
     }
 
-    /// What the member owns, also if the application is still to be notified, or is given and has not taken over because
-    /// metadata does not know the topic yet: the coordinator may not give it away before the member has answered that.
-    fn claimed(&self) -> SortedSet<TopicPartition> {
-        let mut claimed: SortedSet<TopicPartition> = self.assigned.ids().collect();
-        if let Some(Protocol::Consumer(member)) = self.membership.as_ref().map(|membership| &membership.protocol) {
-            let is_unknown = |id: &&TopicPartition| self.metadata.name(id.topic).is_none();
-            claimed.extend(member.target().iter().filter(is_unknown).copied());
-        }
-        claimed
-    }
-
-    fn send_heartbeat(&mut self, now: Instant, to: NodeId) {
-        let owned = self.claimed();
-        let is_settled = self.membership.as_ref().is_some_and(|m| m.is_idle() && !m.is_dirty);
-        let Some(Membership {
-            topics,
-            pattern,
-            protocol: Protocol::Consumer(member),
-            ..
-        }) = &mut self.membership
-        else {
-            return;
-        };
-        let Some(group) = &self.group else {
-            return;
-        };
+    /// A heartbeat goes out.
+    pub fn consumer_heartbeat(&mut self, step: &Step<'_>) -> Option<(Request, GroupAsked)> {
+        let is_settled = self.is_idle() && !self.is_dirty;
+        let member = self.protocol.heartbeating()?;
         let state = Sent {
-            topics: topics.clone(),
-            pattern: pattern.clone(),
-            owned,
+            topics: self.topics.clone(),
+            pattern: self.pattern.clone(),
+            owned: claimed(step, member),
         };
-        let request = member.heartbeat(now, group.id.clone(), &self.config, state, is_settled);
-        let turn = member.turn();
-        self.ask_coordinator(now, to, request.into(), GroupAsked::ConsumerHeartbeat { turn });
+        let request = member.heartbeat(step.now, self.group.clone(), step.config, state, is_settled);
+        Some((request.into(), GroupAsked::ConsumerHeartbeat { turn: member.turn() }))
     }
 
     /// A heartbeat was answered, or its connection was lost.
-    pub(in super::super) fn consumer_heartbeat_answered(
-        &mut self,
-        now: Instant,
-        from: NodeId,
-        turn: u64,
-        reply: Reply,
-    ) {
-        if let Some(member) = self.heartbeating().filter(|member| member.is_at(turn)) {
-            let next = member.answered(now, reply);
-            self.go_on(now, from, next);
+    pub fn consumer_heartbeat_answered(&mut self, now: Instant, turn: u64, reply: Reply) -> Option<Next> {
+        let member = self.protocol.heartbeating()?;
+        member.is_at(turn).then(|| member.answered(now, reply))
+    }
+
+    /// Lets the coordinator say at once what has become of the membership.
+    pub fn heartbeat_soon(&mut self) {
+        if let Some(member) = self.protocol.heartbeating() {
+            member.heartbeat_soon();
         }
     }
 
-    /// The coordinator could not be asked: the next heartbeat goes out after a pause.
-    pub(super) fn heartbeat_later(&mut self, now: Instant) {
-        let Some(failures) = self.heartbeating().map(|member| member.failures()) else {
-            return;
-        };
-        let pause = self.retry_backoff.after(failures, &mut self.rng);
-        if let Some(member) = self.heartbeating() {
-            member.failed(now + pause);
+    pub fn coordinator_lost(&mut self) {
+        if let Some(member) = self.protocol.heartbeating() {
+            member.coordinator_lost();
         }
     }
+}
 
-    /// Leaves the group; true if an answer is to be awaited.
-    pub(super) fn leave_consumer(&mut self, now: Instant) -> bool {
-        let instance = self.instance();
-        let Some(group) = self.group.as_ref().map(|group| group.id.clone()) else {
-            return false;
-        };
-        let Some(request) = self.heartbeating().and_then(|member| member.farewell(group, instance)) else {
-            return false;
-        };
-        let Some(to) = self.ready_coordinator(now) else {
-            return false;
-        };
-        self.ask_coordinator(now, to, request.into(), GroupAsked::Leave);
-        true
-    }
+/// What the member owns, also if the application is still to be notified, or is given and has not taken over because
+/// metadata does not know the topic yet: the coordinator may not give it away before the member has answered that.
+fn claimed(step: &Step<'_>, member: &Heartbeating) -> SortedSet<TopicPartition> {
+    let mut claimed: SortedSet<TopicPartition> = step.assigned.ids().collect();
+    let is_unknown = |id: &&TopicPartition| step.metadata.name(id.topic).is_none();
+    claimed.extend(member.target().iter().filter(is_unknown).copied());
+    claimed
 }

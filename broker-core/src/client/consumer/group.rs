@@ -1,0 +1,252 @@
+//! The consumer in its group: the application's calls become steps of the [`Session`], and what that wants is done.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use crate::client::network::Reply;
+use crate::config::{GroupProtocol, millis};
+use crate::machine::{Channel, Instant, Now};
+use crate::protocol::{OffsetAndMetadata, Request, Response};
+use crate::sorted::SortedSet;
+use crate::topic_pattern::{InvalidPattern, TopicPattern};
+use crate::types::{GroupEpoch, Listener, MemberId, NodeId, TopicName, TopicPartition};
+
+use super::asked::{Asked, GroupAsked};
+use super::session::Session;
+use super::step::{Action, Step};
+use super::{CommitId, Consumer, Rebalance};
+
+/// How much longer than `max.poll.interval.ms` a JoinGroup waits for its answer (`JOIN_GROUP_TIMEOUT_LAPSE`).
+const JOIN_TIMEOUT_LAPSE: Duration = Duration::from_secs(5);
+
+impl Consumer {
+    /// Shares the partitions of these topics with the other members of `group.id`. What was assigned by hand is given
+    /// up; what was owned by an earlier subscription is handed over in good order. Topics that do not exist yet are
+    /// waited for.
+    pub fn subscribe(&mut self, now: Now, topics: Vec<TopicName>) {
+        self.metadata.want_matching(None, false);
+        let topics: SortedSet<TopicName> = topics.into_iter().collect();
+        self.begin_subscription(now, topics.into_iter().collect(), None);
+    }
+
+    /// Shares the partitions of the topics whose whole names match a regular expression. A classic member looks for them
+    /// itself in each metadata answer, and leaves the cluster's own out; in the consumer protocol the coordinator does
+    /// (KIP-848), and refuses what is no pattern (INVALID_REGULAR_EXPRESSION, as
+    /// [`GroupFailed`](super::ConsumerNotice::GroupFailed)).
+    ///
+    /// # Errors
+    /// When a classic member's pattern is none.
+    pub fn subscribe_pattern(&mut self, now: Now, pattern: &str) -> Result<(), InvalidPattern> {
+        let is_looked_for_by_coordinator = self.config.group_protocol == GroupProtocol::Consumer;
+        let compiled = match TopicPattern::new(pattern) {
+            Ok(compiled) => Some(compiled),
+            Err(_) if is_looked_for_by_coordinator => None,
+            Err(error) => return Err(error),
+        };
+        self.metadata.want_matching(compiled, is_looked_for_by_coordinator);
+        self.begin_subscription(now, Vec::new(), Some(pattern.into()));
+        Ok(())
+    }
+
+    fn begin_subscription(&mut self, now: Now, topics: Vec<TopicName>, pattern: Option<String>) {
+        let now = self.note(now);
+        if self.step(now, |session, step| session.subscribe(step, topics, pattern)) {
+            self.pump(now);
+        }
+    }
+
+    /// An application that does not poll for longer than this is taken for dead (`max.poll.interval.ms`).
+    #[must_use]
+    pub fn max_poll_interval(&self) -> Duration {
+        millis(self.config.max_poll_interval_ms)
+    }
+
+    /// The application polls: it is alive, takes part in rebalances, and is done with what it got before, so that
+    /// positions may be committed by the way (`enable.auto.commit`). One that waits in its poll for longer than
+    /// `max.poll.interval.ms` says so again in between.
+    pub fn polled(&mut self, now: Now) {
+        let now = self.note(now);
+        self.is_busy = false;
+        if self.session.group().is_some() {
+            self.step(now, Session::polled);
+            self.pump(now);
+        }
+    }
+
+    /// What the application must be notified of next, before it gets more records.
+    #[must_use]
+    pub fn rebalance(&self) -> Option<&Rebalance> {
+        self.session.membership()?.rebalance()
+    }
+
+    /// The application is done with the rebalance that [`Consumer::rebalance`] announces.
+    pub fn rebalance_done(&mut self, now: Now) {
+        let now = self.note(now);
+        if self.session.membership().is_some() {
+            self.step(now, Session::rebalance_done);
+            self.pump(now);
+        }
+    }
+
+    /// Its member id and epoch, while it is a member.
+    #[must_use]
+    pub fn group_metadata(&self) -> Option<(MemberId, GroupEpoch)> {
+        self.session.membership()?.member()
+    }
+
+    /// Sends a commit of these positions, or of all current ones. Its end comes as a notice. Retries what may be tried
+    /// again, within `default.api.timeout.ms`, while the consumer remains the member that it was.
+    pub fn commit(&mut self, now: Now, offsets: Option<Vec<(TopicPartition, OffsetAndMetadata)>>) -> CommitId {
+        let now = self.note(now);
+        let id = self.step(now, |session, step| session.commit(step, offsets));
+        self.pump(now);
+        id
+    }
+
+    /// Commits if it commits by itself, gives up all partitions in good order, and leaves its group. A static member of
+    /// the classic protocol does not leave: it may come back within its session timeout. Go on with what
+    /// [`Consumer::rebalance`] announces until [`Consumer::is_closed`]; after that nothing comes from it any more.
+    pub fn close(&mut self, now: Now) {
+        let now = self.note(now);
+        if self.session.is_open() {
+            // An application that closes is done with what it got.
+            self.is_busy = false;
+            self.step(now, Session::close);
+            self.pump(now);
+        }
+    }
+
+    /// Whether [`Consumer::close`] has come to its end: answered, or timed out.
+    #[must_use]
+    pub fn is_closed(&self) -> bool {
+        self.session.is_closed()
+    }
+
+    // ---- what drives the session
+
+    /// Does what is due about the group.
+    pub(super) fn pump_group(&mut self, now: Instant) {
+        if !self.session.is_open() {
+            self.step(now, Session::pump_closing);
+        }
+        if self.session.group().is_none() || self.is_closed() {
+            return;
+        }
+        self.step(now, Session::follow_application);
+        for duty in self.session.duties() {
+            self.step(now, |session, step| session.attend(step, *duty));
+        }
+        self.step(now, Session::pump_commits);
+        self.fetch_committed(now);
+        self.find_coordinator(now);
+    }
+
+    /// Lets the session take a step, and does what it wants.
+    pub(super) fn step<T>(&mut self, now: Instant, take: impl FnOnce(&mut Session, &mut Step<'_>) -> T) -> T {
+        let mut step = Step {
+            now,
+            config: &self.config,
+            quirks: &self.quirks,
+            metadata: &self.metadata,
+            assigned: &mut self.assigned,
+            backoff: &self.retry_backoff,
+            rng: &mut self.rng,
+            is_busy: self.is_busy,
+            actions: Vec::new(),
+            wake: self.wake,
+        };
+        let result = take(&mut self.session, &mut step);
+        self.wake = step.wake;
+        for action in step.actions {
+            self.perform(now, action);
+        }
+        result
+    }
+
+    fn perform(&mut self, now: Instant, action: Action) {
+        match action {
+            Action::Ask(question) => {
+                let Some(to) = self.ready_coordinator(now) else {
+                    return self.step(now, |session, step| session.not_asked(step, &question));
+                };
+                if let Some((request, what)) = self.step(now, |session, step| session.request(step, question)) {
+                    self.ask_coordinator(now, to, request, Asked::Group { to, what });
+                }
+            }
+            Action::GiveUp(node) => self.network.give_up((node, Channel::Coordinator)),
+            Action::UpdateMetadata => self.metadata.request_update(),
+            Action::WatchTopics => self.watch_topics(),
+            Action::Notify(notice) => self.notices.push_back(notice),
+            Action::Trace(event) => self.out.trace(event),
+        }
+    }
+
+    /// Asks any broker who the coordinator is, if the session wants to know.
+    fn find_coordinator(&mut self, now: Instant) {
+        let Some(due) = self.session.lookup_at(&self.assigned) else {
+            return;
+        };
+        if due > now {
+            return self.wake_at(due);
+        }
+        let mut cx = context!(self, now);
+        if let Some(node) = self.metadata.any_broker(&mut cx, &mut self.network)
+            && let Some(request) = self.session.begin_lookup()
+        {
+            let to = (node, Channel::Client);
+            self.network.request(&mut cx, to, request.into(), Asked::Coordinator);
+        } else if let Some(at) = self.metadata.asks_at(&self.network, Some(now), None) {
+            self.wake_at(at);
+        }
+    }
+
+    pub(super) fn coordinator_found(&mut self, now: Instant, reply: Reply) {
+        let found = match reply {
+            Reply::Answer(Response::FindCoordinator(answer)) => answer.coordinator.filter(|_| answer.error.is_ok()),
+            Reply::Answer(_) | Reply::Lost(_) => None,
+        };
+        if let Some((node, endpoint)) = found {
+            self.out.learn(node, Listener::Broker, endpoint);
+        }
+        let node = found.map(|(node, _)| node);
+        self.step(now, |session, step| session.end_lookup(step, node));
+    }
+
+    /// The coordinator, if it is known and may be sent a request now.
+    pub(super) fn ready_coordinator(&mut self, now: Instant) -> Option<NodeId> {
+        let node = self.session.coordinator()?;
+        let peer = (node, Channel::Coordinator);
+        let ready_at = self.network.ready_at(peer)?;
+        if ready_at > now {
+            self.wake_at(ready_at);
+            return None;
+        }
+        self.network.ready(&mut context!(self, now), peer).then_some(node)
+    }
+
+    /// Sends the coordinator a request, over a connection of its own.
+    pub(super) fn ask_coordinator(&mut self, now: Instant, to: NodeId, request: Request, asked: Asked) {
+        let mut timeout = millis(self.config.request_timeout_ms);
+        if let Asked::Group { what, .. } = &asked
+            && matches!(what, GroupAsked::Join { .. })
+        {
+            timeout = timeout.max(self.max_poll_interval() + JOIN_TIMEOUT_LAPSE);
+        }
+        let to = (to, Channel::Coordinator);
+        self.network
+            .request_within(&mut context!(self, now), timeout, to, request, asked);
+    }
+
+    /// Asks for the metadata of all topics that matter, and of no others.
+    pub(super) fn watch_topics(&mut self) {
+        let mut wanted: SortedSet<TopicName> = self.assigned.iter().map(|assigned| assigned.topic.clone()).collect();
+        if let Some(membership) = self.session.membership() {
+            wanted.extend(membership.watched_topics().cloned());
+        }
+        for topic in &wanted {
+            self.metadata.want(topic);
+        }
+        self.metadata.retain(|topic| wanted.contains(topic));
+    }
+}

@@ -1,0 +1,355 @@
+//! The group session: all that goes on between a consumer and its group's coordinator.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use crate::client::metadata::Metadata;
+use crate::client::network::Reply;
+use crate::machine::Instant;
+use crate::protocol::{ErrorCode, FindCoordinatorRequest, Request};
+use crate::types::{GroupEpoch, GroupId, MemberId, NodeId, TopicName};
+
+use super::asked::GroupAsked;
+use super::assignment::{Assignment, Stage};
+use super::commits::{self, Commits, Offsets};
+use super::coordinator::Coordinator;
+use super::membership::{Duty, Membership, Next};
+use super::step::{Action, Question, Step};
+use super::{CommitId, ConsumerNotice};
+
+/// How long closing takes at most (`ConsumerUtils.DEFAULT_CLOSE_TIMEOUT_MS`).
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Finds the coordinator, keeps the membership alive, and commits. It knows no connection.
+///
+/// It moves by [`Step`]s: for a call of the application, for what is due, for an answer. Each hands back [`Action`]s, which
+/// the consumer does before the next. A [`Question`] among them comes back to [`Session::request`] if the coordinator can be
+/// asked, and else to [`Session::not_asked`].
+pub(super) struct Session {
+    /// `group.id`. Without one, subscriptions and commits are refused.
+    group: Option<GroupId>,
+    coordinator: Coordinator,
+    commits: Commits,
+    /// Its part in the group, while it subscribes.
+    membership: Option<Membership>,
+    closing: Closing,
+}
+
+/// How far [`Session::close`] has come.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Closing {
+    Open,
+    /// Commits, and gives up its partitions; it closes then at the latest.
+    Releasing(Instant),
+    /// Leaves its group; it closes then at the latest.
+    Leaving(Instant),
+    Closed,
+}
+
+impl Session {
+    pub fn new(group: Option<GroupId>) -> Session {
+        Session {
+            group,
+            coordinator: Coordinator::default(),
+            commits: Commits::default(),
+            membership: None,
+            closing: Closing::Open,
+        }
+    }
+
+    pub fn group(&self) -> Option<&GroupId> {
+        self.group.as_ref()
+    }
+
+    pub fn coordinator(&self) -> Option<NodeId> {
+        self.coordinator.node()
+    }
+
+    pub fn membership(&self) -> Option<&Membership> {
+        self.membership.as_ref()
+    }
+
+    pub fn is_open(&self) -> bool {
+        self.closing == Closing::Open
+    }
+
+    pub fn is_closed(&self) -> bool {
+        self.closing == Closing::Closed
+    }
+
+    // ---- the application
+
+    /// Begins or changes the subscription; false if it cannot have one.
+    pub fn subscribe(&mut self, step: &mut Step<'_>, topics: Vec<TopicName>, pattern: Option<String>) -> bool {
+        if !self.is_open() {
+            return false;
+        }
+        let Some(group) = &self.group else {
+            step.want(Action::Notify(ConsumerNotice::GroupFailed(ErrorCode::InvalidGroupId)));
+            return false;
+        };
+        match &mut self.membership {
+            Some(membership) if !membership.has_failed() => membership.resubscribe(topics, pattern),
+            former => {
+                self.commits.end_term();
+                step.assigned.take_all();
+                *former = Some(Membership::new(step, group.clone(), topics, pattern, former.take()));
+            }
+        }
+        step.want(Action::WatchTopics);
+        true
+    }
+
+    /// Ends a subscription because partitions are assigned by hand.
+    pub fn unsubscribe(&mut self, step: &mut Step<'_>) {
+        if let Some(membership) = self.membership.take() {
+            membership.end(step, &mut self.commits);
+        }
+    }
+
+    pub fn polled(&mut self, step: &mut Step<'_>) {
+        if let Some(membership) = &mut self.membership {
+            membership.polled(step);
+        }
+        if step.config.enable_auto_commit && self.committer().is_ok() {
+            self.commits.by_the_way(step);
+        }
+    }
+
+    pub fn rebalance_done(&mut self, step: &mut Step<'_>) {
+        if let Some(membership) = &mut self.membership {
+            membership.rebalance_done(step, &mut self.commits);
+        }
+    }
+
+    pub fn commit(&mut self, step: &mut Step<'_>, offsets: Option<Offsets>) -> CommitId {
+        self.commits.asked(step, offsets, self.committer().err())
+    }
+
+    pub fn close(&mut self, step: &mut Step<'_>) {
+        self.closing = Closing::Releasing(step.now + CLOSE_TIMEOUT);
+        if self.membership.is_none() && self.group.is_some() && step.config.enable_auto_commit {
+            self.commits.parting(step, |_| true);
+        }
+    }
+
+    // ---- what is due
+
+    /// A consumer that closes commits, gives up its partitions in good order, and leaves its group.
+    pub fn pump_closing(&mut self, step: &mut Step<'_>) {
+        let (Closing::Releasing(until) | Closing::Leaving(until)) = self.closing else {
+            return;
+        };
+        if until <= step.now {
+            return self.closed(step);
+        }
+        step.wake_at(until);
+        match (&mut self.membership, self.closing) {
+            (None, Closing::Releasing(_)) if self.commits.is_empty() => self.closed(step),
+            (Some(membership), Closing::Releasing(_)) if membership.is_idle() => {
+                if membership.release_all(step) || !self.commits.is_empty() {
+                    return;
+                }
+                // Only a member waits for a coordinator to take leave of.
+                if membership.member().is_none() {
+                    self.closing = Closing::Leaving(until);
+                }
+                if !membership.leave(step) {
+                    self.closed(step);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Leaves the group if the application has stopped polling, and releases what it is done with.
+    pub fn follow_application(&mut self, step: &mut Step<'_>) {
+        if let Some(membership) = &mut self.membership {
+            if self.closing == Closing::Open {
+                membership.mind_poll_interval(step, &mut self.commits);
+            }
+            membership.advance_release(step, &mut self.commits);
+        }
+    }
+
+    /// What a member must attend to, each in a step of its own.
+    pub fn duties(&self) -> &'static [Duty] {
+        match (&self.membership, self.closing) {
+            (Some(membership), Closing::Open | Closing::Releasing(_)) => membership.duties(self.is_open()),
+            _ => &[],
+        }
+    }
+
+    pub fn attend(&mut self, step: &mut Step<'_>, duty: Duty) {
+        let Some(membership) = &mut self.membership else {
+            return;
+        };
+        match duty {
+            Duty::Heartbeat => {
+                let is_silent = membership.pump_heartbeat(step);
+                if is_silent && let Some(node) = self.coordinator() {
+                    self.coordinator_lost(step, node);
+                }
+            }
+            Duty::Assign => membership.assign_group(step, &mut self.commits),
+            Duty::Rebalance => membership.pump_rebalance(step, &mut self.commits),
+            Duty::Reconcile => membership.reconcile_and_report(step, &mut self.commits),
+            Duty::ConsumerHeartbeat => membership.pump_consumer_heartbeat(step),
+        }
+    }
+
+    pub fn pump_commits(&mut self, step: &mut Step<'_>) {
+        if self.commits.is_empty() {
+            return;
+        }
+        self.commits.pump(step, self.committer().err());
+        if let Some(membership) = &mut self.membership {
+            membership.follow_commits(&self.commits);
+        }
+    }
+
+    // ---- questions and answers
+
+    /// The coordinator can be asked: what goes out.
+    pub fn request(&mut self, step: &mut Step<'_>, question: Question) -> Option<(Request, GroupAsked)> {
+        match question {
+            Question::Join => self.membership.as_mut()?.join(step, &mut self.commits),
+            Question::Sync(assignments) => self.membership.as_mut()?.sync(step, assignments),
+            Question::Heartbeat { request, turn } => {
+                self.membership.as_mut()?.heartbeat_sent(step);
+                Some((request.into(), GroupAsked::Heartbeat { turn }))
+            }
+            Question::ConsumerHeartbeat => self.membership.as_mut()?.consumer_heartbeat(step),
+            Question::Commit => self.commits.request(step, self.group.clone()?, self.committer().ok()?),
+            Question::Leave(request) => {
+                if let Closing::Releasing(until) = self.closing {
+                    self.closing = Closing::Leaving(until);
+                }
+                if request.is_none() {
+                    self.left(step);
+                }
+                Some((*request?, GroupAsked::Leave))
+            }
+        }
+    }
+
+    /// The coordinator cannot be asked now. Most questions just stay due.
+    pub fn not_asked(&mut self, step: &mut Step<'_>, question: &Question) {
+        match (question, &mut self.membership) {
+            // It was lost since the answer to the join.
+            (Question::Sync(_), Some(membership)) => membership.retry_later(step),
+            (Question::Leave(_), _) => self.left(step),
+            _ => {}
+        }
+    }
+
+    /// A request was answered, or its connection was lost.
+    pub fn replied(&mut self, step: &mut Step<'_>, from: NodeId, what: GroupAsked, reply: Reply) {
+        let member = self.membership.as_mut();
+        let next = match what {
+            GroupAsked::Join { turn } => member.and_then(|member| member.joined(step, turn, reply)),
+            GroupAsked::Sync { turn } => member.and_then(|member| member.synced(turn, reply)),
+            GroupAsked::Heartbeat { turn } => {
+                let soon = step.retry_at(0);
+                member.and_then(|member| member.heartbeat_answered(step, turn, soon, &reply))
+            }
+            GroupAsked::ConsumerHeartbeat { turn } => {
+                member.and_then(|member| member.consumer_heartbeat_answered(step.now, turn, reply))
+            }
+            GroupAsked::Commit(id) => self.commit_answered(step, from, id, commits::error_of(&reply)),
+            GroupAsked::Leave => return self.left(step),
+        };
+        if let Some(Next::JoinLater(Some(error)) | Next::HeartbeatLater(error) | Next::GoOn(error)) = next {
+            self.follow_coordinator_error(step, from, error);
+        }
+        if let (Some(membership), Some(next)) = (&mut self.membership, next) {
+            membership.go_on(step, &mut self.commits, next);
+        }
+    }
+
+    /// The coordinator did not give the stored positions.
+    pub fn offsets_refused(&mut self, step: &mut Step<'_>, from: NodeId, error: ErrorCode) {
+        self.follow_coordinator_error(step, from, error);
+        if let (Some(membership), ErrorCode::UnknownMemberId | ErrorCode::StaleMemberEpoch) =
+            (&mut self.membership, error)
+        {
+            membership.heartbeat_soon();
+        }
+    }
+
+    pub fn follow_metadata(&mut self, metadata: &Metadata) {
+        if let Some(membership) = &mut self.membership {
+            membership.follow_metadata(metadata);
+        }
+    }
+
+    fn commit_answered(&mut self, step: &mut Step<'_>, from: NodeId, id: CommitId, error: ErrorCode) -> Option<Next> {
+        self.follow_coordinator_error(step, from, error);
+        let concerns_member = self.commits.answered(step, id, error, self.committer().err());
+        let membership = self.membership.as_mut()?;
+        membership.follow_commits(&self.commits);
+        concerns_member.then(|| membership.commit_answered(error))
+    }
+
+    /// In whose name it commits now: in nobody's without a subscription.
+    fn committer(&self) -> Result<Option<(MemberId, GroupEpoch)>, ErrorCode> {
+        self.group().ok_or(ErrorCode::InvalidGroupId)?;
+        self.membership().map(Membership::committer).transpose()
+    }
+
+    /// The answer to a farewell has come, or never will.
+    fn left(&mut self, step: &mut Step<'_>) {
+        if matches!(self.closing, Closing::Leaving(_)) {
+            self.closed(step);
+        }
+    }
+
+    fn closed(&mut self, step: &mut Step<'_>) {
+        self.commits.abandon(step);
+        self.closing = Closing::Closed;
+        self.membership = None;
+        step.assigned.take_all();
+    }
+
+    // ---- the coordinator
+
+    /// When it wants to ask who the coordinator is: if one is needed and not known.
+    pub fn lookup_at(&self, assigned: &Assignment) -> Option<Instant> {
+        let due = self.coordinator.lookup_at()?;
+        let lacks_position = |place| assigned.at(place).stage() == Stage::Committed;
+        let is_needed = !self.commits.is_empty()
+            || self.membership().is_some_and(Membership::is_active)
+            || assigned.unsettled().any(lacks_position);
+        is_needed.then_some(due)
+    }
+
+    pub fn begin_lookup(&mut self) -> Option<FindCoordinatorRequest> {
+        let group = self.group.clone()?;
+        self.coordinator.begin_lookup();
+        Some(FindCoordinatorRequest { group })
+    }
+
+    pub fn end_lookup(&mut self, step: &mut Step<'_>, found: Option<NodeId>) {
+        self.coordinator.end_lookup(step, found);
+    }
+
+    /// `node` is not the coordinator, or cannot be reached. If it was taken for it, another must be found.
+    pub fn coordinator_lost(&mut self, step: &mut Step<'_>, node: NodeId) {
+        if self.coordinator() != Some(node) {
+            return;
+        }
+        self.coordinator.forget();
+        // What it was asked is to be asked of another, or of the same one once it is found again.
+        step.want(Action::GiveUp(node));
+        if let Some(membership) = &mut self.membership {
+            membership.coordinator_lost();
+        }
+    }
+
+    fn follow_coordinator_error(&mut self, step: &mut Step<'_>, from: NodeId, error: ErrorCode) {
+        if let ErrorCode::NotCoordinator | ErrorCode::CoordinatorNotAvailable | ErrorCode::RequestTimedOut = error {
+            self.coordinator_lost(step, from);
+        }
+    }
+}
