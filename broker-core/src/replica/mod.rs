@@ -17,6 +17,7 @@
 //! | `upkeep` | nobody | what need not be kept |
 //! | `cleaner` | nobody | logs that are compacted |
 
+mod checkpoint;
 mod cleaner;
 mod coordinated;
 mod deletion;
@@ -42,9 +43,7 @@ mod stories;
 mod upkeep;
 
 use alloc::collections::{BTreeMap, VecDeque};
-use alloc::string::String;
 use alloc::vec::Vec;
-use core::fmt::Write as _;
 use core::time::Duration;
 
 use bytes::Bytes;
@@ -56,8 +55,9 @@ use crate::machine::{ConnectionId, Context, Instant, RequestId, earliest};
 use crate::protocol::{Codecs, ErrorCode, Response};
 use crate::random::Random;
 use crate::sorted::{SortedMap, SortedSet};
-use crate::types::{BrokerEpoch, LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId, TopicPartition};
+use crate::types::{BrokerEpoch, LeaderEpoch, NodeId, Offset, TopicId, TopicPartition};
 
+use checkpoint::Checkpoint;
 use cleaner::Cleaner;
 use fetch::{ParkedFetch, ReadingFetch};
 use fetcher::Fetcher;
@@ -89,7 +89,7 @@ pub struct Replicas {
     /// Topics of which this run of the broker knows that they were deleted.
     deleted: SortedSet<TopicId>,
     /// High watermarks of the checkpoint file found at the start.
-    checkpoint: SortedMap<TopicPartition, Offset>,
+    checkpoint: SortedMap<TopicPartition, Checkpoint>,
     produces: Parked<ParkedProduce>,
     /// `acks=all` requests, by the high watermark that they wait for.
     for_isr: Waiting,
@@ -171,7 +171,7 @@ impl Replicas {
             partitions: BTreeMap::new(),
             found,
             deleted: SortedSet::new(),
-            checkpoint: read_checkpoint(checkpoint),
+            checkpoint: checkpoint::decode(checkpoint),
             produces: Parked::default(),
             for_isr: Waiting::default(),
             for_disk: Waiting::default(),
@@ -263,12 +263,13 @@ impl Replicas {
                 Log::recover(id, log_config, files).repair(ctx)
             }
         };
-        let checkpoint = self.checkpoint.remove(&id).unwrap_or(Offset::ZERO);
-        if checkpoint > log.log_end_offset() {
+        let checkpoint = self.checkpoint.remove(&id);
+        let committed = checkpoint.map_or(Offset::ZERO, |checkpoint| checkpoint.committed_in(&log));
+        if checkpoint.is_some_and(|checkpoint| checkpoint.high_watermark > committed) {
             self.correct_checkpoint(ctx.now);
         }
         self.partitions
-            .insert(id, Partition::new(id, config.clone(), self.quirks, log, checkpoint));
+            .insert(id, Partition::new(id, config.clone(), self.quirks, log, committed));
     }
 
     /// Takes an answer; returns false if the request was not one of this module's.
@@ -408,8 +409,7 @@ impl Replicas {
         }
     }
 
-    /// A log ends below the high watermark that the checkpoint may have. After a restart that would count for the records that
-    /// come next, committed or not.
+    /// A log ends below the high watermark that the checkpoint may have. That says nothing of the records that come next.
     fn correct_checkpoint(&mut self, now: Instant) {
         (self.checkpoint_is_stale, self.next_checkpoint) = (true, now);
     }
@@ -418,22 +418,14 @@ impl Replicas {
         if !core::mem::take(&mut self.checkpoint_is_stale) {
             return;
         }
-        let mut text = String::new();
         let open = self
             .partitions
             .iter()
-            .map(|(id, partition)| (id, partition.high_watermark()));
-        // With those of logs that this run has not opened yet.
-        for (id, offset) in open.chain(self.checkpoint.iter().map(|(id, offset)| (id, *offset))) {
-            // An offset that is missing is read as 0.
-            if offset == Offset::ZERO {
-                continue;
-            }
-            writeln!(text, "{} {} {offset}", id.topic, id.partition).expect("a string takes everything");
-        }
+            .filter_map(|(id, partition)| Some((*id, Checkpoint::of(partition.log(), partition.high_watermark())?)));
+        let not_opened = self.checkpoint.iter().map(|(id, checkpoint)| (*id, *checkpoint));
         let op = ctx.out.disk(DiskOp::Replace {
             file: FileName::HighWatermarkCheckpoint,
-            bytes: text.into(),
+            bytes: checkpoint::encode(open.chain(not_opened)),
         });
         self.checkpoint_op = Some(op);
     }
@@ -455,19 +447,6 @@ impl Replicas {
         let mut logs = self.partitions.values().map(Partition::log);
         self.checkpoint_op.is_none() && logs.all(Log::is_closed)
     }
-}
-
-/// High watermarks by partition; a line that cannot be read is left out, since the file is only a hint.
-fn read_checkpoint(bytes: &Bytes) -> SortedMap<TopicPartition, Offset> {
-    let text = core::str::from_utf8(bytes).unwrap_or_default();
-    let line = |line: &str| {
-        let mut words = line.split(' ');
-        let topic = words.next()?.parse().ok()?;
-        let partition = PartitionIndex(words.next()?.parse().ok()?);
-        let offset = Offset(words.next()?.parse().ok()?);
-        Some((TopicPartition { topic, partition }, offset))
-    };
-    text.lines().filter_map(line).collect()
 }
 
 /// How often followers are looked at that may have fallen behind: twice in the time that they have.

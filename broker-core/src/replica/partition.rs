@@ -668,6 +668,7 @@ mod tests {
     use crate::log::LogConfig;
     use crate::machine::{Instant, Now, Outbox};
     use crate::random::Random;
+    use crate::replica::checkpoint::{self, Checkpoint};
     use crate::types::TopicId;
 
     /// A log with a record of each of these epochs.
@@ -680,6 +681,30 @@ mod tests {
                 .expect("it is taken");
         }
         log
+    }
+
+    #[test]
+    fn a_checkpoint_counts_only_for_the_records_that_it_was_written_for() {
+        let (mut rng, mut out) = (Random::new(1, "partition"), Outbox::default());
+        let mut ctx = Context::new(Now::at(Instant(0)), &mut rng, &mut out);
+        let id = TopicPartition::new(TopicId(100), 0);
+        let written = Checkpoint::of(&log_of(&mut ctx, id, &[0, 1, 1, 2]), Offset(3)).expect("three are committed");
+        let read = checkpoint::decode(&checkpoint::encode([(id, written)].into_iter()))[&id];
+        let found: [(&[i32], i64); 6] = [
+            (&[0, 1, 1, 2], 3),
+            (&[0, 1], 2),
+            (&[], 0),
+            (&[0, 0], 0),
+            (&[0, 0, 0, 0], 0),
+            (&[0, 1, 3], 0),
+        ];
+        for (epochs, committed) in found {
+            assert_eq!(
+                read.committed_in(&log_of(&mut ctx, id, epochs)),
+                Offset(committed),
+                "{epochs:?}"
+            );
+        }
     }
 
     #[test]

@@ -41,7 +41,7 @@ fn a_checkpoint_above_the_end_of_a_log_is_corrected() {
     let mut cluster = Cluster::new(Quirks::default());
     let orders = cluster.create_topic("orders");
     cluster.kill(1);
-    let above = alloc::format!("{} 0 7\n", orders.topic);
+    let above = alloc::format!("{} 0 7 0\n", orders.topic);
     cluster
         .nodes
         .get_mut(&1)
