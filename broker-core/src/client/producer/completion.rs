@@ -76,6 +76,11 @@ impl Producer {
                 let sequence = &self.accumulator.partition(index).sequence;
                 match sequence.out_of_order(identity, ordinal) {
                     OutOfOrder::Early => self.retry(now, index, batch),
+                    // No attempt can succeed, and the numbers behind it are in order.
+                    OutOfOrder::Overtaken => {
+                        let maybe_appended = batch.maybe_appended;
+                        self.end(index, batch, error, Err(SendFailed { error, maybe_appended }));
+                    }
                     // Should a late copy of the batch before reach the log, one of this would follow it there, and a
                     // new number would make it a duplicate.
                     OutOfOrder::AfterUnresolved if batch.is_unanswered => self.fail(index, batch, error),

@@ -53,6 +53,8 @@ pub(super) enum OutOfOrder {
     AfterUnresolved,
     /// The broker has lost what it had acknowledged.
     AfterLoss,
+    /// The log has taken a batch behind this one, and has lost this one or remembers it no more.
+    Overtaken,
 }
 
 impl PartitionSequence {
@@ -113,6 +115,8 @@ impl PartitionSequence {
     pub fn out_of_order(&self, identity: ProducerIdentity, ordinal: Ordinal) -> OutOfOrder {
         if self.identity != Some(identity) {
             OutOfOrder::Early
+        } else if ordinal < self.acked {
+            OutOfOrder::Overtaken
         } else if self.unresolved == Some(ordinal) {
             OutOfOrder::AfterUnresolved
         } else if self.unresolved.is_none() && self.acked == ordinal {

@@ -67,6 +67,20 @@ fn only_what_is_behind_a_gap_is_numbered_anew() {
     assert_eq!(c.produce().partitions[0].1.producer_epoch().0, 1);
 }
 
+/// A log that has lost all that it knew of the producer takes any number.
+#[test]
+fn a_batch_that_a_later_one_has_overtaken_fails_at_once() {
+    let mut bench = Bench::warm(config(), 1);
+    let sent = sends(&mut bench, &["a", "b"]);
+    bench.answer(&sent[0], ErrorCode::NotEnoughReplicas, None);
+    bench.answer(&sent[1], ErrorCode::None, Some(0));
+    bench.pass(ms(200));
+    let again = produced(&mut bench);
+    bench.answer(&again[0], ErrorCode::OutOfOrderSequenceNumber, None);
+    assert!(matches!(bench.results()[..], [Ok(Some(0)), Err(_)]));
+    assert_eq!(sends(&mut bench, &["c"])[0].sequences(), [(3, 1)]);
+}
+
 #[test]
 fn nothing_later_overtakes_a_retry() {
     let mut bench = Bench::warm(config(), 1);
