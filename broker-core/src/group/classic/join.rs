@@ -367,6 +367,7 @@ impl ClassicGroup {
             .stored_with_new_ids()
             .filter(|_| !turn.quirks.static_member_id_in_memory)
         {
+            self.trace_new_ids(turn, &stored);
             self.record(turn, stored);
         }
         self.protocol = self.vote();

@@ -436,6 +436,26 @@ impl ClassicGroup {
         renamed.then_some(stored)
     }
 
+    /// States what new ids have inherited in this record: the next coordinator goes on from there.
+    fn trace_new_ids(&self, turn: &mut Turn<'_, '_>, renamed: &StoredClassicGroup) {
+        let before = self.stored.iter().flat_map(|stored| &stored.members);
+        for (new, _) in renamed
+            .members
+            .iter()
+            .zip(before)
+            .filter(|(new, old)| new.member != old.member)
+        {
+            turn.trace(Event::MemberChanged(trace::MemberChanged {
+                group: turn.group.clone(),
+                member: new.member.clone(),
+                instance: new.instance.clone(),
+                epoch: renamed.generation,
+                assigned: partitions(turn.topics, &new.assignment),
+                revoking: Vec::new(),
+            }));
+        }
+    }
+
     /// The record that would give this group.
     pub(super) fn to_record(&self, group: &GroupId) -> GroupRecord {
         GroupRecord::ClassicGroup {
