@@ -27,11 +27,26 @@ pub(super) struct Clients {
     healed: Option<SimTime>,
     /// Those that only came before the sessions of their former processes had ended. While they run, they may try again.
     early: SortedSet<NodeId>,
+    /// Those that an earlier join of their own has fenced.
+    self_fenced: SortedSet<NodeId>,
 }
 
 impl Clients {
-    /// A consumer cannot go on by itself; it may be known that no other has its instance id.
-    pub fn failed(&mut self, scene: &Scene<'_>, failure: &ConsumerFailure, has_own_instance: bool) {
+    /// A consumer cannot go on by itself; it may be known that no other has its instance id, and that a join of its
+    /// node was never answered.
+    pub fn failed(
+        &mut self,
+        scene: &Scene<'_>,
+        failure: &ConsumerFailure,
+        has_own_instance: bool,
+        has_stray_join: bool,
+    ) {
+        if has_own_instance
+            && has_stray_join
+            && matches!(failure, ConsumerFailure::NoPlace(_, ErrorCode::FencedInstanceId))
+        {
+            self.self_fenced.insert(scene.node);
+        }
         if has_own_instance && matches!(failure, ConsumerFailure::NoPlace(_, ErrorCode::UnreleasedInstanceId)) {
             self.early.insert(scene.node);
         }
@@ -55,6 +70,7 @@ impl Clients {
     /// A new process of this client starts with nothing.
     pub fn started(&mut self, node: NodeId) {
         self.early.remove(&node);
+        self.self_fenced.remove(&node);
         self.failed.remove(&node);
     }
 
@@ -96,7 +112,9 @@ impl Clients {
     /// fenced may have a coordinator that forgot who they are.
     pub fn have_all_failed(&self, nodes: impl Iterator<Item = NodeId>) -> bool {
         let is_theirs = |node: NodeId| match self.failed.get(&node) {
-            Some((_, ConsumerFailure::NoPlace(_, error))) => *error != ErrorCode::FencedInstanceId,
+            Some((_, ConsumerFailure::NoPlace(_, error))) => {
+                *error != ErrorCode::FencedInstanceId || self.self_fenced.contains(&node)
+            }
             Some(_) => true,
             None => false,
         };
@@ -111,11 +129,26 @@ impl Clients {
             .iter()
             .filter(|(node, _)| !(self.early.contains(node) && (nodes.is_up(**node) || nodes.was_stopped(**node))))
         {
-            findings.add(gave_up(&nodes.named(*node), *at, failure, model));
+            let mut finding = gave_up(&nodes.named(*node), *at, failure, model);
+            if self.self_fenced.contains(node) {
+                finding.ruling = Ruling::Allowed(
+                    "an earlier join of the same static member came late, and took its place".to_owned(),
+                );
+            }
+            findings.add(finding);
         }
+        // All of them timed out while a node was away.
+        let is_outage =
+            |bad: Bad| bad.error == ErrorCode::RequestTimedOut && nodes.was_one_away(bad.first.time, bad.last.time);
         for (node, (ever, since_heal)) in sends.counts() {
             let (counts, when) = match (ever, since_heal) {
-                (ever, _) if ever.ok == 0 && (ever.failed > 0 || ever.unknown >= MANY) => (ever, ""),
+                (ever, _)
+                    if ever.ok == 0
+                        && (ever.failed > 0 || ever.unknown >= MANY)
+                        && !ever.bad.is_some_and(is_outage) =>
+                {
+                    (ever, "")
+                }
                 (_, since) if since.ok == 0 && since.failed + since.unknown >= MANY => (since, " since the heal"),
                 _ => continue,
             };

@@ -330,10 +330,12 @@ impl Observer for Checks {
             What::SendFailed(failed) => sends.failed(entry.at, failed),
             What::SendUnknown(unknown) => sends.unknown(entry.at, unknown),
             What::ProducerOpened(config) => sends.opened(entry.process, SendPromise::of(config)),
-            What::ConsumerFailed(failure) => {
-                self.clients
-                    .failed(scene, failure, self.wire.libraries.has_own_instance(entry.process))
-            }
+            What::ConsumerFailed(failure) => self.clients.failed(
+                scene,
+                failure,
+                self.wire.libraries.has_own_instance(entry.process),
+                groups.has_stray_join(entry.process),
+            ),
             What::Polled(records) => {
                 self.reads.polled(scene, model, entry, records);
                 self.clients.polled(entry.process, records, entry.at.time);

@@ -132,6 +132,12 @@ impl Nodes {
         !away.any(|(began, ended)| *began <= until && ended.is_none_or(|ended| ended >= from))
     }
 
+    /// Whether some node was down or paused for all of that time, and came back.
+    pub fn was_one_away(&self, from: SimTime, until: SimTime) -> bool {
+        let mut away = self.affected.values().flat_map(|node| &node.away);
+        away.any(|(began, ended)| *began <= from && ended.is_some_and(|ended| ended >= until))
+    }
+
     /// Whether the node's process last ended because it was asked to.
     pub fn was_stopped(&self, node: NodeId) -> bool {
         self.affected.get(&node).is_some_and(|node| node.ended)

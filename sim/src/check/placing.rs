@@ -9,7 +9,7 @@ use super::blame::Clause;
 use super::found::{Found, by_send, sending};
 use super::judge::Quiescence;
 use super::ledger::{Commit, Committed};
-use super::model::Model;
+use super::model::{Model, Partition};
 use super::partitioners;
 use super::reads::name;
 use super::retention::{CLOCKS, wall};
@@ -145,9 +145,8 @@ impl Sends {
         } else if leader.is_some_and(|append| partition.began_behind(append.slot as usize, first, append.at)) {
             Clause::BeganBehind.into()
         } else {
-            finds
-                .partition
-                .ruling_of_loss_between(send.invoked.time, commit.at.time)
+            let since = renumbered_since(partition, first, finds.offset).unwrap_or(send.invoked);
+            partition.ruling_of_loss_between(since.min(send.invoked).time, commit.at.time)
         };
         finds.add(
             findings,
@@ -244,6 +243,17 @@ impl Sends {
             by_send(self, send, finds.nodes, text)
         });
     }
+}
+
+/// If the second copy of a record has another producer epoch, when the leader of the first began to append. A producer learns of a
+/// loss only from the next leader, which may be after the send.
+fn renumbered_since(partition: &Partition, first: Offset, second: Offset) -> Option<At> {
+    let [first, second] = [first, second].map(|offset| &partition.ledger.batches[partition.ledger.count_below(offset)]);
+    let began = partition
+        .leader_appends
+        .iter()
+        .find(|append| append.epoch == first.epoch)?;
+    (first.numbered?.epoch != second.numbered?.epoch).then_some(began.at)
 }
 
 /// The partition of a key's last record, by the [`Partitioner`] of its program.

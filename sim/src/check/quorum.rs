@@ -175,10 +175,12 @@ impl Quorum {
         let stay = voter.mirror.truncate(to);
         self.notes
             .add(scene.at, scene.node, Noted::Truncated { from, to, epoch, cause });
-        // No commit counts on an observer, which may still follow a leader that is deposed.
+        // It may still follow a leader that is deposed. No commit counts on an observer, nor on a voter of an older epoch.
+        let is_counted =
+            voter.role != QuorumRole::Observer && self.committed.last().is_none_or(|last| last.epoch <= epoch);
         let shape = if voter.role == QuorumRole::Leader {
             "a quorum leader cut its own log"
-        } else if stay < held && voter.role != QuorumRole::Observer || to < high_watermark {
+        } else if stay < held && is_counted || to < high_watermark {
             "committed metadata was cut"
         } else if voter.mirror.end() != to {
             "a log was cut to an end that it does not have"

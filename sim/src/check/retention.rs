@@ -20,6 +20,9 @@ use crate::verdict::{Check, Ruling};
 /// How far a node's clock may be from the right time, in milliseconds, by a wide margin.
 pub(super) const CLOCKS: i64 = 1_000;
 
+/// By so many bytes the cleaner may enlarge a record, whose timestamp then counts from the delete horizon (KIP-534).
+const GROWTH: u64 = 9;
+
 /// A replica that has just started may not know yet where its log began before.
 const SETTLED: Duration = Duration::from_secs(2);
 
@@ -51,7 +54,9 @@ impl Partition {
             .saturating_sub_unsigned(keeps_ms.unwrap_or(u64::MAX))
             + CLOCKS;
         // What compaction has left of a batch may be older than the whole.
-        let is_whole = |batch: &Batch| self.ledger.is_whole(batch);
+        let is_committed = mirror.shares(&self.ledger.batches, next);
+        let is_whole = |batch: &Batch| !mirror.is_cleaned || is_committed && self.ledger.is_whole(batch);
+        let cleaned = (self.cleaned_by.0 - to.0).max(0).cast_unsigned();
         let is_young = |batch: &Batch| batch.timestamp.0 > oldest && is_whole(batch);
         let fault = if from != before || to <= before {
             Some((Check::LogStartRegression, "a log's start moved from where it was not"))
@@ -65,7 +70,7 @@ impl Partition {
                 StartCause::Age if deleted.iter().any(is_young) && !scene.nodes.had_wrong_clocks() => {
                     Some("retention deleted records before their time")
                 }
-                StartCause::Size if keeps_bytes.is_none_or(|keeps| bytes(mirror.kept()) < keeps) => {
+                StartCause::Size if keeps_bytes.is_none_or(|keeps| bytes(mirror.kept()) + cleaned * GROWTH < keeps) => {
                     Some("retention deleted records for which there was room")
                 }
                 StartCause::Age | StartCause::Size => None,
@@ -179,9 +184,13 @@ impl Partition {
             if mirror.start_raised.0 > since && mirror.closed_end(known) <= mirror.start {
                 continue;
             }
+            // A segment waits for those before it, whose records may be younger.
+            let deciding = match mirror.start_raised.0 > since {
+                true => &mirror.batches()[..count_below(mirror.batches(), end)],
+                false => mirror.oldest_segment(),
+            };
             let is_old = |keeps: u64| {
-                mirror
-                    .oldest_segment()
+                deciding
                     .iter()
                     .rev()
                     .all(|batch| batch.timestamp.0 < oldest.saturating_sub_unsigned(keeps))

@@ -235,7 +235,7 @@ impl Partition {
         if let Some(most) = replica
             .most_checkpointed
             .take_if(|_| replica.epoch == LeaderEpoch::NONE)
-            .filter(|most| high_watermark > *most)
+            .filter(|most| high_watermark > replica.mirror.start.max(*most))
         {
             let (name, shape) = (
                 scene.name(),

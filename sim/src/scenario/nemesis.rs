@@ -14,7 +14,12 @@ pub const NEMESIS: Section = Section {
     meaning: "faults drawn from the seed",
     rules: &[],
     keys: &[
-        key("start", Type::Duration, Value("\"5s\""), "when it begins"),
+        key(
+            "start",
+            Type::Duration,
+            Value("\"5s\""),
+            "when it begins; by default no later than after a tenth of the scenario",
+        ),
         key(
             "stop",
             Type::Duration,

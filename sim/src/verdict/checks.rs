@@ -99,7 +99,8 @@ checks! {
     WrongPartition = "wrong-partition": "a key is in another partition than the partitioner of its producer gives it";
     FailedSends = "failed-sends": "no send of a producer comes through, at all or since the heal";
     ThrownOut = "thrown-out": "a consumer has no position, auto.offset.reset=none names none, and its program sought none";
-    DeadWorker = "dead-worker": "a member has no place in its group and does not come back: fenced, group full, no common assignor";
+    DeadWorker = "dead-worker": "a member has no place in its group and does not come back: fenced, group full, no common assignor",
+        allowed "a join that the same static member had sent before, and got no answer to, has fenced it";
     SlowPoll = "slow-poll": "members lose their place again and again, because the work on a poll takes longer than max.poll.interval.ms";
     IdleGroup = "idle-group": "a group with records to read never begins to work on any";
     Overload = "overload": "records come in faster than a group's busy workers process them, which is no fault of the cluster",

@@ -131,6 +131,13 @@ impl Assignments {
         }
     }
 
+    /// A coordinator works towards the assignment of this epoch. If one was made for it before, that was not committed.
+    pub fn pending(&mut self, epoch: GroupEpoch) {
+        if epoch <= self.last.0 {
+            self.last.1.clear();
+        }
+    }
+
     /// What a member had in the epoch before this one.
     pub fn had(&self, member: &MemberId, epoch: GroupEpoch) -> Partitions {
         let (last, shares) = &self.last;

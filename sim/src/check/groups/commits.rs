@@ -169,6 +169,17 @@ impl Positions {
             .position
     }
 
+    /// The highest that was taken, if a late commit has taken it back or it has expired.
+    pub fn given_up(&self, partition: TopicPartition) -> Option<Offset> {
+        let highest = self
+            .taken
+            .get(&partition)?
+            .iter()
+            .filter_map(|taken| taken.position)
+            .max();
+        highest.filter(|_| highest > self.last(partition))
+    }
+
     /// Whether a committed log of positions has this one.
     fn is_committed(&self, model: &Model, partition: TopicPartition, position: Offset) -> bool {
         let taken = self.taken.get(&partition).map_or(&[][..], |taken| taken);

@@ -20,7 +20,7 @@ use crate::verdict::{Check, Finding, Ruling, with_way_out};
 
 /// What became of a group.
 pub(in crate::check) enum Fate {
-    /// None of its workers is there any more, which is a finding of its own.
+    /// None of the workers that it waits for is there any more, which is a finding of its own.
     Gone,
     /// This finding says it all.
     Found(Box<Finding>),
@@ -39,7 +39,21 @@ impl Groups {
         now: At,
     ) -> Option<Fate> {
         let workers: Vec<&WorkerGroup> = self.contracts.of_group(id).collect();
-        if clients.have_all_failed(self.contracts.nodes_of(id)) {
+        let is_deserted = |wait: &&Wait| {
+            let topic = match wait.on {
+                On::Group(_, Some(partition)) => model.find(partition).and_then(|partition| partition.topic),
+                _ => None,
+            };
+            let reads = |workers: &WorkerGroup| {
+                topic.is_none_or(|topic| workers.subscription().any(|name| name == model.topics[topic].name))
+            };
+            clients.have_all_failed(
+                self.contracts
+                    .nodes_of(id)
+                    .filter(|node| self.contracts.of(*node).is_some_and(reads)),
+            )
+        };
+        if waits.iter().all(is_deserted) {
             return Some(Fate::Gone);
         }
         let group = &self.list[self.named(&id.0)?];

@@ -242,6 +242,9 @@ pub(super) fn group_changed(
     if !members.enter(session) {
         return;
     }
+    if matches!(state, GroupState::Assigning | GroupState::Reconciling) {
+        group.assignments.pending(epoch);
+    }
     if count == 0 && matches!(state, GroupState::CompletingRebalance | GroupState::Stable) {
         scene.violation(Check::G2, "a group without members is not empty", &group.notes, || {
             format!("group {} is {state:?} in epoch {epoch}", group.id)

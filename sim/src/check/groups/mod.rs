@@ -79,6 +79,8 @@ pub(super) struct Groups {
     /// Which group each member's node is in.
     of_node: SortedMap<NodeId, usize>,
     answered: Answered,
+    /// How many joins without a member id each node has sent and got no answer to.
+    open_joins: SortedMap<NodeId, u32>,
     /// The deleted topics of which each run of a node has learnt.
     deleted: SortedSet<(NodeId, usize, TopicId)>,
     hops: Hops,
@@ -131,6 +133,7 @@ impl Groups {
             last: 0,
             of_node: SortedMap::new(),
             answered: Answered::default(),
+            open_joins: SortedMap::new(),
             deleted: SortedSet::new(),
             hops: Hops::default(),
             held_up: SortedMap::new(),

@@ -39,6 +39,8 @@ pub(super) struct Lane {
     stint: u32,
     /// What polls returned.
     polled: Vec<Polled>,
+    /// The probes among that. A deposed leader may have given them, so that no committed log has them.
+    probes: BTreeSet<Offset>,
     /// Positions that programs asked to commit, and how many records below had no end then, with the first of them.
     asked: BTreeMap<Offset, Option<Undone>>,
     /// The largest position of a commit that was acknowledged to a program, and that of the newest such commit.
@@ -189,7 +191,7 @@ impl Lane {
         }
         // Offsets that no program ever sees.
         let committed = partition.and_then(|partition| partition.ledger.at(offset));
-        committed.is_some_and(|record| !record.is_for_programs())
+        committed.is_some_and(|record| !record.is_for_programs()) || self.probes.contains(&offset)
     }
 
     fn advance(&mut self, partition: Option<&Partition>) {
@@ -258,6 +260,8 @@ impl Lanes {
             let Some(lane) = self.lanes.get_mut(&run[0].partition) else {
                 continue;
             };
+            lane.probes
+                .extend(run.iter().filter(|record| record.is_probe).map(|record| record.offset));
             let offsets = run[0].offset..run[run.len() - 1].offset.next();
             match lane.polled.last_mut() {
                 Some(last) if (last.node, last.stint) == (node, lane.stint) && last.offsets.end <= offsets.start => {

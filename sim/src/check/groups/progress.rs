@@ -161,7 +161,15 @@ fn partition_waits(
     let has_got_nothing = committed.is_none() && stream.is_none_or(Stream::is_unread);
     let by_reading = has_got_nothing || workers.commit == CommitMode::None;
     let read = stream.and_then(Stream::next);
-    if by_reading && read.is_some_and(|next| partition.is_worked_off(next)) {
+    // Nor has one that had committed everything once.
+    let had_finished = || {
+        partition.ledger.versions.is_empty()
+            && group
+                .positions
+                .given_up(partition.id)
+                .is_some_and(|highest| partition.is_worked_off(highest))
+    };
+    if read.is_some_and(|next| partition.is_worked_off(next)) && (by_reading || had_finished()) {
         return;
     }
     // Without a position to begin at, a program with this setting has to seek to one itself.

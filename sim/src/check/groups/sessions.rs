@@ -64,7 +64,10 @@ impl Groups {
         let (place, timeout) = (self.place(id), self.coordinators.consumer_session);
         let group = &mut self.list[place];
         match request {
-            Request::JoinGroup(join) if join.member.is_none() => group.of_members.gave_up(scene.node),
+            Request::JoinGroup(join) if join.member.is_none() => {
+                group.of_members.gave_up(scene.node);
+                *self.open_joins.entry(scene.node).or_default() += 1;
+            }
             Request::SyncGroup(sync) => group.assignments.assigned(scene, &group.notes, sync),
             _ => {}
         }
@@ -216,6 +219,11 @@ impl Groups {
         }
     }
 
+    /// Whether a node has sent a join that may still arrive, and would replace it as a static member (KIP-345).
+    pub fn has_stray_join(&self, node: NodeId) -> bool {
+        self.open_joins.get(&node).is_some_and(|open| *open > 0)
+    }
+
     /// A client gets an answer.
     pub fn returned(&mut self, scene: &mut Scene<'_>, request: &Request, response: &Response) {
         if let (Request::SyncGroup(sync), Response::SyncGroup(answer)) = (request, response) {
@@ -227,6 +235,9 @@ impl Groups {
             let place = self.place(&join.group);
             let group = &mut self.list[place];
             group.assignments.joined(scene, &group.notes, join, answer);
+            if let Some(open) = self.open_joins.get_mut(&scene.node).filter(|_| join.member.is_none()) {
+                *open = open.saturating_sub(1);
+            }
         }
     }
 }

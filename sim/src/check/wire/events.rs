@@ -38,6 +38,7 @@ impl Wire {
                 "a topic got an id that command lines take for an option",
                 || format!("{} has the id {}", fact.name, fact.topic),
             ),
+            Event::VoteRecovered(_) => self.voters.booted(scene),
             Event::MetadataApplied(fact) => self.applied.note(scene, fact.end, fact.digest),
             Event::PartitionsAssigned(fact) => self.positions.assigned(scene, &fact.partitions),
             Event::PartitionsRevoked(_) | Event::PartitionsLost(_) => {

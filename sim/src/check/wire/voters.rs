@@ -56,6 +56,14 @@ impl Voters {
         }
     }
 
+    /// A voter has read its disk. Only now does it look at what has come since it started.
+    pub(super) fn booted(&mut self, scene: &Scene<'_>) {
+        let started = scene.nodes.started_at(scene.node).time;
+        if let Some((at, _)) = self.resignations.get_mut(&scene.node).filter(|(at, _)| *at >= started) {
+            *at = scene.at.time;
+        }
+    }
+
     /// A node answers such a request, which was sent at that time.
     pub(super) fn answered(
         &mut self,
