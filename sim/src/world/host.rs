@@ -16,6 +16,7 @@ use madsim::runtime::{Handle, Runtime};
 use madsim::task::NodeId as HostId;
 use madsim::time::{Sleep, TimeHandle};
 
+use super::idle::Idle;
 use crate::history::SimTime;
 use crate::program::station::{Shared, Station};
 use crate::program::{Cast, play};
@@ -23,7 +24,7 @@ use crate::running;
 
 /// How far ahead the timer is set that rings when every task has run, for each task that was woken.
 const STEP: Duration = Duration::from_micros(1);
-/// What madsim adds to the time of a timer that it waits for.
+/// What madsim adds to the time of a timer that it waits for: its clock is not to run ahead of the world's by that.
 const ROUNDING: Duration = Duration::from_nanos(50);
 /// Programs that do not all wait after this long by madsim's clock never will: one poll of a task takes 50 to 100 ns
 /// of it, so that this is more than a million polls at one instant.
@@ -34,6 +35,7 @@ pub(super) struct Host {
     runtime: Handle,
     time: TimeHandle,
     timer: Pin<Box<Sleep>>,
+    idle: Idle,
     /// For each program its madsim node, once it has been started.
     programs: Vec<Option<HostId>>,
     shared: Shared,
@@ -58,6 +60,7 @@ impl Host {
         Host {
             runtime: Handle::current(),
             timer: Box::pin(time.sleep(STEP)),
+            idle: Idle::new(time.clone()),
             time,
             programs: vec![None; cast.members.len()],
             shared,
@@ -108,10 +111,6 @@ impl Host {
 
     /// Moves madsim's clock up to `now` and lets all programs run until each of them waits for the world. `woken` is
     /// how many tasks are ready, about. False if they never all wait.
-    ///
-    /// The main future waits for a timer that lies a little ahead, which madsim fires only when nothing else is ready.
-    /// Each run of a task moves madsim's clock too, so that many of them together can reach the timer: then the clock
-    /// does not stand where a timer that was waited for puts it, and another, longer wait follows.
     pub(super) async fn run_programs(&mut self, station: &mut Box<Station>, now: SimTime, woken: u32) -> bool {
         let behind = Duration::from_nanos(now.0).saturating_sub(self.time.elapsed());
         if !behind.is_zero() {
@@ -122,10 +121,7 @@ impl Host {
         let mut ahead = STEP * (woken + 1);
         let mut all_wait = false;
         while ahead < PATIENCE && !all_wait {
-            let deadline = self.time.now_instant() + ahead;
-            self.timer.as_mut().reset(deadline);
-            (&mut self.timer).await;
-            all_wait = self.time.now_instant() == deadline + ROUNDING;
+            all_wait = self.idle.comes_within(ahead).await;
             ahead *= 2;
         }
         self.shared.swap(station);
@@ -169,29 +165,5 @@ impl Host {
         }
         self.time.sleep(Duration::from_millis(1)).await;
         self.shared.swap(station);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::sync::atomic::{AtomicBool, Ordering};
-
-    use super::*;
-
-    /// [`Host::run_programs`] depends on this, and madsim does not promise it.
-    #[test]
-    fn a_timer_rings_late_by_the_rounding_once_no_task_is_ready() {
-        block_on(0, async {
-            let time = TimeHandle::current();
-            let mut timer = Box::pin(madsim::time::sleep(PATIENCE));
-            let has_run = Arc::new(AtomicBool::new(false));
-            let of_task = Arc::clone(&has_run);
-            let _task = madsim::task::spawn(async move { of_task.store(true, Ordering::Relaxed) });
-            let deadline = time.now_instant() + STEP * 2;
-            timer.as_mut().reset(deadline);
-            timer.await;
-            assert!(has_run.load(Ordering::Relaxed));
-            assert_eq!(time.now_instant(), deadline + ROUNDING);
-        });
     }
 }

@@ -22,6 +22,7 @@ mod filters;
 mod flows;
 mod handshake;
 mod host;
+mod idle;
 mod lifecycle;
 mod network;
 mod node;
