@@ -26,20 +26,16 @@ mod fetch;
 mod fetcher;
 mod isr;
 mod leader;
-#[cfg(test)]
-mod offset_stories;
 mod offsets;
 mod partition;
 mod produce;
 mod purgatory;
 mod reads;
 mod record_deletion;
-#[cfg(test)]
-mod session_stories;
 mod sessions;
 mod state;
 #[cfg(test)]
-mod stories;
+mod tests;
 mod upkeep;
 
 use alloc::collections::{BTreeMap, VecDeque};

@@ -3,11 +3,11 @@
 use alloc::vec;
 use alloc::vec::Vec;
 
-use super::*;
 use crate::machine::{Now, Outbox, Output, ReplyTo};
 use crate::protocol::{Acks, BatchBuilder, IsolationLevel, ListOffsetsRequest, OffsetSpec, ProduceRequest};
 use crate::random::Random;
-use crate::types::{PartitionEpoch, Timestamp};
+use crate::replica::*;
+use crate::types::{PartitionEpoch, PartitionIndex, Timestamp};
 
 const TP: TopicPartition = TopicPartition {
     topic: TopicId(100),

@@ -6,7 +6,6 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
-use super::*;
 use crate::config::{CleanupPolicy, Limit, NEVER};
 use crate::machine::{Now, Outbox, Output, Peers, ReplyTo};
 use crate::protocol::record_batch::{CONTROL, HEADER_SIZE, TRANSACTIONAL};
@@ -15,8 +14,9 @@ use crate::protocol::{
     FetchResponse, ProduceRequest, RecordBatch, Request,
 };
 use crate::random::Random;
+use crate::replica::*;
 use crate::sorted::{SortedMap, SortedSet};
-use crate::types::{PartitionEpoch, ProducerEpoch, ProducerId, Sequence, Timestamp};
+use crate::types::{PartitionEpoch, PartitionIndex, ProducerEpoch, ProducerId, Sequence, Timestamp};
 
 const TP: TopicPartition = TopicPartition {
     topic: TopicId(100),

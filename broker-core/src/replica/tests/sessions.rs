@@ -6,14 +6,14 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
-use super::*;
 use crate::machine::{Now, Outbox, Output, ReplyTo};
 use crate::protocol::{
     Acks, BatchBuilder, FetchMetadata, FetchPartition, FetchRequest, FetchingReplica, IsolationLevel, ProduceRequest,
 };
 use crate::random::Random;
+use crate::replica::*;
 use crate::sorted::SortedMap;
-use crate::types::{DirectoryId, PartitionEpoch, Timestamp};
+use crate::types::{DirectoryId, PartitionEpoch, PartitionIndex, Timestamp};
 
 const FOLLOWER: NodeId = NodeId(2);
 const CONSUMER: NodeId = NodeId(9);

@@ -1,0 +1,5 @@
+//! Replicas without a world, driven by scripts.
+
+mod offsets;
+mod sessions;
+mod stories;
