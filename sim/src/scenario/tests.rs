@@ -3,6 +3,8 @@
 mod cases;
 mod files;
 mod records;
+#[cfg(feature = "command")]
+mod shipped;
 mod workers;
 
 use core::time::Duration;
