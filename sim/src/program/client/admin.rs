@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use broker_core::machine::{Channel, Context, Input, Instant, Machine, Now, Outbox, Output, RequestId};
 use broker_core::protocol::{
-    CreatePartitionsRequest, CreateTopicsRequest, DeleteRecordsRequest, DeleteTopicsRequest, ErrorCode, NewTopic,
-    Request, Response, TopicReference,
+    CreatePartitionsRequest, CreateTopicsRequest, DeleteRecordsRequest, DeleteTopicsRequest, ErrorCode,
+    MetadataRequest, NewTopic, Request, Response, TopicReference,
 };
 use broker_core::random::Random;
 use broker_core::types::{Endpoint, Listener, NodeId, Offset, TopicId, TopicName, TopicPartition};
@@ -16,8 +16,12 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 /// The pause after an attempt that did not create everything.
 const BACKOFF: Duration = Duration::from_millis(100);
 
+/// How long other brokers are waited for once the first is there: a fault may keep some away.
+const STRAGGLERS: Duration = Duration::from_secs(1);
+
 /// A machine that asks one broker after the other for what is missing, until all is there.
 pub(crate) struct Admin {
+    cluster: Cluster,
     missing: Vec<NewTopic>,
     /// The topics of the scenario, with as many partitions as they got.
     topics: Vec<NewTopic>,
@@ -33,6 +37,14 @@ pub(crate) struct Admin {
     deadline: Option<Instant>,
     random: Random,
     out: Outbox,
+}
+
+/// How far the cluster has started. A topic's leaders are spread over the brokers that are unfenced when it is created.
+#[derive(Clone, Copy, PartialEq)]
+enum Cluster {
+    Empty,
+    PartialSince(Instant),
+    Ready,
 }
 
 /// Something that is asked for until it is done, by whichever attempt.
@@ -55,6 +67,7 @@ impl Admin {
             out.learn(*broker, Listener::Broker, *endpoint);
         }
         Admin {
+            cluster: Cluster::Empty,
             missing: topics.clone(),
             topics,
             orders: VecDeque::new(),
@@ -125,6 +138,10 @@ impl Admin {
                 let topics = named.cloned().collect();
                 CreateTopicsRequest { topics }.into()
             }
+            None if self.cluster != Cluster::Ready => MetadataRequest {
+                topics: Some(Vec::new()),
+            }
+            .into(),
             None => CreateTopicsRequest {
                 topics: self.missing.clone(),
             }
@@ -135,6 +152,20 @@ impl Admin {
         let mut cx = Context::new(now, &mut self.random, &mut self.out);
         self.asked = Some((cx.request(Channel::Client, broker, body), broker));
         self.deadline = Some(now.monotonic + TIMEOUT);
+    }
+
+    /// So many brokers are unfenced.
+    fn on_brokers(&mut self, now: Now, count: usize) {
+        self.cluster = match self.cluster {
+            _ if count >= self.brokers.len() => Cluster::Ready,
+            Cluster::Empty if count > 0 => Cluster::PartialSince(now.monotonic),
+            Cluster::PartialSince(since) if now.monotonic >= since + STRAGGLERS => Cluster::Ready,
+            unchanged => unchanged,
+        };
+        match self.cluster {
+            Cluster::Ready => self.ask(now),
+            _ => self.pause(now.monotonic),
+        }
     }
 
     fn pause(&mut self, now: Instant) {
@@ -157,6 +188,11 @@ impl Machine for Admin {
             Input::Connected { connection } => {
                 self.out.connected(connection);
             }
+            Input::Response {
+                id,
+                body: Response::Metadata(body),
+                ..
+            } if self.asked.is_some_and(|(asked, _)| asked == id) => self.on_brokers(clocks, body.brokers.len()),
             Input::Response {
                 id,
                 body: Response::CreateTopics(body),
@@ -285,12 +321,30 @@ mod tests {
     }
 
     #[test]
+    fn topics_wait_for_all_brokers_but_not_for_ever() {
+        // How many of two brokers there are each half second; only the last answer is enough.
+        for counts in [&[2][..], &[0, 0, 0, 1, 2], &[0, 1, 1, 1]] {
+            let mut admin = Admin::new(
+                vec![topic("a")],
+                address::bootstrap([NodeId(1), NodeId(2)]),
+                Random::new(1, "admin"),
+            );
+            for (turn, count) in (0..).zip(counts) {
+                assert!(admin.poll().is_none(), "{counts:?}");
+                admin.on_brokers(at(START + STRAGGLERS / 2 * turn), *count);
+            }
+            assert_eq!(asked(&mut admin).3, ["a"]);
+        }
+    }
+
+    #[test]
     fn it_asks_until_all_topics_are_there() {
         let mut admin = Admin::new(
             vec![topic("a"), topic("b")],
             address::bootstrap([NodeId(1), NodeId(2)]),
             Random::new(1, "admin"),
         );
+        admin.cluster = Cluster::Ready;
         assert!(admin.deadline() <= Some(START));
         admin.handle(at(START), Input::Wake);
         let (to, connection, id, topics) = asked(&mut admin);
