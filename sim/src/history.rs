@@ -494,11 +494,6 @@ pub enum Effect {
     Isolation,
     /// A program does not poll. Its consumer goes on, and nobody else notices.
     IdleProgram,
-    /// Messages vanish, and their connections go on.
-    VanishedMessages {
-        /// Who gets no answers to the batches that it sends.
-        without_acks: Vec<NodeId>,
-    },
     /// Clocks are wrong.
     WrongClock,
     /// Clients get metadata that lacks a topic.

@@ -136,7 +136,6 @@ const LINES: &[(&str, IsIt)] = &[
     ("a disk was full", |what| matches!(what, What::Environment(Environment::DiskFull { .. }))),
     ("a damaged batch was read", |what| matches!(what, What::Environment(Environment::DamageFound))),
     ("nodes were cut off", |what| matches!(what, What::Environment(Environment::FaultBegan(_, Effect::Isolation)))),
-    ("messages vanished", |what| matches!(what, What::Environment(Environment::FaultBegan(_, Effect::VanishedMessages { .. })))),
     ("a clock was wrong", |what| matches!(what, What::Environment(Environment::FaultBegan(_, Effect::WrongClock)))),
     ("metadata lacked a topic", |what| matches!(what, What::Environment(Environment::FaultBegan(_, Effect::WrongMetadata)))),
     ("a program did not poll", |what| matches!(what, What::Environment(Environment::FaultBegan(_, Effect::IdleProgram)))),

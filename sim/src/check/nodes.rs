@@ -293,25 +293,10 @@ impl Nodes {
         let is_harmless = |fault: &Fault| match fault.effect {
             Effect::IdleProgram => true,
             Effect::Isolation => cut_off,
-            Effect::Disturbance | Effect::VanishedMessages { .. } | Effect::WrongClock | Effect::WrongMetadata => false,
+            Effect::Disturbance | Effect::WrongClock | Effect::WrongMetadata => false,
         };
         let is_steady = self.open_faults().all(is_harmless) && !self.had_wrong_clocks();
         is_steady.then(|| self.unchanged_for(now))
-    }
-
-    /// Whether a fault ever let messages vanish from connections that went on.
-    pub fn had_lost_messages(&self) -> bool {
-        let vanished = |fault: &Fault| matches!(fault.effect, Effect::VanishedMessages { .. });
-        self.faults.iter().any(vanished)
-    }
-
-    /// Whether such a fault was about the answers to this producer.
-    pub fn had_lost_acks(&self, producer: NodeId) -> bool {
-        let is_about = |fault: &Fault| match &fault.effect {
-            Effect::VanishedMessages { without_acks } => without_acks.contains(&producer),
-            _ => false,
-        };
-        self.faults.iter().any(is_about)
     }
 
     /// Whether a fault ever hid a topic from clients.

@@ -302,9 +302,7 @@ impl Partition {
         let led = Duration::from_nanos(scene.at.time.0.saturating_sub(leading.pace.since.0));
         let is_too_long = |calm: Duration| {
             let calm = calm.min(led);
-            // A fetch that vanished is given up only after `replica.socket.timeout.ms`.
-            let goes_on = !scene.nodes.had_lost_messages();
-            calm > CALM + delay && delay > self.fetch_wait_max / 2 || goes_on && calm.min(delay) > CALM
+            calm > CALM + delay && delay > self.fetch_wait_max / 2 || calm.min(delay) > CALM
         };
         if !scene.nodes.calm_for(scene.at.time).is_some_and(is_too_long) {
             return;

@@ -134,20 +134,11 @@ impl Resends {
 
 /// A producer gave a batch up for which it had that much time.
 fn given_up(scene: &mut Scene<'_>, model: &Model, fact: &BatchCompleted, timeout: Duration, led_since: SimTime) {
-    if scene.nodes.had_lost_acks(scene.node) {
-        // That to this batch may have vanished and those to later ones not, which no TCP connection does. Its leader then
-        // refuses it for good.
-        return;
-    }
     let (node, error) = (scene.name(), fact.error);
     // A broker that has started again waits for the end of its old session, and asks for that once in each interval.
     let config = &model.config;
     let returns = Duration::from_millis(config.broker_session_timeout_ms + 2 * config.broker_heartbeat_interval_ms);
-    // A leader waits for a follower whose fetch has vanished, until that gives it up.
-    let after = match scene.nodes.had_lost_messages() {
-        true => CALM + Duration::from_millis(config.replica_socket_timeout_ms),
-        false => CALM.max(returns + LATE),
-    };
+    let after = CALM.max(returns + LATE);
     let led_for = Duration::from_nanos(scene.at.time.0.saturating_sub(led_since.0));
     if let Some(calm) = scene.nodes.calm_for(scene.at.time) {
         if calm.min(led_for) > after.max(timeout / 2) {

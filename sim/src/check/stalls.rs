@@ -312,7 +312,7 @@ impl Look<'_, '_> {
                 .peekable();
             // Each split of a batch that is too large takes its pauses.
             let can_end = partitions.peek().is_some() && partitions.all(|of| self.works(of) && !of.has_refused_large);
-            if can_end && self.is_free(*node) && !nodes.had_lost_acks(*node) {
+            if can_end && self.is_free(*node) {
                 self.list.push((Stall::Send(*place), timing.most_pauses));
             }
         }

@@ -1,19 +1,16 @@
-//! `drop`: messages of one API vanish.
-
-use broker_core::protocol::ApiKey;
+//! `drop`: messages of one API are lost.
 
 use super::kind_keys::{kind, weight};
 use super::lasting::Filtering;
 use super::messages::{API, Between};
 use super::{Applied, Drawn, Ends, Entry, Fate, FaultKind, Filter, Messages, Passing, Primitives, Target, Victims};
-use crate::history::Effect;
 use crate::toml_file::keys::{Default::*, Section, Type, key};
 
 /// See [`Drop`].
 pub const ENTRY: Entry = Entry {
     key: kind("drop", Type::Table(&SECTION), SECTION.meaning),
-    allows: "a send whose request or answer vanishes is repeated, with `enable.idempotence` = false twice in the log or \
-             out of order (`duplicate`, `nonmonotonic-send`); a node or member whose heartbeats vanish is replaced, as \
+    allows: "a send whose request or answer is lost is repeated, with `enable.idempotence` = false twice in the log or \
+             out of order (`duplicate`, `nonmonotonic-send`); a node or member whose heartbeats are lost is replaced, as \
              with `pause`",
     examples: &[
         "{ from = \"client billing/1\", to = \"the coordinator of billing-group\", api = \"ConsumerGroupHeartbeat\", response = true }",
@@ -35,7 +32,7 @@ pub const ENTRY: Entry = Entry {
 
 const SECTION: Section = Section {
     name: "faults.drop",
-    meaning: "messages of one API vanish, and all others arrive",
+    meaning: "messages of one API are lost, each with all behind it on its connection, which is reset when the fault ends",
     rules: &[],
     keys: &[
         key("from", Type::Target, Required, "the sender of the messages"),
@@ -50,7 +47,8 @@ const SECTION: Section = Section {
     ],
 };
 
-/// Messages of an API from one to the other vanish; the connection and all other messages live on.
+/// Messages of an API from one to the other are lost. TCP delivers nothing behind a gap, so their connections go silent in that
+/// direction; the other direction goes on, and so do other connections.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Drop(pub Messages);
 
@@ -73,17 +71,6 @@ impl FaultKind for Drop {
         Some(&self.0.ends)
     }
 
-    fn effect(&self, world: &dyn Primitives) -> Effect {
-        let Messages { ends, api, response } = &self.0;
-        let receivers = match (api, response) {
-            (ApiKey::Produce, true) => world.resolve(&ends.to),
-            _ => Vec::new(),
-        };
-        Effect::VanishedMessages {
-            without_acks: receivers.into_iter().map(|node| world.id(node)).collect(),
-        }
-    }
-
     fn apply(&self, world: &mut dyn Primitives) -> Applied {
         let messages = self.0.between(world);
         world.filter(Box::new(messages));
@@ -91,7 +78,7 @@ impl FaultKind for Drop {
     }
 }
 
-/// All of them vanish.
+/// All of them are lost.
 impl Filter for Between {
     fn pass(&mut self, message: &mut Passing<'_>) -> Fate {
         match self.has(message) {

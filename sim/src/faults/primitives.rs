@@ -181,7 +181,7 @@ pub enum Fate {
     Sent,
     /// It is sent otherwise than it was.
     Changed,
-    /// It vanishes; its connection and all other messages live on.
+    /// It never arrives, and nor does anything behind it on its connection, which is reset when the fault ends.
     Lost,
     /// It waits until the fault ends, and so does all behind it on its connection.
     Held,

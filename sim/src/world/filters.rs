@@ -17,6 +17,8 @@ pub(super) struct Stream {
     pub(super) connection: Connection,
     pub(super) direction: Direction,
     pub(super) messages: Vec<Message>,
+    /// Whether they never arrive.
+    pub(super) is_lost: bool,
     /// Whether its sender has closed the connection behind them.
     pub(super) is_closed: bool,
 }
@@ -55,13 +57,14 @@ impl Filters {
         self.filters.push((fault, filter));
     }
 
-    /// A fault holds a message; all behind it follows with [`Filters::hold_behind`].
-    pub(super) fn hold(&mut self, fault: usize, message: Message) {
+    /// A fault holds a message, or loses it; all behind it follows with [`Filters::hold_behind`].
+    pub(super) fn hold(&mut self, Verdict { fate, fault }: Verdict, message: Message) {
         self.streams.push(Stream {
             fault,
             connection: message.connection,
             direction: message.body.direction(),
             messages: vec![message],
+            is_lost: fate == Fate::Lost,
             is_closed: false,
         });
     }

@@ -8,6 +8,7 @@ use broker_core::types::{ClientId, Endpoint, Listener, NodeId};
 
 use super::engine::World;
 use super::event::WorldEvent;
+use super::filters::Stream;
 use super::flows::{Flows, Flying};
 use super::network::{Body, Condition, Connection, Direction, Message};
 use super::node::State;
@@ -161,10 +162,22 @@ impl<O: Observer> World<'_, O> {
         self.break_connection(connection, arrival, CloseReason::Peer);
     }
 
-    /// What a fault held of a stream is on its way now, and with it the end of the stream.
-    pub(super) fn close_held(&mut self, connection: Connection, towards: Direction) {
-        let arrival = self.end_of_stream(connection, towards);
-        self.queue.push(arrival, WorldEvent::Closed(connection));
+    /// The fault that held a stream has ended. Its messages go on, or if they are lost their connection is reset.
+    pub(super) fn release(&mut self, stream: Stream) {
+        let (connection, towards) = (stream.connection, stream.direction);
+        self.network.connections[connection as usize].held[towards as usize] = false;
+        if !stream.is_lost {
+            for message in stream.messages {
+                self.fly(message, self.now, 0);
+            }
+        }
+        if stream.is_closed {
+            let arrival = self.end_of_stream(connection, towards);
+            self.queue.push(arrival, WorldEvent::Closed(connection));
+        } else if stream.is_lost {
+            let arrival = self.end_of_stream(connection, towards);
+            self.break_connection(connection, arrival, CloseReason::Lost);
+        }
     }
 
     /// When the end of a stream arrives that its sender closes now: behind all that was sent.
@@ -238,17 +251,10 @@ impl<O: Observer> World<'_, O> {
             self.faults.had_effect(fault);
             return;
         }
-        match verdict.map(|verdict| (verdict.fate, verdict.fault)) {
-            Some((Fate::Held, fault)) => {
-                self.network.connections[connection as usize].held[direction as usize] = true;
-                self.faults.filters.hold(fault, message);
-                return;
-            }
-            Some((Fate::Lost, _)) => {
-                self.read_from_socket(connection, id);
-                return;
-            }
-            Some((Fate::Sent | Fate::Changed, _)) | None => {}
+        if let Some(verdict) = verdict.filter(|verdict| matches!(verdict.fate, Fate::Held | Fate::Lost)) {
+            self.network.connections[connection as usize].held[direction as usize] = true;
+            self.faults.filters.hold(verdict, message);
+            return;
         }
         let harm = self.network.harm(from, to);
         if harm.lost {

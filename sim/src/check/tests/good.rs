@@ -51,16 +51,6 @@ fn good_histories_pass() {
             finds: "",
         },
         Story {
-            name: "a batch is given up while a leader waits for a follower whose fetch was lost",
-            contract: PLAIN,
-            script: "
-                vanish
-                tries 7 2
-                wait 35
-                gives up 2",
-            finds: "",
-        },
-        Story {
             name: "a batch is given up while an in-sync replica is gone",
             contract: PLAIN,
             script: "

@@ -62,7 +62,6 @@
 //! meta 2 copies 1 / meta 1 hw 2 / meta 2 cuts 1 / meta 1 flushes / meta 1 recovers 1
 //! meta 1 leader 3 / meta 2 follower 3 1 / meta 2 stands 3 / meta 2 asks 3 / meta 2 stores 3 1 / meta 2 votes 3 1 / meta 1 applied 2 77
 //! congested               a network card is full
-//! vanish                  a follower's fetch is lost, and its connection goes on
 //! wait 60                 seconds pass
 //! ```
 //!

@@ -12,7 +12,7 @@ use super::super::mirror::Batch;
 use super::super::producers::{begin_at, replay};
 use super::script::{Contract, Step};
 use super::stage_retention::Parts;
-use crate::history::{Effect, Environment, PolledRecord, SendFailed, SendUnknown, SendsOk, SentRecord, Uid, What};
+use crate::history::{Environment, PolledRecord, SendFailed, SendUnknown, SendsOk, SentRecord, Uid, What};
 
 pub(super) const ORDERS: TopicPartition = TopicPartition {
     topic: TopicId(100),
@@ -212,14 +212,6 @@ impl Stage {
                 self.steps.push(Step::Wait((seconds * 1e9) as u64));
             }
             "congested" => self.steps.push(Step::Congested),
-            "vanish" => {
-                let name = "drop Fetch requests".to_owned();
-                let without_acks = Vec::new();
-                let began = Environment::FaultBegan(name.clone(), Effect::VanishedMessages { without_acks });
-                for event in [began, Environment::FaultEnded(name)] {
-                    self.entry(NodeId(0), What::Environment(event));
-                }
-            }
             "heal" => self.entry(NodeId(0), What::Environment(Environment::Healed)),
             "meta" => self.metadata(node(rest[0]), rest[1], &rest[2..]),
             "keep" => self.keep(rest[0], rest[1]),

@@ -4,6 +4,7 @@ use broker_core::protocol::ApiKey;
 
 use super::*;
 use crate::faults::clock::Clock;
+use crate::faults::drop::Drop;
 use crate::faults::hold::Hold;
 use crate::faults::link::Link;
 use crate::faults::one_way::OneWay;
@@ -205,6 +206,27 @@ fn a_held_request_comes_late_and_so_does_what_is_behind_it() {
         play.report.faults[0].name,
         "hold a ListOffsets request from broker 1 to broker 2"
     );
+}
+
+#[test]
+fn nothing_arrives_behind_a_dropped_message_and_its_connection_is_reset_with_the_fault() {
+    for (response, from, to) in [(false, 1, 2), (true, 2, 1)] {
+        let messages = Messages {
+            ends: ends(from, to),
+            api: ApiKey::ListOffsets,
+            response,
+        };
+        let stage = Stage::new(asks_every_100_ms);
+        let play = stage.fault(MS * 350, Some(MS * 650), Drop(messages)).run();
+        assert_eq!(answered(&play), (1..=3).chain(7..=15).collect::<Vec<_>>());
+        assert_eq!(play.time(1, "unreachable 2") / 1_000_000, 651);
+        let arrived = play.marks(2, MS * 350, MS * 650);
+        assert_eq!(
+            arrived.contains(&"request 6 from 1".to_owned()),
+            response,
+            "{arrived:?}"
+        );
+    }
 }
 
 #[test]
