@@ -1,5 +1,7 @@
 //! When faults come: those that wait for something come when it has happened, others again and again.
 
+use std::collections::BTreeSet;
+
 use sim::scenario::Scenario;
 use sim::scenario::parse::parse;
 use sim::trial::{Verdict, Wanted, run};
@@ -93,7 +95,8 @@ fn what_never_happens_brings_no_fault() {
 fn a_fault_comes_again() {
     assert_eq!(beginnings("at = \"8s\"\nevery = \"6s\""), [8.0, 14.0, 20.0, 26.0]);
     assert_eq!(beginnings("at = \"8s\"\nevery = \"6s\"\ntimes = 2"), [8.0, 14.0]);
-    let begun = beginnings("at = \"8s\"\nwhen = \"high_watermark(orders/0) >= 100\"\ntimes = 3");
+    assert_eq!(beginnings("every = \"9s\""), [9.0, 18.0, 27.0]);
+    let begun = beginnings("when = \"high_watermark(orders/0) >= 100\"\ntimes = 3");
     assert!(
         matches!(begun[..], [one, two, three] if one + 1.0 < two && two + 1.0 < three),
         "{begun:?}"
@@ -109,4 +112,31 @@ fn a_standby_controller_runs_and_is_not_the_active_one() {
     };
     assert!(votes(1).is_empty(), "the active one keeps its majority");
     assert!(matches!(votes(2)[..], [at] if at >= 8.0), "without both it resigns");
+}
+
+#[test]
+fn random_brokers_of_one_fault_are_different_ones() {
+    let text = r#"
+        duration = "5s"
+        topics = [{ name = "orders" }]
+        faults = [
+            { at = "3s", for = "1ms", pause = ["random", "random"] },
+            { at = "4s", for = "1ms", one_way = { from = "any broker", to = "another broker" } },
+        ]"#;
+    let scenario = parse("random", "random.toml", text).expect("it is a scenario").scenario;
+    let wanted = Wanted {
+        record: true,
+        ..Wanted::default()
+    };
+    let mut pairs = BTreeSet::new();
+    for seed in 0..20 {
+        let faults = run(&scenario, seed, wanted).record.expect("it was wanted").faults;
+        assert_eq!(faults.len(), 2);
+        for fault in faults {
+            let brokers: BTreeSet<char> = fault.name.chars().filter(char::is_ascii_digit).collect();
+            assert_eq!(brokers.len(), 2, "{}", fault.name);
+            pairs.insert(brokers);
+        }
+    }
+    assert_eq!(pairs.len(), 3, "every two of three brokers");
 }

@@ -50,13 +50,19 @@ pub const FAULT: Section = Section {
     meaning: "a fault: when it begins, how long it lasts, and exactly one of the keys that say what it does",
     rules: &[
         Rule::ExactlyOne(&NAMES),
+        Rule::AtLeastOne(&["at", "when", "every"]),
         occasions::RULE,
         Rule::Planned(&["reset", "reassign_partitions"]),
     ],
     keys: &KEYS,
 };
 
-const AT: Key = key("at", Type::Duration, Default::Required, "when it begins");
+const AT: Key = key(
+    "at",
+    Type::Duration,
+    Default::Words("with `when` 0s, with `every` that time"),
+    "when it begins",
+);
 const FOR: Key = key(
     "for",
     Type::PositiveDuration,

@@ -123,6 +123,13 @@ impl Surroundings {
         if self.topic(name).is_some() {
             return Ok(());
         }
+        if [TopicName::CONSUMER_OFFSETS, "__cluster_metadata"].contains(&name) {
+            let hint = "name a topic of `[[topics]]`; faults reach internal topics by targets such as `leader of __consumer_offsets/0`";
+            return Err((
+                format!("the internal topic `{name}` cannot be used here"),
+                hint.to_owned(),
+            ));
+        }
         let hint = did_you_mean(
             name,
             self.topics.iter().map(|topic| &*topic.name),
@@ -258,7 +265,7 @@ impl Surroundings {
             | Target::Controller
             | Target::StandbyController
             | Target::All
-            | Target::AnyBroker => Ok(()),
+            | Target::AnyBroker(_) => Ok(()),
         }
     }
 

@@ -32,8 +32,8 @@ pub enum Target {
     CoordinatorOf(String),
     /// A client program by its name in the scenario (`<name>/<index>`, index from 1): all of its clients.
     Client(String),
-    /// Some broker, drawn from the seed.
-    AnyBroker,
+    /// Some broker, drawn from the seed when the fault begins. Those with different numbers, from 0, are different brokers.
+    AnyBroker(u32),
     /// All of these; none is such a list itself.
     Several(Vec<Target>),
 }
@@ -51,7 +51,8 @@ impl fmt::Display for Target {
             Target::CoordinatorOf(group) => write!(f, "the coordinator of {group}"),
             Target::All => f.write_str("all"),
             Target::Client(name) => write!(f, "client {name}"),
-            Target::AnyBroker => f.write_str("any broker"),
+            Target::AnyBroker(0) => f.write_str("any broker"),
+            Target::AnyBroker(_) => f.write_str("another broker"),
             Target::Several(targets) => {
                 for (place, target) in targets.iter().enumerate() {
                     let before = if place == 0 { "" } else { " and " };
@@ -75,7 +76,7 @@ impl Target {
 }
 
 /// How targets are written, and which nodes they mean when the fault begins.
-pub const TARGETS: [(&str, &str); 12] = [
+pub const TARGETS: [(&str, &str); 13] = [
     ("broker 2", "a broker by number, from 1"),
     ("controller 1", "a dedicated controller by number, from 1"),
     ("leader of orders/0", "the leader of a partition"),
@@ -98,12 +99,35 @@ pub const TARGETS: [(&str, &str); 12] = [
         "a program by name and number, with all of its clients",
     ),
     ("all", "every broker and controller"),
-    ("any broker", "a broker that each seed draws for itself; also `random`"),
-    ("broker 1 and the controller", "all of these"),
+    (
+        "any broker",
+        "a broker that each seed draws for itself, the same one at both ends of a link; also `random`",
+    ),
+    (
+        "another broker",
+        "likewise, but not that one: for the other end of a link, or the other side of a partition",
+    ),
+    (
+        "broker 1 and the controller",
+        "all of these; also as a list, `[\"random\", \"random\"]`, in which each random broker is another one",
+    ),
 ];
 
-/// Reads a target.
+/// Reads a target, or a list of them.
 pub(super) fn read(value: &Value<'_>) -> Option<Target> {
+    if !value.is_list() {
+        return read_text(value);
+    }
+    let targets: Vec<Option<Target>> = value.list()?.iter().map(read_text).collect();
+    if targets.is_empty() {
+        value.problem("the list names no target", "name at least one: `[\"broker 1\"]`");
+        return None;
+    }
+    let targets: Vec<Target> = targets.into_iter().collect::<Option<_>>()?;
+    Some(several(targets.iter().flat_map(Target::each).cloned().collect()))
+}
+
+fn read_text(value: &Value<'_>) -> Option<Target> {
     let text = value.text()?;
     let target = parse(text);
     if target.is_none() {
@@ -128,13 +152,22 @@ pub fn parse(text: &str) -> Option<Target> {
         .split_whitespace()
         .filter(|word| !matches!(*word, "the" | "a"))
         .collect();
-    let mut targets: Vec<Target> = words
-        .split(|word| *word == "and")
-        .map(parse_one)
-        .collect::<Option<_>>()?;
-    match targets.len() {
-        1 => targets.pop(),
-        _ => Some(Target::Several(targets)),
+    let targets = words.split(|word| *word == "and").map(parse_one);
+    targets.collect::<Option<_>>().map(several)
+}
+
+/// All of these as one target, in which no random broker is named twice.
+fn several(mut targets: Vec<Target>) -> Target {
+    let mut next = 0;
+    for target in &mut targets {
+        if let Target::AnyBroker(number) = target {
+            *number = next.max(*number);
+            next = *number + 1;
+        }
+    }
+    match <[Target; 1]>::try_from(targets) {
+        Ok([one]) => one,
+        Err(targets) => Target::Several(targets),
     }
 }
 
@@ -146,7 +179,8 @@ fn parse_one(words: &[&str]) -> Option<Target> {
     };
     match words {
         ["all"] => Some(Target::All),
-        ["any", "broker"] | ["random"] => Some(Target::AnyBroker),
+        ["any", "broker"] | ["random"] => Some(Target::AnyBroker(0)),
+        ["another", "broker"] => Some(Target::AnyBroker(1)),
         ["controller"] | ["leader", "of", METADATA] => Some(Target::Controller),
         ["standby", "controller"] | ["follower", "of", METADATA] => Some(Target::StandbyController),
         ["controller", number] => Some(Target::ControllerNode(
@@ -174,7 +208,7 @@ pub fn pattern() -> String {
     const NUMBER: &str = r"\+?0*[1-9][0-9]*";
     const PLACE: &str = r"\S*/\+?[0-9]+";
     let forms = [
-        &["(all|any broker|random)"][..],
+        &["(all|(any|another) broker|random)"][..],
         &["(standby )?controller"],
         &["(controller|broker)", NUMBER],
         &["(leader|(another )?follower)", "of", PLACE],
@@ -224,11 +258,14 @@ mod tests {
             Target::CoordinatorOf("billing".to_owned()),
             Target::All,
             Target::Client("app/1".to_owned()),
-            Target::AnyBroker,
+            Target::AnyBroker(0),
+            Target::AnyBroker(1),
             Target::Several(vec![
                 Target::Controller,
                 Target::LeaderOf("orders".to_owned(), 0),
-                Target::AnyBroker,
+                Target::AnyBroker(0),
+                Target::AnyBroker(1),
+                Target::AnyBroker(2),
             ]),
         ] {
             assert_eq!(parse(&target.to_string()), Some(target));
@@ -238,7 +275,11 @@ mod tests {
     #[test]
     fn some_targets_have_a_second_name() {
         for (text, target) in [
-            ("random", Target::AnyBroker),
+            ("random", Target::AnyBroker(0)),
+            (
+                "random and random",
+                Target::Several(vec![Target::AnyBroker(0), Target::AnyBroker(1)]),
+            ),
             ("leader of __cluster_metadata/0", Target::Controller),
             ("a follower of __cluster_metadata/0", Target::StandbyController),
         ] {

@@ -1,12 +1,24 @@
 //! Reads faults: when they begin, how long they last, and which of the registry they are.
 
+use core::time::Duration;
+
 use crate::faults::registry::{NAMES, REGISTRY};
 use crate::faults::{Occasions, PlannedFault};
 use crate::toml_file::reader::Table;
 
 /// Reads one `[[faults]]`.
 pub fn fault(table: &Table<'_>) -> Option<PlannedFault> {
-    let at = table.required("at").and_then(|value| value.duration());
+    let at = match (table.get("at").or_else(|| table.get("every")), table.get("when")) {
+        (Some(value), _) => value.duration(),
+        (None, Some(_)) => Some(Duration::ZERO),
+        (None, None) => {
+            table.problem(
+                "the fault does not say when it begins",
+                "add `at = \"10s\"`, `when` or `every`",
+            );
+            None
+        }
+    };
     let length = table.get("for").map(|value| value.duration());
     let given = table.given(&NAMES);
     let kind = match given.as_slice() {

@@ -144,7 +144,11 @@ fn of_type(takes: Type) -> Value {
             json!({ "type": "string", "enum": names })
         }
         Type::Api => json!({ "type": "string", "enum": APIS.iter().map(|api| format!("{api:?}")).collect::<Vec<_>>() }),
-        Type::Target => json!({ "type": "string", "pattern": target::pattern() }),
+        Type::Target => {
+            let pattern = target::pattern();
+            let one = json!({ "type": "string", "pattern": pattern });
+            json!({ "type": ["string", "array"], "pattern": pattern, "minItems": 1, "items": one })
+        }
         Type::Measured => json!({ "type": "string", "pattern": that_pattern() }),
         Type::Boolean => json!({ "type": "boolean" }),
         Type::Whole(least, u64::MAX) => json!({ "type": "integer", "minimum": least }),

@@ -77,7 +77,7 @@ pub enum Type {
     Quirk,
     /// Kafka's name of an API.
     Api,
-    /// What a fault is aimed at: `leader of orders/0`.
+    /// What a fault is aimed at: `leader of orders/0`, or a list of several.
     Target,
     /// What is measured, and of what: `lag(billing)`.
     Measured,
@@ -283,6 +283,7 @@ impl Type {
     pub fn items(self) -> Option<Type> {
         self.find(|one| match one {
             Type::List(item) | Type::NonEmpty(item) => Some(*item),
+            Type::Target => Some(Type::Target),
             Type::Tables(section) | Type::NonEmptyTables(section) => Some(Type::Table(section)),
             _ => None,
         })

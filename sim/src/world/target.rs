@@ -43,11 +43,12 @@ impl<O: Observer> World<'_, O> {
                 leader.map_or(Vec::new(), node)
             }
             Target::All => (0..self.roles.len()).collect(),
-            // The same one as long as this moment lasts.
-            Target::AnyBroker => {
+            // The same ones as long as this moment lasts.
+            Target::AnyBroker(number) => {
                 let mut random = Random::new(self.seed, &format!("any broker at {}", self.now));
-                let brokers = u64::from(self.scenario.cluster.brokers);
-                node(NodeId(1 + random.below(brokers) as u32))
+                let mut left: Vec<NodeId> = (1..=self.scenario.cluster.brokers).map(NodeId).collect();
+                let draw = || (!left.is_empty()).then(|| left.remove(random.below(left.len() as u64) as usize));
+                std::iter::from_fn(draw).nth(*number as usize).map_or(Vec::new(), node)
             }
             Target::Several(targets) => {
                 let mut nodes: Vec<usize> = targets.iter().flat_map(|target| self.resolve(target)).collect();
