@@ -4,6 +4,9 @@ use super::tally::Tally;
 use crate::outcome::NO_CONTRACT;
 use crate::units::show_count;
 
+/// How many faults without effect are named.
+const NAMED: usize = 5;
+
 /// Sentences about faults that did nothing in any trial, and about clients that were never promised anything.
 #[must_use]
 pub fn untested(tally: &Tally) -> Vec<String> {
@@ -16,7 +19,12 @@ fn faults(tally: &Tally) -> Option<String> {
         return Some(format!("none of {planned} planned faults ever took effect"));
     }
     let idle: Vec<&str> = tally.idle_faults.iter().flatten().map(String::as_str).collect();
-    (!idle.is_empty()).then(|| format!("took effect in no trial: {}", idle.join(", ")))
+    let (named, others) = idle.split_at(idle.len().min(NAMED));
+    let more = match others.len() {
+        0 => String::new(),
+        count => format!(", and {} more", show_count(count as u64)),
+    };
+    (!idle.is_empty()).then(|| format!("took effect in no trial: {}{more}", named.join(", ")))
 }
 
 fn contract(tally: &Tally) -> Option<String> {
