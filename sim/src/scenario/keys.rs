@@ -34,6 +34,9 @@ const SEEDS: Form = Form {
 /// The key of the file that a scenario differs from.
 pub const INCLUDE: &str = "include";
 
+/// The keys that speak of a whole run, and that no seed can draw.
+pub const OF_ALL_SEEDS: [&str; 5] = ["teaches", "compare", "seeds", "expect", "quirks"];
+
 /// The top level.
 pub const TOP: Section = Section {
     name: "",

@@ -36,6 +36,8 @@ pub fn warnings(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
     lint.faults();
     lint.nemesis();
     lint.cost();
+    lint.found
+        .extend(scenario.cases.iter().flat_map(|cases| cases.impossible_choices()));
     lint.found.sort_by_key(|problem| problem.span.start);
     lint.found
 }

@@ -2,10 +2,11 @@
 //! ([`crate::toml_file::draws`]).
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::Scenario;
-use super::reading::{NoCase, read_case};
+use super::reading::{Case, read_case};
 use crate::toml_file::error::{Problem, ScenarioError};
 use crate::toml_file::sources::Sources;
 
@@ -13,6 +14,8 @@ pub use super::reading::{Parsed, quirk_hint, quirk_set};
 
 /// How many seeds are tried when a file is read, so that what is wrong for some of them is found then.
 const TRIED: u64 = 40;
+/// So many of them must be possible.
+const POSSIBLE: usize = 5;
 /// How often a seed draws until the values are possible together.
 const MOST_DRAWS: u64 = 1_000;
 
@@ -52,30 +55,49 @@ pub struct Cases {
 }
 
 impl Cases {
-    /// The scenario of seed 0, which stands for all of them in lists; with everything that is wrong for any of the first
-    /// seeds, or that makes most of them impossible.
+    /// The first possible case, which stands for all of them in lists; with everything that is wrong for any of the first
+    /// seeds, or that makes nearly all of them impossible.
     fn parse(self) -> Result<Parsed, Vec<Problem>> {
-        let (mut first, mut impossible) = (None, Vec::new());
+        let (mut possible, mut conflicts) = (Vec::new(), None);
         for seed in 0..TRIED {
-            match self.read(seed) {
-                Ok((parsed, 0)) => return Ok(parsed),
-                Ok((parsed, _)) => {
-                    first.get_or_insert(parsed);
-                }
-                Err(NoCase::Wrong(problems)) => return Err(problems),
-                Err(NoCase::Impossible(problems)) => impossible.push(problems),
+            let case = self.read(seed)?;
+            if !case.conflicts.is_empty() {
+                conflicts.get_or_insert(case.conflicts);
+            } else if case.draws.places.is_empty() {
+                return Ok(case.parsed);
+            } else {
+                possible.push(case.parsed);
             }
         }
-        match first {
-            Some(mut parsed) if impossible.len() as u64 <= TRIED / 2 => {
-                parsed.scenario.cases = Some(Arc::new(self));
-                Ok(parsed)
-            }
-            _ => Err(impossible.swap_remove(0)),
+        if let Some(conflicts) = conflicts.filter(|_| possible.len() < POSSIBLE) {
+            return Err(conflicts);
         }
+        let mut parsed = possible.swap_remove(0);
+        parsed.scenario.cases = Some(Arc::new(self));
+        Ok(parsed)
     }
 
-    fn read(&self, seed: u64) -> Result<(Parsed, usize), NoCase> {
+    /// The choices that no trial will have, since they go with nothing else in the file.
+    pub(super) fn impossible_choices(&self) -> Vec<Problem> {
+        const DRAWS: u64 = 200;
+        /// A choice that was drawn less often may have had bad luck.
+        const ENOUGH: usize = 20;
+        let cases: Vec<Case> = (0..DRAWS).filter_map(|seed| self.read(seed).ok()).collect();
+        let mut by_choice: BTreeMap<(usize, usize), Vec<&Case>> = BTreeMap::new();
+        for case in &cases {
+            for choice in &case.draws.chosen {
+                by_choice.entry((choice.start, choice.end)).or_default().push(case);
+            }
+        }
+        by_choice.retain(|_, cases| cases.len() >= ENOUGH && cases.iter().all(|case| !case.conflicts.is_empty()));
+        let warning = |((start, end), cases): ((usize, usize), Vec<&Case>)| {
+            let message = format!("no trial has this choice: {}", cases[0].conflicts[0].message);
+            Problem::new(start..end, message).hint("remove it, or what it conflicts with")
+        };
+        by_choice.into_iter().map(warning).collect()
+    }
+
+    fn read(&self, seed: u64) -> Result<Case, Vec<Problem>> {
         read_case(&self.name, &self.sources, &self.own, seed)
     }
 
@@ -83,10 +105,10 @@ impl Cases {
         // What is not possible together, as more replicas than brokers, is drawn again.
         let seeds = (0..MOST_DRAWS).map(|turn| seed.wrapping_add(turn.wrapping_mul(0x9e37_79b9_7f4a_7c15)));
         let mut cases = seeds.filter_map(|seed| self.read(seed).ok());
-        let (parsed, _) = cases
-            .next()
-            .expect("half of the draws were possible when the file was read");
-        parsed.scenario
+        let case = cases.find(|case| case.conflicts.is_empty());
+        case.expect("some draws were possible when the file was read")
+            .parsed
+            .scenario
     }
 }
 

@@ -14,7 +14,7 @@ use super::{
     expectation, faults, nemesis, validate, workers,
 };
 use crate::nearest::nearest;
-use crate::toml_file::draws::{Numbers, draw};
+use crate::toml_file::draws::{Draws, Numbers, draw};
 use crate::toml_file::error::Problem;
 use crate::toml_file::overlay::overlay;
 use crate::toml_file::reader::{Marks, Notes, Table, Value};
@@ -30,44 +30,49 @@ pub struct Parsed {
     pub marks: Marks,
 }
 
-/// Why a text gives no scenario for a seed.
-pub(super) enum NoCase {
-    /// Something in it is wrong for every seed that draws it.
-    Wrong(Vec<Problem>),
-    /// What it says is possible by itself, and not together.
-    Impossible(Vec<Problem>),
+/// What a file says once a seed has drawn its values.
+pub(super) struct Case {
+    pub parsed: Parsed,
+    pub draws: Draws,
+    /// What is possible by itself, and not together: with any of this it is no scenario.
+    pub conflicts: Vec<Problem>,
 }
 
-/// What a file says once `seed` has drawn its values, and how many draws there were. `own` are the programs of a user, by
-/// name and number of instances.
-pub(super) fn read_case(
-    name: &str,
-    sources: &Sources,
-    own: &[(String, u32)],
-    seed: u64,
-) -> Result<(Parsed, usize), NoCase> {
-    let mut document = document(sources).map_err(NoCase::Wrong)?;
+/// Reads the case of `seed`. `own` are the programs of a user, by name and number of instances.
+///
+/// # Errors
+/// What is wrong for every seed that draws it.
+pub(super) fn read_case(name: &str, sources: &Sources, own: &[(String, u32)], seed: u64) -> Result<Case, Vec<Problem>> {
+    let mut document = document(sources)?;
     if document.is_empty() {
         let problem = Problem::new(0..0, "the file says nothing");
-        return Err(NoCase::Wrong(vec![
+        return Err(vec![
             problem.hint("a scenario needs at least `[[topics]]` with a `name`"),
-        ]));
+        ]);
     }
+    let shared = keys::OF_ALL_SEEDS.map(|key| (key, document.get(key).map(|value| value.span()).unwrap_or_default()));
     let numbers = Numbers::of(&document, &keys::TOP, seed);
-    let (draws, problems) = draw(&mut document, &keys::TOP, seed, &numbers);
+    let (draws, mut problems) = draw(&mut document, &keys::TOP, seed, &numbers);
+    for (key, span) in shared {
+        if draws.places.iter().any(|place| span.contains(&place.start)) {
+            let problem = Problem::new(span, format!("`{key}` is the same for all seeds, and cannot be drawn"));
+            problems.push(problem.hint("write one value; for another, write a file that includes this one"));
+        }
+    }
     if !problems.is_empty() {
-        return Err(NoCase::Wrong(problems));
+        return Err(problems);
     }
     let notes = Notes::default();
     let scenario = read(name, &Table::top(&notes, &document, &keys::TOP));
     let (problems, marks) = notes.finish();
     if !problems.is_empty() {
-        return Err(NoCase::Wrong(problems));
+        return Err(problems);
     }
-    match validate::problems(&scenario, &marks, own) {
-        problems if problems.is_empty() => Ok((Parsed { scenario, marks }, draws)),
-        problems => Err(NoCase::Impossible(problems)),
-    }
+    Ok(Case {
+        conflicts: validate::problems(&scenario, &marks, own),
+        parsed: Parsed { scenario, marks },
+        draws,
+    })
 }
 
 /// A file laid over those that it includes.

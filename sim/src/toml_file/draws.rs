@@ -29,7 +29,10 @@ pub const EXAMPLES: [(&str, &str); 5] = [
         "config = { acks = { choose = [\"1\", \"all\"] } }",
         "one of these values",
     ),
-    ("brokers = [3, 5]", "the same, for plain values outside of `config`"),
+    (
+        "brokers = [3, 5]",
+        "the same, for plain values outside of `config`; a list of targets means all of them",
+    ),
     (
         "[[faults]] … sometimes = 0.5",
         "a table that is there for half of the seeds: in lists of tables, and `[nemesis]`",
@@ -58,7 +61,7 @@ impl Numbers {
     pub fn of(document: &DeTable<'_>, section: &'static Section, seed: u64) -> Numbers {
         let mut drawing = Drawing {
             seed,
-            count: 0,
+            draws: Draws::default(),
             problems: Vec::new(),
             numbers: Vec::new(),
             known: &[],
@@ -68,28 +71,36 @@ impl Numbers {
     }
 }
 
-/// Puts what `seed` draws into the places of choices and ranges; returns how many there were, and what is wrong with them.
+/// What a seed has drawn in a file, in bytes of its text.
+#[derive(Default)]
+pub struct Draws {
+    /// Where each choice, range and probability stands.
+    pub places: Vec<Range<usize>>,
+    /// Where the values stand that were chosen.
+    pub chosen: Vec<Range<usize>>,
+}
+
+/// Puts what `seed` draws into the places of choices and ranges; returns where that was, and what is wrong with them.
 pub fn draw<'i>(
     document: &mut DeTable<'i>,
     section: &'static Section,
     seed: u64,
     numbers: &'i Numbers,
-) -> (usize, Vec<Problem>) {
+) -> (Draws, Vec<Problem>) {
     let mut drawing = Drawing {
         seed,
-        count: 0,
+        draws: Draws::default(),
         problems: Vec::new(),
         numbers: Vec::new(),
         known: &numbers.0,
     };
     drawing.table(document, Some(section), "");
-    (drawing.count, drawing.problems)
+    (drawing.draws, drawing.problems)
 }
 
 struct Drawing<'i> {
     seed: u64,
-    /// How many draws there were.
-    count: usize,
+    draws: Draws,
     problems: Vec<Problem>,
     /// The numbers that were drawn so far.
     numbers: Vec<String>,
@@ -128,6 +139,10 @@ impl<'i> Drawing<'i> {
                 },
                 None => self.number(table, &span, path),
             },
+            DeValue::Table(table) if is_plain && [CHOOSE, FROM, TO].iter().any(|key| table.contains_key(*key)) => {
+                let hint = "write a value, `{ choose = [1, 2] }` or `{ from = 10, to = 500 }`";
+                self.wrong(&span, "this table is no choice and no range", hint)
+            }
             DeValue::Table(table) => {
                 return self.table(table, takes.and_then(Type::section), path);
             }
@@ -168,7 +183,7 @@ impl<'i> Drawing<'i> {
         let Some(probability) = table.remove(SOMETIMES) else {
             return true;
         };
-        self.count += 1;
+        self.draws.places.push(probability.span());
         match number_of(probability.get_ref()).filter(|probability| (0.0..=1.0).contains(probability)) {
             Some(probability) => self.random(path).chance(probability),
             None => {
@@ -180,16 +195,17 @@ impl<'i> Drawing<'i> {
     }
 
     fn choose(&mut self, choices: &DeArray<'i>, span: &Range<usize>, path: &str) -> Option<Spanned<DeValue<'i>>> {
-        self.count += 1;
+        self.draws.places.push(span.clone());
         if choices.is_empty() {
             return self.wrong(span, "there is nothing to choose from", "name at least one value");
         }
         let index = self.random(path).below(choices.len() as u64) as usize;
+        self.draws.chosen.push(choices[index].span());
         Some(choices[index].clone())
     }
 
     fn number(&mut self, table: &DeTable<'i>, span: &Range<usize>, path: &str) -> Option<Spanned<DeValue<'i>>> {
-        self.count += 1;
+        self.draws.places.push(span.clone());
         let mut random = self.random(path);
         let is_log = matches!(table.get(LOG).map(Spanned::get_ref), Some(DeValue::Boolean(true)));
         let ends = [FROM, TO].map(|end| table.get(end).map(|value| Limit::of(value.get_ref())));

@@ -283,6 +283,17 @@ fn unknown_key(name: &str, span: Range<usize>, section: &'static Section) -> Pro
         );
         return problem.hint(format!("what there is: {}", known.collect::<Vec<_>>().join(", ")));
     }
+    let has_setting = |key: &&Key| {
+        let table = key.takes.settings().map(|table| super::settings::section(table.kind));
+        table.is_some_and(|table| table.settings.iter().any(|setting| setting.key == name))
+    };
+    if let Some(config) = section.keys.iter().find(has_setting) {
+        let problem = Problem::new(
+            span,
+            format!("`{name}` is one of Kafka's settings, not a key of {place}"),
+        );
+        return problem.hint(format!("write `{} = {{ \"{name}\" = … }}`", config.name));
+    }
     let hint = match nearest(name, known.clone()) {
         Some(near) => format!("did you mean `{near}`?"),
         None => format!("known keys: {}", known.collect::<Vec<_>>().join(", ")),

@@ -83,6 +83,49 @@ fn one_draw_more_leaves_the_others() {
 }
 
 #[test]
+fn what_holds_for_all_seeds_cannot_be_drawn() {
+    for line in [
+        r#"quirks = { choose = [[], ["ack-before-isr"]] }"#,
+        r#"quirks = [{ choose = ["read-above-hw", "ack-before-isr"] }]"#,
+        r#"seeds = ["0..3", "3..6"]"#,
+        r#"expect = { choose = ["pass", ["lost-write"]] }"#,
+    ] {
+        let error = parse("cases", "cases.toml", &format!("{line}\n{FILE}")).expect_err(line);
+        assert!(error.render(false).contains("cannot be drawn"), "{line}");
+    }
+}
+
+#[test]
+fn a_choice_that_no_trial_can_have_is_a_warning_in_whatever_order() {
+    let warned = |text: &str| -> Vec<String> {
+        let parsed = parse("cases", "cases.toml", text).expect(text);
+        let warnings = crate::scenario::lint::warnings(&parsed.scenario, &parsed.marks).into_iter();
+        let of_choices = warnings.filter(|warning| warning.message.starts_with("no trial has"));
+        of_choices.map(|warning| text[warning.span].to_owned()).collect()
+    };
+    for brokers in ["[3, 5]", "[5, 3]"] {
+        let text = FILE.replace("[3, 5]", brokers) + "[[faults]]\nat = \"9s\"\nkill = \"broker 5\"\n";
+        assert_eq!(warned(&text), ["3"]);
+    }
+    assert!(warned(FILE).is_empty(), "three brokers go with up to three replicas");
+}
+
+#[test]
+fn a_list_of_targets_is_no_draw() {
+    let faults = |target: &str| {
+        let text = format!("topics = [{{ name = \"orders\" }}]\nfaults = [{{ at = \"1s\", kill = {target} }}]");
+        let scenario = parse("cases", "cases.toml", &text).expect(target).scenario;
+        assert!(scenario.cases.is_none(), "{target}");
+        scenario.faults
+    };
+    assert_eq!(
+        faults(r#"["broker 1", "random", "random"]"#),
+        faults(r#""broker 1 and any broker and another broker""#)
+    );
+    assert_eq!(faults(r#"["broker 1"]"#), faults(r#""broker 1""#));
+}
+
+#[test]
 fn mistakes_in_draws() {
     let errors = |text: &str| {
         let error = parse("cases", "cases.toml", text).expect_err(text);
@@ -99,6 +142,7 @@ fn mistakes_in_draws() {
         "partitions = [3, \"four\"]",
         "partitions = 3\nsometimes = 1.5",
         "replication_factor = [5, 7]",
+        "partitions = { from = 3, too = 4 }",
     ]
     .map(|line| errors(&format!("{topics}{line}\n")))
     .into();
