@@ -4,12 +4,13 @@ mod groups;
 mod replication;
 mod trials;
 
-use broker_core::protocol::{Acks, BatchBuilder, ErrorCode, RecordBatch};
+use broker_core::disk::DiskError;
+use broker_core::protocol::{Acks, BatchBuilder, ErrorCode, OffsetSpec, RecordBatch};
 use broker_core::sorted::SortedSet;
 use broker_core::trace::*;
 use broker_core::types::{
-    BrokerEpoch, GroupEpoch, GroupInstanceId, LeaderEpoch, MemberId, NodeId, Offset, PartitionEpoch, ProducerEpoch,
-    ProducerId, Sequence, Timestamp, TopicId, TopicName, TopicPartition,
+    BrokerEpoch, GroupEpoch, GroupId, GroupInstanceId, LeaderEpoch, MemberId, NodeId, Offset, PartitionEpoch,
+    ProducerEpoch, ProducerId, Sequence, Timestamp, TopicId, TopicName, TopicPartition,
 };
 
 use super::super::Finish;
@@ -72,6 +73,13 @@ vary_other!(
     Uid: old => Uid(old.0 + 1),
     GroupState: old => if *old == GroupState::Stable { GroupState::Empty } else { GroupState::Stable },
     MemberId: old => if *old == MemberId::from("w1") { "w2".into() } else { "w1".into() },
+    GroupId: _ => "other".into(),
+    Timestamp: old => Timestamp(old.0 - 60_000),
+    OffsetSpec: old => if *old == OffsetSpec::Earliest { OffsetSpec::Latest } else { OffsetSpec::Earliest },
+    StartCause: old => if *old == StartCause::Age { StartCause::Size } else { StartCause::Age },
+    ResetCause: old => if *old == ResetCause::OutOfRange { ResetCause::NoPosition } else { ResetCause::OutOfRange },
+    DiskError: old => if *old == DiskError::Io { DiskError::NoSpace } else { DiskError::Io },
+    Vec<FoundSegment>: _ => Vec::new(),
     GroupInstanceId: _ => "other".into(),
     RemovalCause: old => if *old == RemovalCause::Left { RemovalCause::SessionTimeout } else { RemovalCause::Left },
     ProcessOutcome: old => if *old == ProcessOutcome::Processed { ProcessOutcome::Skipped } else { ProcessOutcome::Processed },
@@ -358,21 +366,38 @@ fn of_event(event: &Event) -> Vec<(String, Event)> {
     })
 }
 
-/// The same for the kinds that only histories of real trials have.
+/// The same for the kinds and fields that only histories of real trials have.
 fn of_event_in_trial(event: &Event) -> Vec<(String, Event)> {
     changes!(event, Event {
-        SegmentBegun { partition, base_offset },
+        LogRecovered { log_start_offset, log_end_offset, files },
+        LogStartRaised { cause },
+        SegmentBegun { partition, role, base_offset },
         SegmentCleaned { partition, batches },
         LogCleaned { partition, end },
         LogStateRebuilt { partition, log },
-        LogWentOffline { partition },
+        LogWentOffline { partition, error },
         BecameLeader { log },
         BecameFollower { log },
         IsrProposalRejected { partition, error },
+        ProduceAnswered { min_insync_replicas },
+        FetchServed { reader, leader_epoch },
+        OffsetListed { spec, timestamp },
+        PositionReset { cause, leader_epoch },
         VoteRecovered { epoch, voted_for },
         BrokerChanged { offset, broker, broker_epoch, fenced },
-        HeartbeatRefused { member, epoch, error },
-        CommitRefused { member, epoch, error },
+        GroupChanged { group },
+        MemberChanged { group },
+        MemberRemoved { group },
+        HeartbeatTaken { group },
+        HeartbeatRefused { group, member, epoch, owned, error },
+        OffsetCommitted { group },
+        CommitRefused { group, member, epoch, error },
+        OffsetsFetched { group },
+        OffsetExpired { group },
+        OffsetDeleted { group },
+        PartitionsAssigned { group },
+        PartitionsRevoked { group },
+        PartitionsLost { group },
         ProducerIdAssigned { producer_id, producer_epoch },
         BatchSent { partition, to, attempt, base_sequence, records },
         BatchCompleted { partition, error, base_offset, attempts },
