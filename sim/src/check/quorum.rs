@@ -493,6 +493,11 @@ impl Quorum {
 }
 
 impl Voter {
+    /// Whether its log has entries that it does not know to be committed.
+    pub fn has_uncommitted(&self) -> bool {
+        self.high_watermark < self.mirror.end()
+    }
+
     fn new(life: usize) -> Voter {
         Voter {
             mirror: Mirror::outline(life),

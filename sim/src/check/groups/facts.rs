@@ -106,7 +106,7 @@ impl Groups {
         let cause = words::removal(fact.cause);
         let words = format!("{coordinator} removed {name} from group {id}: {cause}");
         group.note(scene, OfGroup::Removed, &[], words);
-        if session.is_some_and(|session| group.members.removed(session, fact)) {
+        if session.is_some_and(|session| group.members.removed(scene.at.time, session, fact)) {
             let shape = "a static member was removed because it was late for a rebalance";
             scene.violation(Check::G6, shape, &group.notes, || {
                 format!("{coordinator} removed {name} from group {id} while it waited for members to join")
@@ -145,7 +145,7 @@ impl Groups {
         let timeout = of_group.map(|workers| workers.consumer.max_poll_interval_ms).max();
         let (group, session) = self.stated(scene, &fact.group);
         if let Some(session) = session {
-            members::check_heartbeat(scene, group, session, fact);
+            members::requests::check_heartbeat(scene, group, session, fact);
             // A removal that cannot be written has its whole time once more.
             let could_write = |timeout: &u64| {
                 group.log(model).is_none_or(|log| {
@@ -157,7 +157,7 @@ impl Groups {
                 })
             };
             if let Some(timeout) = timeout.filter(could_write) {
-                members::check_release(scene, group, fact, Duration::from_millis(timeout));
+                members::requests::check_release(scene, group, fact, Duration::from_millis(timeout));
             }
         }
     }
@@ -166,14 +166,14 @@ impl Groups {
     pub fn heartbeat_refused(&mut self, scene: &mut Scene<'_>, fact: &HeartbeatRefused) {
         let (group, session) = self.stated(scene, &fact.group);
         if let Some(session) = session {
-            members::check_fenced(scene, group, session, fact);
+            members::requests::check_fenced(scene, group, session, fact);
         }
     }
 
     /// A coordinator took a position.
     pub fn offset_committed(&mut self, scene: &mut Scene<'_>, model: &Model, fact: &OffsetCommitted) {
         let (group, session) = self.stated(scene, &fact.group);
-        members::check_committer(scene, model, group, session, fact);
+        members::requests::check_committer(scene, model, group, session, fact);
         let run = (scene.node, scene.nodes.life(scene.node));
         if self.deleted.contains(&(run.0, run.1, fact.partition.topic)) {
             commits::of_deleted(scene, model, &self.list[self.last], fact);
@@ -192,7 +192,7 @@ impl Groups {
     pub fn commit_refused(&mut self, scene: &mut Scene<'_>, fact: &CommitRefused) {
         let (group, session) = self.stated(scene, &fact.group);
         if let Some(session) = session {
-            members::check_refused(scene, group, session, fact);
+            members::requests::check_refused(scene, group, session, fact);
         }
     }
 

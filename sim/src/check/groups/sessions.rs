@@ -91,12 +91,12 @@ impl Groups {
         }
     }
 
-    /// A node answers a request that was sent at that time.
+    /// A node answers a request that was sent at the first time, and with which it can have begun at the second.
     pub fn answered(
         &mut self,
         scene: &mut Scene<'_>,
         coordinator: NodeId,
-        sent: SimTime,
+        (sent, begun): (SimTime, SimTime),
         request: &Request,
         response: &Response,
     ) {
@@ -129,10 +129,10 @@ impl Groups {
                 Response::LeaveGroup(answer),
             ) if answer.error.is_ok() => self.check_left(scene, group, member, sent),
             (Request::JoinGroup(join), Response::JoinGroup(answer)) if answer.error.is_ok() => {
-                self.check_generation(scene, &join.group, (coordinator, sent), answer.generation)
+                self.check_generation(scene, &join.group, (coordinator, begun), answer.generation)
             }
             (Request::SyncGroup(sync), Response::SyncGroup(answer)) if answer.error.is_ok() => {
-                self.check_generation(scene, &sync.group, (coordinator, sent), sync.generation)
+                self.check_generation(scene, &sync.group, (coordinator, begun), sync.generation)
             }
             (Request::ConsumerGroupHeartbeat(asked), Response::ConsumerGroupHeartbeat(answer))
                 if asked.member_epoch == GroupEpoch::NONE && answer.error.is_ok() =>
@@ -181,19 +181,19 @@ impl Groups {
         }
     }
 
-    /// A coordinator has accepted a join or a sync, which was sent at that time, in this generation. G3.
+    /// A coordinator has accepted a join or a sync, which it had at that time, in this generation. G3.
     fn check_generation(
         &mut self,
         scene: &mut Scene<'_>,
         id: &GroupId,
-        (coordinator, sent): (NodeId, SimTime),
+        (coordinator, begun): (NodeId, SimTime),
         generation: GroupEpoch,
     ) {
         let (place, name) = (self.place(id), scene.name());
         let group = &self.list[place];
         if let Some(current) = group
             .members
-            .generation_since(coordinator, sent)
+            .generation_since(coordinator, begun)
             .filter(|current| *current != generation)
         {
             scene.violation(

@@ -111,6 +111,17 @@ pub(super) const BROKEN: &[(Altered, Check, &str)] = &[
         "gave a commit up",
     ),
     (
+        Altered::Facts(|seen| {
+            if let Event::HighWatermarkChanged(fact) = seen
+                && fact.partition == TopicPartition::CLUSTER_METADATA
+            {
+                fact.to.0 -= 1;
+            }
+        }),
+        Check::WrongAnswer,
+        "before its decision was committed",
+    ),
+    (
         Altered::Scenario("murmur2", "crc32"),
         Check::WrongPartition,
         "than its hash says",

@@ -356,6 +356,11 @@ impl Libraries {
 }
 
 impl Consumer {
+    /// It knows that it is no member any more: there is no group to leave, and no heartbeat is due.
+    pub(super) fn lost_membership(&mut self) {
+        (self.is_member, self.heartbeat_due) = (false, None);
+    }
+
     /// It sends a request: the setting that this does not keep to.
     fn asked(&mut self, request: &Request) -> Option<&'static str> {
         let config = &self.config;

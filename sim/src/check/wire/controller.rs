@@ -10,7 +10,9 @@ use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::BrokerChanged;
 use broker_core::types::{BrokerEpoch, NodeId};
 
+use super::connections::Exchange;
 use crate::check::model::{Model, Registration, Scene};
+use crate::check::quorum::{Quorum, Voter};
 use crate::history::{Link, SimTime};
 use crate::verdict::Check;
 
@@ -221,6 +223,31 @@ impl Heartbeats {
                 format!("{controller} fenced {broker}, whose heartbeat of {sent} it had taken")
             });
         }
+    }
+}
+
+/// A controller decides on the end of its log, and answers once that is committed: the next one may not have it otherwise. An
+/// answer at the very moment of its request has waited for nothing.
+pub(super) fn check_committed(
+    scene: &mut Scene<'_>,
+    quorum: &Quorum,
+    server: NodeId,
+    exchange: &Exchange,
+    response: &Response,
+) {
+    let error = match response {
+        Response::BrokerRegistration(answer) => answer.error,
+        Response::BrokerHeartbeat(answer) => answer.error,
+        Response::AlterPartition(answer) => answer.error,
+        Response::AllocateProducerIds(answer) => answer.error,
+        _ => return,
+    };
+    if error.is_ok() && exchange.turn == scene.at.time && quorum.nodes.get(&server).is_some_and(Voter::has_uncommitted)
+    {
+        let (broker, controller, api) = (scene.name(), scene.nodes.named(server), exchange.api());
+        scene.finds(Check::WrongAnswer, "the controller answered before its decision was committed", || {
+            format!("{controller} answered the {api:?} request of {broker} at once, with entries in its log that are not committed")
+        });
     }
 }
 

@@ -44,6 +44,9 @@ impl Wire {
             Event::PartitionsRevoked(_) | Event::PartitionsLost(_) => {
                 if let Some(consumer) = self.libraries.consumers.get_mut(&scene.node) {
                     consumer.commits.released(scene.at.time);
+                    if matches!(event, Event::PartitionsLost(_)) {
+                        consumer.lost_membership();
+                    }
                 }
             }
             Event::PositionReset(fact) => self.positions.reset(scene, model, fact),

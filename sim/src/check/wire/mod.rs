@@ -209,12 +209,13 @@ impl Wire {
                         (asked, answer),
                     );
                 }
+                controller::check_committed(scene, quorum, link.server, exchange, response);
                 admin::check(scene, model, link, exchange.sent, request, response);
                 self.heartbeats
                     .answered(scene, model, link, exchange.sent, request, response);
                 self.voters
                     .answered(scene, quorum, link.server, exchange.sent, response);
-                groups.answered(scene, link.server, exchange.sent, request, response);
+                groups.answered(scene, link.server, (exchange.sent, exchange.turn), request, response);
             }
             _ => {}
         }

@@ -221,11 +221,7 @@ fn nothing_arrives_behind_a_dropped_message_and_its_connection_is_reset_with_the
         assert_eq!(answered(&play), (1..=3).chain(7..=15).collect::<Vec<_>>());
         assert_eq!(play.time(1, "unreachable 2") / 1_000_000, 651);
         let arrived = play.marks(2, MS * 350, MS * 650);
-        assert_eq!(
-            arrived.contains(&"request 6 from 1".to_owned()),
-            response,
-            "{arrived:?}"
-        );
+        assert_eq!(arrived.contains(&"request 6 from 1"), response, "{arrived:?}");
     }
 }
 

@@ -128,6 +128,14 @@ pub(in crate::check::tests) const BROKEN: &[GroupStory] = &[
         "G6",
     ),
     (
+        "a member leaves, and its group stays as it is",
+        CLASSIC,
+        "remove w1 Left
+             wait 2
+             member w2 1 -",
+        "G2",
+    ),
+    (
         "a member that was removed commits",
         AFTER,
         "w1 does a@0 b@1
