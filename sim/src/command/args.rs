@@ -16,7 +16,7 @@ use crate::scenario::shipped;
 pub use crate::sweep::seed::{Seed, SeedError, SeedRange};
 use crate::units;
 
-/// Puts a Kafka-like cluster on trial: every seed is one trial, and any trial can be run again from its seed.
+/// Simulates a Kafka-like cluster: each seed is one trial, and any trial can be replayed from its seed.
 #[derive(Parser, Debug)]
 #[command(name = "trial", version, after_help = Exit::MEANINGS, disable_help_subcommand = true)]
 pub struct CommandLine {
@@ -28,43 +28,43 @@ pub struct CommandLine {
 /// What to do.
 #[derive(Subcommand, Debug)]
 pub enum Verb {
-    /// Run the trials of scenario files, or of all scenarios in folders
+    /// Run scenario files, or all scenarios in folders
     Run(RunArgs),
-    /// Run one trial again
+    /// Replay one trial
     Replay(ReplayArgs),
-    /// Put the summaries of the shards of a run together
+    /// Merge the summaries of a run's shards
     Merge(MergeArgs),
-    /// Print what completes `trial` in a shell
+    /// Print shell completions
     Completions {
         /// The shell
         shell: clap_complete::Shell,
     },
     /// Print the manual page
     Man,
-    /// List scenarios with what they teach, checks, quirks and faults
+    /// List scenarios, checks, quirks and faults
     List {
-        /// Scenario files or folders [default: scenarios, if it is there]
+        /// Scenario files or folders [default: scenarios, if it exists]
         paths: Vec<PathBuf>,
-        /// The scenarios that `trial` brings along; PATHS are then names, or folders of names, among them
+        /// Use the built-in scenarios; PATHS then select them by name or folder
         #[arg(long)]
         shipped: bool,
-        /// Only scenarios that FILTER means: a part of the name; a pattern with `*` and `?` for all of it; `check:NAME`, those that
-        /// expect, forbid or bound the check. `!` before it leaves out. May be repeated: any may mean it, none may leave it out
+        /// Select scenarios by substring, by glob (`*`, `?`) on the whole name, or by `check:NAME` (those that expect,
+        /// forbid or bound the check). A leading `!` excludes. Repeatable: any match selects, any exclusion wins
         #[arg(short = 'E', long = "filter", value_name = "FILTER")]
         filters: Vec<Filter>,
     },
-    /// Explain a name: a check, a quirk, a fault, a scenario, a verdict, a key, setting or word of a scenario file
+    /// Explain a check, quirk, fault, scenario, verdict or term, or a key, setting or value of a scenario file
     Explain {
         /// A name: `lost-write`, `R3`, `truncate-to-high-watermark`, `kill`, `cluster.brokers`, `acks`, `retry-topic`, `two-elections`
         name: String,
     },
-    /// Print the JSON Schema of scenario files, for editors: `trial explain schema` says how
+    /// Print the JSON Schema of scenario files, for editors (see `trial explain schema`)
     Schema,
-    /// Plant every defect that there is, and measure how soon which check finds it
+    /// Plant each known bug, and measure which check finds it and how soon
     Quirks(QuirksArgs),
-    /// Find the highest rate that the design of a scenario carries, and what limits it
+    /// Find the highest rate that a scenario's design sustains, and its bottleneck
     Capacity(CapacityArgs),
-    /// Validate scenario files, and say what is probably not meant
+    /// Validate scenario files, and warn about likely mistakes
     Lint {
         /// Scenario files or folders
         #[arg(required = true)]
@@ -78,67 +78,67 @@ pub struct RunArgs {
     /// Scenario files or folders
     #[arg(required_unless_present = "shipped")]
     pub paths: Vec<PathBuf>,
-    /// The scenarios that `trial` brings along; PATHS are then names, or folders of names, among them
+    /// Use the built-in scenarios; PATHS then select them by name or folder
     #[arg(long)]
     pub shipped: bool,
-    /// Only scenarios that FILTER means: a part of the name; a pattern with `*` and `?` for all of it; `check:NAME`, those that
-    /// expect, forbid or bound the check. `!` before it leaves out. May be repeated: any may mean it, none may leave it out
+    /// Select scenarios by substring, by glob (`*`, `?`) on the whole name, or by `check:NAME` (those that expect,
+    /// forbid or bound the check). A leading `!` excludes. Repeatable: any match selects, any exclusion wins
     #[arg(short = 'E', long = "filter", value_name = "FILTER")]
     pub filters: Vec<Filter>,
-    /// One part of the run, of n: together they are the whole, and `trial merge` puts their summaries together
+    /// Run shard m of n; `trial merge` combines the shards' summaries
     #[arg(long, value_name = "m/n")]
     pub shard: Option<Shard>,
-    /// Go on with further seeds, one of each scenario in turn, for this long: `10m`
+    /// Keep running new seeds, round-robin over scenarios, for this long: `10m`
     #[arg(long = "for", value_name = "TIME", value_parser = time, conflicts_with_all = ["seed", "seeds"])]
     pub time: Option<Duration>,
     /// One seed for every scenario: decimal, hex (0x…) or a 40-digit commit id [default: the scenario's own seeds]
     #[arg(long, conflicts_with = "seeds", value_name = "SEED")]
     pub seed: Option<Seed>,
-    /// A sweep: the seeds from A up to, but not including, B. An interrupted sweep resumes
+    /// Sweep the seeds from A up to, but not including, B. An interrupted sweep resumes
     #[arg(long, value_name = "A..B")]
     pub seeds: Option<SeedRange>,
-    /// How many trials are run at the same time [default: the number of cores]
+    /// Number of trials to run in parallel [default: the number of cores]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub jobs: Option<u16>,
-    /// End at the first failure
+    /// Stop at the first failure
     #[arg(long, overrides_with = "no_fail_fast")]
     pub fail_fast: bool,
-    /// Run all trials whatever fails [default]
+    /// Keep going after failures [default]
     #[arg(long, overrides_with = "fail_fast")]
     pub no_fail_fast: bool,
-    /// How long one trial may take, in wall time (`10m`): a longer one is cut off, and inconclusive. If code in it never waits, the
-    /// command ends [default: no limit]
+    /// Wall-time limit per trial (`10m`): a longer one is aborted as inconclusive. If its code never yields, the
+    /// command exits [default: no limit]
     #[arg(long, value_name = "TIME", value_parser = time)]
     pub wall_limit: Option<Duration>,
-    /// Where results go [default: trial-runs/<time>, for a sweep trial-runs/sweeps/<hash>]
+    /// Output folder [default: trial-runs/<time>, for a sweep trial-runs/sweeps/<hash>]
     #[arg(long, value_name = "DIR")]
     pub out: Option<PathBuf>,
     #[command(flatten)]
     pub publish: PublishArgs,
-    /// How to speak: `ci` is for CI systems: results in `trial-runs/ci` (or `--out`) with `junit.xml`, lines instead of a
-    /// bar, and under GitHub Actions annotations and the page of the job
+    /// Output style: `ci` writes results and `junit.xml` to `trial-runs/ci` (or `--out`), prints lines instead of a
+    /// progress bar, and on GitHub Actions adds annotations and a job summary
     #[arg(long, value_name = "NAME", value_enum)]
     pub profile: Option<Profile>,
-    /// Keep the files of so many failing trials at the most, and of 10 of one signature
+    /// Keep the files of at most N failing trials, and at most 10 per signature
     #[arg(long, value_name = "N", default_value_t = 50)]
     pub keep_at_most: u64,
-    /// Plant a defect, besides the scenario's own; may be repeated
+    /// Plant a bug, in addition to the scenario's own; repeatable
     #[arg(long = "quirk", value_name = "NAME")]
     pub quirks: Vec<String>,
-    /// One JSON object a trial on standard output; all else goes to standard error
+    /// Print one JSON object per trial to stdout; all else goes to stderr
     #[arg(long)]
     pub json: bool,
-    /// Nothing but the summary
+    /// Print only the summary
     #[arg(long, short)]
     pub quiet: bool,
-    /// Write the files of every trial, also of those that pass
+    /// Write the files of passing trials too
     #[arg(long)]
     pub keep: bool,
-    /// Say at the end which kinds of facts no trial came to, and in how many trials there were the others, and each error that a node
-    /// answered
+    /// Report coverage: how many trials reached each kind of fact and each error code, and which kinds of facts none
+    /// did
     #[arg(long)]
     pub reached: bool,
-    /// Compare one trial in N with the same trial in a second process; 0 for none. Runs of fewer than 25 trials compare none
+    /// Check determinism by rerunning one trial in N in a second process; 0 disables. Skipped in runs under 25 trials
     #[arg(long, value_name = "N", default_value_t = 50)]
     pub verify_every: u64,
 }
@@ -146,13 +146,13 @@ pub struct RunArgs {
 /// Where results go besides the terminal.
 #[derive(Args, Clone, PartialEq, Eq, Debug, Default)]
 pub struct PublishArgs {
-    /// Write JUnit XML: a test suite for each folder of scenarios, a test case for each scenario
+    /// Write JUnit XML: a test suite per folder, a test case per scenario
     #[arg(long, value_name = "FILE")]
     pub junit: Option<PathBuf>,
-    /// Append a summary in Markdown, as to `$GITHUB_STEP_SUMMARY`
+    /// Append a Markdown summary, e.g. to `$GITHUB_STEP_SUMMARY`
     #[arg(long, value_name = "FILE")]
     pub markdown: Option<PathBuf>,
-    /// Print a line of GitHub's workflow commands for each failed scenario
+    /// Print a GitHub Actions annotation for each failed scenario
     #[arg(long)]
     pub annotations: bool,
 }
@@ -163,7 +163,7 @@ pub struct MergeArgs {
     /// The folders of the shards (their `--out`)
     #[arg(required = true)]
     pub folders: Vec<PathBuf>,
-    /// Where the summary of the whole goes
+    /// Where the merged summary goes
     #[arg(long, value_name = "DIR")]
     pub out: Option<PathBuf>,
     #[command(flatten)]
@@ -185,7 +185,7 @@ fn time(text: &str) -> Result<Duration, String> {
     }
 }
 
-/// Where to look for the scenarios of PATHS: with `--shipped` among those that the program brings along.
+/// Where to look for the scenarios of PATHS: with `--shipped`, among the built-in ones.
 #[must_use]
 pub fn places(paths: &[PathBuf], shipped: bool) -> Vec<PathBuf> {
     match paths {
@@ -204,10 +204,10 @@ pub struct QuirksArgs {
     /// Names of quirks [default: all]
     #[arg(value_parser = PossibleValuesParser::new(Quirks::ALL.iter().map(|(name, _)| *name)), hide_possible_values = true)]
     pub names: Vec<String>,
-    /// How often the search begins anew, with other seeds
+    /// How many times to repeat the search with new seeds
     #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..=1000))]
     pub rounds: u64,
-    /// How many trials are run at the same time [default: the number of cores]
+    /// Number of trials to run in parallel [default: the number of cores]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub jobs: Option<u16>,
 }
@@ -215,9 +215,9 @@ pub struct QuirksArgs {
 /// `trial capacity`
 #[derive(Args, Debug)]
 pub struct CapacityArgs {
-    /// The scenario file, or `shipped:NAME`. The rates of all its producers are scaled together. Of its measures those with `below` must hold
+    /// The scenario file, or `shipped:NAME`. All producer rates are scaled together; measures with `below` must hold
     pub file: PathBuf,
-    /// The same for other designs: `brokers=3..12` (both ends count), `partitions=6,12,24`, `workers=1,2,4`
+    /// Compare several designs: `brokers=3..12` (inclusive), `partitions=6,12,24`, `workers=1,2,4`
     #[arg(long, value_name = "WHAT=NUMBERS")]
     pub vary: Option<Vary>,
     /// The seed: decimal, hex (0x…) or a 40-digit commit id [default: the scenario's first]
@@ -226,13 +226,13 @@ pub struct CapacityArgs {
     /// How long the load of each trial lasts, in simulated time [default: `duration` of the file]
     #[arg(long, value_name = "TIME", value_parser = time)]
     pub duration: Option<Duration>,
-    /// How many designs are tried at the same time [default: the number of cores]
+    /// Number of designs to run in parallel [default: the number of cores]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub jobs: Option<u16>,
     /// Where the plot goes
     #[arg(long, value_name = "DIR", default_value = "trial-runs/capacity")]
     pub out: PathBuf,
-    /// One JSON object a trial on standard output; all else goes to standard error
+    /// Print one JSON object per trial to stdout; all else goes to stderr
     #[arg(long)]
     pub json: bool,
 }
@@ -245,7 +245,7 @@ pub struct ReplayArgs {
     /// The seed: decimal, hex (0x…) or a 40-digit commit id
     #[arg(long, value_name = "SEED")]
     pub seed: Option<Seed>,
-    /// Plant a defect, besides the scenario's own; may be repeated
+    /// Plant a bug, in addition to the scenario's own; repeatable
     #[arg(long = "quirk", value_name = "NAME")]
     pub quirks: Vec<String>,
     /// Run the trial in a second process too, and compare the two
@@ -257,23 +257,23 @@ pub struct ReplayArgs {
     /// Print the events from this step or time on: `5000`, `12s`
     #[arg(long, value_name = "STEP|TIME")]
     pub since: Option<Moment>,
-    /// Print the events up to this step or time, and end there without a verdict: `5000`, `12s`
+    /// Print the events up to this step or time, then stop without a verdict: `5000`, `12s`
     #[arg(long, value_name = "STEP|TIME", conflicts_with = "verify")]
     pub until: Option<Moment>,
-    /// Print the events of one thing: a node (`broker 2`, `checkout/1`), all clients of a name (`checkout`), a partition
-    /// (`orders/0`), a group (`billing`); or the journey of records: `key:customer-17`, `orders/0@3046`, `uid:3047`
+    /// Print only the events of a node (`broker 2`, `checkout/1`), all clients with a name (`checkout`), a partition
+    /// (`orders/0`), a group (`billing`), or records: `key:customer-17`, `orders/0@3046`, `uid:3047`
     #[arg(long, value_name = "WHAT")]
     pub follow: Option<String>,
-    /// How long the trial may take, in wall time (`10m`): a longer one is cut off, and inconclusive [default: no limit]
+    /// Wall-time limit (`10m`): a longer trial is aborted as inconclusive [default: no limit]
     #[arg(long, value_name = "TIME", value_parser = time)]
     pub wall_limit: Option<Duration>,
     /// Write the trial's files to this folder
     #[arg(long, value_name = "DIR")]
     pub out: Option<PathBuf>,
-    /// One JSON object on standard output; all else goes to standard error
+    /// Print one JSON object to stdout; all else goes to stderr
     #[arg(long)]
     pub json: bool,
-    /// Nothing but the verdict
+    /// Print only the verdict
     #[arg(long, short)]
     pub quiet: bool,
 }

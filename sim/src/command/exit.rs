@@ -28,11 +28,11 @@ impl Exit {
     pub const MEANINGS: &'static str = "\
 Exit codes:
    0  all as expected
-   1  a violation, a bound or measure that was not kept, or an expected anomaly that was never found
+   1  a violation, a missed bound or measure, or an expected anomaly that was never found
    2  inconclusive: a trial reached a limit
    3  not deterministic: one seed, two different runs
    4  nothing selected
-  64  wrong use, or a wrong scenario file
+  64  usage or scenario error
   70  internal error";
 
     /// The graver of two. What makes the other results doubtful is graver than they are.

@@ -30,31 +30,59 @@ pub const NAMES: [&str; 15] = [
     "schema",
 ];
 
-/// Trial's own terms, as in the README.
-pub const GLOSSARY: [(&str, &str); 5] = [
+/// Trial's own terms; the README has the main ones.
+pub const GLOSSARY: [(&str, &str); 13] = [
     (
         "contract",
-        "what Kafka promises under a scenario's settings; an anomaly that it permits, such as a lost write at \
-         acks=1, is allowed, any other is a violation",
+        "what Kafka guarantees under a scenario's settings; an anomaly is either allowed by it (a lost write at \
+         acks=1) or a violation",
     ),
     (
         "heal",
         "the moment after a scenario's `duration` when faults end and nodes come back; the cluster then has the \
-         time `settle` to recover",
+         `settle` time to recover",
     ),
     (
         "probe",
-        "a built-in producer that writes to every partition after the heal, to see that each takes records again; \
-         programs do not get its records",
+        "a built-in producer that writes to every partition after the heal, to check that each accepts writes; \
+         programs never see its records",
     ),
     (
         "signature",
-        "a failure's check and kind, without the details of its trial; failures with the same signature are \
-         reported together",
+        "a failure's check and kind, without per-trial details; failures with the same signature are reported \
+         together",
     ),
     (
         "digest",
         "a hash of all events of a trial; the same scenario and seed give the same digest on every machine",
+    ),
+    ("trial", "one run of a scenario with one seed"),
+    ("sweep", "a run of many seeds, such as `trial run FILE --seeds 0..1000`"),
+    (
+        "seed",
+        "the number from which all randomness of a trial is derived; the same scenario and seed give the same trial",
+    ),
+    (
+        "quirk",
+        "a named bug that can be planted (`--quirk NAME`) to test that the checks find it; all are off by default",
+    ),
+    (
+        "finding",
+        "an anomaly that a check reports; it is either allowed by the contract or a violation",
+    ),
+    (
+        "fact",
+        "an event that a broker, controller or client reports about itself; checks read facts, not internal state",
+    ),
+    (
+        "uid",
+        "the number that identifies a sent record within a trial, counted from 1; `trial replay` traces one with \
+         `--follow uid:3047`",
+    ),
+    (
+        "budget",
+        "the fault budget: a partition keeps its committed records as long as fewer than `min.insync.replicas` of \
+         its replicas lose records at once; a trial that exceeds it says less about durability",
     ),
 ];
 
@@ -70,7 +98,7 @@ pub fn of(name: &str) -> Vec<String> {
         texts.push(measures());
     }
     if matches!(name, "target" | "targets") || TARGETS.iter().any(|(target, _)| *target == name) {
-        let title = "targets of faults; who is meant is decided when the fault begins, and articles may be left out";
+        let title = "targets of faults; they are resolved when the fault begins, and articles are optional";
         texts.push(columns(title, &TARGETS));
     }
     if matches!(name, "trigger" | "triggers") {
@@ -82,8 +110,8 @@ pub fn of(name: &str) -> Vec<String> {
         texts.push(columns(title, &EXAMPLES_OF_UNITS));
     }
     if matches!(name, "draw" | "draws" | "choose" | "sometimes") {
-        let title = "draws: values that each seed draws anew; a combination that is impossible is drawn again, and the files of \
-                     a trial have its scenario with all values fixed";
+        let title = "draws: values chosen per seed; an impossible combination is redrawn, and a trial's output has \
+            its scenario with the chosen values";
         texts.push(columns(title, &EXAMPLES_OF_DRAWS));
     }
     if let Some((term, meaning)) = GLOSSARY.iter().find(|(term, _)| *term == name) {
@@ -101,7 +129,7 @@ schema: `trial schema` prints a JSON Schema (draft 2020-12) of scenario files
   Helix, Neovim and others) write it to a file, and name that in the first line of a scenario, from the scenario's folder:
     trial schema > trial.schema.json
     #:schema ./trial.schema.json
-  What names, times and numbers mean together is judged by `trial lint` alone.
+  Only `trial lint` checks that names, times and numbers fit together.
 ";
 
 /// The words in their order, with the exit codes.
@@ -117,8 +145,8 @@ fn verdicts() -> String {
     };
     let words: Vec<(&str, String)> = Word::ALL.iter().map(meaning).collect();
     let words: Vec<(&str, &str)> = words.iter().map(|(word, meaning)| (*word, &**meaning)).collect();
-    let title = "verdicts: how a trial came out, from good to bad; the worst trial gives the scenario its word, and the \
-                 worst scenario the run its exit code";
+    let title = "verdicts: how a trial came out, from good to bad; the worst trial sets the scenario's verdict, and \
+        the worst scenario the exit code";
     columns(title, &words)
 }
 

@@ -11,7 +11,7 @@ use crate::toml_file::writer::text;
 /// See [`DeleteRecords`].
 pub const ENTRY: Entry = Entry {
     key: kind("delete_records", Type::Table(&SECTION), SECTION.meaning),
-    allows: "records are gone, read or not: whoever had still to read them goes on behind them (`deleted-unread`)",
+    allows: "records are gone, read or not: consumers that had not read them skip ahead (`deleted-unread`)",
     examples: &["{ topic = \"orders\" }", "{ topic = \"orders\", before = 500 }"],
     read,
     drawn: &[Drawn {
@@ -26,7 +26,7 @@ pub const ENTRY: Entry = Entry {
 
 const SECTION: Section = Section {
     name: "faults.delete_records",
-    meaning: "has the oldest records of a topic deleted, as kafka-delete-records.sh does (KIP-107); nothing undoes it",
+    meaning: "deletes the oldest records of a topic, as kafka-delete-records.sh does (KIP-107); nothing undoes it",
     rules: &[],
     keys: &[
         key("topic", Type::String, Required, "which topic"),

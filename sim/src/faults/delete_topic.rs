@@ -1,4 +1,4 @@
-//! `delete_topic`: a topic is deleted, and made anew at the end.
+//! `delete_topic`: a topic is deleted, and recreated at the end.
 
 use core::time::Duration;
 
@@ -13,16 +13,16 @@ pub const ENTRY: Entry = Entry {
     key: kind(
         "delete_topic",
         Type::String,
-        "deletes a topic with all of its records and positions; at the end a new one gets its name, its partitions and its \
-         settings",
+        "deletes a topic with all of its records and positions; at the end a new one gets its name, its partitions \
+         and its settings",
     ),
-    allows: "what the topic had is gone, processed or not; with `acks` = 1 also what was never committed (`lost-write`). A \
-             send whose ack the deletion took may stand in the old topic and in the new one. Meanwhile sends wait, for \
-             `delivery.timeout.ms` or `max.block.ms` at most",
+    allows: "what the topic had is gone, processed or not; with `acks` = 1 also what was never committed \
+             (`lost-write`). A send whose ack was lost in the deletion may be in the old topic and in the new one. \
+             Meanwhile sends wait, for `delivery.timeout.ms` or `max.block.ms` at most",
     examples: &["\"orders\""],
     read,
     drawn: &[Drawn {
-        weight: weight("delete_topic", "0", "delete a topic, and make it anew after a while"),
+        weight: weight("delete_topic", "0", "delete a topic, and recreate it after a while"),
         of: Victims::Others,
         draw: |draw| {
             let topic = draw.topic()?.name;

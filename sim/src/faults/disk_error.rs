@@ -14,7 +14,8 @@ pub const ENTRY: Entry = Entry {
     key: kind(
         "disk_error",
         Type::Target,
-        "the disk is broken: whatever is asked of it fails, and a broker halts, as it has no other log directory; afterwards it starts again",
+        "the disk is broken: every operation fails, and a broker halts, as it has no other log directory; afterwards \
+         it starts again",
     ),
     allows: "what `power_loss` allows: what the disk did not take is gone with the process",
     examples: &["\"controller\""],

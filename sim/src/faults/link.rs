@@ -1,4 +1,4 @@
-//! `link`: messages between two nodes suffer, both ways.
+//! `link`: a degraded link between two nodes, both ways.
 
 use core::time::Duration;
 
@@ -47,7 +47,7 @@ pub const ENTRY: Entry = Entry {
 
 const SECTION: Section = Section {
     name: "faults.link",
-    meaning: "messages between two nodes suffer, both ways, as far as TCP allows it",
+    meaning: "a degraded link between two nodes, both ways, within what TCP allows",
     rules: &[
         Rule::Excludes("stall", &["drop", "delay"]),
         Rule::Refused(&[(
@@ -64,7 +64,7 @@ const SECTION: Section = Section {
             "drop",
             Type::Probability,
             Value("0.0"),
-            "that a message is lost, which breaks the connection",
+            "probability that a message is lost, which breaks the connection",
         ),
         key(
             "delay",

@@ -39,13 +39,13 @@ pub const KEYS: [Key; 5] = [
         "every",
         Type::PositiveDuration,
         Default::Words("it comes once"),
-        "it comes again after each such time, until the end of the scenario's duration",
+        "it repeats at this interval, until the end of the scenario's duration",
     ),
     key(
         "times",
         Type::Whole(1, MOST),
         Default::Words("once, or with `every` as often as there is time"),
-        "how often it comes; with `when` the second time is at twice the bound, and so on",
+        "how often it occurs; with `when` the second time is at twice the bound, and so on",
     ),
     key("recoverable", Type::Boolean, Default::Value("false"), RECOVERABLE),
 ];

@@ -1,4 +1,4 @@
-//! `pause`: a process stands still.
+//! `pause`: a process freezes.
 
 use super::kind_keys::{kind, weight};
 use super::{Applied, Drawn, Entry, FaultKind, Lasting, Node, Primitives, Target, Victims, target};
@@ -9,10 +9,10 @@ pub const ENTRY: Entry = Entry {
     key: kind(
         "pause",
         Type::Target,
-        "the process stands still, as in a long garbage collection",
+        "the process freezes, as in a long garbage collection",
     ),
-    allows: "a leader that is replaced while it stands still loses what it alone had acknowledged at acks=0 or acks=1 \
-             (`lost-write`). A worker that stands still for longer than its session loses its partitions: others work on \
+    allows: "a leader that is replaced while frozen loses what it alone had acknowledged at acks=0 or acks=1 \
+             (`lost-write`). A worker that is frozen for longer than its session loses its partitions: others work on \
              its records again (`reprocessed`), and it considers itself their owner until its coordinator answers \
              (`overlapping-owners`)",
     examples: &["\"client app/2\""],
@@ -29,11 +29,7 @@ pub const ENTRY: Entry = Entry {
             draw: |draw| draw.worker().map(|worker| Pause(worker).into()),
         },
         Drawn {
-            weight: weight(
-                "pause_client",
-                "0",
-                "let a producer, consumer or worker stand still for a while",
-            ),
+            weight: weight("pause_client", "0", "freeze a producer, consumer or worker for a while"),
             of: Victims::Others,
             draw: |draw| Some(Pause(draw.client()?).into()),
         },

@@ -36,7 +36,7 @@ pub trait Primitives {
     fn cut_power(&mut self, node: Node);
     /// Starts a process.
     fn start(&mut self, node: Node);
-    /// Asks a process to end in good order.
+    /// Asks a process to shut down gracefully.
     fn ask_to_stop(&mut self, node: Node);
     /// One more fault keeps the process down, or will once it has ended.
     fn keep_down(&mut self, node: Node);

@@ -1,4 +1,4 @@
-//! `slow_disk`: a disk takes a multiple of its time.
+//! `slow_disk`: a disk is slower by a factor.
 
 use core::time::Duration;
 
@@ -8,11 +8,7 @@ use crate::toml_file::keys::{Section, Type};
 
 /// See [`SlowDisk`].
 pub const ENTRY: Entry = Entry {
-    key: kind(
-        "slow_disk",
-        Type::Table(&SECTION),
-        "the disk takes a multiple of its time",
-    ),
+    key: kind("slow_disk", Type::Table(&SECTION), "the disk is slower by a factor"),
     allows: "nothing by itself: a slow disk delays, and loses nothing. A leader that is replaced because of it loses what \
              `pause` allows",
     examples: &["{ target = \"all\", factor = 20 }"],
@@ -29,7 +25,7 @@ pub const ENTRY: Entry = Entry {
 
 const SECTION: Section = Section {
     name: "faults.slow_disk",
-    meaning: "a disk takes a multiple of its time",
+    meaning: "a disk is slower by a factor",
     rules: &[],
     keys: &slowed::keys("whose disk"),
 };

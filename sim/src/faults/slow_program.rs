@@ -1,4 +1,4 @@
-//! `slow_program`: a worker takes a multiple of its time.
+//! `slow_program`: a worker is slower by a factor.
 
 use core::time::Duration;
 
@@ -22,7 +22,7 @@ pub const ENTRY: Entry = Entry {
 
 const SECTION: Section = Section {
     name: "faults.slow_program",
-    meaning: "a worker takes a multiple of its time for each record; of several such faults the largest factor counts",
+    meaning: "a worker is slower by a factor on each record; if such faults overlap, the largest factor applies",
     rules: &[],
     keys: &slowed::keys("which worker"),
 };

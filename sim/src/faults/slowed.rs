@@ -1,4 +1,4 @@
-//! Faults that make something take a multiple of its time.
+//! Faults that slow something down by a factor.
 
 use super::{Applied, Entry, Lasting, Node, Primitives, Target, target};
 use crate::toml_file::keys::{Default::*, Key, Type, key};

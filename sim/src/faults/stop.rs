@@ -1,4 +1,4 @@
-//! `stop`: a process is asked to end in good order.
+//! `stop`: a process is asked to shut down gracefully.
 
 use core::time::Duration;
 
@@ -12,7 +12,7 @@ pub const ENTRY: Entry = Entry {
     key: kind(
         "stop",
         Type::Target,
-        "asks a worker, broker or controller to end in good order, as SIGTERM does; afterwards it starts again",
+        "asks a worker, broker or controller to shut down gracefully, as SIGTERM does; afterwards it starts again",
     ),
     allows: "sends at acks=0 or acks=1 that no follower had copied when a broker gave its leaderships away \
              (`lost-write`); at acks=all nothing. A worker finishes what it works on and leaves; what it had not \
@@ -24,7 +24,7 @@ pub const ENTRY: Entry = Entry {
             weight: weight(
                 "stop",
                 "0",
-                "ask a node to end in good order, and start it after a while",
+                "ask a node to shut down gracefully, and start it after a while",
             ),
             of: Victims::Nodes,
             draw: |draw| draw.node().map(|node| Stop(node).into()),
@@ -33,7 +33,7 @@ pub const ENTRY: Entry = Entry {
             weight: weight(
                 "stop_worker",
                 "0",
-                "ask a worker to end in good order, and start it after a while",
+                "ask a worker to shut down gracefully, and start it after a while",
             ),
             of: Victims::Workers,
             draw: |draw| Some(Stop(draw.worker()?).into()),
@@ -41,7 +41,7 @@ pub const ENTRY: Entry = Entry {
     ],
 };
 
-/// Asks a program, a broker or a controller to end in good order, as SIGTERM does. When the fault ends, it starts again.
+/// Asks a program, a broker or a controller to shut down gracefully (SIGTERM). It restarts when the fault ends.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Stop(pub Target);
 

@@ -1,4 +1,4 @@
-//! `stop_in_sync`: a server is asked to end in good order once nothing else is wrong.
+//! `stop_in_sync`: a server is asked to shut down gracefully once nothing else is wrong.
 
 use core::time::Duration;
 
@@ -24,7 +24,7 @@ pub const ENTRY: Entry = Entry {
     }],
 };
 
-/// Asks a broker or controller to end in good order as soon as no server is down or about to be, and every ISR is
+/// Asks a broker or controller to shut down gracefully as soon as no server is down or about to be, and every ISR is
 /// complete. The fault lasts as long as it would have from its time on.
 #[derive(Clone, PartialEq, Debug)]
 pub struct StopInSync(pub Target);

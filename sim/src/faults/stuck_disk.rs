@@ -13,8 +13,8 @@ pub const ENTRY: Entry = Entry {
     key: kind(
         "stuck_disk",
         Type::Target,
-        "the disk answers nothing, and everything at once when it ends. The process goes on with what it has in memory: a broker \
-         may lead on without being able to flush or to read older records",
+        "the disk hangs, and completes everything when the fault ends. The process goes on with what it has in \
+         memory: a broker may stay leader without being able to flush or to read older records",
     ),
     allows: "nothing by itself: what is not answered is not acknowledged either",
     examples: &["\"broker 2\""],

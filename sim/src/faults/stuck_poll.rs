@@ -14,7 +14,7 @@ pub const ENTRY: Entry = Entry {
     key: kind(
         "stuck_poll",
         Type::Target,
-        "a worker stands still while its consumer lives: heartbeats go out, and nobody polls",
+        "a worker hangs while its consumer stays alive: heartbeats continue, polls stop",
     ),
     allows: "a worker that does not poll for `max.poll.interval.ms` loses its partitions: others work on its records \
              again (`reprocessed`)",

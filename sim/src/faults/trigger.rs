@@ -48,47 +48,47 @@ pub enum Counted {
 pub const TRIGGERS: [(&str, &str); 11] = [
     (
         "high_watermark(orders/0) >= 500",
-        "so many records of a partition are committed",
+        "this many records of a partition are committed",
     ),
     (
         "elections(orders/0) >= 1",
-        "so many leaders of a partition have begun to lead since the fault's time",
+        "this many leaders of a partition have taken over since the fault's time",
     ),
     (
         "isr_changes(orders/0) >= 1",
-        "the ISR of a partition has changed so many times since then",
+        "the ISR of a partition has changed this many times since then",
     ),
     (
         "segments(orders/0) >= 1",
-        "the leader of a partition has begun so many segments since then",
+        "the leader of a partition has rolled this many segments since then",
     ),
     (
         "truncations(orders/0) >= 1",
-        "replicas of a partition have cut their logs so many times since then",
+        "replicas of a partition have truncated their logs this many times since then",
     ),
     (
         "cleanings(orders/0) >= 1",
-        "the cleaners have replaced so many segments of a partition since then",
+        "the cleaners have replaced this many segments of a partition since then",
     ),
     (
         "rebalances(billing) >= 1",
-        "so many rebalances of a group have begun since then",
+        "this many rebalances of a group have begun since then",
     ),
     (
         "lag(billing) >= 100",
-        "a group's committed positions are so many records behind the high watermarks",
+        "a group's committed positions are this many records behind the high watermarks",
     ),
     (
         "controllers() >= 1",
-        "so many nodes have become the active controller since then",
+        "this many nodes have become the active controller since then",
     ),
     (
         "votes() >= 1",
-        "so many votes for a leader of the quorum were given since then",
+        "this many votes for a quorum leader were granted since then",
     ),
     (
         "requests(JoinGroup) >= 3",
-        "so many requests of an API were sent since then, by anybody; the last is still on its way",
+        "this many requests of an API were sent since then, by anybody; the last is still on its way",
     ),
 ];
 

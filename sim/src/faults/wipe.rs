@@ -12,13 +12,13 @@ pub const ENTRY: Entry = Entry {
     key: kind(
         "wipe",
         Type::Target,
-        "the process ends and its disk is replaced by an empty one; afterwards it starts again, under the same id. A broker is \
-         in sync no more until it has copied everything, and a voter of the metadata quorum observes from then on, as nobody \
-         adds it again (KIP-853): who is needed for a majority is left alone",
+        "the process ends and its disk is replaced by an empty one; afterwards it starts again, under the same id. A \
+         broker is out of sync until it has copied everything, and a voter of the metadata quorum observes from then \
+         on, as nobody adds it again (KIP-853): a voter needed for a majority is spared",
     ),
-    allows: "what `kill` allows; besides, sends whose replicas in sync all got empty disks, or lost power before a flush \
-             (`lost-write`), also at acks=all: with one replica, or while one alone is in sync and `min.insync.replicas` is 1. \
-             `flush.messages` is no help",
+    allows: "what `kill` allows; besides, sends whose replicas in sync all got empty disks, or lost power before a \
+             flush (`lost-write`), also at acks=all: with one replica, or while one alone is in sync and \
+             `min.insync.replicas` is 1. `flush.messages` is no help",
     examples: &["\"broker 2\""],
     read: |value| target::read(value).map(|target| Wipe(target).into()),
     drawn: &[Drawn {

@@ -47,9 +47,8 @@ pub const TOP: Section = Section {
             INCLUDE,
             String,
             Words("none"),
-            "the path of another scenario file, from the folder of this one: this scenario is that one, but for what stands here. \
-             Keys replace those of the other, tables of a list those with the same `name`; others are added, and `faults = []` \
-             removes all",
+            "another scenario file to inherit from, relative to this one. Keys here override its keys, and tables in \
+             a list override those with the same `name`; others are added, and `faults = []` removes all",
         ),
         key(
             "teaches",
@@ -61,7 +60,7 @@ pub const TOP: Section = Section {
             "compare",
             String,
             Words("none"),
-            "scenarios of one run with the same word here are drawn side by side",
+            "scenarios of one run with the same value here are plotted together",
         ),
         key(
             "duration",
@@ -119,13 +118,13 @@ pub const TOP: Section = Section {
             "warm_up",
             Duration,
             Value("\"0s\""),
-            "latencies leave out what is sent before",
+            "latencies exclude records sent before this",
         ),
         key(
             "measures",
             Tables(&MEASURE),
             Value("[]"),
-            "figures that must keep within bounds, such as a lag; a trial in which one does not is `missed`",
+            "metrics that must stay within bounds, such as a lag; a trial in which one does not is `missed`",
         ),
         key(
             "cluster",
@@ -139,13 +138,23 @@ pub const TOP: Section = Section {
             Required,
             "topics, created before the load begins",
         ),
-        key("producers", Tables(&PRODUCER), Value("[]"), "groups of equal producers"),
-        key("consumers", Tables(&CONSUMER), Value("[]"), "groups of equal consumers"),
+        key(
+            "producers",
+            Tables(&PRODUCER),
+            Value("[]"),
+            "groups of identical producers",
+        ),
+        key(
+            "consumers",
+            Tables(&CONSUMER),
+            Value("[]"),
+            "groups of identical consumers",
+        ),
         key(
             "workers",
             Tables(&WORKER),
             Value("[]"),
-            "groups of equal application programs, each a consumer group",
+            "groups of identical application programs, each a consumer group",
         ),
         key(
             "services",
@@ -172,7 +181,8 @@ pub const TOP: Section = Section {
 /// `[[measures]]`
 pub const MEASURE: Section = Section {
     name: "measures",
-    meaning: "figures that must keep within bounds: `measures = [{ that = \"lag(billing)\", below = 100, from = \"50s\" }]`",
+    meaning: "metrics that must stay within bounds: `measures = [{ that = \"lag(billing)\", below = 100, from = \
+        \"50s\" }]`",
     rules: &[
         Rule::AtLeastOne(&["below", "above"]),
         Rule::Excludes("at", &["from", "until"]),
@@ -218,7 +228,8 @@ pub const MEASURE: Section = Section {
             "aggregate",
             Word(&AGGREGATES),
             Words("none: each value must keep within the bounds"),
-            "which figure is made of the values in that time (one each 0.5 s, or in trials of more than 200 s a 400th of them); `that = \"lag(billing).max\"` says the same",
+            "how the values in that time are aggregated (one every 0.5 s, or in trials of more than 200 s a 400th of \
+             them); `that = \"lag(billing).max\"` says the same",
         ),
     ],
 };

@@ -24,7 +24,7 @@ pub const NEMESIS: Section = Section {
             "stop",
             Type::Duration,
             Words("the end of the scenario's duration"),
-            "when it begins no more faults, and ends those that last",
+            "when it stops starting faults, and ends active ones",
         ),
         key(
             "interval",
@@ -36,13 +36,13 @@ pub const NEMESIS: Section = Section {
             "duration",
             Type::PositiveDuration,
             Value("\"5s\""),
-            "how long a fault holds in the mean; each holds half to one and a half of it",
+            "how long a fault lasts on average; each lasts 0.5 to 1.5 times this",
         ),
         key(
             "max_concurrent",
             Type::Whole(1, 1_000),
             Value("1"),
-            "never more nodes than these are affected at once, fixed faults included",
+            "at most this many nodes are affected at once, fixed faults included",
         ),
         key("recoverable", Type::Boolean, Value("false"), occasions::RECOVERABLE),
         key(

@@ -42,40 +42,48 @@ macro_rules! checks {
 }
 
 checks! {
-    Panic = "panic": "code of the user panicked: a program on its node, a check or an invariant";
-    LostWrite = "lost-write": "a send that was answered ok is not in the committed log",
-        allowed "acks=0; acks=1, when the leader changed or lost power before the record was committed; acks=all, when unclean election, or power losses before a flush that the topic's replicas do not cover, took it";
+    Panic = "panic": "user code panicked: a program, a check or an invariant";
+    LostWrite = "lost-write": "an acknowledged send is not in the committed log",
+        allowed "acks=0; acks=1, when the leader changed or lost power before the record was committed; acks=all, \
+            after an unclean election, or when more replicas lost power before a flush than the topic tolerates";
     InconsistentOffset = "inconsistent-offset": "two different records were observed at one offset",
         allowed "the record that was observed first was lost, and the contract allows that loss (see lost-write)";
     FalseAckOffset = "false-ack-offset": "a send was answered with an offset that holds another record",
         allowed "acks=0 or acks=1, when the leader changed or lost power before the record was committed";
     Corruption = "corruption": "a record was delivered with another key, value, header or partition than it was sent with";
     Phantom = "phantom": "a record was delivered that nobody sent";
-    FailedWriteVisible = "failed-write-visible": "a send that failed for certain is in the committed log or was read";
+    FailedWriteVisible = "failed-write-visible": "a send that definitely failed is in the committed log or was read";
     UncommittedRead = "uncommitted-read": "a consumer got a record at or above the high watermark, or one that is not the committed one";
-    EndOffsetRegression = "end-offset-regression": "a leader said that a partition ends before what was committed";
+    EndOffsetRegression = "end-offset-regression": "a leader reported an end offset below the committed one";
     StaleTail = "stale-tail": "a leader answered a fetch with a high watermark below what it had committed before it was asked";
     LogStartRegression = "log-start-regression": "a partition begins earlier than before, or elsewhere than its leader said";
-    OffsetsForTimes = "offsets-for-times-wrong": "a leader named another offset for a time than its log has";
+    OffsetsForTimes = "offsets-for-times-wrong": "a leader returned the wrong offset for a timestamp";
     ReplicaDivergence = "replica-divergence": "two replicas differ below the high watermark at the end";
-    Duplicate = "duplicate": "one record stands at two offsets of a partition",
-        allowed "enable.idempotence=false with retries; the leader lost what it knew of the producer, by a loss that the contract allows, or because it began its log behind what retention had deleted elsewhere";
-    NonmonotonicSend = "nonmonotonic-send": "two records of one producer stand in another order than they were sent in",
-        allowed "enable.idempotence=false with retries and several requests in flight, or when the attempt arrived after its producer had gone on without it; the leader lost what it knew of the producer, by a loss that the contract allows";
-    PollSkip = "poll-skip": "a consumer jumped over a visible record",
+    Duplicate = "duplicate": "one record appears at two offsets of a partition",
+        allowed "enable.idempotence=false with retries; the leader lost its producer state, by a loss that the \
+            contract allows, or because its log began after what retention had deleted elsewhere";
+    NonmonotonicSend = "nonmonotonic-send": "two records of one producer are not in the log in send order",
+        allowed "enable.idempotence=false with retries and several requests in flight, or when the attempt arrived \
+            after its producer had gone on without it; the leader lost its producer state, by a loss that the \
+            contract allows";
+    PollSkip = "poll-skip": "a consumer skipped a visible record",
         allowed "auto.offset.reset=latest: a group without a position begins at the end";
     NonmonotonicPoll = "nonmonotonic-poll": "a consumer went backwards without a reason";
-    PausedPoll = "paused-poll": "a consumer gave its program records of a partition that this had paused";
+    PausedPoll = "paused-poll": "a consumer returned records of a partition that its program had paused";
     UndetectedTruncation = "undetected-truncation": "a consumer went on although the log below its position was no longer what it had read";
-    DeletedUnread = "deleted-unread": "records were deleted that a consumer had still to read",
-        allowed "always: neither retention nor who has records deleted waits for readers";
-    UnfoundedAck = "unfounded-ack": "a producer took a batch for stored that no leader said to be";
+    DeletedUnread = "deleted-unread": "records were deleted before a consumer had read them",
+        allowed "always: neither retention nor DeleteRecords waits for readers";
+    UnfoundedAck = "unfounded-ack": "a producer reported a batch as stored that no leader had acknowledged";
     AnswerOrder = "answer-order": "a node answered a request before an earlier one that had come over the same connection";
-    Unanswered = "unanswered": "a node never answered a request, though nothing was wrong with it or its network, or said that the request's time was over when it was not";
-    SkippedProcessing = "skipped-processing": "a group's committed position passed a record that nobody had processed or handed on",
-        allowed "the program commits before it processes (at most once), or a pool works on records side by side";
-    LostCommittedOffset = "lost-committed-offset": "a coordinator answered another position than the last one committed";
-    StaleOwnerCommit = "stale-owner-commit": "a commit was taken from a member or generation that was not current, or of a partition that another member owned by then",
+    Unanswered = "unanswered": "a node never answered a request, though nothing was wrong with it or its network, or \
+        reported a timeout too early";
+    SkippedProcessing = "skipped-processing": "a group's committed position passed a record that nobody had \
+        processed or forwarded",
+        allowed "the program commits before it processes (at most once), or a pool processes records concurrently";
+    LostCommittedOffset = "lost-committed-offset": "a coordinator returned a position other than the last committed \
+        one";
+    StaleOwnerCommit = "stale-owner-commit": "a commit was accepted from a member or generation that was not \
+        current, or of a partition that another member owned by then",
         allowed "the coordinator's log lost committed records, and the contract allows that loss";
     OverlappingOwners = "overlapping-owners": "two live members of a group owned one partition at once",
         allowed "a member that the coordinator removed has not learned of it yet; a static member has missed a rebalance; the coordinator's log lost committed records, and the contract allows that loss";
@@ -85,41 +93,51 @@ checks! {
     UnexplainedReprocess = "unexplained-reprocess": "a record was processed again without a crash, rebalance, failed commit, reset or seek",
         allowed "the log lost the record, and the contract allows that loss";
     TerminalOutcome = "terminal-outcome": "a record below the committed position has no outcome, or two of them",
-        allowed "the program commits before it processes or hands on, or a pool works on records side by side; a record was worked on again after its owner had changed; a log lost committed records, and the contract allows that loss";
+        allowed "the program commits before it processes or forwards, or a pool processes records concurrently; a \
+            record was worked on again after its owner had changed; a log lost committed records, and the contract \
+            allows that loss";
     HopBeforeCommit = "hop-before-commit": "a record was committed before its copy to a retry or dead-letter topic was",
-        allowed "the program commits the position before it hands the record on, or before it processes it";
-    DuplicateHop = "duplicate-hop": "one attempt of a record was handed on twice",
+        allowed "the program commits the position before it forwards the record, or before it processes it";
+    DuplicateHop = "duplicate-hop": "one attempt of a record was forwarded twice",
         allowed "at least once: its program was gone before it had committed, and another did it again; the first copy was sent without a known answer";
     Provenance = "provenance": "a record of a retry or dead-letter topic has no origin, another payload, or a wrong count of attempts";
-    EarlyRetry = "early-retry": "a record was tried again before its time";
-    RetryKeyOrder = "retry-key-order": "records of one key were processed in another order than they were sent in",
-        allowed "the number of partitions was raised; a record that waits in a retry topic is passed by later ones of its key; a pool works on records side by side; the partition had changed its owner, or gone back to an earlier position";
+    EarlyRetry = "early-retry": "a record was retried too early";
+    RetryKeyOrder = "retry-key-order": "records of one key were not processed in send order",
+        allowed "the number of partitions was raised; a record that waits in a retry topic is overtaken by later \
+            ones of its key; a pool processes records concurrently; the partition had changed its owner, or gone \
+            back to an earlier position";
     KeyMoved = "key-moved": "one key is on two partitions though their number is unchanged",
         allowed "the number of partitions was raised; producers with another partitioner.class write to the topic";
-    WrongPartition = "wrong-partition": "a key is in another partition than the partitioner of its producer gives it";
-    FailedSends = "failed-sends": "no send of a producer comes through, at all or since the heal";
-    ThrownOut = "thrown-out": "a consumer has no position, auto.offset.reset=none names none, and its program sought none";
-    DeadWorker = "dead-worker": "a member has no place in its group and does not come back: fenced, group full, no common assignor",
-        allowed "a join that the same static member had sent before, and got no answer to, has fenced it";
-    SlowPoll = "slow-poll": "members lose their place again and again, because the work on a poll takes longer than max.poll.interval.ms";
+    WrongPartition = "wrong-partition": "a key is not in the partition that its producer's partitioner chooses";
+    FailedSends = "failed-sends": "no send of a producer succeeds, at all or since the heal";
+    ThrownOut = "thrown-out": "a consumer has no position, auto.offset.reset is none, and its program did not seek";
+    DeadWorker = "dead-worker": "a member is out of its group and does not come back: fenced, group full, no common \
+        assignor",
+        allowed "an earlier, unanswered join of the same static member fenced it";
+    SlowPoll = "slow-poll": "members are repeatedly evicted, because processing a poll takes longer than \
+        max.poll.interval.ms";
     IdleGroup = "idle-group": "a group with records to read never begins to work on any";
     Overload = "overload": "records come in faster than a group's busy workers process them, which is no fault of the cluster",
         allowed "always: the load is what the scenario asks for";
     FullDisk = "full-disk": "a node halted because its files fill its disk: the topics keep more than there is room for";
-    Own = "own": "a check or an invariant of the user's own did not pass";
+    Own = "own": "a user-defined check or invariant failed";
     R1 = "R1" "committed-record-differs": "an entry below a replica's high watermark differs from the committed one";
-    R2 = "R2" "log-offsets-out-of-order": "start, high watermark and end of a log are out of order, or a high watermark fell within an epoch or over a restart in order";
+    R2 = "R2" "log-offsets-out-of-order": "start, high watermark and end of a log are out of order, or a high \
+        watermark fell within an epoch or across a clean restart";
     R3 = "R3" "isr-member-lacks-committed": "the leader or a running member of the ISR lacks a committed record",
         allowed "the records were lost, and the contract allows that loss (see lost-write)";
-    R5 = "R5" "leader-acts-on-other-isr": "a leader acts on other in-sync replicas than the controller committed";
+    R5 = "R5" "leader-acts-on-other-isr": "a leader acts on an ISR other than the one the controller committed";
     R6 = "R6" "premature-high-watermark": "a high watermark advanced beyond what the whole maximal ISR holds, or under min.insync.replicas";
     StalledHighWatermark = "stalled-high-watermark": "a high watermark does not follow what the whole ISR has, or records wait for their commit without a reason";
-    R7 = "R7" "premature-isr-expansion": "a replica joined the ISR that lacks records, had started again since, or was not asked for by the leader";
+    R7 = "R7" "premature-isr-expansion": "a replica joined the ISR that lacks records, had restarted since, or was \
+        not asked for by the leader";
     R8 = "R8" "invalid-leader-or-isr": "a leader was elected from outside the ISR, or a fenced broker or one without a replica leads or is in sync, or the offsets topic has too few replicas";
     R9 = "R9" "leader-epoch-conflict": "an epoch fell, had two leaders, or rose though the leader stayed";
-    R10 = "R10" "follower-log-diverges": "a follower went on behind other records than its leader has: it had not cut enough";
-    R11 = "R11" "illegal-truncation": "a log was cut below committed records, or without a leader's answer";
-    R12 = "R12" "wrong-epoch-taken": "a leader took a fetch that a follower had made in another leader epoch, or in an earlier registration";
+    R10 = "R10" "follower-log-diverges": "a follower appended after records that differ from its leader's: it \
+        truncated too little";
+    R11 = "R11" "illegal-truncation": "a log was truncated below committed records, or without a leader's answer";
+    R12 = "R12" "wrong-epoch-taken": "a leader accepted a fetch that a follower had made in another leader epoch, or \
+        in an earlier registration";
     R13 = "R13" "premature-ack": "acks=all was answered ok before the record was committed, or with too small an ISR, or as timed out when it was committed";
     S1 = "S1" "producer-sequence-gap": "the sequence numbers of an idempotent producer have a gap in the committed log, or go back to an earlier epoch";
     S2 = "S2" "producer-sequence-repeated": "two committed batches have the same producer id, epoch and sequence number";
@@ -129,41 +147,55 @@ checks! {
     Q2 = "Q2" "quorum-log-written-by-others": "a node wrote to the metadata log without leading the quorum, or copied entries while it did";
     Q3 = "Q3" "quorum-log-mismatch": "two metadata logs differ below an entry that they share";
     Q4 = "Q4" "quorum-leader-incomplete": "a quorum leader lacks a committed entry";
-    Q5 = "Q5" "metadata-state-divergence": "two nodes applied the same metadata and came to different states";
+    Q5 = "Q5" "metadata-state-divergence": "two nodes applied the same metadata and reached different states";
     Q6 = "Q6" "quorum-epoch-regression": "a voter's durable epoch fell";
     Q7 = "Q7" "quorum-illegal-high-watermark": "the quorum's high watermark fell, or moved without an entry of the leader's own epoch";
-    Q8 = "Q8" "quorum-commit-without-majority": "metadata was taken for committed that no majority of the voters had flushed";
+    Q8 = "Q8" "quorum-commit-without-majority": "metadata counted as committed before a majority of voters had \
+        flushed it";
     Q11 = "Q11" "vote-for-shorter-log": "a voter gave its vote to a candidate whose metadata log is shorter than its own";
-    D1 = "D1" "flushed-before-sync": "a node took part of a log for durable that its disk had not synced, or was stopped in order before its logs were flushed";
-    D2 = "D2" "incorrect-log-recovery": "recovery kept something else than the longest intact prefix, or lost durable bytes";
+    D1 = "D1" "flushed-before-sync": "a node treated unsynced log data as durable, or shut down cleanly before its \
+        logs were flushed";
+    D2 = "D2" "incorrect-log-recovery": "recovery kept something other than the longest intact prefix, or lost \
+        durable bytes";
     D3 = "D3" "malformed-batch": "a batch was stored or served whose checksum, counts, offsets or timestamps are not those of its records, or whose codec is not the topic's";
     D5 = "D5" "acknowledged-before-flush": "a record of a topic with flush.messages=1 was acknowledged or counted before it was flushed";
     C1 = "C1" "premature-deletion": "retention deleted records that were not committed or not due, or a part of a segment";
-    C2 = "C2" "wrong-cleaning": "compaction changed a record or its place, or went over what is not committed, still written to, or younger than min.compaction.lag.ms";
+    C2 = "C2" "wrong-cleaning": "compaction changed a record or its offset, or touched data that is uncommitted, \
+        still written to, or younger than min.compaction.lag.ms";
     C3 = "C3" "latest-record-removed": "compaction removed the latest record of a key";
-    C4 = "C4" "wrong-tombstone-time": "compaction removed a tombstone before delete.retention.ms was over, or counts that time anew in each pass";
+    C4 = "C4" "wrong-tombstone-time": "compaction removed a tombstone before delete.retention.ms was over, or \
+        restarts that timer in each pass";
     C5 = "C5" "producer-forgotten-by-cleaner": "compaction removed the newest batch of an idempotent producer";
     G1 = "G1" "inconsistent-coordinator": "two coordinators of one epoch, a state that is not the replay of its log, or an answer while loading";
-    G2 = "G2" "invalid-assignment": "a generation fell, or an assignment overlaps, has gaps, or names a stranger",
+    G2 = "G2" "invalid-assignment": "a generation fell, or an assignment overlaps, has gaps, or names a non-member",
         allowed "a generation fell because the coordinator's log lost committed records, and the contract allows that loss";
-    G3 = "G3" "wrong-commit-fencing": "a commit or a heartbeat was taken from who is no current member, a position of a deleted topic was taken, or a commit or a heartbeat refused to a current member";
+    G3 = "G3" "wrong-commit-fencing": "a commit or heartbeat was accepted from a non-member or rejected from a \
+        current member, or a commit for a deleted topic was accepted";
     G4 = "G4" "assigned-before-revoked": "a partition was handed out before its old owner had released it";
     G5 = "G5" "early-offset-expiration": "a position expired too early",
         allowed "the coordinator's log lost committed records, and the contract allows that loss";
-    G6 = "G6" "wrong-member-removal": "a member was removed as silent that ran and that nothing kept from its coordinator, or one as late that was static or had time left; or one stayed that is silent, or does not give its partitions up in time";
+    G6 = "G6" "wrong-member-removal": "a live member was removed, or a silent or late one was kept";
     G7 = "G7" "unfair-assignment": "an assignment is not what its assignor promises: of subscribed topics only, whole, even, and sticky if the assignor is";
     L1 = "L1" "no-single-controller": "the healed cluster has no single controller, or a controller that was replaced does not resign";
     L2 = "L2" "partition-not-recovered": "a partition has no leader though one could lead, or after the heal its high watermark stays behind";
     L3 = "L3" "wrong-broker-fencing": "a broker that is gone was not fenced in time, one was fenced within its session or though nothing had disturbed it, or a node does not follow the metadata log";
-    L4 = "L4" "isr-does-not-follow": "a replica that lags stayed in the ISR for too long, one that keeps up was to leave it or stays out of it, a follower copies nothing, or a proposal had no answer";
-    L5 = "L5" "unfinished-operation": "an operation never ended after the heal, not within its time, or badly though nothing disturbed it";
-    L7 = "L7" "unstable-group": "a rebalance did not end though nothing held it up, a group never became stable after the heal, or some partition had not exactly one owner";
+    L4 = "L4" "isr-does-not-follow": "a replica that lags stayed in the ISR for too long, one that keeps up was \
+        proposed for removal or stays out, a follower copies nothing, or a proposal had no answer";
+    L5 = "L5" "unfinished-operation": "an operation never ended after the heal, ended late, or failed though nothing \
+        disturbed it";
+    L7 = "L7" "unstable-group": "a rebalance did not end though nothing held it up, a group never became stable \
+        after the heal, or a partition did not have exactly one owner";
     L8 = "L8" "never-caught-up": "a consumer never caught up, or a replica never got all committed records, after the heal";
     L9 = "L9" "undrained-retry-topic": "records were left in a retry topic, or without an outcome, after the heal";
-    L10 = "L10" "overdue-deletion": "a log kept its oldest segment long after retention.ms or retention.bytes had let it go or its topic was deleted, a replica kept records that were said to be deleted, or the cleaner never came to a log or left what had to go";
-    L11 = "L11" "livelock": "rebalances or elections never came to an end, the controller changed or a group rebalanced without a reason, or a node asks again and again sooner than its back-off allows";
-    WrongAnswer = "wrong-answer": "a node answered with an error that has no reason, or with something else than its log and the metadata say";
-    SettingNotKept = "setting-not-kept": "a client or a broker did not keep to a size, a count or a time of its settings; the finding names the setting";
+    L10 = "L10" "overdue-deletion": "a log kept its oldest segment long after retention.ms or retention.bytes had \
+        expired it or its topic was deleted, a replica kept records that were said to be deleted, or the cleaner \
+        skipped a log or left records that were due";
+    L11 = "L11" "livelock": "rebalances or elections never ended, the controller changed or a group rebalanced \
+        without a reason, or a node keeps retrying sooner than its back-off allows";
+    WrongAnswer = "wrong-answer": "a node answered with an error that has no reason, or with something other than \
+        its log and the metadata say";
+    SettingNotKept = "setting-not-kept": "a client or a broker did not respect a configured size, count or time; the \
+        finding names the setting";
     StalledProducer = "stalled-producer": "a send waited for longer than linger.ms and all back-offs, though every partition of its topic worked";
     StalledConsumer = "stalled-consumer": "a consumer had nothing for its program for longer than its back-offs explain, though its leader worked and had records for it";
 }

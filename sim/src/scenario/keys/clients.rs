@@ -59,7 +59,7 @@ const fn belongs(
 /// `[[producers]]`
 pub const PRODUCER: Section = Section {
     name: "producers",
-    meaning: "a group of equal producers",
+    meaning: "a group of identical producers",
     rules: &[Rule::ExactlyOne(&["topic", "topics"])],
     keys: &[
         key(
@@ -81,7 +81,7 @@ pub const PRODUCER: Section = Section {
             Words("`topic` alone"),
             "several topics to send to in turn, instead of `topic`",
         ),
-        key("rate", Number(0.0, 1e9), Required, "records a second, each"),
+        key("rate", Number(0.0, 1e9), Required, "records per second, per producer"),
         key(
             "record_size",
             Bytes(8, 100 << 20),
@@ -92,7 +92,7 @@ pub const PRODUCER: Section = Section {
             "keys",
             Either(&[Word(&["none"]), Table(&KEYS)]),
             Value("\"none\""),
-            "how keys are drawn; a compacted topic needs them, and gets 1,000 even ones if nothing is said",
+            "how keys are drawn; a compacted topic needs them, and defaults to 1,000 uniform ones",
         ),
         key(
             "headers",
@@ -168,7 +168,8 @@ pub const KEYS: Section = Section {
             "compound",
             Whole(1, 1_000_000),
             Words("none: the key as it is"),
-            "adds a second field with so many values to each key, so that a hot key spreads and each pair keeps its order",
+            "adds a second field with this many values to each key, so that a hot key spreads and each pair keeps \
+             its order",
         ),
     ],
 };
@@ -182,7 +183,7 @@ pub const TIMESTAMPS: Section = Section {
         "behind",
         PositiveDuration,
         Required,
-        "event times: drawn evenly from the time of the send back to so long before",
+        "event times: drawn uniformly, up to this long before the send",
     )],
 };
 
@@ -202,7 +203,7 @@ pub const BACKPRESSURE: Section = Section {
             "lag",
             Whole(1, u64::MAX),
             Required,
-            "the records that a partition may be behind; at n times as many the rate is an n-th",
+            "the lag allowed per partition; at n times this lag the rate drops to 1/n",
         ),
     ],
 };
@@ -210,7 +211,7 @@ pub const BACKPRESSURE: Section = Section {
 /// `[[consumers]]`
 pub const CONSUMER: Section = Section {
     name: "consumers",
-    meaning: "a group of equal consumers",
+    meaning: "a group of identical consumers",
     rules: &[],
     keys: &[
         key(
@@ -223,7 +224,7 @@ pub const CONSUMER: Section = Section {
             "count",
             Whole(1, 10_000),
             Value("1"),
-            "how many; the partitions are dealt out to them in turn",
+            "how many; partitions are assigned round-robin",
         ),
         key("topic", String, Required, "what they read"),
         key(
@@ -237,7 +238,7 @@ pub const CONSUMER: Section = Section {
             "schedule",
             Tables(&SCHEDULE),
             Value("[]"),
-            "what they do by the clock besides reading",
+            "scheduled seeks, pauses and resumes",
         ),
         key(
             "config",
@@ -261,13 +262,13 @@ pub const SCHEDULE: Section = Section {
             "at",
             Duration,
             Required,
-            "when; behind the records that they work on then",
+            "when; after the records in progress at that time",
         ),
         key(
             "seek",
             Either(&[Word(&["beginning", "end"]), Form(&BACK), Whole(0, u32::MAX as u64)]),
             Words("none"),
-            "where positions move to: `beginning`, `end`, an offset, or so many records back: `back 100`",
+            "where positions move to: `beginning`, `end`, an offset, or a number of records back: `back 100`",
         ),
         key(
             "partition",
@@ -293,7 +294,7 @@ pub const SCHEDULE: Section = Section {
 /// `[[workers]]`
 pub const WORKER: Section = Section {
     name: "workers",
-    meaning: "a group of equal application programs that share the partitions of some topics",
+    meaning: "a group of identical application programs that share the partitions of some topics",
     rules: &[
         Rule::ExactlyOne(&["topics", "pattern"]),
         belongs("attempts", "program", &["retry-topic", "blocking-retry"], &[]),
@@ -323,7 +324,7 @@ pub const WORKER: Section = Section {
             "topics",
             NonEmpty(&String),
             Words("none: it or `pattern` must be given"),
-            "what they subscribe to; a retry topic is added by itself",
+            "what they subscribe to; a retry topic is added automatically",
         ),
         key(
             "pattern",
@@ -347,7 +348,7 @@ pub const WORKER: Section = Section {
             "tasks",
             Whole(1, 10_000),
             Value("8"),
-            "of `async-pool`: how many records are in work at once",
+            "of `async-pool`: how many records are processed at once",
         ),
         key(
             "attempts",
@@ -371,7 +372,8 @@ pub const WORKER: Section = Section {
             "dead_letter_topic",
             String,
             Words("none: `retry-topic` needs it"),
-            "of the retry programs: where records end whose attempts are used up; `blocking-retry` can do without and skips them",
+            "of the retry programs: where records go after their last attempt; `blocking-retry` can do without and \
+             skips them",
         ),
         key(
             "copy_first",
@@ -401,13 +403,13 @@ pub const WORKER: Section = Section {
             "failure",
             Probability,
             Value("0.0"),
-            "that an attempt fails; the next may do better",
+            "probability that an attempt fails; the next may succeed",
         ),
         key(
             "poison",
             Probability,
             Value("0.0"),
-            "that a record fails at each attempt",
+            "probability that a record fails every attempt",
         ),
         key(
             "service",
@@ -427,7 +429,7 @@ pub const WORKER: Section = Section {
             "consumer",
             Settings(&WORKER_CONSUMER_SETTINGS),
             Value("{ \"auto.offset.reset\" = \"earliest\" }"),
-            "settings of their consumers; each static member has its number behind `group.instance.id`",
+            "settings of their consumers; each static member has its number appended to `group.instance.id`",
         ),
         key(
             "producer",
@@ -449,14 +451,14 @@ pub const SERVICE: Section = Section {
             "latency",
             Duration,
             Value("\"10ms\""),
-            "how long a call takes in the mean, exponentially distributed",
+            "how long a call takes on average, exponentially distributed",
         ),
-        key("failure", Probability, Value("0.0"), "that a call fails"),
+        key("failure", Probability, Value("0.0"), "probability that a call fails"),
         key(
             "ambiguous",
             Probability,
             Value("0.0"),
-            "that a call that fails took effect all the same",
+            "probability that a failed call still took effect",
         ),
     ],
 };

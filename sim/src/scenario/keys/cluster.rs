@@ -38,7 +38,7 @@ pub const CLUSTER: Section = Section {
             "dedicated_controllers",
             Whole(0, 100),
             Value("0"),
-            "how many nodes are controllers alone; 0 lets brokers do it",
+            "how many dedicated controllers; 0 lets brokers do it",
         ),
         key(
             "config",
@@ -50,14 +50,9 @@ pub const CLUSTER: Section = Section {
             "hardware",
             Either(&[Word(Profile::NAMES), Table(&HARDWARE)]),
             Value("{}"),
-            "what work costs: the name of a machine whose figures are known, or a table",
+            "hardware costs: the name of a known machine, or a table",
         ),
-        key(
-            "network",
-            Table(&NETWORK),
-            Value("{}"),
-            "what messages suffer even on a good day",
-        ),
+        key("network", Table(&NETWORK), Value("{}"), "baseline latency"),
     ],
 };
 
@@ -71,7 +66,7 @@ pub const HARDWARE: Section = Section {
             "profile",
             Word(Profile::NAMES),
             Words("none"),
-            "the machine whose figures stand for the keys that are not given, in the place of the defaults",
+            "the machine whose figures replace the defaults of omitted keys",
         ),
         key(
             "cpu_per_request",
@@ -83,13 +78,14 @@ pub const HARDWARE: Section = Section {
             "cpu_per_byte",
             Nanoseconds,
             Value("\"1ns\""),
-            "CPU time of each byte in it; may be a fraction of a nanosecond; codecs (`compression.type`) take theirs besides",
+            "CPU time of each byte in it; may be a fraction of a nanosecond; codecs (`compression.type`) cost extra",
         ),
         key(
             "cores",
             Whole(1, 1_024),
             Words("none: a node works on one message after the other"),
-            "how many messages a broker works on at a time, of each connection one, and no more than it has threads (`num.network.threads`, `num.io.threads`); clients then pay no `cpu_per_byte`",
+            "how many messages a broker works on at a time: one per connection, limited by its threads \
+             (`num.network.threads`, `num.io.threads`); clients then pay no `cpu_per_byte`",
         ),
         key(
             "cpu_per_sent_record",
@@ -120,7 +116,7 @@ pub const HARDWARE: Section = Section {
             "disks",
             Whole(1, 64),
             Value("1"),
-            "how many disks a node has (`log.dirs`): a new partition comes to the one that has the fewest",
+            "how many disks a node has (`log.dirs`): a new partition goes to the one with the fewest",
         ),
         key(
             "dirty_limit",
@@ -133,7 +129,8 @@ pub const HARDWARE: Section = Section {
             "disk_size",
             Bytes(1, u64::MAX),
             Words("no limit"),
-            "how much the disks have room for together: a broker that fills it halts, and starts again with more room when all faults are over",
+            "total disk capacity: a broker that fills it halts, and starts again with more room when all faults are \
+             over",
         ),
         key(
             "disk_price",
@@ -151,7 +148,7 @@ pub const HARDWARE: Section = Section {
             "fsync_p99",
             PositiveDuration,
             Words("none: every fsync takes the same time"),
-            "what one fsync of a hundred takes longer than",
+            "99th percentile of fsync time",
         ),
         key(
             "stall_every",
@@ -163,7 +160,7 @@ pub const HARDWARE: Section = Section {
             "stall",
             PositiveDuration,
             Value("\"10ms\""),
-            "median time of a stall; one of a hundred lasts ten times as long",
+            "median time of a stall; one in a hundred lasts ten times as long",
         ),
     ],
 };

@@ -26,10 +26,11 @@ const fn allowing(key: &'static str, word: &'static str, meaning: &'static str, 
     }
 }
 
-const LINKEDIN_2014: &str = "six cores, six hard disks and 1 Gbit/s, as in LinkedIn's benchmark of 2014; what Kafka's work takes is fitted to it";
-const I3EN_2XLARGE: &str = "eight virtual cores, two NVMe disks and 25 Gbit/s, as in Confluent's benchmark of 2020; what Kafka's \
-     work takes is fitted to it";
-const M5_XLARGE: &str = "a common node of a cloud: four virtual cores, and a network disk of 125 MB/s";
+const LINKEDIN_2014: &str = "six cores, six hard disks and 1 Gbit/s, as in LinkedIn's benchmark of 2014; Kafka's \
+    processing costs are fitted to it";
+const I3EN_2XLARGE: &str = "eight virtual cores, two NVMe disks and 25 Gbit/s, as in Confluent's benchmark of 2020; \
+    Kafka's processing costs are fitted to it";
+const M5_XLARGE: &str = "a typical cloud node: four virtual cores, and a network disk of 125 MB/s";
 const LAPTOP: &str = "all nodes on one laptop with a flash disk";
 
 /// Every word of every key of a scenario file and of every setting that takes words.
@@ -79,7 +80,7 @@ pub const VALUES: &[NamedValue] = &[
     value(
         "consumers.schedule.seek",
         "end",
-        "the end of each partition: what is there already is jumped over",
+        "the end of each partition: existing records are skipped",
     ),
     value(
         "consumers.schedule.pause",
@@ -94,7 +95,7 @@ pub const VALUES: &[NamedValue] = &[
     value(
         "workers.program",
         "plain",
-        "works on each record once; a record that fails is skipped over",
+        "works on each record once; a record that fails is skipped",
     ),
     allowing(
         "workers.program",
@@ -105,23 +106,25 @@ pub const VALUES: &[NamedValue] = &[
     value(
         "workers.program",
         "blocking-retry",
-        "tries a failed record again before anything else: the order of keys is kept, and the partition waits; after its last attempt the record goes to a dead-letter topic, or is skipped over if there is none",
+        "tries a failed record again before anything else: the order of keys is kept, and the partition waits; after \
+         its last attempt the record goes to a dead-letter topic, or is skipped if there is none",
     ),
     value(
         "workers.program",
         "batch",
-        "works on so many records at once; if one fails, the whole batch is tried again until all of it succeeds",
+        "processes several records at once; if one fails, the whole batch is tried again until all of it succeeds",
     ),
     value(
         "workers.program",
         "aggregator",
-        "counts records by key and sends each new count to another topic; counts are in memory, and begin anew when a partition comes to it",
+        "counts records by key and sends each new count to another topic; counts are in memory, and restart when it \
+         is assigned a partition",
     ),
     allowing(
         "workers.commit",
         "before",
         "the position is committed before the work: at most once",
-        "a crash skips what was in work (`skipped-processing`, `terminal-outcome`, `hop-before-commit`)",
+        "a crash skips records in progress (`skipped-processing`, `terminal-outcome`, `hop-before-commit`)",
     ),
     allowing(
         "workers.commit",
@@ -132,7 +135,8 @@ pub const VALUES: &[NamedValue] = &[
     allowing(
         "workers.commit",
         "async",
-        "the position is committed after the work, and nobody waits for the answer, not even when partitions go: at least once",
+        "the position is committed after the work, and nobody waits for the answer, not even on revocation: at least \
+         once",
         "a crash or a rebalance repeats what was not committed yet (`reprocessed`)",
     ),
     allowing(
@@ -144,8 +148,9 @@ pub const VALUES: &[NamedValue] = &[
     allowing(
         "workers.commit",
         "async-pool",
-        "tasks work on records side by side, while a timer commits the highest position polled: a known mistake",
-        "a crash skips what was in work (`skipped-processing`, `terminal-outcome`); records of a key are processed in another order (`retry-key-order`)",
+        "tasks process records concurrently, while a timer commits the highest position polled: a known mistake",
+        "a crash skips records in progress (`skipped-processing`, `terminal-outcome`); records of a key are \
+         processed in another order (`retry-key-order`)",
     ),
     allowing(
         "workers.commit",
@@ -186,7 +191,7 @@ pub const VALUES: &[NamedValue] = &[
         "consumers.config.auto.offset.reset",
         "latest",
         "it begins at the end",
-        "a group without a position jumps over what is there already (`poll-skip`)",
+        "a group without a position skips existing records (`poll-skip`)",
     ),
     value(
         "consumers.config.auto.offset.reset",
@@ -241,7 +246,7 @@ pub const VALUES: &[NamedValue] = &[
     value(
         "consumers.config.partition.assignment.strategy",
         "roundrobin",
-        "the partitions of all topics are dealt out in turn",
+        "the partitions of all topics are assigned round-robin",
     ),
     value(
         "consumers.config.partition.assignment.strategy",
@@ -261,12 +266,12 @@ pub const VALUES: &[NamedValue] = &[
     value(
         "topics.config.cleanup.policy",
         "compact",
-        "all records go but the latest of each key",
+        "keeps only the latest record of each key",
     ),
     value(
         "topics.config.cleanup.policy",
         "compact,delete",
-        "all records go but the latest of each key, and these by age and size, too",
+        "keeps the latest record of each key, and also deletes by age and size",
     ),
     value(
         "topics.config.cleanup.policy",
@@ -281,12 +286,12 @@ pub const VALUES: &[NamedValue] = &[
     value(
         "cluster.config.log.cleanup.policy",
         "compact",
-        "all records go but the latest of each key",
+        "keeps only the latest record of each key",
     ),
     value(
         "cluster.config.log.cleanup.policy",
         "compact,delete",
-        "all records go but the latest of each key, and these by age and size, too",
+        "keeps the latest record of each key, and also deletes by age and size",
     ),
     value(
         "cluster.config.log.cleanup.policy",
@@ -366,22 +371,22 @@ pub const VALUES: &[NamedValue] = &[
     value(
         "topics.config.compression.type",
         "gzip",
-        "the leader compresses what comes otherwise by gzip: small and slow",
+        "the leader recompresses other batches with gzip: small and slow",
     ),
     value(
         "topics.config.compression.type",
         "snappy",
-        "the leader compresses what comes otherwise by snappy: fast, and not as small",
+        "the leader recompresses other batches with snappy: fast, and not as small",
     ),
     value(
         "topics.config.compression.type",
         "lz4",
-        "the leader compresses what comes otherwise by lz4: the fastest",
+        "the leader recompresses other batches with lz4: the fastest",
     ),
     value(
         "topics.config.compression.type",
         "zstd",
-        "the leader compresses what comes otherwise by zstd: nearly as small as gzip, and much faster",
+        "the leader recompresses other batches with zstd: nearly as small as gzip, and much faster",
     ),
     value(
         "cluster.config.compression.type",
@@ -396,22 +401,22 @@ pub const VALUES: &[NamedValue] = &[
     value(
         "cluster.config.compression.type",
         "gzip",
-        "the leader compresses what comes otherwise by gzip: small and slow",
+        "the leader recompresses other batches with gzip: small and slow",
     ),
     value(
         "cluster.config.compression.type",
         "snappy",
-        "the leader compresses what comes otherwise by snappy: fast, and not as small",
+        "the leader recompresses other batches with snappy: fast, and not as small",
     ),
     value(
         "cluster.config.compression.type",
         "lz4",
-        "the leader compresses what comes otherwise by lz4: the fastest",
+        "the leader recompresses other batches with lz4: the fastest",
     ),
     value(
         "cluster.config.compression.type",
         "zstd",
-        "the leader compresses what comes otherwise by zstd: nearly as small as gzip, and much faster",
+        "the leader recompresses other batches with zstd: nearly as small as gzip, and much faster",
     ),
 ];
 
