@@ -1,6 +1,5 @@
-//! A reader's side of fetch sessions (KIP-227; Kafka `FetchSessionHandler`): a broker remembers what the reader wants, so
-//! that each fetch names only what has changed since the one before, and its answer only that about which there is
-//! something to say.
+//! The fetcher's side of fetch sessions (KIP-227; Kafka `FetchSessionHandler`): the broker remembers what is being
+//! fetched, so requests and responses list only the partitions that changed.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;

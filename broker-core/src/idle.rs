@@ -1,4 +1,4 @@
-//! Connections without use: which are to be closed, and when to look for them (`connections.max.idle.ms`).
+//! Idle connections: which to close, and when to check (`connections.max.idle.ms`).
 
 use core::time::Duration;
 

@@ -1,4 +1,4 @@
-//! How much load a design carries: its trial at higher and higher rates, until it does not keep up.
+//! How much load a design sustains: its trial at rising rates, until it falls behind.
 
 use core::time::Duration;
 

@@ -1,5 +1,4 @@
-//! What trials come to: kinds of facts, and errors that nodes answer. What no trial of a suite comes to, no check can judge
-//! there.
+//! Coverage: the kinds of facts and error codes that trials reach. No check can test what no trial reaches.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Display, Formatter};

@@ -1,4 +1,4 @@
-//! Which program's code runs on this thread, and at which simulated time: for who wants to know where a panic comes from.
+//! Which program runs on this thread, and at which simulated time: used to attribute panics.
 
 use broker_core::sorted::SortedMap;
 use std::cell::{Cell, RefCell};

@@ -1,4 +1,4 @@
-//! Coordinators, as the broker sees them: what they know of topics, who coordinates a group, and the topic that holds it all.
+//! The broker's side of group coordination: topic lookups, finding a group's coordinator, and the offsets topic.
 
 use alloc::vec::Vec;
 use core::time::Duration;

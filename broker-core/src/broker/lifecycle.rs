@@ -1,5 +1,5 @@
-//! A broker's standing with the controller: registration, then heartbeats for as long as it runs, and leave to go at the
-//! end (KIP-631; Kafka `BrokerLifecycleManager`).
+//! A broker's lifecycle with the controller: registration, heartbeats, and permission to shut down (KIP-631; Kafka
+//! `BrokerLifecycleManager`).
 
 use core::time::Duration;
 

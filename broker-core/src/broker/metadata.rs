@@ -1,4 +1,4 @@
-//! What a node says of its image: to clients that ask, and to the trace.
+//! Reports a node's metadata image to clients and to the trace.
 
 use alloc::vec::Vec;
 

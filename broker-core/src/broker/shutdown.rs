@@ -1,4 +1,4 @@
-//! The end in good order, as after SIGTERM (Kafka `BrokerServer.shutdown`, then `ControllerServer.shutdown`).
+//! Graceful shutdown, as after SIGTERM (Kafka `BrokerServer.shutdown`, then `ControllerServer.shutdown`).
 //!
 //! | step | what happens | until |
 //! |---|---|---|

@@ -1,4 +1,4 @@
-//! Any answers in any order, late or to nothing: no client panics of them.
+//! Tests that no client panics on arbitrary, late or unsolicited responses.
 
 use alloc::vec;
 use alloc::vec::Vec;

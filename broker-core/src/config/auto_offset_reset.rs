@@ -1,4 +1,4 @@
-//! Kafka's `auto.offset.reset`, in its words.
+//! The values of Kafka's `auto.offset.reset`.
 
 use alloc::borrow::ToOwned;
 use alloc::string::{String, ToString};

@@ -1,4 +1,4 @@
-//! A number that may be without a limit.
+//! A limit that may be unlimited.
 
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};

@@ -1,4 +1,4 @@
-//! A part of a whole.
+//! A fraction of a whole.
 
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};

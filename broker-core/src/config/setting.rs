@@ -1,4 +1,4 @@
-//! What a setting takes, as data: for explanations, and for whoever checks a file without reading it.
+//! The type of a setting, as data: for explanations and for schema validation.
 
 use alloc::string::String;
 use alloc::vec::Vec;

@@ -1,4 +1,4 @@
-//! Brokers come, stay alive, fall silent and leave (KIP-631).
+//! Broker registration, heartbeats, fencing and shutdown (KIP-631).
 
 use alloc::vec;
 use alloc::vec::Vec;

@@ -1,4 +1,4 @@
-//! What decisions are made from.
+//! The state that the controller bases its decisions on.
 
 use super::image::{BrokerImage, ClusterImage};
 use super::records::MetadataRecord;

@@ -1,4 +1,4 @@
-//! One coordinator's groups on a bench: a clock that goes by hand, a log that takes every record, and all answers.
+//! A test harness for one coordinator's groups: a manual clock, a log that accepts everything, and all responses.
 
 use alloc::string::String;
 use alloc::vec::Vec;

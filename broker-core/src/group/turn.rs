@@ -1,4 +1,4 @@
-//! What a group works with while it decides, and the timers of all groups.
+//! The context in which a group handles an input, and the timers of all groups.
 
 use super::{GroupRecord, Topics};
 use crate::config::{BrokerConfig, Quirks};

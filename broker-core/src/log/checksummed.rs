@@ -1,4 +1,4 @@
-//! The content of a log's small files: behind its CRC-32C, and damaged if that is wrong.
+//! The format of a log's small files: a CRC-32C, then the content.
 
 use bytes::Bytes;
 use serde::Serialize;

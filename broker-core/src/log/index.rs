@@ -1,9 +1,8 @@
-//! The indexes of segments, as files: where the batches stand, and their headers. With them a restart reads only what has
-//! come since (Kafka: offset and time indexes, producer snapshots, `recovery-point-offset-checkpoint` and
-//! `.kafka_cleanshutdown`).
+//! Segment index files: the position and header of each batch. A restart reads only what no index covers (Kafka:
+//! offset and time indexes, producer snapshots, `recovery-point-offset-checkpoint` and `.kafka_cleanshutdown`).
 //!
-//! A segment gets its index when it is closed and durable, and the active one when the broker ends in good order. So all that
-//! an index speaks of is durable, for as long as the segment is not cut.
+//! A segment gets its index when it is closed and durable, and the active one when the broker shuts down cleanly. So
+//! all that an index speaks of is durable, for as long as the segment is not cut.
 //!
 //! An index is a hint. It may be missing, damaged, or left by an earlier segment of the same name, since files are removed and
 //! made in any order. So its last batch is read from the segment: logs that have the same batch at the same offset are the same

@@ -1,5 +1,5 @@
-//! Bounded memory: of the older segments a log forgets where their batches stand. Their indexes on the disk still say it, and are
-//! read again for who reads there, or when the log is to be cut there.
+//! Bounded memory: a log drops the batch positions of older segments, and reloads them from the index files to read or
+//! truncate there.
 
 use alloc::vec::Vec;
 

@@ -1,4 +1,4 @@
-//! The way back from the disk: the longest prefix of intact, contiguous batches, and what the disk needs to agree.
+//! Log recovery: finds the longest prefix of intact, contiguous batches, and the repairs that the disk needs.
 //!
 //! A power loss may leave any part of what was not synced: whole batches missing, torn ones, or batches that were cut.
 //! Nothing was written over these, so a batch that looks intact is one that was appended: base offset and leader epoch

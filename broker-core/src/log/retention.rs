@@ -1,4 +1,4 @@
-//! Letting the oldest records go: whole segments, by age and by size (Kafka `UnifiedLog.deleteOldSegments`).
+//! Retention: deletes the oldest segments, by age and by size (Kafka `UnifiedLog.deleteOldSegments`).
 //!
 //! The files of deleted segments are removed once it is durable what they leave behind ([`Beginning`]): recovery starts
 //! there, whatever a crash brings back of them. And only durable segments go: what a power loss leaves must end where the

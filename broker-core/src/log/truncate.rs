@@ -1,4 +1,4 @@
-//! Cutting a log at its end, and removing it.
+//! Truncating a log, and removing it.
 
 use super::producer_state::ProducerStates;
 use super::segment::BatchEntry;

@@ -1,4 +1,4 @@
-//! What a machine lends to its modules: the way out, and the connections that it has opened.
+//! What a machine lends to its modules: the output queue, and the connections that it has opened.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -17,7 +17,7 @@ use crate::sorted::SortedMap;
 use crate::trace::{Branch, Event};
 use crate::types::{ClientId, Endpoint, Listener, NodeId, Timestamp};
 
-/// What a machine lends to its modules for one input: the time, randomness and the way out.
+/// What a machine lends to its modules for one input: the time, randomness and the output queue.
 pub struct Context<'a> {
     /// The node's monotonic clock at this input.
     pub now: Instant,

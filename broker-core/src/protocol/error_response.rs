@@ -1,4 +1,4 @@
-//! The answer to any request that says nothing but an error (Kafka's `AbstractRequest.getErrorResponse`).
+//! The error-only response to any request (Kafka's `AbstractRequest.getErrorResponse`).
 
 use alloc::vec::Vec;
 use core::time::Duration;

@@ -1,4 +1,4 @@
-//! Where clients of several languages send a key. They agree within one library, not with each other.
+//! The key hashes of different client libraries, which send the same key to different partitions.
 
 use super::murmur2::partition_for_key;
 use crate::config::Partitioner;

@@ -1,4 +1,4 @@
-//! Changes of role: by a higher epoch, by a leader made known, by time, by votes.
+//! Role changes: on a higher epoch, a newly known leader, a timeout, or votes.
 
 use core::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The parts that a node can play, and which may follow which.
+//! A node's roles in the quorum, and the valid transitions.
 
 use core::cmp::Ordering;
 

@@ -1,5 +1,5 @@
-//! The end of replicas whose topic was deleted: who waits at them is answered, nobody fetches them any more, and their
-//! files go (Kafka `ReplicaManager.stopPartitions`, and `LogManager` for what is found of topics that are gone).
+//! Removes the replicas of a deleted topic: answers waiting requests, stops fetching, and deletes the files (Kafka
+//! `ReplicaManager.stopPartitions`, and `LogManager` for leftovers of deleted topics).
 //!
 //! Everything here is named by the topic's id, so a topic that is made anew under the same name has nothing to do with
 //! what the old one left behind (KIP-516).

@@ -1,5 +1,5 @@
-//! Fetch sessions at the broker that is read from (KIP-227; Kafka `FetchSession`, `FetchSessionCache`): what each reader
-//! wants, and at which of its partitions there may be something to say.
+//! The broker's side of fetch sessions (KIP-227; Kafka `FetchSession`, `FetchSessionCache`): what each reader fetches,
+//! and which of its partitions may have changed.
 //!
 //! A fetch costs as much as there is news, not as there are partitions: each partition notifies the sessions that read it
 //! when something about it changes, and a session looks at no other. A reader without a session has one for a single

@@ -1,4 +1,4 @@
-//! From where a partition takes its part: its committed state, and what is known of the other brokers.
+//! What a partition's role is derived from: its committed state, and what is known of the other brokers.
 
 use alloc::vec::Vec;
 use core::time::Duration;

@@ -1,6 +1,5 @@
-//! What every log needs now and then: old segments go, what has waited for long is flushed, and idempotent producers that
-//! write no more are forgotten (Kafka `LogManager.cleanupLogs` and `flushDirtyLogs`,
-//! `ProducerStateManager.removeExpiredProducers`).
+//! Periodic log maintenance: retention, time-based flushes, and expiry of idle producers (Kafka
+//! `LogManager.cleanupLogs` and `flushDirtyLogs`, `ProducerStateManager.removeExpiredProducers`).
 
 use alloc::vec::Vec;
 use core::time::Duration;

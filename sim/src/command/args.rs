@@ -1,4 +1,4 @@
-//! The command line, as it is typed.
+//! Command-line arguments.
 
 use core::time::Duration;
 use std::path::PathBuf;

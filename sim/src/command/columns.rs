@@ -1,4 +1,4 @@
-//! Lists for people.
+//! Prints lists in columns.
 
 use core::fmt::Write as _;
 

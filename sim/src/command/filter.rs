@@ -1,4 +1,4 @@
-//! Which scenarios are meant: `-E durability`, `-E 'groups/*'`, `-E check:lost-write`, `-E '!nemesis'`.
+//! Scenario filters: `-E durability`, `-E 'groups/*'`, `-E check:lost-write`, `-E '!nemesis'`.
 
 use core::str::FromStr;
 

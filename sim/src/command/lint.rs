@@ -1,4 +1,4 @@
-//! `trial lint`: all scenario files, all that is wrong with them, and what is probably not meant.
+//! `trial lint`: reports errors and likely mistakes in scenario files.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! `trial merge`: the summaries of the shards of a run as that of the whole; and the manual page.
+//! `trial merge`, which merges the summaries of a run's shards; and the manual page.
 
 use std::io::{self, Write as _};
 

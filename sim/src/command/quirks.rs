@@ -1,4 +1,4 @@
-//! `trial quirks`: plants every defect in its story, and measures how soon which check finds it.
+//! `trial quirks`: plants each bug in its scenario, and measures which check finds it and how soon.
 
 use core::cmp::Reverse;
 use core::ops::ControlFlow;

@@ -1,4 +1,4 @@
-//! A trial again in a second process: what one process keeps between trials cannot hide there.
+//! Reruns a trial in a second process, to expose state that leaks between trials.
 
 use core::fmt;
 use std::io::{BufRead, BufReader};

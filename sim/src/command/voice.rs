@@ -1,4 +1,4 @@
-//! Where the command speaks: standard output for results, standard error for progress and mistakes.
+//! The command's output: stdout for results, stderr for progress and errors.
 
 use std::io::{self, BufWriter, IsTerminal, Write};
 

@@ -1,4 +1,4 @@
-//! `hold`: one message waits, and all behind it.
+//! `hold`: delays one message, and all that follow it on its connection.
 
 use super::kind_keys::{kind, weight};
 use super::lasting::Filtering;

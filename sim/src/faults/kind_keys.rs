@@ -1,4 +1,4 @@
-//! The keys that kinds of faults have of themselves: what a fault does, and how often it is drawn.
+//! The keys that each kind of fault defines: its effect, and its nemesis weight.
 
 use crate::toml_file::keys::{Default, Key, Type, key};
 

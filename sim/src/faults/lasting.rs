@@ -1,4 +1,4 @@
-//! What several kinds of faults have to undo.
+//! Undo steps shared by several kinds of faults.
 
 use super::{Applied, Lasting, Node, Primitives};
 

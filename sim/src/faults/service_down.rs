@@ -1,4 +1,4 @@
-//! `service_down`: what workers call refuses them.
+//! `service_down`: a service rejects the workers' calls.
 
 use core::time::Duration;
 

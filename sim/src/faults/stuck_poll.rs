@@ -1,4 +1,4 @@
-//! `stuck_poll`: a worker does not poll, and its consumer lives.
+//! `stuck_poll`: a worker stops polling while its consumer stays alive.
 
 use core::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What a measure of the scenario comes to, by the series of a trial.
+//! Evaluates a scenario's measure on a trial's time series.
 
 use core::time::Duration;
 

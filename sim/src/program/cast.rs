@@ -1,4 +1,4 @@
-//! Who plays: the programs of a scenario, each with its nodes, its libraries and its code.
+//! The programs of a scenario, each with its nodes, its client libraries and its code.
 
 use core::ops::Range;
 use core::time::Duration;

@@ -1,4 +1,4 @@
-//! What a program finds around it.
+//! A program's environment.
 
 use core::ops::Range;
 use core::time::Duration;

@@ -1,4 +1,4 @@
-//! What comes of what programs ask for: where a record went, and why it did not go there.
+//! The results of a program's calls: where a record was written, or why it was not.
 
 use broker_core::client::producer::{SendFailed, SendRefused};
 use broker_core::protocol::ErrorCode;

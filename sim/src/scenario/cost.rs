@@ -1,4 +1,4 @@
-//! What a trial of a scenario takes, before it is held: at a guess, within a factor of three for the shipped scenarios.
+//! Estimates a trial's cost before it runs: within a factor of three for the shipped scenarios.
 //!
 //! Events are counted as the world counts them: each message that arrives, each timer and each answer of a disk. A broker
 //! at rest fetches from each other one twice a second and sends heartbeats; a batch is a request, an answer and the fetches of

@@ -1,4 +1,4 @@
-//! Finds and reads scenario files, those that the program brings along ([`shipped`]) included.
+//! Finds and reads scenario files, including the built-in ones ([`shipped`]).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, FileType};

@@ -1,4 +1,4 @@
-//! What is possible but probably not meant.
+//! Warnings about what is valid but probably a mistake.
 
 mod disks;
 mod settings;

@@ -1,4 +1,4 @@
-//! What plain consumers do by the clock besides reading: seek, pause, resume.
+//! Scheduled actions of plain consumers: seek, pause, resume.
 
 use core::time::Duration;
 

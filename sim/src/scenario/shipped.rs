@@ -1,4 +1,4 @@
-//! The scenarios that `trial` brings along: files that are read from the program rather than from the disk.
+//! The built-in scenarios: files that are read from the binary rather than from the disk.
 //!
 //! Everywhere a path is taken, `shipped:durability/nemesis` names one of them, `shipped:durability` all of a folder, and
 //! `shipped:` all.

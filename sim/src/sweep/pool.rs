@@ -1,4 +1,4 @@
-//! Many trials at the same time, their results one after the other in the order of the plan.
+//! Runs trials in parallel, and returns their results in plan order.
 
 use core::ops::ControlFlow;
 use std::collections::BTreeMap;

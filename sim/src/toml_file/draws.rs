@@ -1,4 +1,4 @@
-//! Values that each seed draws anew, where a file gives a choice or a range in the place of a value.
+//! Values chosen per seed, where a file gives a choice or a range instead of a value.
 //!
 //! Draws are done before anything is read: what is read is a file in which every value is fixed. Each draw has a stream
 //! of its own, named by its place, so that a draw more or less changes no other.

@@ -1,4 +1,4 @@
-//! What can be wrong with a scenario file, and how a person reads of it.
+//! Errors in scenario files, and how they are shown.
 
 use core::ops::Range;
 use std::borrow::Cow;

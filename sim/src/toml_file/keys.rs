@@ -1,5 +1,5 @@
-//! What may stand behind a key: one value of [`Type`], from which the reader takes its bounds and tables, `explain` its
-//! words, and the JSON Schema its types.
+//! The type of a key's value: one [`Type`], from which the reader takes its bounds and tables, `explain` its text, and
+//! the JSON Schema its types.
 
 use core::fmt::{self, Display};
 use core::time::Duration;

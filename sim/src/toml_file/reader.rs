@@ -1,4 +1,4 @@
-//! Reads TOML with its places: each value knows where it stands, and each mistake is kept with its place.
+//! Reads TOML with source locations, for each value and each error.
 //!
 //! A [`Table`] refuses keys that its [`Section`] does not list, and a [`Value`] has the bounds, words and tables of its
 //! key's [`Type`]. Reading a value returns `None` after a mistake, with the mistake kept, so that one look at a file

@@ -1,4 +1,4 @@
-//! Trials of code that a user brings along.
+//! Trials of a user's own code.
 
 use std::future::Future;
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! Checks that a user brings along, and the panics of a user's code, as findings.
+//! A user's own checks, and panics in a user's code, as findings.
 
 use core::fmt;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! What to do about findings of which the user's own configuration or code is the cause.
+//! Advice for findings caused by the user's own configuration or code.
 
 use broker_core::protocol::ErrorCode;
 

@@ -1,4 +1,4 @@
-//! What the observer has not been shown yet.
+//! Events buffered for the observer.
 //!
 //! An observer only looks: nothing that it does changes the trial. It is shown what happened some hundred things at a
 //! time, so that the code of the checks is in the processor's cache when it is needed, and that of the world and the brokers

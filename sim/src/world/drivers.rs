@@ -1,4 +1,4 @@
-//! Which of Trial's own clients ([`crate::program::driver`]) have a reason for a step.
+//! Which of Trial's own clients ([`crate::program::driver`]) are ready to take a step.
 
 use std::collections::VecDeque;
 

@@ -1,4 +1,4 @@
-//! The disks of a node, as far as their time goes: each has work of its own, and all files of a partition lie on one of them.
+//! The timing of a node's disks: each has its own queue, and all files of a partition are on one disk.
 
 use broker_core::disk::FileName;
 use broker_core::sorted::SortedMap;

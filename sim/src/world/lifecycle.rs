@@ -1,4 +1,4 @@
-//! Processes start, die, stand still and go on.
+//! Processes start, die, pause and resume.
 
 use broker_core::broker::Roles;
 use broker_core::machine::Now;

@@ -1,4 +1,4 @@
-//! What is written down: the digest, the history, and for who replays a trial a line for everything that happens.
+//! What a trial records: the digest, the history, and on replay a line for every event.
 
 use std::hash::Hasher;
 

@@ -1,5 +1,5 @@
-//! What the sockets of a connection hold of requests that nobody answers: their sender goes on once they have taken it all, and
-//! waits while a peer does not read (acks=0).
+//! Socket buffers for requests that get no response (acks=0): the sender continues once a request is buffered, and
+//! blocks while the peer does not read.
 
 use std::collections::VecDeque;
 

@@ -1,4 +1,4 @@
-//! Moments at which a process stands still by itself: the garbage collector works, or a neighbour has the machine.
+//! Spontaneous process pauses: garbage collection, or a noisy neighbour.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The page cache's way to the disk: in the background, as long as the disk is not too far behind.
+//! Page cache write-back: in the background, as long as the disk is not too far behind.
 
 use std::collections::BTreeMap;
 

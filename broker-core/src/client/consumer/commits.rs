@@ -1,4 +1,4 @@
-//! Commits: asked for by the application, by the way (`enable.auto.commit`), and before partitions are given up.
+//! Offset commits: explicit, automatic (`enable.auto.commit`), and before partitions are revoked.
 //!
 //! They go out one after the other. A retry can therefore never undo a later commit.
 

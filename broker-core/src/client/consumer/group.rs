@@ -1,4 +1,4 @@
-//! The consumer in its group: the application's calls become steps of the [`Session`], and what that wants is done.
+//! The consumer in its group: turns application calls into steps of the [`Session`], and performs their actions.
 
 use alloc::string::String;
 use alloc::vec::Vec;

@@ -1,4 +1,4 @@
-//! A partition's batches, smaller: how small, a batch does not know while it takes records (`CompressionRatioEstimator`).
+//! Compresses a partition's batches, and estimates their size while they fill (`CompressionRatioEstimator`).
 
 use crate::protocol::record_batch::HEADER_SIZE;
 use crate::protocol::{Codecs, RecordBatch};

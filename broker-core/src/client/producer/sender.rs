@@ -186,7 +186,7 @@ impl Producer {
             });
             let chosen = partitions[sticky.partition(queues, adaptive, &mut self.rng)];
             // A batch that this record would not fit into is full: the moment to leave the partition. It is sent now,
-            // lest it take the batch along that the record will begin.
+            // so that it does not take along the batch that this record starts.
             if self.accumulator.make_room(chosen, record) {
                 self.accumulator.update(now, chosen);
                 self.pump(now);

@@ -1,4 +1,4 @@
-//! The second half of a rebalance, signs of life, and the ends of memberships.
+//! The second half of a rebalance, heartbeats, and member removal.
 
 use super::*;
 use crate::protocol::{HeartbeatRequest, LeaveGroupRequest, SyncGroupRequest};

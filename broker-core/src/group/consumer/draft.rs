@@ -1,4 +1,4 @@
-//! A decision about a consumer group in the making: the group as it will be once the records so far are replayed.
+//! A pending change to a consumer group: the group as it will be once the records so far are replayed.
 
 use alloc::borrow::Cow;
 

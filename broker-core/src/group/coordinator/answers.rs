@@ -1,4 +1,4 @@
-//! Answers that say nothing but an error.
+//! Error-only responses.
 
 use alloc::vec::Vec;
 

@@ -1,4 +1,4 @@
-//! How a new coordinator comes to its state: it reads its partition from the first record to the last.
+//! How a new coordinator loads its state: it reads its partition from the first record to the last.
 
 use alloc::format;
 use alloc::string::String;

@@ -1,4 +1,4 @@
-//! What the cleaner leaves of batches: their records where they stood, or only their place.
+//! Batches after compaction: the surviving records at their offsets, or an empty placeholder.
 
 use alloc::vec::Vec;
 use core::ops::Range;

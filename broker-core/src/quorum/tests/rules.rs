@@ -1,4 +1,4 @@
-//! What must hold after every step, under any faults. The names are those of the catalogue of invariants:
+//! What must hold after every step, under any faults. Assertion messages start with the id of their rule:
 //! Q1 one leader and one vote an epoch, Q2 leaders only append, Q3 log matching, Q4 leader completeness, Q6 durable
 //! epochs never fall, Q7 high watermarks rise, by an entry of the leader's own epoch, Q8 majorities really hold what
 //! is committed, Q9 nothing committed is cut, Q11 votes only for logs at least as long, and: acknowledged is durable.

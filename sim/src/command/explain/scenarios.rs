@@ -1,4 +1,4 @@
-//! Scenarios: those below `scenarios`, and those that the program brings along.
+//! Scenarios: those under `scenarios`, and the built-in ones.
 
 use core::fmt::Write as _;
 use std::path::PathBuf;

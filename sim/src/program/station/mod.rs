@@ -1,4 +1,4 @@
-//! Where programs and the world meet: what they share while neither of them runs at the other's expense.
+//! The state that programs and the world share; only one side runs at a time.
 //!
 //! The world has the station to itself while it handles an event, without a lock. It lends it while programs run, which
 //! reach it by a [`Shared`]: the lock is never contended, and is there because the futures of programs must be `Send`.

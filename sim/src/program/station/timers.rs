@@ -1,4 +1,4 @@
-//! Timers of the executor (`tokio::time` in code of users): programs that they wake run while the world does not look.
+//! Executor timers (`tokio::time` in user code), which wake programs between the world's events.
 //!
 //! The world's events have their own times. A program that a timer wakes between two of them must see the time of its
 //! timer, and what it asks for must reach the world at that time. So the first call for the station moves its clock and

@@ -1,4 +1,4 @@
-//! The work itself: what a worker does with one record, whatever happens around it.
+//! How a worker processes one record, whatever kind of worker it is.
 
 use std::sync::Arc;
 

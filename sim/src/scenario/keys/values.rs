@@ -1,4 +1,4 @@
-//! What the words mean that may stand behind a key.
+//! The meanings of the named values that keys accept.
 
 /// A word that may stand behind a key.
 #[derive(Clone, Copy, Debug)]

@@ -1,4 +1,4 @@
-//! Doubts about what topics keep and what disks have room for.
+//! Warnings about retention and disk capacity.
 
 use core::time::Duration;
 

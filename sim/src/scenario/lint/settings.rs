@@ -1,4 +1,4 @@
-//! Doubts about settings that do nothing.
+//! Warnings about settings that have no effect.
 
 use super::Lint;
 use crate::toml_file::kafka_keys::{Accepted, Kind, unmodelled};

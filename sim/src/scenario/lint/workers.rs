@@ -1,4 +1,4 @@
-//! Doubts about workers: settings that work against each other, and known mistakes that the scenario does not expect.
+//! Warnings about workers: conflicting settings, and known mistakes that the scenario does not expect.
 
 use core::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Measures: whose figures there are, and when.
+//! Validates the subjects and times of measures.
 
 use super::{Judge, nearest, show_duration};
 use crate::scenario::measures::{Measure, Whose};

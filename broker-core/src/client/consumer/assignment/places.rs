@@ -1,5 +1,5 @@
-//! The partitions by their places, and which of them have to be looked at: those that changed, or wait for something. The
-//! others are fetched, or stand still, and cost nothing.
+//! The assigned partitions by index, and which need attention: those that changed or are waiting. The others are being
+//! fetched or idle, and cost nothing.
 
 use alloc::vec::Vec;
 use core::ops::{Index, IndexMut};

@@ -1,5 +1,5 @@
-//! A broker that partitions are fetched from. At most one fetch to it is unanswered at a time, and while one is, what it
-//! asks for stands: the fetch session can be changed through [`Idle`] alone.
+//! A broker to fetch from. At most one fetch is in flight, and the fetch session cannot change meanwhile: only
+//! [`Idle`] can change it.
 
 use crate::config::{ConsumerConfig, wire_millis};
 use crate::fetch_session::FetchSession;

@@ -1,4 +1,4 @@
-//! What an answer of the coordinator leads to. A protocol's state says it, and the membership does it.
+//! What to do after a coordinator's response: the protocol's state decides, the membership acts.
 
 use crate::protocol::ErrorCode;
 

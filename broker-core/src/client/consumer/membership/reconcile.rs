@@ -1,4 +1,4 @@
-//! From what a member owns to its target, in steps: what must go is released, and then what has come is taken over.
+//! Reconciles a member's assignment with its target: first revokes partitions, then takes the new ones.
 
 use alloc::vec::Vec;
 

@@ -1,4 +1,4 @@
-//! Where a member of the classic protocol stands: who it is, the generation that it is in, and how far it has come there.
+//! A classic member's id, its generation, and its progress in that generation.
 
 use core::time::Duration;
 
