@@ -27,8 +27,7 @@ fn a_video_does_not_fit_into_a_record() {
 
 /// Somebody has raised the limits until a video fits. Others use the same brokers.
 const ALLOWED: &str = r#"
-duration = "10s"
-warm_up = "2s"
+duration = "12s"
 cluster = { brokers = 3, hardware = "m5.xlarge" }
 topics = [
   { name = "uploads", partitions = 6, replication_factor = 3, config = { "min.insync.replicas" = 2, "max.message.bytes" = 33_554_432 } },
@@ -41,6 +40,8 @@ measures = [
 ]
 "#;
 
+/// Programs wait so long at first: until the followers of new partitions fetch, every send is slow.
+const START: Duration = Duration::from_secs(2);
 /// So long do videos come.
 const TIME: Duration = Duration::from_secs(6);
 
@@ -51,6 +52,7 @@ async fn uploads(env: Env, size: usize, pause: Duration) {
         buffer_memory: 256 << 20,
         ..ProducerConfig::default()
     });
+    env.clock.sleep(START).await;
     for video in 0..TIME.as_millis() / pause.as_millis() {
         let record = ProducerRecord::to("uploads").key(format!("{video}"));
         drop(producer.send(record.payload(vec![0; size])));
@@ -65,6 +67,7 @@ async fn player(env: Env) {
         linger_ms: 0,
         ..ProducerConfig::default()
     });
+    env.clock.sleep(START).await;
     for _ in 0..TIME.as_millis() / 5 {
         drop(producer.send(ProducerRecord::to("views").payload("a view")));
         env.clock.sleep(Duration::from_millis(5)).await;
@@ -78,6 +81,7 @@ async fn viewer(env: Env) {
         linger_ms: 0,
         ..ProducerConfig::default()
     });
+    env.clock.sleep(START).await;
     let end = env.clock.now() + TIME;
     while env.clock.now() < end {
         let like = ProducerRecord::to("likes").payload("a like");
@@ -107,13 +111,11 @@ fn likes(size: usize, pause: Duration) -> Vec<f64> {
 fn videos_in_records_delay_everybody() {
     let link = ("links to the videos", 100, Duration::from_secs(1));
     let videos = |name, millis| (name, VIDEO, Duration::from_millis(millis));
-    let (rare, often) = (
-        videos("a video every 2 seconds", 2_000),
-        videos("a video every second", 1_000),
-    );
+    let rare = videos("a video every 2 seconds", 2_000);
+    let often = videos("two videos a second", 500);
     let rows = cases(
         vec![link, often],
-        vec![link, rare, often, videos("two videos a second", 500)],
+        vec![link, rare, videos("a video every second", 1_000), often],
     );
     let rows = rows
         .into_iter()
