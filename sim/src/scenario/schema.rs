@@ -172,8 +172,8 @@ fn of_type(takes: Type) -> Value {
             json!({ "type": ["integer", "string"], "minimum": least, "maximum": most, "pattern": bytes_pattern() })
         }
         Type::Bandwidth => of_type(Type::Bytes(1, u64::MAX)),
-        Type::List(item) => json!({ "type": "array", "items": of_type(*item) }),
-        Type::NonEmpty(item) => json!({ "type": "array", "minItems": 1, "items": of_type(*item) }),
+        Type::List(item) => json!({ "type": "array", "items": or_drawn(of_type(*item), *item) }),
+        Type::NonEmpty(item) => json!({ "type": "array", "minItems": 1, "items": or_drawn(of_type(*item), *item) }),
         Type::Table(section) => object(section),
         Type::Tables(section) => json!({ "type": "array", "items": object(section) }),
         Type::NonEmptyTables(section) => json!({ "type": "array", "minItems": 1, "items": object(section) }),
