@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use broker_core::trace::Event;
-use broker_core::types::NodeId;
+use broker_core::types::{NodeId, Offset, TopicPartition};
+use bytes::Bytes;
 
 use super::{mutants, of_event_in_trial};
 use crate::check::Checks;
@@ -80,6 +81,10 @@ impl Observer for Replacing<'_> {
 
     fn look(&mut self, at: At, awaited: &[NodeId], hindered: &[NodeId]) {
         self.checks.look(at, awaited, hindered);
+    }
+
+    fn segments(&mut self, node: NodeId, segments: &[(TopicPartition, Offset, Bytes)]) {
+        self.checks.segments(node, segments);
     }
 
     fn congested(&mut self, at: At) {
