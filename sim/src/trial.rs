@@ -141,7 +141,7 @@ pub fn run_with_leak(scenario: &Scenario, seed: u64, leak: fn() -> u64) -> Outco
     on_fresh_thread(|| run_planned(scenario, Own::NONE, seed, plan, Wanted::default()))
 }
 
-/// What a user brings along.
+/// The programs and checks of a user.
 #[derive(Clone, Copy)]
 struct Own<'a> {
     programs: &'a [OwnProgram],

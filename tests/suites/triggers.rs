@@ -120,7 +120,7 @@ fn random_brokers_of_one_fault_are_different_ones() {
         duration = "5s"
         topics = [{ name = "orders" }]
         faults = [
-            { at = "3s", for = "1ms", pause = ["random", "random"] },
+            { at = "3s", for = "1ms", stuck_disk = ["random", "random"] },
             { at = "4s", for = "1ms", one_way = { from = "any broker", to = "another broker" } },
         ]"#;
     let scenario = parse("random", "random.toml", text).expect("it is a scenario").scenario;

@@ -68,7 +68,7 @@ pub enum ScenarioError {
         /// The other.
         second: String,
     },
-    /// No scenario that the program brings along has this name.
+    /// No built-in scenario has this name.
     #[error("no shipped scenario or folder of them is called `{name}`")]
     NotShipped {
         /// The name.

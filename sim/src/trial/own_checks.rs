@@ -18,7 +18,7 @@ const WITNESS: usize = 8;
 type AtTheEnd = Arc<dyn Fn(&History) -> Result<(), String> + Send + Sync>;
 type AtEachEvent = Arc<dyn Fn(&View<'_>) -> Result<(), String> + Send + Sync>;
 
-/// The checks that a user brings along.
+/// The checks that a user has written.
 #[derive(Clone, Default)]
 pub(crate) struct OwnChecks {
     checks: Vec<(String, AtTheEnd)>,
