@@ -209,7 +209,7 @@ pub enum Input {
     },
     /// The deadline has passed.
     Wake,
-    /// The process is asked to end in good order, as SIGTERM does. A broker or controller answers with
+    /// The process is asked to shut down gracefully, as SIGTERM does. A broker or controller answers with
     /// [`Output::Halt`] once it has; clients are closed by their programs and ignore it.
     Stop,
 }

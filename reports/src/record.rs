@@ -53,7 +53,7 @@ pub struct RunRecord {
     pub totals: Totals,
     /// What the checkers found.
     pub findings: Vec<FindingLine>,
-    /// What the scenario's measures came to.
+    /// The values of the scenario's measures.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub measures: Vec<Measured>,
     /// What a good verdict does not say, because it was not put to the test: a sentence each.
@@ -128,7 +128,7 @@ pub struct FindingLine {
     pub witness: Vec<String>,
 }
 
-/// What a measure of the scenario came to.
+/// The value of a measure of the scenario.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Measured {
     /// What was measured: `lag(billing)`, `mean of sent(app)`.

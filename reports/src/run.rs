@@ -1,4 +1,4 @@
-//! What a whole run came to: for pages of CI systems, for machines, and to be put together from the parts of a run that
+//! A whole run's results: for pages of CI systems, for machines, and to be put together from the parts of a run that
 //! was cut into shards.
 
 use std::fmt::Write as _;

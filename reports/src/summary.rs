@@ -45,7 +45,7 @@ pub struct AllowedCount {
     pub count: u64,
 }
 
-/// What a measure came to in all trials.
+/// The values of a measure in all trials.
 #[derive(Clone, Copy, PartialEq, Debug, Default, Serialize, Deserialize)]
 pub struct MeasuredRange {
     /// In how many trials it was measured.
@@ -112,7 +112,7 @@ pub struct SummaryRow {
     pub unknown: u64,
     /// What consumer groups did, in all trials.
     pub groups: GroupTotals,
-    /// What the measures came to, each with figure, bounds and time.
+    /// The values of the measures, each with figure, bounds and time.
     pub measures: Vec<(String, MeasuredRange)>,
     /// How long records took, in all trials.
     #[serde(default)]

@@ -82,7 +82,7 @@ impl NodeClocks {
     /// what it has gained stays.
     ///
     /// # Panics
-    /// Unless -1,000,000 < `ppm` ≤ 1,000,000,000: a clock does not stand still.
+    /// Unless -1,000,000 < `ppm` ≤ 1,000,000,000: a clock does not stop.
     pub(crate) fn drift_wall(&mut self, time: SimTime, ppm: i64) {
         self.wall.go_on(time.0, self.own_drift + fraction(ppm));
     }

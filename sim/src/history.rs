@@ -450,7 +450,7 @@ pub enum Environment {
     DamageFound,
     /// The process runs (again).
     Started,
-    /// The process stands still.
+    /// The process is paused.
     Paused,
     /// The process goes on.
     Resumed,
@@ -468,7 +468,7 @@ pub enum Environment {
         /// Bytes that the machine had written since, and that are gone.
         lost_bytes: u64,
     },
-    /// The program came to its end, and its process with it.
+    /// The program finished, and its process with it.
     Ended,
     /// The program panicked, and its process died of it.
     Panicked {
@@ -633,7 +633,7 @@ pub trait Observer {
     /// The files of a node take up this many bytes of its disk from now on; so many of them are segments.
     fn stored(&mut self, _at: At, _node: NodeId, _bytes: u64, _segments: u64) {}
 
-    /// A network card, a processor or a disk has more to do than it can: what comes to it waits, until this time at least.
+    /// A network card, a processor or a disk has more to do than it can: what reaches it waits, until this time at least.
     fn congested(&mut self, _at: At) {}
 
     /// Whether the healed cluster has settled; if not, what is still missing, line by line. Asked now and then

@@ -50,11 +50,11 @@ pub struct Outcome {
     pub records_consumed: u64,
     /// What all consumer groups together did.
     pub groups: GroupTotals,
-    /// What the scenario's measures came to, in their order.
+    /// The values of the scenario's measures, in their order.
     pub measures: Vec<Measured>,
     /// How long records took.
     pub latencies: Latencies,
-    /// What it came to, if asked for; else nothing.
+    /// What it reached, if asked for; else nothing.
     pub reached: Reached,
     /// Series and bands for the plots, if asked for.
     pub record: Option<RunRecord>,

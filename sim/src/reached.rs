@@ -148,7 +148,7 @@ const BUDGET: [&str; 2] = [
     "the faults went over their budget",
 ];
 
-/// Something that a trial can come to.
+/// Something that a trial can reach.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Mark {
     /// A kind of fact, in words.
@@ -179,7 +179,7 @@ impl Display for Mark {
     }
 }
 
-/// What one trial came to.
+/// What one trial reached.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Reached(BTreeSet<Mark>);
 
@@ -206,7 +206,7 @@ impl Reached {
         self
     }
 
-    /// An answer came to who had asked.
+    /// An answer reached its requester.
     pub fn answer(&mut self, response: &Response) {
         let answers = response.errors().into_iter();
         self.0
@@ -219,7 +219,7 @@ impl Reached {
     }
 }
 
-/// What many trials came to.
+/// What many trials reached.
 #[derive(Default)]
 pub struct Reach {
     trials: u64,
@@ -236,7 +236,7 @@ impl Reach {
     }
 }
 
-/// First what no trial came to, then the rest with the number of trials, the rarest first.
+/// First what no trial reached, then the rest with the number of trials, the rarest first.
 impl Display for Reach {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let never: Vec<Mark> = Mark::facts().filter(|mark| !self.marks.contains_key(mark)).collect();

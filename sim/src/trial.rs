@@ -51,7 +51,7 @@ pub struct Wanted<'a> {
     pub record: bool,
     /// Every event as a line, through `tracing`.
     pub trace: bool,
-    /// What it comes to: [`Outcome::reached`].
+    /// What it reaches: [`Outcome::reached`].
     pub reached: bool,
     /// Shows how far the trial is, and can cut it off.
     pub gauge: Option<&'a Gauge>,

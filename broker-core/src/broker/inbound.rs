@@ -65,7 +65,7 @@ impl Inbound {
         self.open.get(&connection)?.client_id.as_ref()
     }
 
-    /// Takes a request; gives it back, with the listener that it came to, if it need not wait for the one before it. Nothing is read of a connection that is not
+    /// Takes a request; gives it back, with the listener that it reached, if it need not wait for the one before it. Nothing is read of a connection that is not
     /// open, as of one that was closed before its requests were read.
     fn take(&mut self, now: Instant, reply_to: ReplyTo, request: Request) -> Option<(Listener, Request)> {
         let connection = self.open.get_mut(&reply_to.connection)?;

@@ -371,8 +371,8 @@ impl Running {
         }
     }
 
-    /// A request for the controller that came to the broker is passed on, unless this node is the controller itself. What
-    /// came to the controller stays here, so that two nodes that take each other for the active one do not send it to and
+    /// A request for the controller that reached the broker is passed on, unless this node is the controller itself. What
+    /// reached the controller stays here, so that two nodes that take each other for the active one do not send it to and
     /// fro.
     fn should_forward(&self, listener: Listener) -> bool {
         listener == Listener::Broker && !self.quorum.is_leader()

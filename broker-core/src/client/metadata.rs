@@ -15,8 +15,8 @@ use crate::types::{Endpoint, LeaderEpoch, LeaderIdAndEpoch, Listener, NodeId, To
 const CONTRADICTIONS: u32 = 3;
 
 /// What is known of the cluster, merged from answers of brokers that may be behind one another: a partition's leader
-/// is replaced only by one of the same or a later leader epoch (KIP-320). A topic that was deleted and made anew has another
-/// id, and with it other partitions, whose epochs begin anew (KIP-516).
+/// is replaced only by one of the same or a later leader epoch (KIP-320). A topic that was deleted and recreated has another
+/// id, and with it other partitions, whose epochs start over (KIP-516).
 ///
 /// It is asked for again when it is said to be [stale](Metadata::request_update), when a topic is
 /// [new](Metadata::want), and when it is older than `metadata.max.age.ms`; never sooner than `retry.backoff.ms` after
@@ -30,7 +30,7 @@ pub(super) struct Metadata {
     leaders: SortedMap<TopicPartition, LeaderIdAndEpoch>,
     /// Ids that some broker does not know. If metadata does not have the topic either, it was deleted.
     doubted: SortedSet<TopicId>,
-    /// The ids of topics that were made anew: what a broker that is behind still says of them is void.
+    /// The ids of topics that were recreated: what a broker that is behind still says of them is void.
     replaced: SortedSet<TopicId>,
 
     max_age: Duration,
@@ -170,7 +170,7 @@ impl Metadata {
         }
     }
 
-    /// Whether the topic that had this name and id was deleted, and perhaps made anew.
+    /// Whether the topic that had this name and id was deleted, and perhaps recreated.
     pub fn is_gone(&self, name: &TopicName, id: TopicId) -> bool {
         match self.topic(name) {
             Some(topic) => topic.id != id,

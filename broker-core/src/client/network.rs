@@ -349,7 +349,7 @@ impl<K> Connection<K> {
     }
 }
 
-/// What a request came to: an answer, or the loss of its connection.
+/// The outcome of a request: an answer, or the loss of its connection.
 pub(super) enum Reply {
     /// The peer's answer.
     Answer(Response),

@@ -82,7 +82,7 @@ pub(super) enum BrokerControlState {
     ShutdownNow,
 }
 
-/// What a heartbeat comes to: the decision, and the broker's state after it.
+/// The outcome of a heartbeat: the decision, and the broker's state after it.
 pub(super) fn heartbeat(
     view: &View<'_>,
     request: &BrokerHeartbeatRequest,

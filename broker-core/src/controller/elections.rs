@@ -54,7 +54,7 @@ pub(super) fn without_broker(view: &View<'_>, broker: NodeId) -> Vec<MetadataRec
 
 /// The same for a broker whose replicas are gone with its disk. Where it was the last in sync, nobody has for certain what
 /// was committed: the ISR is then who had left it last. With `min.insync.replicas` above 1 that one misses nothing, since a
-/// single replica commits nothing. Only where nobody else has ever been in sync the broker stays, and begins anew.
+/// single replica commits nothing. Only where nobody else has ever been in sync the broker stays, and starts over.
 pub(super) fn without_replicas_of(view: &View<'_>, broker: NodeId) -> Vec<MetadataRecord> {
     without(view, broker, |state| state.left_isr.last().copied())
 }

@@ -161,7 +161,7 @@ fn new_partition(view: &View<'_>, replicas: Vec<NodeId>) -> PartitionImage {
 }
 
 /// Stripes partitions over the brokers: each partition begins one broker further on, so that leaders are spread
-/// evenly, and the order is drawn anew once all have led, so that pairs are spread too. Inactive brokers come last
+/// evenly, and the order is reshuffled once all have led, so that pairs are spread too. Inactive brokers come last
 /// (Kafka's `StripedReplicaPlacer`, with one rack).
 fn place(
     rng: &mut Random,

@@ -84,7 +84,7 @@ impl Bench {
         }
     }
 
-    /// Groups with members in them stay with their protocol. The coordinator starts anew with that.
+    /// Groups with members in them stay with their protocol. The coordinator restarts with that.
     pub(super) fn forbid_migration(&mut self) {
         self.config.group_consumer_migration_policy = crate::config::MigrationPolicy::Disabled;
         self.failover();

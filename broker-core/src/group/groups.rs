@@ -252,7 +252,7 @@ impl Groups {
     }
 
     /// The records of a decision about `group` could not be appended: they were not replayed, and the replies went out
-    /// as errors. What the decision changed in memory is undone, or settled anew.
+    /// as errors. What the decision changed in memory is undone, or settled again.
     pub fn append_failed(&mut self, ctx: &mut Context<'_>, group: &GroupId) -> Decision {
         ctx.out.reached(Branch::GroupAppendFailed);
         self.turn(ctx, &NoTopics, group.clone(), None, |group, turn| match group {

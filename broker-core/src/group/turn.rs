@@ -54,7 +54,7 @@ impl Turn<'_, '_> {
         self.decision.facts.push(fact);
     }
 
-    /// Starts a timer of the group anew.
+    /// Restarts a timer of the group.
     pub(super) fn start(&mut self, timer: Timer, after: Duration) {
         self.timers.start(&self.group, timer, self.ctx.now + after);
     }

@@ -246,7 +246,7 @@ impl Group {
 /// What a pass waits for next.
 #[derive(Debug)]
 pub enum Next {
-    /// A segment is to be read; hand what comes to [`Pass::on_read`].
+    /// A segment is to be read; hand the result to [`Pass::on_read`].
     Read(FileRead),
     /// The disk replaces a segment, by this operation.
     Replace(OpId),

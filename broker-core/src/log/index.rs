@@ -87,7 +87,7 @@ impl Log {
         self.is_offline() || self.flushed_end == self.log_end_offset() && self.indexing.is_empty()
     }
 
-    /// Writes the index of the segment at `at`, if nothing more comes to that and all of it is durable.
+    /// Writes the index of the segment at `at`, if nothing more is appended to it and all of it is durable.
     pub(super) fn index_if_settled(&mut self, ctx: &mut Context<'_>, at: usize) {
         let is_final = at + 1 < self.segments.len() || self.is_closing;
         let segment = &mut self.segments[at];

@@ -183,7 +183,7 @@ pub struct Log {
     epoch_before_start: Option<LeaderEpoch>,
     /// Where it was last cut, unless a sync of the file that was cut has succeeded since.
     unsynced_cut: Option<Offset>,
-    /// It has begun anew, and a power loss would bring the old log back until this is done.
+    /// It was reset, and a power loss would bring the old log back until this is done.
     starting_over: Option<OpId>,
     producers: ProducerStates,
     /// What the deleted segments left behind.
@@ -204,7 +204,7 @@ pub struct Log {
     offline: bool,
 }
 
-/// What an append as leader came to.
+/// The result of an append as leader.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum AppendOutcome {
     /// The batch is in the log, at these offsets.
@@ -228,7 +228,7 @@ pub enum AppendOutcome {
 pub enum Read {
     /// The batches, from memory.
     Batches(Vec<RecordBatch>),
-    /// They lie below the tail in memory: read this from the disk, and give what comes to [`Log::read_done`].
+    /// They lie below the tail in memory: read this from the disk, and give the result to [`Log::read_done`].
     OnDisk(FileRead),
 }
 
@@ -282,7 +282,7 @@ pub struct OffsetOutOfRange;
 pub enum DiskProgress {
     /// Nothing that its owner would want to know.
     Nothing,
-    /// The flushed end moved, or the start of a log that has begun anew is durable.
+    /// The flushed end moved, or the start of a log that was reset is durable.
     Flushed,
     /// The log is offline from now on.
     Failed(DiskError),

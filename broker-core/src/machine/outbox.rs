@@ -474,7 +474,7 @@ mod tests {
     }
 
     /// KIP-601, `ClusterConnectionStatesTest.testExponentialConnectionSetupTimeout`: 10 s, doubled by each failure, at most 30 s,
-    /// each times 0.8 to 1.2; one that is established begins anew.
+    /// each times 0.8 to 1.2; an established connection resets it.
     #[test]
     fn a_connection_that_is_not_established_in_time_is_closed_and_the_next_one_may_take_longer() {
         let seconds = Duration::from_secs;

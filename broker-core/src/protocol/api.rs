@@ -35,7 +35,7 @@ macro_rules! api {
                 }
             }
 
-            /// Whether such requests may come to this listener.
+            /// Whether such requests may arrive on this listener.
             #[must_use]
             pub fn is_served_by(self, listener: Listener) -> bool {
                 match self { $(ApiKey::$name => [$(Listener::$listener,)*].contains(&listener),)* }

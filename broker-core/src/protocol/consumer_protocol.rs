@@ -21,7 +21,7 @@ pub struct Subscription {
     pub user_data: Option<Bytes>,
     /// What it owns, by topic (KIP-429).
     pub owned: Vec<(TopicName, Vec<PartitionIndex>)>,
-    /// The generation in which it came to own that (KIP-792); [`GroupEpoch::NONE`] for nothing.
+    /// The generation in which it got that (KIP-792); [`GroupEpoch::NONE`] for nothing.
     pub generation: GroupEpoch,
 }
 

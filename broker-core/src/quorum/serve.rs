@@ -74,7 +74,7 @@ impl Quorum {
         if offset == start {
             return None;
         }
-        // Without an epoch there is nothing to compare: begin anew. No replica has an epoch newer than its leader's.
+        // Without an epoch there is nothing to compare: start over. No replica has an epoch newer than its leader's.
         let begin = EpochEndOffset {
             leader_epoch: LeaderEpoch::NONE,
             end_offset: start,
@@ -118,7 +118,7 @@ impl Quorum {
         self.respond_fetch(ctx, fetch.reply_to, response);
     }
 
-    /// The fetch came to a leader, but the answer comes from a node that leads no more, or cannot read.
+    /// The fetch reached a leader, but the answer comes from a node that leads no more, or cannot read.
     pub(super) fn refuse_fetch(&mut self, ctx: &mut Context<'_>, reply_to: ReplyTo, error: ErrorCode) {
         self.respond_fetch(ctx, reply_to, self.fetch_error(error));
     }

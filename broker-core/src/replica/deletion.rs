@@ -1,7 +1,7 @@
 //! Removes the replicas of a deleted topic: answers waiting requests, stops fetching, and deletes the files (Kafka
 //! `ReplicaManager.stopPartitions`, and `LogManager` for leftovers of deleted topics).
 //!
-//! Everything here is named by the topic's id, so a topic that is made anew under the same name has nothing to do with
+//! Everything here is named by the topic's id, so a topic that is recreated under the same name has nothing to do with
 //! what the old one left behind (KIP-516).
 
 use alloc::vec::Vec;

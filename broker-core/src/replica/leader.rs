@@ -26,7 +26,7 @@ pub(super) struct Leader {
 struct Proposal {
     isr: Vec<NodeId>,
     /// The registration in which each member had fetched by then; none of the leader. Whoever starts again after the
-    /// proposal may have lost records, and has to earn its place anew.
+    /// proposal may have lost records, and has to earn its place again.
     registrations: Vec<Option<BrokerEpoch>>,
     sent: bool,
 }

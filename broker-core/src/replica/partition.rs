@@ -426,7 +426,7 @@ impl Partition {
             Some(own) => own.end_offset,
             None => self.log.log_start_offset(),
         };
-        // After a loss they may part before this log starts: then it starts anew, with all that the leader has.
+        // After a loss they may part before this log starts: then it is reset, and gets all that the leader has.
         let start = self.log.log_start_offset();
         match own_end.max(start).min(diverging.end_offset) {
             to if to < start || self.log.deleted_epoch() > Some(diverging.leader_epoch) && leader_start < start => {
@@ -441,8 +441,8 @@ impl Partition {
         }
     }
 
-    /// The leader's log ends before this one, and no epochs say where they part: cut to what the leader has committed, or start
-    /// anew where its log does if nothing would be left. `Some` says what to read first.
+    /// The leader's log ends before this one, and no epochs say where they part: cut to what the leader has committed, or reset
+    /// to its log start if nothing would be left. `Some` says what to read first.
     pub fn truncate_to_leader(&mut self, ctx: &mut Context<'_>, answer: &FetchPartitionResponse) -> Option<FileRead> {
         let to = match answer.high_watermark <= self.log.log_start_offset() {
             true => answer.log_start_offset,

@@ -113,7 +113,7 @@ impl Sessions {
             }
             session.epoch = metadata.next(id.0).epoch;
             if session.replica != request.replica {
-                // Another registration of the broker: what it has counts anew everywhere.
+                // Another registration of the broker: what it has counts again everywhere.
                 session.all_is_news();
             }
         }

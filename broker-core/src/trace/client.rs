@@ -35,7 +35,7 @@ pub struct PartitionsAssigned {
     pub partitions: Vec<TopicPartition>,
 }
 
-/// A consumer gave these up in good order.
+/// A consumer gave these up gracefully.
 #[derive(Clone, Debug, Hash)]
 pub struct PartitionsRevoked {
     /// The group.

@@ -122,7 +122,7 @@ pub struct HeartbeatTaken {
     pub epoch: GroupEpoch,
 }
 
-/// A coordinator did not take a heartbeat: its sender is to begin anew.
+/// A coordinator did not take a heartbeat: its sender must rejoin.
 #[derive(Clone, Debug, Hash)]
 pub struct HeartbeatRefused {
     /// The group.

@@ -1,4 +1,4 @@
-//! C2 to C5: what the cleaner leaves of committed records; and L10: whether it comes to every log. Logs are compared as if it
+//! C2 to C5: what the cleaner leaves of committed records; and L10: whether it reaches every log. Logs are compared as if it
 //! had left everything: what it has cleaned stands for the batches that it was made of.
 
 use core::time::Duration;
@@ -178,7 +178,7 @@ impl Partition {
         }
     }
 
-    /// L10: the cleaner comes to every log, if nothing disturbs it.
+    /// L10: the cleaner reaches every log, if nothing disturbs it.
     pub fn check_uncleaned(&self, scene: &mut Scene<'_>, backoff: Duration) {
         let patience = backoff * 2 + PASSES;
         let is_calm = scene.nodes.calm_for(scene.at.time).is_some_and(|calm| calm > patience);
@@ -223,7 +223,7 @@ impl Partition {
         }
     }
 
-    /// The time of a tombstone begins with the first pass that finds it (KIP-534), not anew with each.
+    /// The time of a tombstone begins with the first pass that finds it (KIP-534), not again with each.
     fn check_horizon(&mut self, scene: &mut Scene<'_>, slot: usize, batch: &RecordBatch) {
         let Some(horizon) = batch.delete_horizon() else { return };
         let horizons = &mut self.replicas[slot].mirror.horizons;

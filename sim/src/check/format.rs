@@ -1,5 +1,5 @@
 //! D3: what a stored batch must look like, and which batches a restart must find in a log's files. Read from the bytes,
-//! apart from the core's own reader: a checksum in a header says nothing of the content until it is computed anew.
+//! apart from the core's own reader: a checksum in a header says nothing of the content until it is recomputed.
 
 use broker_core::protocol::RecordBatch;
 use broker_core::trace::FoundSegment;

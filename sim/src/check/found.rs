@@ -31,7 +31,7 @@ pub(super) struct Found<'a> {
 }
 
 impl Found<'_> {
-    /// How the record at an offset came to stand there.
+    /// How the record at an offset got there.
     pub fn stood(&self, offset: Offset) -> impl Iterator<Item = Line> {
         let (partition, label) = (self.partition, &self.partition.label);
         let commit = partition.ledger.commits.get(partition.ledger.count_below(offset));

@@ -245,7 +245,7 @@ fn judge_ok(sends: &Sends, send: &Send, ack: Ack, model: &Model, end: &Quiescenc
     if offset.is_none() && acks == Acks::All && send.lost.is_none() {
         check_commit_before_ack(sends, send, acked, &finds, findings);
     }
-    // The offset in the producer's ack. Where nothing is committed, something may still come to be.
+    // The offset in the producer's ack. Where nothing is committed, something may still be.
     if offset.is_none() || stood || other.is_none() && (send.place.is_none() || !end.settled) {
         return;
     }

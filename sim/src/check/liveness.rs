@@ -1,4 +1,4 @@
-//! L1, L2, L5, L8: what the healed cluster must come to. What groups must come to is in [`super::groups::progress`].
+//! L1, L2, L5, L8: what the healed cluster must reach. What groups must reach is in [`super::groups::progress`].
 
 use broker_core::config::AutoOffsetReset;
 use broker_core::types::{NodeId, Offset};

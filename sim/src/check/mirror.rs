@@ -198,7 +198,7 @@ struct Uncut {
 }
 
 impl Uncut {
-    /// Whether a log that began anew, and so starts at `start`, was found with its old beginning.
+    /// Whether a log that was reset, and so starts at `start`, was found with its old beginning.
     fn is_back(&self, start: Offset, found: &LogRecovered) -> bool {
         start >= self.to && self.start < self.to && found.log_end_offset < self.to
     }
@@ -266,7 +266,7 @@ impl Mirror {
 
     /// The offset after its last record.
     pub fn end(&self) -> Offset {
-        // A log may begin anew in the middle of a batch that it does not have yet.
+        // A log may be reset in the middle of a batch that it does not have yet.
         self.batches
             .last()
             .map_or(self.start, |batch| batch.next.max(self.start))
@@ -376,7 +376,7 @@ impl Mirror {
         }
     }
 
-    /// The log begins anew at `start`, as its leader's does: what lay below was what was committed there.
+    /// The log is reset to `start`, where its leader's starts: what lay below was what was committed there.
     pub fn start_over(&mut self, start: Offset, committed: &[Batch]) {
         self.batches = committed[..count_below(committed, start)].to_vec();
         self.recent.clear();
@@ -385,13 +385,13 @@ impl Mirror {
         self.segments.push(start);
     }
 
-    /// The log from before it began anew is back.
+    /// The log from before it was reset is back.
     pub fn go_back(&mut self, start: Offset, end: Offset) {
         self.truncate(end);
         self.start = start;
     }
 
-    /// Its node is about to cut it there, or to begin it anew.
+    /// Its node is about to cut it there, or to reset it.
     pub fn remember_uncut(&mut self, to: Offset) {
         self.forget_durable_cuts();
         self.uncut.push(Uncut {
@@ -459,7 +459,7 @@ impl Mirror {
         let shared = uncut.batches[..self.common(&uncut.batches)]
             .last()
             .map_or(Offset::ZERO, |last| last.next);
-        // A log that begins anew has its files removed, however durable they were.
+        // A log that is reset has its files removed, however durable they were.
         let shared = if self.start >= uncut.to {
             shared.min(found.log_end_offset)
         } else {

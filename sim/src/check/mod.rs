@@ -257,7 +257,7 @@ impl Checks {
         }
     }
 
-    /// Something affected a node, or came to its end.
+    /// Something affected a node, or ended.
     fn environment_changed(&mut self, at: At, node: NodeId, event: &Environment) {
         let is_relief = match event {
             Environment::Started => self.nodes.down_since(node).is_none(),

@@ -79,7 +79,7 @@ pub(super) struct Partition {
     pub listed: Vec<Listed>,
     /// Some replica has deleted everything below.
     pub deleted_below: Offset,
-    /// The replicas that began their logs anew where their leaders' started: when, and at which offset.
+    /// The replicas that reset their logs to where their leaders' started: when, and at which offset.
     pub begun_anew: Vec<(At, usize, Offset)>,
     /// Some replica has cleaned a segment.
     pub is_cleaned: bool,

@@ -72,9 +72,9 @@ struct Node {
     down: bool,
     ended_at: At,
     started_at: At,
-    /// Its program came to its end: nobody waits for it.
+    /// Its program finished: nobody waits for it.
     ended: bool,
-    /// It stands still.
+    /// It is paused.
     paused: bool,
 }
 
@@ -266,7 +266,7 @@ impl Nodes {
             .map_or(life == 0, |node| !node.down && node.crashes.len() == life)
     }
 
-    /// Whether its process runs and does not stand still.
+    /// Whether its process runs and is not paused.
     pub fn is_awake(&self, node: NodeId) -> bool {
         self.is_up(node) && self.affected.get(&node).is_none_or(|node| !node.paused)
     }
@@ -286,7 +286,7 @@ impl Nodes {
         (!is_disturbed).then(|| self.unchanged_for(now))
     }
 
-    /// For how long nothing has changed for anybody, whoever is down or stands still; none while something is wrong with
+    /// For how long nothing has changed for anybody, whoever is down or paused; none while something is wrong with
     /// the network, a disk or a clock. Nodes may be cut off all the time if `cut_off` says so. A program that does not poll
     /// disturbs nobody else, and not its consumer.
     pub fn steady_for(&self, now: SimTime, cut_off: bool) -> Option<Duration> {

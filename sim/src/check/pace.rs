@@ -1,7 +1,7 @@
 //! Whether a leader does what it has to: its high watermark follows what replicas have, and its ISR who keeps up. Both
 //! are computed here from the logs and the fetches, apart from the core.
 //!
-//! A leader that stands still is not to blame. So its time is counted in looks: at most one a second, and only when its
+//! A leader that is paused is not to blame. So its time is counted in looks: at most one a second, and only when its
 //! node says something, if only that the metadata log has grown.
 
 use core::time::Duration;

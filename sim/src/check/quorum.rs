@@ -329,7 +329,7 @@ impl Quorum {
         }
     }
 
-    /// A node ends in good order. L1: a leader has resigned, so that the others need not wait for its silence.
+    /// A node shuts down cleanly. L1: a leader has resigned, so that the others need not wait for its silence.
     pub fn check_shutdown(&self, scene: &mut Scene<'_>) {
         let leads =
             |voter: &Voter| voter.role == QuorumRole::Leader && voter.mirror.life == scene.nodes.life(scene.node);

@@ -71,7 +71,7 @@ impl Stream {
         self.resets.last().copied().or(self.position)
     }
 
-    /// Whether its program has got nothing that is for programs, since it came to the partition.
+    /// Whether its program has got nothing that is for programs, since it got the partition.
     pub fn is_unread(&self) -> bool {
         !self.has_got_any
     }
@@ -154,7 +154,7 @@ impl Reads {
         }
         let asked = stream.asked.take().filter(|_| fact.cause == ResetCause::Seek);
         if from.is_none() {
-            // It was assigned anew, and comes without a pause.
+            // It was reassigned, and comes without a pause.
             stream.is_paused = false;
             stream.begin_again();
         }

@@ -12,7 +12,7 @@ use super::witness::Notes;
 use crate::history::{SendPromise, SimTime};
 use crate::verdict::Check;
 
-/// A producer that stood still, or whose processor is busy, notices the end of the time late.
+/// A producer that was paused, or whose processor is busy, notices the end of the time late.
 const LATE: Duration = Duration::from_secs(2);
 
 /// By then every client has found its brokers again, if those are there.
@@ -80,7 +80,7 @@ impl Resends {
         }
         let slowest_clock = if scene.nodes.had_wrong_clocks() { 2 } else { 1 };
         let timeout = promise.within;
-        // Who has stood still sends what is ready before it looks at its timers, as Kafka's sender does.
+        // A producer that was paused sends what is ready before it looks at its timers, as Kafka's sender does.
         let has_just_woken = !scene.nodes.was_awake(scene.node, scene.at.time, scene.at.time);
         if tried <= timeout * slowest_clock + LATE || has_just_woken {
             return;
@@ -96,7 +96,7 @@ impl Resends {
     }
 
     /// Whether a producer has sent nothing for long. Others may have more to send than they can, and give up what they never
-    /// came to.
+    /// got to.
     fn is_idle(&self, scene: &Scene<'_>) -> bool {
         let last = self.sent.get(&scene.node).copied().unwrap_or_default();
         Duration::from_nanos(scene.at.time.0 - last.0) > CALM

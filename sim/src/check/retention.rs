@@ -180,7 +180,7 @@ impl Partition {
             if oldest_segment.is_empty() || replica.active.is_none() && end == mirror.end() {
                 continue;
             }
-            // The newest segment may have come to its turn only now, and is flushed first.
+            // The newest segment may have had its turn only now, and is flushed first.
             if mirror.start_raised.0 > since && mirror.closed_end(known) <= mirror.start {
                 continue;
             }

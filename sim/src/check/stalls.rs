@@ -1,7 +1,7 @@
 //! Progress while the trial runs, also while faults last: stalled-consumer, stalled-producer, L2, L3, L4, L5, L7 and G6.
 //!
 //! About once a second everything is listed that could get on and has not. Whatever is on the list for longer than the pauses and
-//! timers that may explain it, while nothing changes for anybody, stands still. A node that waits for one which is slow or gone
+//! timers that may explain it, while nothing changes for anybody, is stalled. A node that waits for one which is slow or gone
 //! is not on the list: its timeouts see to that. Nor is one whose own links, disk or clock a fault is about.
 
 use core::time::Duration;
@@ -420,7 +420,7 @@ impl Look<'_, '_> {
                     .filter_map(|node| wire.libraries.timing(node))
                     .map(|timing| timing.most_pauses)
                     .max();
-                // The first rebalance waits anew for each that comes.
+                // The first rebalance waits again for each that comes.
                 let delay =
                     millis(model.config.group_initial_rebalance_delay_ms).saturating_mul(members().count() as u32 + 1);
                 self.list.push((

@@ -120,7 +120,7 @@ pub(super) fn recovered(
     let undone = mirror.undone.clone();
     let before = undone.as_ref().map_or(mirror.end(), |undone| undone.end);
     if power_lost && found.end() < mirror.start && mirror.flushed <= mirror.start {
-        // It had begun anew, and no sync had covered that.
+        // It had been reset, and no sync had covered that.
         mirror.go_back(found.start, found.end());
     }
     if !power_lost && found.start < mirror.start && !mirror.begins_segment(mirror.start) {

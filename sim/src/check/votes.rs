@@ -192,7 +192,7 @@ impl Quorum {
         });
         let deposed = deposed.map(|(node, _)| *node);
         let mut down = scene.nodes.down();
-        // A controller that has stood still reads heartbeats late.
+        // A controller that was paused reads heartbeats late.
         let session_ago = SimTime(
             scene
                 .at
@@ -252,7 +252,7 @@ impl Quorum {
 }
 
 impl Model {
-    /// A broker ends in good order. L3: it waited until the controller had let it go, unless its patience ended before. D1: its
+    /// A broker shuts down cleanly. L3: it waited until the controller had let it go, unless its patience ended before. D1: its
     /// logs are flushed. One that `is_starting` knows of nothing to hand over.
     pub fn check_shutdown(&self, scene: &mut Scene<'_>, is_starting: bool) {
         let registered = self.brokers.get(&scene.node);

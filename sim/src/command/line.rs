@@ -44,7 +44,7 @@ pub struct TrialLine {
     pub records_consumed: u64,
     /// Delivered events.
     pub events: u64,
-    /// What the scenario's measures came to.
+    /// The values of the scenario's measures.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub measures: Vec<Measured>,
     /// How long records took.

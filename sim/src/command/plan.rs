@@ -42,7 +42,7 @@ pub struct RunPlan {
     pub plain: bool,
     /// One trial in so many is compared with the same trial in a second process; 0 for none.
     pub verify_every: u64,
-    /// Whether it is reported what the trials came to.
+    /// Whether to report what the trials reached.
     pub reached: bool,
     /// How long one trial may take, in wall time.
     pub wall_limit: Option<Duration>,

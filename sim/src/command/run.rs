@@ -132,7 +132,7 @@ struct Ran {
     verified: bool,
     /// Whether it was over the limit of wall time.
     was_cut_off: bool,
-    /// What it came to, if that is reported.
+    /// What it reached, if that is reported.
     reached: Reached,
 }
 
@@ -154,7 +154,7 @@ struct Run<'a> {
     exit: Exit,
     /// How many trials were compared with a second process.
     verified: u64,
-    /// What the trials came to.
+    /// What the trials reached.
     reach: Reach,
     early: Mutex<Early>,
     /// Of how many failing trials files were wanted.

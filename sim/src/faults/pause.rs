@@ -36,7 +36,7 @@ pub const ENTRY: Entry = Entry {
     ],
 };
 
-/// The process stands still, as in a long garbage collection.
+/// The process is paused, as in a long garbage collection.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Pause(pub Target);
 

@@ -42,7 +42,7 @@ pub trait Primitives {
     fn keep_down(&mut self, node: Node);
     /// One fault less does: without any, the process starts.
     fn end_keep_down(&mut self, node: Node);
-    /// One more fault makes the process stand still. Returns which run of it.
+    /// One more fault pauses the process. Returns which run of it.
     fn pause(&mut self, node: Node) -> u32;
     /// One fault less does, if that run is still alive.
     fn resume(&mut self, node: Node, run: u32);
@@ -99,7 +99,7 @@ pub trait Primitives {
     fn slow_program(&mut self, node: Node, factor: f64);
     /// It does no more.
     fn end_slow_program(&mut self, node: Node, factor: f64);
-    /// A program stands still, and all else in its process goes on. Returns which run of the process.
+    /// A program is paused, and all else in its process goes on. Returns which run of the process.
     fn hold_program(&mut self, node: Node) -> u32;
     /// It goes on, if that run is still alive.
     fn release_program(&mut self, node: Node, run: u32);
@@ -116,7 +116,7 @@ pub trait Primitives {
     fn delete_records(&mut self, topic: &str, before: Option<u32>) -> bool;
     /// Has a topic deleted. Whether there is one of this name.
     fn delete_topic(&mut self, topic: &str) -> bool;
-    /// Has a deleted topic made anew, with the partitions and settings that it had.
+    /// Has a deleted topic recreated, with the partitions and settings that it had.
     fn make_topic_anew(&mut self, topic: &str);
 
     /// The nodes that a target means now and whose process is alive.

@@ -27,7 +27,7 @@ pub const ENTRY: Entry = Entry {
     }],
 };
 
-/// A program stands still while its libraries live on: heartbeats go out, and nobody polls.
+/// A program is paused while its libraries live on: heartbeats go out, and nobody polls.
 #[derive(Clone, PartialEq, Debug)]
 pub struct StuckPoll(pub Target);
 
@@ -67,7 +67,7 @@ impl FaultKind for StuckPoll {
     }
 }
 
-/// Processes whose programs stand still, each with its run.
+/// Processes whose programs are paused, each with its run.
 struct Stuck(Vec<(Node, u32)>);
 
 impl Lasting for Stuck {

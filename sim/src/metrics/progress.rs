@@ -12,7 +12,7 @@ pub(super) struct Progress {
     probes: SortedSet<i64>,
 }
 
-/// Where a consumer group began in a partition, and where it came to stand.
+/// Where a consumer group began in a partition, and where it ended.
 pub(super) struct Position {
     pub begin: i64,
     pub steps: Steps,
@@ -23,7 +23,7 @@ pub(super) struct Position {
 pub(super) struct Steps(Vec<(usize, i64)>);
 
 impl Progress {
-    /// A leader's high watermark came to `to`.
+    /// A leader's high watermark reached `to`.
     pub fn reach(&mut self, bucket: usize, to: Offset) {
         // A new leader may begin with a lower high watermark than the old one had; nothing is committed twice.
         if to.0 > self.end.last() {

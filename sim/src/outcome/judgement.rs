@@ -37,7 +37,7 @@ pub struct Judgement {
 }
 
 impl Judgement {
-    /// Judges a trial of `scenario`, whose measures came to `measured`.
+    /// Judges a trial of `scenario`, whose measures have the values `measured`.
     #[must_use]
     pub fn of(scenario: &Scenario, findings: &Findings, verdict: &Verdict, measured: &[Measured]) -> Judgement {
         let expected: &[String] = match &scenario.expect {

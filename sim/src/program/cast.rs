@@ -49,7 +49,7 @@ pub(crate) struct Member {
     pub(crate) role: Role,
 }
 
-/// Where one library of a program has its connections. All endpoints of a program live, stand still and die together.
+/// Where one library of a program has its connections. All endpoints of a program live, pause and die together.
 pub(crate) struct Endpoint {
     /// Its node.
     pub(crate) id: NodeId,

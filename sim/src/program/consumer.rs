@@ -23,8 +23,8 @@ use crate::mark;
 ///
 /// [`ConsumerClient::subscribe`] makes it a member of the group of its `group.id`; [`ConsumerClient::assign`] gives it
 /// partitions by hand. Poll it again and again: a member that does not poll for `max.poll.interval.ms` leaves its group.
-/// The library lives on when the handle is dropped, until its process ends; [`ConsumerClient::close`] leaves in good
-/// order.
+/// The library lives on when the handle is dropped, until its process ends; [`ConsumerClient::close`] leaves
+/// gracefully.
 pub struct ConsumerClient {
     shared: Shared,
     client: usize,
@@ -33,7 +33,7 @@ pub struct ConsumerClient {
 /// What an application does when partitions come and go (Kafka `ConsumerRebalanceListener`). The rebalance waits for
 /// it, within `max.poll.interval.ms` and the group's rebalance timeout.
 pub trait RebalanceListener {
-    /// These are being taken away in good order: their positions can still be committed.
+    /// These are being revoked gracefully: their positions can still be committed.
     fn revoked(&mut self, consumer: &mut ConsumerClient, partitions: &[TopicPartition]) -> impl Future<Output = ()> {
         let _ = (consumer, partitions);
         async {}
@@ -252,7 +252,7 @@ impl ConsumerClient {
         self.commit_and_wait(Some(positions)).await
     }
 
-    /// Commits the positions of all partitions by the way.
+    /// Commits the positions of all partitions automatically.
     pub fn commit_async(&mut self) {
         self.with(|consumer, now| consumer.commit(now, None));
     }
@@ -286,7 +286,7 @@ impl ConsumerClient {
 
     // ---- the rest
 
-    /// Commits if it commits by itself, gives up all partitions in good order, and leaves its group.
+    /// Commits if auto-commit is on, gives up all partitions gracefully, and leaves its group.
     pub async fn close(self) {
         self.close_with(&mut ()).await;
     }

@@ -126,7 +126,7 @@ impl Env {
         self.clock.sleep(duration).await;
     }
 
-    /// Whether the program was asked to end in good order, as by a SIGTERM. It ends when its function returns, and is
+    /// Whether the program was asked to shut down gracefully, as by SIGTERM. It ends when its function returns, and is
     /// started again when the scenario says so.
     #[must_use]
     pub fn is_stopping(&self) -> bool {

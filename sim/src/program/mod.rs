@@ -26,7 +26,7 @@
 //! order in which `select!` without `biased;` looks at its branches (tokio and futures count its users in a static); `hashbrown`'s
 //! own hasher (`foldhash` mixes in addresses); `ahash` if the process used it before its first trial; environment variables;
 //! metadata of files; descriptors opened before the trial; raw system calls (`rustix`); threads of a pool that ran before.
-//! `std::thread::sleep` and other blocking calls stop the whole trial, whose time stands still meanwhile.
+//! `std::thread::sleep` and other blocking calls stop the whole trial, whose clock is stopped meanwhile.
 
 // In layers: `cast`, who plays → `workers`, `own`, `driver` → `env` and the handles that programs call → `station`, what they
 // share with the world → `client`, the libraries, and below these what programs name: partitions, records, outcomes.

@@ -32,7 +32,7 @@ pub enum SendError {
 pub struct CommitError(pub ErrorCode);
 
 /// Why a poll ended without records, by Kafka's exceptions. Unless its group has failed the consumer goes on: the
-/// partition stands still until a seek, and the next poll reads the others.
+/// partition is stalled until a seek, and the next poll reads the others.
 #[derive(Clone, PartialEq, Eq, Debug, Hash, thiserror::Error)]
 pub enum PollError {
     /// No position, and `auto.offset.reset=none` (NoOffsetForPartitionException, OffsetOutOfRangeException).

@@ -182,7 +182,7 @@ pub fn load_one(path: &Path) -> Result<Loaded, ScenarioError> {
 }
 
 /// Collects the `.toml` files below a folder. Hidden ones are left out, and links to folders are not followed: they
-/// may lead in circles.
+/// may form cycles.
 fn walk(folder: &Path, files: &mut Vec<PathBuf>) -> Result<(), ScenarioError> {
     let entries = fs::read_dir(folder).map_err(|error| unreadable(folder, &error))?;
     let mut found: Vec<(PathBuf, FileType)> = Vec::new();

@@ -37,7 +37,7 @@ pub struct Hardware {
     pub fsync: Duration,
     /// The time that one fsync of a hundred exceeds; the times are log-normally distributed.
     pub fsync_p99: Option<Duration>,
-    /// The mean time between two moments at which a process stands still: garbage collection, a neighbour on the machine.
+    /// The mean time between two moments at which a process is paused: garbage collection, a neighbour on the machine.
     pub stall_every: Option<Duration>,
     /// The median time for which it does; one of a hundred lasts ten times as long.
     pub stall: Duration,

@@ -13,7 +13,7 @@ use crate::toml_file::sources::Sources;
 /// Reads a file and those that it includes, one after the other.
 ///
 /// # Errors
-/// When the file itself cannot be read, or one of the others, or when they include each other in a circle.
+/// When the file itself cannot be read, or one of the others, or when they include each other in a cycle.
 pub(super) fn with_included(file: &Path) -> Result<Sources, ScenarioError> {
     let mut sources = Sources::one(&show(file), &read(file)?);
     let (mut file, mut seen) = (file.to_owned(), vec![canonical(file)]);

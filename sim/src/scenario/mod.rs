@@ -377,7 +377,7 @@ pub enum CommitMode {
     After,
     /// After it, without waiting for the answer: at least once.
     Async,
-    /// The consumer does, by the way (`enable.auto.commit`).
+    /// The consumer does, automatically (`enable.auto.commit`).
     Auto,
     /// A pool of tasks processes records side by side, and the highest position that was polled is committed on a timer.
     AsyncPool {

@@ -475,7 +475,7 @@ fn consumer(table: &Table<'_>) -> Option<ConsumerGroup> {
     Some(group)
 }
 
-/// The limits of trials that are planned to last this long: by default generous, but a run that stands still ends.
+/// The limits of trials that are planned to last this long: by default generous, but a stalled run ends.
 fn limits(table: &Table<'_>, planned: Duration) -> Limits {
     Limits {
         events: table.or_default("events", |value| value.count()),

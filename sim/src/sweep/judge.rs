@@ -57,7 +57,7 @@ pub struct Ruled {
     pub records_consumed: u64,
     /// What all consumer groups together did.
     pub groups: GroupTotals,
-    /// What the scenario's measures came to.
+    /// The values of the scenario's measures.
     pub measures: Vec<Measured>,
     /// How long records took.
     pub latencies: Latencies,

@@ -29,7 +29,7 @@ pub fn faults_text(outcome: &Outcome) -> String {
     text
 }
 
-/// What the measures came to, a line each.
+/// The values of the measures, a line each.
 #[must_use]
 pub fn measures_text(outcome: &Outcome) -> String {
     let line = |measured: &Measured| {

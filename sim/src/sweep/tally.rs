@@ -46,7 +46,7 @@ pub struct Tally {
     pub records_consumed: u64,
     /// What all consumer groups together did.
     pub groups: GroupTotals,
-    /// What the measures came to, by figure, bounds and time.
+    /// The values of the measures, by figure, bounds and time.
     pub measures: BTreeMap<String, MeasuredRange>,
     /// How long records took.
     pub latencies: Latencies,

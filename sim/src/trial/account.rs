@@ -190,7 +190,7 @@ pub enum Happened {
         /// Whether the caller got a success.
         ok: bool,
     },
-    /// A process started, died, stood still or went on, or a fault began or ended.
+    /// A process started, died, was paused or resumed, or a fault began or ended.
     Environment(Environment),
 }
 

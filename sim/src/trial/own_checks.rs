@@ -152,7 +152,7 @@ impl OwnWatch {
     }
 }
 
-/// What the answer of an own check or invariant comes to; none if it passed.
+/// The result of an own check or invariant; none if it passed.
 fn own_finding(name: &str, asked: Result<Result<(), String>, Panic>, at: At, history: &History) -> Option<Finding> {
     match asked {
         Ok(Ok(())) => None,

@@ -1,6 +1,6 @@
 //! One seed of a user's trial in two processes, event by event.
 //!
-//! The second process is the same test binary, asked for the one test that is running. There the test comes to the same
+//! The second process is the same test binary, asked for the one test that is running. There the test reaches the same
 //! call of [`Trial::verify`], writes the events of its trial to a file, and ends.
 
 use core::cell::Cell;
@@ -35,7 +35,7 @@ impl Trial {
     pub fn verify(&self, seed: u64) -> Outcome {
         let call = CALLS.replace(CALLS.get() + 1);
         match second() {
-            // The second process has come to the call that it is about.
+            // The second process has reached the call that it is about.
             Some((number, file)) if number == call => {
                 drop(self.write_story(seed, &file));
                 std::process::exit(0);

@@ -83,7 +83,7 @@ impl Drives {
         }
     }
 
-    /// The disk that a file lies on. A new partition comes to the one that has got the fewest (Kafka
+    /// The disk that a file lies on. A new partition goes to the one that has got the fewest (Kafka
     /// `LogManager.nextLogDirs`); what is not of a partition lies on the first.
     fn drive(&mut self, file: Option<FileName>) -> &mut Drive {
         let partition = file.and_then(partition_of).filter(|_| self.drives.len() > 1);

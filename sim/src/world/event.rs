@@ -34,7 +34,7 @@ pub(super) enum WorldEvent {
     Alarm { node: usize, incarnation: u32 },
     /// A disk operation is done.
     Disk(Box<DiskDone>),
-    /// A process stands still for a moment.
+    /// A process is paused for a moment.
     Stall(usize),
     /// A step on the way to a connection.
     Handshake(Connection, Handshake),

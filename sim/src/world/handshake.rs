@@ -2,7 +2,7 @@
 //! their processes do.
 //!
 //! A SYN or its answer that is lost, or a machine without power, is silence: the SYN goes out again after 1 s, 2 s, 4 s and so
-//! on, as from Linux. A machine whose process is not there refuses. One whose process stands still accepts.
+//! on, as from Linux. A machine whose process is not there refuses. One whose process is paused accepts.
 
 use broker_core::machine::{CloseReason, Input};
 

@@ -95,7 +95,7 @@ impl Host {
         }
     }
 
-    /// A program stands still.
+    /// A program is paused.
     pub(super) fn pause(&self, program: usize) {
         if let Some(node) = self.programs[program] {
             self.runtime.pause(node);

@@ -70,7 +70,7 @@ impl<O: Observer> World<'_, O> {
         }
     }
 
-    /// A program came to its end by itself, and its process with it.
+    /// A program ended by itself, and its process with it.
     pub(super) fn program_ended(&mut self, program: usize) {
         let goes_on = {
             let running = &self.station.programs[program];
@@ -107,13 +107,13 @@ impl<O: Observer> World<'_, O> {
         nodes
     }
 
-    /// Asks a program to end in good order.
+    /// Asks a program to shut down gracefully.
     pub(super) fn ask_to_stop(&mut self, program: usize) {
         self.station.ask_to_stop(program);
         self.woken += self.station.take_woken();
     }
 
-    /// The program of a process stands still, and all else in the process goes on.
+    /// The program of a process is paused, and all else in the process goes on.
     pub(super) fn hold_program(&mut self, head: usize) {
         self.nodes[head].held_programs += 1;
         if let Some(program) = self.headed_by(head) {
@@ -261,7 +261,7 @@ impl<O: Observer> World<'_, O> {
         self.schedule_stall(index, self.now + time);
     }
 
-    /// A running process stands still.
+    /// A running process is paused.
     pub(super) fn pause(&mut self, index: usize) {
         self.nodes[index].state = State::Paused;
         if let Some(program) = self.headed_by(index) {

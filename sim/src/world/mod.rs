@@ -102,7 +102,7 @@ pub struct Report {
 /// Why a run ended.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum End {
-    /// The healed cluster came to rest, as the observer wanted it.
+    /// The healed cluster settled, as the observer wanted it.
     Settled,
     /// It did not within the scenario's `settle` time; what was still missing, line by line.
     NotSettled(Vec<String>),

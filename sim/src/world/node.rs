@@ -33,13 +33,13 @@ pub(super) struct Node {
     pub(super) incarnation: u32,
     /// When each run but a living one ended.
     deaths: Vec<u64>,
-    /// Whether its process came to its end by itself: nothing but a fault's end starts it again.
+    /// Whether its process ended by itself: nothing but a fault's end starts it again.
     pub(super) has_ended: bool,
     /// How many faults keep its process from running.
     pub(super) kept_down: u32,
-    /// How many faults make its process stand still.
+    /// How many faults pause its process.
     pub(super) kept_still: u32,
-    /// How many faults make its program stand still, but not its libraries.
+    /// How many faults pause its program, but not its libraries.
     pub(super) held_programs: u32,
     pub(super) clocks: NodeClocks,
     /// What faults have the clocks gain.
@@ -119,7 +119,7 @@ pub(super) enum Kind {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum State {
     Running,
-    /// It stands still: the machine answers pings, but nothing is processed.
+    /// It is paused: the machine answers pings, but nothing is processed.
     Paused,
     /// It has ended; the machine refuses its connections.
     Dead,
@@ -325,7 +325,7 @@ impl Node {
 }
 
 /// When a machine wants to be woken. Deadlines move all the time; the event queue gets an alarm only when one comes closer
-/// than every alarm that is set, and an alarm that rings too early is set anew.
+/// than every alarm that is set, and an alarm that rings too early is set again.
 #[derive(Default)]
 pub(super) struct Alarms {
     /// The times at which alarms will ring, the latest first.

@@ -10,7 +10,7 @@ use crate::scenario::Hardware;
 /// How much longer than the median one stall of a hundred is. The pauses of collectors have such a tail.
 const TAIL: f64 = 10.0;
 
-/// When the processes of a trial stand still, and for how long. Times in nanoseconds.
+/// When the processes of a trial are paused, and for how long. Times in nanoseconds.
 pub(super) struct Stalls {
     mean_gap: f64,
     median: Duration,
@@ -33,7 +33,7 @@ impl Stalls {
         exponential(self.mean_gap, &mut self.random[node])
     }
 
-    /// Draws how long a node stands still.
+    /// Draws how long a node is paused.
     pub(super) fn length(&mut self, node: usize) -> u64 {
         log_normal(self.median, TAIL, &mut self.random[node])
     }

@@ -1,4 +1,4 @@
-//! Requests that come to a node of another role, and those that a broker passes on to the controller.
+//! Requests that reach a node of another role, and those that a broker passes on to the controller.
 
 use super::*;
 use crate::protocol::{
@@ -63,7 +63,7 @@ fn a_request_that_its_listener_does_not_serve_ends_the_connection() {
 #[test]
 fn a_broker_is_not_the_controller() {
     let mut cluster = dedicated();
-    // What comes to its controller is not passed on once more.
+    // What reaches its controller is not passed on once more.
     cluster.cut.insert((2, 1));
     let reply_to = ReplyTo {
         node: NodeId(3),

@@ -1,4 +1,4 @@
-//! The end in good order.
+//! Graceful shutdown.
 
 use super::*;
 use crate::protocol::{Acks, MetadataRequest, ProduceRequest};
@@ -157,7 +157,7 @@ fn who_has_not_begun_ends_at_once() {
     assert!(took <= 2 * LATENCY, "{took:?}");
 }
 
-/// A process that ended in good order has left an index for each segment. Without a right one all is read.
+/// A process that shut down cleanly has left an index for each segment. Without a right one all is read.
 #[test]
 fn what_an_index_speaks_of_is_not_read_again() {
     const NODE: u32 = 2;

@@ -43,7 +43,7 @@ fn new_partitions_reach_clients_and_have_leaders() {
     assert_eq!(leaders.count(), 3, "each new partition is led by one");
 }
 
-/// What brokers know of a topic that was deleted, and perhaps made anew: its files, and what they answer.
+/// What brokers know of a topic that was deleted, and perhaps recreated: its files, and what they answer.
 #[test]
 fn a_deleted_topic_leaves_nothing_behind() {
     let mut cluster = Cluster::new(Quirks::default());
@@ -99,7 +99,7 @@ fn a_deleted_topic_leaves_nothing_behind() {
     }
 }
 
-/// Kafka lets anybody delete the offsets topic: groups have lost their positions then, and it is made anew.
+/// Kafka lets anybody delete the offsets topic: groups have lost their positions then, and it is recreated.
 #[test]
 fn groups_outlive_the_deletion_of_their_topic() {
     let mut cluster = Cluster::new(Quirks::default());

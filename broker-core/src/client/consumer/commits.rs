@@ -19,7 +19,7 @@ use super::{CommitId, ConsumerNotice};
 /// Positions to be stored.
 pub(super) type Offsets = Vec<(TopicPartition, OffsetAndMetadata)>;
 
-/// All commits that have not ended, and when the next one by the way is due.
+/// All commits that have not ended, and when the next auto-commit is due.
 #[derive(Default)]
 pub(super) struct Commits {
     queue: VecDeque<Commit>,
@@ -76,7 +76,7 @@ impl Commits {
         self.begin(step, offsets, Occasion::Asked, refusal)
     }
 
-    /// The application has polled: commits by the way if it is time to.
+    /// The application has polled: auto-commits if it is time to.
     pub fn by_the_way(&mut self, step: &mut Step<'_>) {
         let next = step.now + millis(step.config.auto_commit_interval_ms);
         if *self.auto_due.get_or_insert(next) > step.now {

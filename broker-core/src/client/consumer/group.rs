@@ -22,7 +22,7 @@ const JOIN_TIMEOUT_LAPSE: Duration = Duration::from_secs(5);
 
 impl Consumer {
     /// Shares the partitions of these topics with the other members of `group.id`. What was assigned by hand is given
-    /// up; what was owned by an earlier subscription is handed over in good order. Topics that do not exist yet are
+    /// up; what was owned by an earlier subscription is handed over gracefully. Topics that do not exist yet are
     /// waited for.
     pub fn subscribe(&mut self, now: Now, topics: Vec<TopicName>) {
         self.metadata.want_matching(None, false);
@@ -63,7 +63,7 @@ impl Consumer {
     }
 
     /// The application polls: it is alive, takes part in rebalances, and is done with what it got before, so that
-    /// positions may be committed by the way (`enable.auto.commit`). One that waits in its poll for longer than
+    /// positions may be committed automatically (`enable.auto.commit`). One that waits in its poll for longer than
     /// `max.poll.interval.ms` says so again in between.
     pub fn polled(&mut self, now: Now) {
         let now = self.note(now);
@@ -104,7 +104,7 @@ impl Consumer {
         id
     }
 
-    /// Commits if it commits by itself, gives up all partitions in good order, and leaves its group. A static member of
+    /// Commits if auto-commit is on, gives up all partitions gracefully, and leaves its group. A static member of
     /// the classic protocol does not leave: it may come back within its session timeout. Go on with what
     /// [`Consumer::rebalance`] announces until [`Consumer::is_closed`]; after that nothing comes from it any more.
     pub fn close(&mut self, now: Now) {
@@ -117,7 +117,7 @@ impl Consumer {
         }
     }
 
-    /// Whether [`Consumer::close`] has come to its end: answered, or timed out.
+    /// Whether [`Consumer::close`] has finished: answered, or timed out.
     #[must_use]
     pub fn is_closed(&self) -> bool {
         self.session.is_closed()

@@ -57,7 +57,7 @@ pub struct CommitId(pub u64);
 /// [`Consumer::rebalance_done`](super::Consumer::rebalance_done) the consumer does not go on with the rebalance.
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
 pub enum Rebalance {
-    /// These are being taken away in good order; their positions can still be committed.
+    /// These are being revoked gracefully; their positions can still be committed.
     Revoked(Vec<TopicPartition>),
     /// These are gone already: somebody else may own them.
     Lost(Vec<TopicPartition>),
@@ -87,9 +87,9 @@ pub enum ConsumerNotice {
     /// The consumer cannot stay in its group, and will not come back by itself (FENCED_INSTANCE_ID,
     /// GROUP_MAX_SIZE_REACHED, UNSUPPORTED_ASSIGNOR, INCONSISTENT_GROUP_PROTOCOL, …).
     GroupFailed(ErrorCode),
-    /// No position and `auto.offset.reset=none`: the partition stands still until a seek.
+    /// No position and `auto.offset.reset=none`: the partition is stalled until a seek.
     NoOffset(TopicPartition),
-    /// The log was cut below the position and `auto.offset.reset=none`: it stands still until a seek.
+    /// The log was cut below the position and `auto.offset.reset=none`: it is stalled until a seek.
     LogTruncated {
         /// The partition.
         partition: TopicPartition,

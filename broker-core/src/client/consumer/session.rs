@@ -136,7 +136,7 @@ impl Session {
 
     // ---- what is due
 
-    /// A consumer that closes commits, gives up its partitions in good order, and leaves its group.
+    /// A consumer that closes commits, gives up its partitions gracefully, and leaves its group.
     pub fn pump_closing(&mut self, step: &mut Step<'_>) {
         let (Closing::Releasing(until) | Closing::Leaving(until)) = self.closing else {
             return;
@@ -151,7 +151,7 @@ impl Session {
                 if membership.release_all(step) || !self.commits.is_empty() {
                     return;
                 }
-                // Only a member waits for a coordinator to take leave of.
+                // Only a member waits for a coordinator, to send it a leave request.
                 if membership.member().is_none() {
                     self.closing = Closing::Leaving(until);
                 }
@@ -298,7 +298,7 @@ impl Session {
         self.membership().map(Membership::committer).transpose()
     }
 
-    /// The answer to a farewell has come, or never will.
+    /// The answer to a leave request has come, or never will.
     fn left(&mut self, step: &mut Step<'_>) {
         if matches!(self.closing, Closing::Leaving(_)) {
             self.closed(step);

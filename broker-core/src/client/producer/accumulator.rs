@@ -26,7 +26,7 @@ pub(super) struct Rules {
     pub compressor: Compressor,
 }
 
-/// All batches. After every change of a partition [`Accumulator::update`] lists it anew, so that nothing is ever
+/// All batches. After every change of a partition [`Accumulator::update`] lists it again, so that nothing is ever
 /// searched: each node has the list of its partitions that may be sent, and one timer per partition stands for the
 /// end of its linger or back-off and for the expiry of its oldest batch.
 pub(super) struct Accumulator {
@@ -85,7 +85,7 @@ impl Accumulator {
         })
     }
 
-    /// A topic was deleted and made anew: what waits for the old one goes to the new one, in its order.
+    /// A topic was deleted and recreated: what waits for the old one goes to the new one, in its order.
     pub fn replace_topic(&mut self, now: Instant, old: TopicId, new: TopicId) {
         let first = TopicPartition::new(old, 0);
         let of_old = self.by_id.range(first..).take_while(|(id, _)| id.topic == old);
@@ -376,7 +376,7 @@ impl Accumulator {
         batches
     }
 
-    /// Lists a partition anew after something about it has changed.
+    /// Lists a partition again after something about it has changed.
     pub fn update(&mut self, now: Instant, index: usize) {
         self.has_moved |= self.partitions[index].take_next_id();
         self.settle_sequence(index);
@@ -419,7 +419,7 @@ impl Accumulator {
     /// Resolves what can be resolved, and gives the partition the producer's new identity as soon as no numbered batch
     /// stands against it (`TransactionManager.maybeResolveSequences`, `startSequencesAtBeginning`).
     ///
-    /// Kafka numbers all waiting batches anew, also those before the gap, which may be in the log. Here those keep
+    /// Kafka renumbers all waiting batches, also those before the gap, which may be in the log. Here those keep
     /// their numbers until they have ended.
     fn settle_sequence(&mut self, index: usize) {
         let partition = &mut self.partitions[index];

@@ -13,7 +13,7 @@ use super::sequence::{Ordinal, PartitionSequence, ProducerIdentity};
 /// One partition's batches, in the order in which they will be sent: `in_flight`, then `queue`, then `open`.
 pub(super) struct Partition {
     pub id: TopicPartition,
-    /// Its topic was deleted and made anew: this is its id as soon as no request about the old one is out.
+    /// Its topic was deleted and recreated: this is its id as soon as no request about the old one is out.
     pub next_id: Option<TopicPartition>,
     pub sequence: PartitionSequence,
     pub leader: Option<(NodeId, LeaderEpoch)>,
@@ -55,7 +55,7 @@ impl Partition {
     }
 
     /// Goes on in the new topic, if there is one and no request about the old one is out; true if so. The new log knows no
-    /// producer: numbers begin anew.
+    /// producer: numbers start over.
     pub fn take_next_id(&mut self) -> bool {
         let Some(id) = self.next_id.take_if(|_| self.on_wire == 0) else {
             return false;

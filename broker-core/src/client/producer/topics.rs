@@ -73,7 +73,7 @@ impl Topics {
         &self.topics[topic].partitions
     }
 
-    /// Takes its id over. The one that it had before, if that was another: the topic was deleted and made anew.
+    /// Takes its id over. The one that it had before, if that was another: the topic was deleted and recreated.
     pub fn identify(&mut self, topic: usize, id: TopicId) -> Option<TopicId> {
         let ids = &mut self.topics[topic].ids;
         let old = ids.last().copied();

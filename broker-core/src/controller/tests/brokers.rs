@@ -60,7 +60,7 @@ fn a_new_run_loses_the_leaderships_of_the_old_one() {
     cell.pass(8 * SECOND);
     cell.heartbeat(1);
     cell.heartbeat(3);
-    // Its session has ended, and nobody has come to fence it yet.
+    // Its session has ended, and nobody has fenced it yet.
     cell.now = cell.now + 2 * SECOND;
     assert_eq!(cell.register(2, 99).error, ErrorCode::None);
     assert_eq!(cell.state(partition), (Some(1), [1, 3].into(), 1, 1));

@@ -65,7 +65,7 @@ impl ConsumerGroup {
         if let Some(old) = replaced {
             draft.replace(old, &request.member);
         } else if let Some(known) = known.filter(|_| joins) {
-            // It has given up everything, to begin anew.
+            // It has given up everything, to start over.
             if known.current != NEWCOMER {
                 draft.set_current(&request.member, NEWCOMER);
             }

@@ -210,7 +210,7 @@ impl ConsumerGroup {
         }
     }
 
-    /// The sessions of all members begin anew.
+    /// The sessions of all members restart.
     pub(super) fn restart_sessions(&self, group: &GroupId, config: &BrokerConfig, timers: &mut Timers, now: Instant) {
         for (id, member) in &self.members {
             timers.start(group, Timer::Session(id.clone()), now + member.session_timeout(config));

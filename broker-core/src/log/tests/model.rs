@@ -39,7 +39,7 @@ enum Step {
     /// As much is committed.
     DeleteOld(Index),
     Answer(Index),
-    /// The process ends, perhaps in good order.
+    /// The process ends, perhaps cleanly.
     End {
         is_closed: bool,
     },

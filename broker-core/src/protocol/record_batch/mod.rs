@@ -2,7 +2,7 @@
 //!
 //! A [`RecordBatch`] is a checked handle on shared bytes: cloning it copies nothing, and every field is
 //! read where it stands. Offset and leader epoch lie outside the CRC, so a leader stamps them
-//! without computing it anew.
+//! without recomputing it.
 //!
 //! Bytes of a batch, big-endian: base offset 0..8 · length of the rest 8..12 · leader epoch 12..16 · magic 16 ·
 //! CRC-32C 17..21 · attributes 21..23 · last offset delta 23..27 · base timestamp 27..35 · max timestamp 35..43 ·

@@ -315,7 +315,7 @@ fn a_follower_of_an_idle_partition_stays_in_sync() {
         fetch(&mut bench);
         bench.pass(WAIT);
     }
-    // Records come to an idle partition, and the look at the followers right behind them.
+    // Records reach an idle partition, and the look at the followers right behind them.
     bench.append(0);
     bench.now = bench.now + Duration::from_secs(20);
     bench.with(|replicas, ctx| replicas.shrink_isrs(ctx));

@@ -14,7 +14,7 @@ pub(super) struct Again {
     pub cause: Cause,
     /// Who works on it now took up the group's position, and nothing had happened to that.
     pub had_position: bool,
-    /// Each owner gave the partition up in good order, and no commit failed.
+    /// Each owner gave the partition up gracefully, and no commit failed.
     pub was_handed_over: bool,
     ended: At,
     partition: TopicPartition,

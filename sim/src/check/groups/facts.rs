@@ -260,7 +260,7 @@ impl Groups {
         ownership::assigned(scene, model, group, fact);
     }
 
-    /// A consumer gave partitions up in good order.
+    /// A consumer gave partitions up gracefully.
     pub fn partitions_revoked(&mut self, scene: &Scene<'_>, model: &Model, fact: &PartitionsRevoked) {
         self.released(
             scene,

@@ -18,7 +18,7 @@
 //! | [`keys`] | the order of each key | retry-key-order |
 //! | [`busy`] | how busy workers are, and who loses its place over that | |
 //! | [`fate`] | why a group stays behind when the cluster is not to blame | overload, slow-poll, idle-group |
-//! | [`progress`] | what healed groups must come to | L7, L8, L9, L11 |
+//! | [`progress`] | what healed groups must reach | L7, L8, L9, L11 |
 //!
 //! What nodes state comes in by [`facts`], what programs did by [`entries`].
 //!

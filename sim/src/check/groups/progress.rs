@@ -1,4 +1,4 @@
-//! What healed groups must come to: L7, L8, L9, L11.
+//! What healed groups must reach: L7, L8, L9, L11.
 
 use broker_core::config::AutoOffsetReset;
 use broker_core::types::{GroupId, TopicPartition};

@@ -340,7 +340,7 @@ impl Libraries {
         let has_idled = consumer
             .is_some_and(|of| of.heartbeat_due.is_some() && scene.at.time.since(of.commits.ended) > CLOSING / 2)
             && scene.nodes.steady_for(scene.at.time, false) > Some(CLOSING / 2);
-        // Who has stood still until now finds all of its times over at once.
+        // A process that was paused until now finds all its timers expired at once.
         let was_awake = scene.nodes.was_awake(scene.node, scene.at.time, scene.at.time);
         self.forget(scene.node);
         let shape = match (has_time, stays && was_awake) {

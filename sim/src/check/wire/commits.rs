@@ -50,7 +50,7 @@ impl Commits {
                 || format!("a commit of {name} ended with {error:?} after an attempt without a definite answer"),
             );
         }
-        // The member has only reached its next epoch (KIP-848). A commit by the way is not tried again.
+        // The member has only reached its next epoch (KIP-848). An auto-commit is not retried.
         if error == ErrorCode::StaleMemberEpoch
             && !config.enable_auto_commit
             && self.released < self.since

@@ -163,7 +163,7 @@ impl Voters {
                     None => (served, fetch_timeout, FETCH_TIMEOUT),
                 }
             }
-            // Its time begins anew with the last of a majority, and the first of them may have fetched a whole time before.
+            // Its timer restarts with the last of a majority, and the first of them may have fetched a whole time before.
             QuorumRole::Leader => (
                 self.heard_majority(scene, quorum, node),
                 quorum.electorate.check_quorum * 2,

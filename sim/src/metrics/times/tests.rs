@@ -170,7 +170,7 @@ fn workers_process_nothing_while_records_wait() {
         feed.send(ms, uid, false);
     }
     feed.entry(10, BILLING, ended(1, ProcessOutcome::Processed));
-    // The first attempt at record 2 ends nothing, and neither does another member of the group begin anew.
+    // The first attempt at record 2 ends nothing, and neither does another member of the group start over.
     feed.entry(2_000, BILLING, ended(2, ProcessOutcome::WillRetry));
     feed.entry(6_000, OTHER_BILLING, ended(2, ProcessOutcome::Processed));
     feed.entry(6_010, BILLING, ended(3, ProcessOutcome::Skipped));

@@ -55,7 +55,7 @@ enum Order {
     DeleteRecords(Vec<(TopicPartition, Option<Offset>)>),
     /// By its id, so that a late attempt does not hit the topic that has its name by then.
     Delete(TopicId),
-    /// A deleted topic is made anew.
+    /// A deleted topic is recreated.
     Create(TopicName),
 }
 
@@ -106,7 +106,7 @@ impl Admin {
         self.take(now, Order::Delete(topic));
     }
 
-    /// Makes a deleted topic anew, as it was.
+    /// Recreates a deleted topic, as it was.
     pub(crate) fn make_anew(&mut self, now: Now, topic: TopicName) {
         self.take(now, Order::Create(topic));
     }
@@ -215,7 +215,7 @@ impl Machine for Admin {
                 ..
             } if self.asked.is_some_and(|(asked, _)| asked == id) => {
                 // INVALID_PARTITIONS: an earlier attempt whose answer was lost has done it.
-                // A topic that is deleted gets its partitions when it is made anew.
+                // A topic that is deleted gets its partitions when it is recreated.
                 let is_deleted = body.error == ErrorCode::UnknownTopicOrPartition;
                 if body.error.is_ok() || body.error == ErrorCode::InvalidPartitions || is_deleted {
                     self.orders.pop_front();

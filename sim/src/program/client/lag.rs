@@ -25,7 +25,7 @@ pub(crate) struct LagProbe {
     brokers: Vec<NodeId>,
     /// Which broker is asked next.
     turn: usize,
-    /// The records that the partition furthest behind lacks, as of the last look that came to its end.
+    /// The records that the partition furthest behind lacks, as of the last look that finished.
     lag: u64,
     look: Look,
     asked: Vec<RequestId>,

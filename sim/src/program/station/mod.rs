@@ -87,7 +87,7 @@ pub(crate) struct Station {
     pub(crate) record_costs: RecordCosts,
     /// How many brokers there are: what a client knows of the cluster at first.
     pub(crate) brokers: u32,
-    /// Programs that came to their end, and whose processes the world has not ended yet.
+    /// Programs that finished, and whose processes the world has not ended yet.
     pub(crate) ended: Vec<usize>,
     /// Programs that panicked, whose processes the world has not ended yet.
     pub(crate) panicked: Vec<(usize, Panic)>,

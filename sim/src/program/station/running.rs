@@ -13,7 +13,7 @@ pub(crate) struct Running {
     pub(crate) endpoints: Range<usize>,
     /// How many of them this run of it has opened.
     pub(crate) opened: usize,
-    /// Whether it was asked to end in good order.
+    /// Whether it was asked to shut down gracefully.
     pub(crate) is_stopping: bool,
     /// Whether it is to be started again when it ends.
     pub(crate) is_restarting: bool,
@@ -60,7 +60,7 @@ impl Running {
 }
 
 impl Station {
-    /// Asks a program to end in good order.
+    /// Asks a program to shut down gracefully.
     pub(crate) fn ask_to_stop(&mut self, program: usize) {
         let running = &mut self.programs[program];
         running.is_stopping = true;

@@ -1,5 +1,5 @@
-//! The aggregator: counts records by key and sends each new count on. Its counts are in memory and begin again when a
-//! partition comes to it.
+//! The aggregator: counts records by key and sends each new count on. Its counts are in memory and are reset when a
+//! partition is assigned to it.
 
 use broker_core::sorted::SortedMap;
 

@@ -82,7 +82,7 @@ async fn hand_on(hands: &Hands, copies: &Copies, consumer: &mut ConsumerClient, 
     work.end(outcome);
 }
 
-/// Partitions that stand still because their next record is not due.
+/// Partitions that are paused because their next record is not due.
 struct Waiting {
     parked: SortedMap<TopicPartition, SimTime>,
     commits: Commits,

@@ -46,7 +46,7 @@ impl Lint<'_> {
     }
 }
 
-/// The bytes that come to all replicas of a topic in a second: of each record its value alone, so that they are more.
+/// The bytes that reach all replicas of a topic in a second: of each record its value alone, so that they are more.
 fn written(scenario: &Scenario, topic: &Topic) -> f64 {
     let rates = senders(scenario, topic).map(|(_, rate)| rate);
     rates.sum::<f64>() * f64::from(topic.replication_factor)

@@ -115,7 +115,7 @@ impl Assignment {
     }
 
     /// The topic of a partition has this id. True if that is news: the id was not known before, or the topic was deleted and
-    /// created again. Such a topic has another log, with which the partition begins anew in `first_stage`.
+    /// created again. Such a topic has another log, with which the partition restarts in `first_stage`.
     pub fn identify(&mut self, place: usize, id: TopicPartition, first_stage: Stage) -> bool {
         if self.partitions[place].id == Some(id) {
             return false;

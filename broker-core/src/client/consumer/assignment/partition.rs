@@ -149,7 +149,7 @@ impl Assigned {
         self.tenure
     }
 
-    /// Its position, valid or to be validated or found anew.
+    /// Its position, valid or to be validated or looked up again.
     pub fn position(&self) -> Option<Position> {
         self.position
     }
@@ -207,7 +207,7 @@ impl Assigned {
         self.has_records() && !self.is_paused && self.tenure == Tenure::Owned
     }
 
-    /// The offset of the next record that the application gets, unless that is to be found anew.
+    /// The offset of the next record that the application gets, unless that is to be looked up again.
     pub fn valid_position(&self) -> Option<Position> {
         match self.stage {
             Stage::Committed | Stage::Reset(_) | Stage::Halted => None,

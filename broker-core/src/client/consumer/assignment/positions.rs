@@ -14,7 +14,7 @@ use super::{Assignment, Position, Stage};
 pub(in super::super) enum Change {
     /// It moved.
     Moved(PositionReset),
-    /// It stands still until the application seeks.
+    /// It is stalled until the application seeks.
     Halted(ConsumerNotice),
 }
 

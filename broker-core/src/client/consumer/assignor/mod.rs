@@ -30,7 +30,7 @@ pub struct AssignorMember {
     pub topics: Vec<TopicName>,
     /// What it owns by its own word. Only the sticky assignors look at it.
     pub owned: Vec<NamedPartition>,
-    /// The generation in which it came to own that; [`GroupEpoch::NONE`] if it does not know.
+    /// The generation in which it got that; [`GroupEpoch::NONE`] if it does not know.
     pub generation: GroupEpoch,
 }
 

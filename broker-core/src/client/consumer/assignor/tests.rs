@@ -194,7 +194,7 @@ fn taken_over(members: &[AssignorMember], assignments: &Assignments, generation:
 }
 
 /// The assignments of a group that joins again, each time with what it was given, until nothing changes: how often, and
-/// what it came to. No partition has two owners in between.
+/// the result. No partition has two owners in between.
 fn settled(name: &AssignorName, members: &[AssignorMember], topics: &SortedMap<TopicName, u32>) -> (i32, Assignments) {
     let mut members = members.to_vec();
     let mut last = assign(name, &members, topics).expect("it exists");

@@ -251,7 +251,7 @@ impl Membership {
 
     // ---- the cluster
 
-    /// Says farewell, as far as that is the custom; false if the coordinator cannot know it.
+    /// Sends a leave request, if the protocol calls for one; false if the coordinator cannot know it.
     pub fn leave(&self, step: &mut Step<'_>) -> bool {
         let (group, instance) = (self.group.clone(), step.instance());
         let request = match &self.protocol {

@@ -1,4 +1,4 @@
-//! Commits: by the application, by the way, before partitions go.
+//! Commits: by the application, automatic, before partitions go.
 
 use super::groups::*;
 use super::*;

@@ -30,7 +30,7 @@ fn reads_from_the_earliest_record_on() {
     );
     let partition = &request.partitions[0];
     assert_eq!(partition.current_leader_epoch, Some(LeaderEpoch(0)));
-    // More records come to the held fetch.
+    // More records reach the held fetch.
     bench.logs[0].append(1);
     let body = bench.serve(&held[0]);
     bench.respond(&held[0], body);

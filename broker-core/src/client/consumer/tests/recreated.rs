@@ -1,4 +1,4 @@
-//! Members of a group whose topic is deleted, and made anew under its name.
+//! Members of a group whose topic is deleted, and recreated under its name.
 
 use super::groups::*;
 use super::*;

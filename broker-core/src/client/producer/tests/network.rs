@@ -66,7 +66,7 @@ fn a_lost_connection_is_tried_again_ever_more_slowly() {
     bench.refusing.clear();
     bench.pass(ms(1_200));
     bench.settle();
-    // An answer begins the row anew.
+    // An answer resets the streak.
     let sent = bench.request();
     bench.answer(&sent, ErrorCode::None, Some(1));
     bench.send("b");

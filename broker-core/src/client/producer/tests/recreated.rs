@@ -1,4 +1,4 @@
-//! A topic that is deleted, and made anew under its name.
+//! A topic that is deleted, and recreated under its name.
 
 use super::*;
 

@@ -105,7 +105,7 @@ fn requests() {
         (Stable, "join", "member=a instance=s", Some(E::FencedInstanceId)),
         (Stable, "join", "member=x instance=s", Some(E::FencedInstanceId)),
         (Stable, "join", "member=x instance=s9", Some(E::UnknownMemberId)),
-        // The answer was lost: the same again. The leader may want to assign anew.
+        // The answer was lost: the same again. The leader may want to reassign.
         (Stable, "join", "member=b", Some(E::None)),
         (Stable, "join", "member=a", None),
         (Stable, "join", "instance=s", Some(E::None)),

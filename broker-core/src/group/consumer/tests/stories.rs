@@ -350,7 +350,7 @@ fn a_failover_in_the_middle_of_a_rebalance() {
     crew.settle();
     assert_eq!((crew.owned("a"), crew.owned("b")), ("t0 t1".into(), "t2 t3".into()));
 
-    // The next coordinator gives both time anew: to release, and to speak.
+    // The next coordinator gives both time again: to release, and to speak.
     crew.join("c", "t");
     crew.beat("a");
     crew.beat("b");

@@ -12,7 +12,7 @@ use crate::types::{GroupEpoch, MemberId, TopicName};
 mod constrained;
 mod general;
 
-/// What a sticky assignor came to.
+/// The result of a sticky assignor.
 pub(super) struct Outcome {
     pub(super) assignments: Assignments,
     /// Partitions that one member is to give up and another to get.

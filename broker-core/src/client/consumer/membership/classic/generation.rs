@@ -136,7 +136,7 @@ impl Generation {
         }
     }
 
-    /// What is due about heartbeats in this turn. A session that is over begins anew.
+    /// What is due about heartbeats in this turn. An expired session restarts.
     pub fn heartbeats(&mut self, now: Instant, session: Duration, turn: u64) -> Heartbeats {
         let is_silent = self.session_ends <= now;
         if is_silent {

@@ -313,7 +313,7 @@ impl Classic {
 
     // ---- heartbeats
 
-    /// What is due about heartbeats; nothing between two generations. A session that is over begins anew.
+    /// What is due about heartbeats; nothing between two generations. An expired session restarts.
     pub(super) fn heartbeats(&mut self, now: Instant, session: Duration) -> Option<Heartbeats> {
         let State::Joined { generation, .. } = &mut self.state else {
             return None;

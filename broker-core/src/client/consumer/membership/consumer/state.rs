@@ -129,7 +129,7 @@ impl Heartbeating {
         self.is_urgent = true;
     }
 
-    /// It is no member any more, and joins anew.
+    /// It is no member any more, and rejoins.
     pub fn reset(&mut self) {
         self.turn += 1;
         self.epoch = GroupEpoch::ZERO;
@@ -239,7 +239,7 @@ impl Heartbeating {
         Next::Assigned
     }
 
-    /// The farewell (epoch -1, or -2 of a static member that may come back), if the coordinator may know it.
+    /// The leave request (epoch -1, or -2 of a static member that may come back), if the coordinator may know it.
     pub fn farewell(&self, group: GroupId, instance: Option<GroupInstanceId>) -> Option<ConsumerGroupHeartbeatRequest> {
         let leaving = match &instance {
             Some(_) => GroupEpoch::LEAVE_STATIC,
