@@ -46,7 +46,7 @@ impl Answers {
                 .base_offset
                 .map_or_else(String::new, |base| format!(" at offset {base}"));
             format!(
-                "{node} took a batch for stored{at} in {}, but no leader has answered so",
+                "{node} treated a batch as stored{at} in {}, but no leader acknowledged it",
                 partition.label
             )
         });
@@ -74,7 +74,7 @@ fn given_up_early(scene: &mut Scene<'_>, client: NodeId, api: ApiKey, (waited, t
     scene.violation(Check::Unanswered, shape, &Notes::default(), || {
         let shown = |time: Duration| show_duration(Duration::from_millis(time.as_millis() as u64));
         let (waited, timeout) = (shown(waited), shown(timeout));
-        format!("{node} said after {waited} that a {api:?} request of {client} had waited for its {timeout}")
+        format!("{node} timed out a {api:?} request of {client} after {waited}, but its timeout is {timeout}")
     });
 }
 
@@ -96,7 +96,7 @@ fn unanswered(scene: &mut Scene<'_>, client: NodeId, api: ApiKey, waited: Durati
     let shape = "a request was never answered";
     scene.violation(Check::Unanswered, shape, &Notes::default(), || {
         let waited = show_duration(Duration::from_millis(waited.as_millis() as u64));
-        format!("{node} had not answered a {api:?} request of {client} after {waited}, when that gave up")
+        format!("{node} had not answered a {api:?} request of {client} after {waited}, when the client gave up")
     });
 }
 

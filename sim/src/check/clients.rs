@@ -213,7 +213,7 @@ fn none_came_through(name: &Named<'_>, (counts, bad): (SendCounts, Bad), when: &
     );
     let line = |at, which: &str| Line {
         at,
-        text: format!("the {which} of these sends of {name} ended so"),
+        text: format!("the {which} of these sends of {name} ended with an error"),
     };
     Finding {
         check: Check::FailedSends,

@@ -94,7 +94,7 @@ impl Partition {
             let name = scene.name();
             scene.violation(Check::L10, shape, &self.notes, || {
                 format!(
-                    "{name} cleaned {}, and left that at offset {}",
+                    "{name} cleaned {}, but left the record at offset {}",
                     self.label, record.offset
                 )
             });
@@ -318,7 +318,7 @@ impl Partition {
         let Some((offset, (check, shape))) = found else { return };
         let name = scene.name();
         scene.violation(check, shape, &self.notes, || {
-            format!("{name} cleaned {}, and not rightly at offset {offset}", self.label)
+            format!("{name} cleaned {} incorrectly at offset {offset}", self.label)
         });
     }
 

@@ -310,7 +310,7 @@ impl Partition {
         let shape = "records waited for their commit although nothing had disturbed anybody";
         scene.violation(Check::StalledHighWatermark, shape, &self.notes, || {
             format!(
-                "{} committed what lay at offset {from} of {} only after {} ms",
+                "{} committed the record at offset {from} of {} only after {} ms",
                 scene.nodes.named(self.replicas[slot].node),
                 self.label,
                 delay.as_millis()

@@ -189,7 +189,7 @@ impl Sends {
         finds.add(findings, Check::NonmonotonicSend, ruling, shape, || {
             let later = &self.sends[later];
             let text = format!(
-                "{} was sent before {}, which stands before it",
+                "{} was sent before {}, which precedes it in the log",
                 self.record(send),
                 self.record(later)
             );

@@ -419,7 +419,7 @@ impl Quorum {
             let node = scene.name();
             let shape = "two nodes applied different metadata at one offset";
             scene.violation(Check::Q5, shape, &self.notes, || {
-                format!("{node} applied another record at metadata offset {offset} than the first node that got there")
+                format!("{node} applied a different record at metadata offset {offset} than the first node to reach it")
             });
         }
         true
@@ -435,7 +435,7 @@ impl Quorum {
                 Check::Q3,
                 "an applied entry is not the committed one",
                 &self.notes,
-                || format!("{node} took other entries of {LABEL} below offset {to} for committed than were"),
+                || format!("{node} committed entries of {LABEL} below offset {to} that differ from the quorum's"),
             );
             return;
         }

@@ -261,7 +261,7 @@ fn check_parting(scene: &mut Scene<'_>, partition: &Partition, epoch: LeaderEpoc
         let (node, label) = (scene.name(), &partition.label);
         let shape = "a consumer did not go on where its log was cut";
         scene.violation(Check::UnexplainedReset, shape, &partition.notes, || {
-            format!("{node} had read records of leader epoch {epoch} in {label}, which that still has, and goes back to {to} before them")
+            format!("{node} had read records of leader epoch {epoch} in {label}, which are still in the log, but rewinds past them to {to}")
         });
     }
 }

@@ -145,7 +145,7 @@ fn given_up(scene: &mut Scene<'_>, model: &Model, fact: &BatchCompleted, timeout
             let shape = "a producer gave a batch up though nothing disturbed it";
             scene.violation(Check::L5, shape, &Notes::default(), || {
                 let calm = calm.as_secs();
-                format!("{node} gave a batch up ({error:?}), though the cluster had been whole for {calm} s")
+                format!("{node} gave up on a batch ({error:?}), though the cluster had been whole for {calm} s")
             });
         }
         return;
@@ -168,7 +168,9 @@ fn given_up(scene: &mut Scene<'_>, model: &Model, fact: &BatchCompleted, timeout
         let shape = "a producer does not find the leader of a partition";
         scene.violation(Check::L5, shape, &partition.notes, || {
             let (label, works) = (&partition.label, works.as_secs());
-            format!("{node} gave a batch for {label} up ({error:?}), though that had had its leader for {works} s")
+            format!(
+                "{node} gave up on a batch for {label} ({error:?}), though the partition had had a leader for {works} s"
+            )
         });
     }
 }

@@ -187,7 +187,7 @@ pub(super) fn not_durable(scene: &mut Scene<'_>, label: &str, notes: &Notes, off
         notes,
         || {
             let Range { start, end } = offsets;
-            format!("{node} took {label} for flushed up to {end}, but its disk has synced nothing from {start} on")
+            format!("{node} treated {label} as flushed up to {end}, but its disk has synced nothing from {start} on")
         },
     );
 }

@@ -42,7 +42,7 @@ impl Quorum {
         if !is_durable {
             scene.violation(Check::Q1, shape, &self.notes, || {
                 format!(
-                    "{node} voted for {} in epoch {epoch}, and had not stored that",
+                    "{node} voted for {} in epoch {epoch} without persisting the vote",
                     scene.nodes.named(candidate)
                 )
             });
@@ -263,7 +263,7 @@ impl Model {
         if counts && !gave_up && !is_starting && self.config.controlled_shutdown_enable {
             let (node, shape) = (scene.name(), "a broker that ended in good order is not fenced");
             scene.violation(Check::L3, shape, &Notes::default(), || {
-                format!("{node} has ended in good order, and the controller still counts on it")
+                format!("{node} shut down cleanly, but the controller has not fenced it")
             });
         }
         if registered.is_none() || gave_up {
@@ -286,7 +286,7 @@ impl Model {
         );
         scene.violation(Check::D1, shape, &partition.notes, || {
             let (label, flushed, end) = (&partition.label, log.flushed, log.end());
-            format!("{node} has ended in good order with {label} up to {end}, of which {flushed} is flushed")
+            format!("{node} shut down cleanly with {label} up to {end}, of which {flushed} is flushed")
         });
     }
 

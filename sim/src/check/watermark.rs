@@ -250,7 +250,7 @@ impl Partition {
             }
             if let Some((check, shape)) = numbered.and_then(|numbered| self.ledger.numbering.follow(numbered)) {
                 let (base, label) = (batch.base, &self.label);
-                let said = || format!("{label} has that at offset {base}: {numbered:?}");
+                let said = || format!("{label} has this batch at offset {base}: {numbered:?}");
                 scene.violation(check, shape, &self.notes, said);
             }
             self.ledger.freeze(

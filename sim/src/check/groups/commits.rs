@@ -339,7 +339,7 @@ pub(super) fn expired(
     {
         scene.violation(Check::G5, "a position expired that was in use", &group.notes, || {
             let text = format!(
-                "group {id} lost its position in {} while a member owned that",
+                "group {id} lost its position in {} while a member owned the partition",
                 model.label(partition)
             );
             Evidence::from(text).on(partition).and(lines)

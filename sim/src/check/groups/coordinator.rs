@@ -139,7 +139,7 @@ impl Coordinators {
             let shape = "a coordinator loaded something else than its log";
             scene.violation(Check::G1, shape, &Notes::default(), || {
                 format!(
-                    "{name} loaded {}-{index} up to {end} with digest {digest:016x}, but its log comes to {expected:016x}",
+                    "{name} loaded {}-{index} up to {end} with digest {digest:016x}, but its log's digest is {expected:016x}",
                     TopicName::CONSUMER_OFFSETS
                 )
             });

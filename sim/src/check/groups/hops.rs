@@ -257,13 +257,13 @@ impl Groups {
             _ => match before {
                 Some((other, _)) if other != origin => {
                     format!(
-                        "what stands where it was read belongs to uid {}, not to uid {}",
+                        "the record at its source offset belongs to uid {}, not to uid {}",
                         other.0, origin.0
                     )
                 }
                 None if read.is_some() => "nothing stands where it was read".to_owned(),
                 Some((_, before)) if attempts <= before || only_one_more && attempts != before + 1 => {
-                    format!("it counts {attempts} attempts, and what it is a copy of {before}")
+                    format!("it counts {attempts} attempts, but the record it copies counts {before}")
                 }
                 _ => match copy.attempt {
                     Some(attempt) if attempt != attempts => {

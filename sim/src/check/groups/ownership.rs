@@ -177,7 +177,7 @@ pub(super) fn check_committed(scene: &mut Scene<'_>, model: &Model, group: &Grou
         let (committer, label, offset) = (nodes.named(committer), model.label(partition), commit.offset);
         let (owner, since, id) = (nodes.named(owner.node), owner.since.time, &group.id);
         let text = format!(
-            "group {id} took position {offset} of {label} from {committer}, though {owner} has owned that since {since}"
+            "group {id} took position {offset} of {label} from {committer}, though {owner} has owned it since {since}"
         );
         Evidence::from(text).on(partition)
     });

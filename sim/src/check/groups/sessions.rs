@@ -277,7 +277,7 @@ impl Group {
         let (coordinator, name) = (scene.name(), self.of_members.name(scene.nodes, &fact.member));
         scene.violation(Check::G6, shape, &self.notes, || {
             format!(
-                "{coordinator} removed {name} from group {}, whose request of {renewed} it had taken",
+                "{coordinator} removed {name} from group {}, though it had accepted its request sent at {renewed}",
                 self.id
             )
         });

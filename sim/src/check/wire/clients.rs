@@ -139,7 +139,7 @@ impl Libraries {
                 request.api_key(),
             );
             scene.setting_not_kept(setting, || {
-                format!("{client} sent {server} a {api:?} request that does not keep to it")
+                format!("{client} sent {server} a {api:?} request that violates this setting")
             });
         }
     }
@@ -232,7 +232,7 @@ impl Libraries {
         if scene.is_overdue(client, since, timeout + LATE) {
             let (client, server) = (scene.nodes.named(client), scene.nodes.named(connection.link.server));
             scene.setting_not_kept(setting, || {
-                format!("{client} keeps a connection to {server} that has not got on since {since}")
+                format!("{client} keeps a connection to {server} that has been stalled since {since}")
             });
         }
     }
@@ -262,7 +262,7 @@ impl Libraries {
             && scene.is_before(oldest, millis(config.delivery_timeout_ms))
         {
             let client = scene.name();
-            scene.setting_not_kept("delivery.timeout.ms", || format!("{client} gave a batch up after {attempts} attempts ({error:?}), and nothing waits since before {oldest}"));
+            scene.setting_not_kept("delivery.timeout.ms", || format!("{client} gave up on a batch after {attempts} attempts ({error:?}), though its oldest record was only sent at {oldest}"));
         }
     }
 
@@ -309,7 +309,7 @@ impl Libraries {
         if let Some(partition) = wrong {
             let (name, label) = (scene.name(), model.label(*partition));
             scene.finds(Check::OverlappingOwners, "a program does not know what it owns", || {
-                format!("{name} was notified twice in a row that {label} has come, or that it has gone")
+                format!("{name} was notified twice in a row that {label} was assigned, or that it was taken away")
             });
         }
     }
@@ -351,7 +351,9 @@ impl Libraries {
             _ => return,
         };
         let client = scene.name();
-        scene.finds(Check::L5, shape, || format!("{client} was closed so after {took:.1?}"));
+        scene.finds(Check::L5, shape, || {
+            format!("{client} finished closing after {took:.1?}")
+        });
     }
 }
 

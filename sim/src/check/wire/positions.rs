@@ -150,7 +150,7 @@ impl Positions {
                     "a consumer went on before a new leader had confirmed its position",
                     || {
                         format!(
-                            "{name} got offset {} of {label}, and no answer where the epoch before ends",
+                            "{name} got offset {} of {label} without learning where the previous epoch ends",
                             of_one[0].offset
                         )
                     },

@@ -95,7 +95,7 @@ impl Spinning {
                 let (client, server) = (scene.nodes.named(client), scene.nodes.named(server));
                 let what = api.map_or_else(|| "connections".to_owned(), |api| format!("{api:?} requests"));
                 scene.finds(Check::L11, "a node asks on and on without a pause", || {
-                    format!("{count} {what} of {client} to {server} within a second came to nothing")
+                    format!("{count} {what} of {client} to {server} within a second made no progress")
                 });
             }
         }

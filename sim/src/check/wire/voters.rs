@@ -183,7 +183,7 @@ impl Voters {
             let (name, role) = (scene.nodes.named(node), voter.role);
             scene.setting_not_kept(setting, || {
                 format!(
-                    "{name} is still {role:?} in epoch {}, and its time began at {since}",
+                    "{name} is still {role:?} in epoch {}, though its timer started at {since}",
                     voter.epoch
                 )
             });
@@ -225,7 +225,7 @@ pub(super) fn check_timeout(
         let (client, server) = (scene.nodes.named(client), scene.nodes.named(server));
         scene.setting_not_kept("controller.quorum.request.timeout.ms", || {
             format!(
-                "{client} keeps a connection to {server} that has not got on since {}",
+                "{client} keeps a connection to {server} that has been stalled since {}",
                 oldest.sent
             )
         });
