@@ -100,7 +100,7 @@ impl Checks {
         let scene = &mut scene!(self, at, node);
         let model = &mut self.model;
         self.quorum.high_watermark_changed(scene, fact);
-        self.quorum.look_at_others(scene, model);
+        self.quorum.look_at_others(scene, model, &self.wire.heartbeats.heard);
         model.look_at_leaders(scene);
     }
 

@@ -67,6 +67,7 @@ impl Quorum {
     pub fn new(scenario: &Scenario) -> Quorum {
         Quorum {
             electorate: Electorate::new(scenario),
+            notes: Notes::about(LABEL),
             ..Quorum::default()
         }
     }

@@ -3,6 +3,7 @@
 use core::time::Duration;
 
 use broker_core::protocol::RecordBatch;
+use broker_core::sorted::SortedMap;
 use broker_core::trace::{QuorumRole, ReplicaRole, VoteGranted};
 use broker_core::types::{LeaderEpoch, NodeId, Offset};
 
@@ -168,8 +169,9 @@ impl Quorum {
     }
 
     /// The quorum's leader gets on. By now a leader that it has replaced must have resigned (L1), and a broker that is gone
-    /// must be fenced, and one that works must not (L3).
-    pub fn look_at_others(&mut self, scene: &mut Scene<'_>, model: &Model) {
+    /// must be fenced, and one that works must not (L3). `heard` is when each broker's last heartbeat arrived, which may
+    /// be after its death.
+    pub fn look_at_others(&mut self, scene: &mut Scene<'_>, model: &Model, heard: &SortedMap<NodeId, SimTime>) {
         if scene.at.time < self.electorate.next_look {
             return;
         }
@@ -209,6 +211,7 @@ impl Quorum {
                     .nodes
                     .down_since(*node)
                     .is_some_and(|since| is_over(since.time, self.electorate.session))
+                && heard.get(node).is_none_or(|heard| is_over(*heard, self.electorate.session))
         });
         let is_steady = scene
             .nodes

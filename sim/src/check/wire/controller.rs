@@ -34,6 +34,8 @@ pub(in crate::check) struct Heartbeats {
     proposed: SortedMap<NodeId, SimTime>,
     /// When each broker last sent a heartbeat.
     spoke: SortedMap<NodeId, SimTime>,
+    /// When a heartbeat of each broker last reached a node.
+    pub heard: SortedMap<NodeId, SimTime>,
     /// When each last changed its mind about who is the controller: it reads no answers to earlier heartbeats.
     pub turned: SortedMap<NodeId, SimTime>,
     /// The registrations that were not let go at once, and when they had asked.

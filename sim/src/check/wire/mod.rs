@@ -106,6 +106,9 @@ impl Wire {
             Traffic::Asked(id, request) => self.asked(scene, model, groups, link, (id, request)),
             Traffic::Received(id) => match self.connections.get(link).received(now, id) {
                 Some(Asked::Fetch(fetch)) if fetch.is_of_metadata => self.voters.fetched(now, link),
+                Some(Asked::Other(request)) if request.api_key() == ApiKey::BrokerHeartbeat => {
+                    self.heartbeats.heard.insert(link.client, now);
+                }
                 Some(Asked::Other(request)) => self.voters.received(now, link.server, request),
                 _ => {}
             },
