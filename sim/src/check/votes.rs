@@ -211,7 +211,9 @@ impl Quorum {
                     .nodes
                     .down_since(*node)
                     .is_some_and(|since| is_over(since.time, self.electorate.session))
-                && heard.get(node).is_none_or(|heard| is_over(*heard, self.electorate.session))
+                && heard
+                    .get(node)
+                    .is_none_or(|heard| is_over(*heard, self.electorate.session))
         });
         let is_steady = scene
             .nodes
