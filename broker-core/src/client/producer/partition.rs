@@ -54,17 +54,17 @@ impl Partition {
         }
     }
 
-    /// Goes on in the new topic, if there is one and no request about the old one is out; true if so. The new log knows no
-    /// producer: numbers start over.
+    /// Goes on in the new topic, if there is one and no request about the old one is out; true if so. Batches keep their
+    /// numbers: a new log takes any first one, and if the id only came from a broker that was behind, the real topic still
+    /// knows their copies.
     pub fn take_next_id(&mut self) -> bool {
         let Some(id) = self.next_id.take_if(|_| self.on_wire == 0) else {
             return false;
         };
         self.id = id;
         self.leader = None;
-        self.sequence = PartitionSequence::default();
+        self.sequence.is_known = false;
         for batch in &mut self.queue {
-            batch.sequence = None;
             batch.sent_epoch = LeaderEpoch::NONE;
             batch.retry_at = Instant(0);
         }

@@ -321,11 +321,6 @@ impl Producer {
             };
             if let Some(old) = self.topics.identify(topic, known.id) {
                 self.accumulator.replace_topic(now, old, known.id);
-                if let Some(identity) = self.identity.as_mut().filter(|_| self.topics.is_back(topic)) {
-                    // Its leaders know sequence numbers that the producer has forgotten.
-                    let next = identity.next_epoch();
-                    self.take_identity(now, next);
-                }
             }
             let ids = (0..known.partitions).map(|partition| TopicPartition::new(known.id, partition as i32));
             let partitions: Vec<usize> = ids.map(|id| self.accumulator.index(id)).collect();

@@ -31,8 +31,8 @@ pub(super) struct Topics {
 
 struct Topic {
     name: TopicName,
-    /// The ids that it has had, the latest last.
-    ids: Vec<TopicId>,
+    /// Its latest id.
+    id: Option<TopicId>,
     /// Its partitions in the accumulator; empty until the metadata is known.
     partitions: Vec<usize>,
     sticky: StickyPartitioner,
@@ -50,7 +50,7 @@ impl Topics {
         }
         self.topics.push(Topic {
             name: name.clone(),
-            ids: Vec::new(),
+            id: None,
             partitions: Vec::new(),
             sticky: StickyPartitioner::default(),
             parked: VecDeque::new(),
@@ -75,21 +75,7 @@ impl Topics {
 
     /// Takes its id over. The one that it had before, if that was another: the topic was deleted and recreated.
     pub fn identify(&mut self, topic: usize, id: TopicId) -> Option<TopicId> {
-        let ids = &mut self.topics[topic].ids;
-        let old = ids.last().copied();
-        if old == Some(id) {
-            return None;
-        }
-        ids.push(id);
-        old
-    }
-
-    /// Whether it has had its latest id once before: the producer had taken that for the older one.
-    pub fn is_back(&self, topic: usize) -> bool {
-        self.topics[topic]
-            .ids
-            .split_last()
-            .is_some_and(|(latest, before)| before.contains(latest))
+        self.topics[topic].id.replace(id).filter(|old| *old != id)
     }
 
     pub fn set_partitions(&mut self, topic: usize, partitions: Vec<usize>) {

@@ -30,7 +30,7 @@ fn learn(bench: &mut Bench, id: Option<u128>) -> Vec<Sent> {
 }
 
 #[test]
-fn what_waits_goes_to_the_new_topic_under_new_numbers() {
+fn what_waits_goes_to_the_new_topic_under_its_numbers() {
     let mut bench = Bench::warm(config(), 1);
     bench.pass(ms(1_000));
     for value in ["a", "b"] {
@@ -63,7 +63,7 @@ fn what_waits_goes_to_the_new_topic_under_new_numbers() {
             arrived.extend(sent.values().into_iter().zip(sent.sequences()));
         }
     }
-    let expected = [("a", 0), ("b", 1), ("c", 2)].map(|(value, number)| (value.into(), (number, 1)));
+    let expected = [("a", 1), ("b", 2), ("c", 3)].map(|(value, number)| (value.into(), (number, 1)));
     assert_eq!(arrived, expected);
     assert_eq!(bench.results(), [Ok(Some(0)), Ok(Some(1)), Ok(Some(2))]);
 }
@@ -105,18 +105,21 @@ fn brokers_that_are_behind_lead_nobody_astray() {
 #[test]
 fn ids_that_were_learnt_the_wrong_way_round_are_put_right() {
     let mut bench = Bench::warm(config(), 1);
-    bench.producer.metadata.request_update();
-    learn(&mut bench, Some(50));
+    // The leader may have appended it.
     bench.send("a");
-    let mut sent = bench.requests();
+    let first = bench.request();
+    bench.answer(&first, ErrorCode::NotEnoughReplicasAfterAppend, None);
+    bench.producer.metadata.request_update();
+    let mut sent = learn(&mut bench, Some(50));
+    sent.extend(bench.requests());
     for _ in 0..8 {
         for sent in sent.iter().filter(|sent| matches!(sent.body, Request::Produce(_))) {
             let (partition, batch) = &sent.produce().partitions[0];
             if partition.topic == TOPIC {
                 assert_eq!(
                     (batch.producer_epoch().0, batch.base_sequence().0),
-                    (1, 0),
-                    "its leader knows the old numbers"
+                    (0, 1),
+                    "its leader must recognise the batch"
                 );
                 return;
             }
