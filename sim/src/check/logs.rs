@@ -399,6 +399,7 @@ impl Partition {
         let slot = self.slot(scene.node);
         if self.replicas[slot].mirror.life != scene.nodes.life(scene.node) {
             self.restarted(scene, Recovery::default());
+            self.replicas[slot].mirror.segments_found(Vec::new());
         }
         slot
     }

@@ -143,6 +143,12 @@ pub const BROKEN: &[Row] = &[
         "C1",
     ),
     (
+        "a log that was lost and copied again is deleted up to where a segment once ended",
+        MINUTE,
+        "isr 1,3\n1 adopts 1,3\npower 2\nstart 2\n2 vanishes\n2 follows\n2 copies\n2 fetches\n2 deletes 2\npoll c@2 d@3\nunsettled",
+        "C1",
+    ),
+    (
         "new records are deleted",
         MINUTE,
         "now\nsend e\ncommit e\nok e@4\n1 rolls\npoll c@2 d@3 e@4\n1 deletes 5",
