@@ -95,21 +95,21 @@ impl FetchSession {
 
     /// What the next fetch carries. One fetch is under way at a time.
     pub fn next_fetch(&mut self) -> FetchContents {
-        let changed = core::mem::take(&mut self.changed);
         let forgotten = core::mem::take(&mut self.forgotten);
-        if self.next.is_full() {
+        let (partitions, forgotten) = if self.next.is_full() {
             let mut all: Vec<&Wanted> = self.partitions.values().collect();
             all.sort_by_key(|wanted| wanted.turn);
-            return FetchContents {
-                metadata: self.next,
-                partitions: all.into_iter().map(|wanted| wanted.fetch.clone()).collect(),
-                forgotten: Box::default(),
-            };
-        }
+            let all = all.into_iter().map(|wanted| wanted.fetch.clone());
+            (all.collect(), Box::default())
+        } else {
+            let changed = self.changed.iter().map(|id| self.partitions[id].fetch.clone());
+            (changed.collect(), forgotten.into_iter().collect())
+        };
+        self.changed.clear();
         FetchContents {
             metadata: self.next,
-            partitions: changed.iter().map(|id| self.partitions[id].fetch.clone()).collect(),
-            forgotten: forgotten.into_iter().collect(),
+            partitions,
+            forgotten,
         }
     }
 

@@ -297,6 +297,15 @@ impl<T> SortedSet<T> {
 }
 
 impl<T: Ord> SortedSet<T> {
+    /// Keeps the items for which `keep` holds, which sees them in order and may change them.
+    pub fn retain_mut(&mut self, keep: impl FnMut(&mut T) -> bool) {
+        self.items.retain_mut(keep);
+        if !self.items.is_sorted_by(|one, next| one < next) {
+            self.items.sort_unstable();
+            self.items.dedup();
+        }
+    }
+
     /// Whether it has `item`.
     #[must_use]
     pub fn contains<Q: Ord + ?Sized>(&self, item: &Q) -> bool

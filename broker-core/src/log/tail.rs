@@ -67,7 +67,7 @@ impl Tail {
             return None;
         }
         let first = self.index_of(from);
-        let mut batches = Vec::new();
+        let mut batches = Vec::with_capacity(NEWEST.min(self.batches.len() - first));
         let mut room = max_bytes;
         for batch in self.batches.range(first..) {
             let fits = batch.size() <= room || batches.is_empty();
@@ -94,13 +94,10 @@ impl Tail {
     /// tried first: the way to them through all the others is long, and cold in the processor's caches.
     fn index_of(&self, from: Offset) -> usize {
         let is_before = |batch: &RecordBatch| batch.last_offset() < from;
-        let newest = self.batches.len().saturating_sub(NEWEST);
-        match newest.checked_sub(1).map(|older| is_before(&self.batches[older])) {
-            Some(false) => self.batches.partition_point(is_before),
-            None | Some(true) => {
-                let newer = self.batches.range(newest..);
-                newest + newer.take_while(|batch| is_before(batch)).count()
-            }
+        let mut newest = (0..self.batches.len()).rev().take(NEWEST);
+        match newest.find(|index| is_before(&self.batches[*index])) {
+            Some(last_before) => last_before + 1,
+            None => self.batches.partition_point(is_before),
         }
     }
 }

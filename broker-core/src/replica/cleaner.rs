@@ -82,7 +82,7 @@ impl Replicas {
         self.cleaner.is_wanted = false;
         for (id, partition) in compacted {
             self.cleaner.is_wanted = true;
-            dirtiest = dirtiest.max(partition.dirt(ctx.wall).map(|dirt| (dirt, *id)));
+            dirtiest = dirtiest.max(partition.dirt(ctx.wall).map(|dirt| (dirt, id)));
         }
         let Some((_, id)) = dirtiest else {
             return self.rest(ctx);

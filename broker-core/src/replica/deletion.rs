@@ -17,11 +17,11 @@ impl Replicas {
     /// A topic was deleted, now or while this broker was away. Who waits is answered UNKNOWN_TOPIC_OR_PARTITION; who asks
     /// from now on, UNKNOWN_TOPIC_ID.
     pub fn delete_topic(&mut self, ctx: &mut Context<'_>, topic: TopicId) {
-        for id in of_topic(self.partitions.keys(), topic) {
+        for id in of_topic(self.partitions.iter().map(|(id, _)| id), topic) {
             self.delete(ctx, id);
         }
         if !self.quirks.topic_recreate_confusion {
-            for id in of_topic(self.found.keys(), topic) {
+            for id in of_topic(self.found.keys().copied(), topic) {
                 self.delete_found(ctx, id);
             }
         }
@@ -101,6 +101,6 @@ impl Replicas {
     }
 }
 
-fn of_topic<'a>(ids: impl Iterator<Item = &'a TopicPartition>, topic: TopicId) -> Vec<TopicPartition> {
-    ids.filter(|id| id.topic == topic).copied().collect()
+fn of_topic(ids: impl Iterator<Item = TopicPartition>, topic: TopicId) -> Vec<TopicPartition> {
+    ids.filter(|id| id.topic == topic).collect()
 }

@@ -1,6 +1,5 @@
 //! Readers' fetches: consumers and followers. Answers at once, or waits for records, or for the disk.
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::time::Duration;
 
@@ -11,6 +10,7 @@ use crate::protocol::{
 };
 use crate::replica::leader::FollowerFetch;
 use crate::replica::partition::Partition;
+use crate::replica::partition_map::PartitionMap;
 use crate::replica::purgatory::ParkedId;
 use crate::replica::reads::{AnswerId, ReadFor};
 use crate::replica::sessions::{High, Said, Session, SessionId};
@@ -160,31 +160,22 @@ impl Replicas {
         let Some(session) = self.sessions.get_mut(id) else {
             return true;
         };
-        let mut bytes = 0;
-        let mut is_enough = session.is_empty();
-        let mut settled = Vec::new();
-        for fetch in session.news() {
+        let (replica, mut bytes, mut is_enough) = (session.replica, 0, session.is_empty());
+        session.settle(|fetch, known| {
+            if is_enough {
+                return false;
+            }
             let partition = self.partitions.get(&fetch.partition);
-            match news(partition, fetch, session.replica, min_bytes - bytes) {
+            match news(partition, fetch, replica, min_bytes - bytes) {
+                News::NoBytes(high) => return known == Some(high) && has_settled(partition, replica),
                 News::Urgent => is_enough = true,
                 News::Bytes(more) => {
                     bytes += more;
-                    is_enough |= bytes >= min_bytes;
+                    is_enough = bytes >= min_bytes;
                 }
-                News::NoBytes(high) if session.knows(fetch.partition, high) => {
-                    if has_settled(partition, session.replica) {
-                        settled.push(fetch.partition);
-                    }
-                }
-                News::NoBytes(_) => {}
             }
-            if is_enough {
-                break;
-            }
-        }
-        for partition in settled {
-            session.settle(partition);
-        }
+            false
+        });
         is_enough
     }
 
@@ -276,7 +267,7 @@ impl Replicas {
 
     /// Answers the fetches that waited for what changed at a partition and now find enough.
     pub(super) fn complete_fetches(&mut self, ctx: &mut Context<'_>, id: TopicPartition) {
-        let mut ready = Vec::new();
+        let mut woken = core::mem::take(&mut self.woken);
         let partition = self.partitions.get(&id);
         for reader in self.sessions.readers(id) {
             let session = self.sessions.get(*reader);
@@ -290,11 +281,11 @@ impl Replicas {
             // What changed may be nothing to a reader: a high watermark to a follower, a log end to a consumer.
             match news(partition, fetch, replica, waiting.min_bytes) {
                 News::NoBytes(_) => {}
-                News::Bytes(bytes) => ready.push((parked, waiting.min_bytes.saturating_sub(bytes))),
-                News::Urgent => ready.push((parked, 0)),
+                News::Bytes(bytes) => woken.push((parked, waiting.min_bytes.saturating_sub(bytes))),
+                News::Urgent => woken.push((parked, 0)),
             }
         }
-        for (parked, missing) in ready {
+        for (parked, missing) in woken.drain(..) {
             let waiting = self
                 .fetches
                 .get(parked)
@@ -305,6 +296,7 @@ impl Replicas {
                 self.answer_parked(ctx, parked);
             }
         }
+        self.woken = woken;
     }
 
     /// Answers a parked fetch with whatever there is now.
@@ -361,11 +353,11 @@ fn has_settled(partition: Option<&Partition>, replica: Option<FetchingReplica>) 
 }
 
 /// Reads what a session has to answer, and notes in it what the answer says.
-fn find(partitions: &BTreeMap<TopicPartition, Partition>, session: &mut Session, max_bytes: u64) -> Found {
+fn find(partitions: &PartitionMap<Partition>, session: &mut Session, max_bytes: u64) -> Found {
     let answers_all = session.take_answers_all();
     let replica = session.replica;
     let mut found = Found {
-        partitions: Vec::new(),
+        partitions: Vec::with_capacity(session.news_count()),
         reads: Vec::new(),
     };
     let mut bytes = 0;

@@ -117,8 +117,11 @@ impl Replicas {
             directory: DirectoryId::FIRST,
         };
         for ((leader, number), fetcher) in self.fetchers.iter_mut() {
+            if fetcher.in_flight.is_some() {
+                continue;
+            }
             fetcher.end_delays(ctx.now);
-            if fetcher.in_flight.is_some() || fetcher.retry_at.is_some_and(|at| ctx.now < at) {
+            if fetcher.retry_at.is_some_and(|at| ctx.now < at) {
                 continue;
             }
             let mut is_flushed = true;

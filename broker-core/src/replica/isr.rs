@@ -62,10 +62,10 @@ impl Replicas {
 
     /// Proposes to drop laggards, in every partition that is led here.
     pub(super) fn shrink_isrs(&mut self, ctx: &mut Context<'_>) {
-        for (id, partition) in &mut self.partitions {
+        for (id, partition) in self.partitions.iter_mut() {
             let moved = partition.shrink_isr(ctx, self.own.view());
             if moved != Moved::default() {
-                self.moved.push((*id, moved));
+                self.moved.push((id, moved));
             }
         }
     }

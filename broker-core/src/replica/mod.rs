@@ -28,6 +28,7 @@ mod isr;
 mod leader;
 mod offsets;
 mod partition;
+mod partition_map;
 mod produce;
 mod purgatory;
 mod reads;
@@ -38,7 +39,7 @@ mod state;
 mod tests;
 mod upkeep;
 
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use core::time::Duration;
 
@@ -60,8 +61,9 @@ use fetcher::Fetcher;
 use isr::AlterPartitions;
 use offsets::ReadingOffsets;
 use partition::{Moved, Partition, Transition};
+use partition_map::PartitionMap;
 use produce::ParkedProduce;
-use purgatory::{Parked, Waiting, came_over};
+use purgatory::{Parked, ParkedId, Waiting, came_over};
 use reads::{AnswerId, Reads};
 use record_deletion::ParkedDeletion;
 use sessions::Sessions;
@@ -79,7 +81,7 @@ pub struct Replicas {
     own: Own,
     quirks: Quirks,
     config: BrokerConfig,
-    partitions: BTreeMap<TopicPartition, Partition>,
+    partitions: PartitionMap<Partition>,
     /// Logs' files found at the start, of partitions that no controller state has named yet.
     found: SortedMap<TopicPartition, LogFiles>,
     /// Topics of which this run of the broker knows that they were deleted.
@@ -95,6 +97,8 @@ pub struct Replicas {
     deletions: Parked<ParkedDeletion>,
     sessions: Sessions,
     fetches: Parked<ParkedFetch>,
+    /// Those of them that a change may complete, with the bytes that each still lacks. Empty between calls.
+    woken: Vec<(ParkedId, u64)>,
     /// Answers to fetches that wait for the disk, and how many there ever were.
     readings: SortedMap<AnswerId, ReadingFetch>,
     /// Answers about offsets that do.
@@ -164,7 +168,7 @@ impl Replicas {
             },
             quirks,
             config: config.clone(),
-            partitions: BTreeMap::new(),
+            partitions: PartitionMap::default(),
             found,
             deleted: SortedSet::new(),
             checkpoint: checkpoint::decode(checkpoint),
@@ -174,6 +178,7 @@ impl Replicas {
             deletions: Parked::default(),
             sessions: Sessions::new(config.max_incremental_fetch_session_cache_slots, rng.next_u64()),
             fetches: Parked::default(),
+            woken: Vec::new(),
             readings: SortedMap::new(),
             listings: SortedMap::new(),
             answers: 0,
@@ -211,9 +216,9 @@ impl Replicas {
             return;
         }
         self.own.unfenced = unfenced;
-        for (id, partition) in &mut self.partitions {
+        for (id, partition) in self.partitions.iter_mut() {
             let moved = partition.advance_high_watermark(ctx, self.own.view());
-            self.moved.push((*id, moved));
+            self.moved.push((id, moved));
         }
         self.answer_deletions(ctx);
         self.settle(ctx);
@@ -222,7 +227,7 @@ impl Replicas {
     /// Takes over the controller's state of a partition that this broker replicates; creates the replica, from its
     /// files if there are any.
     pub fn apply(&mut self, ctx: &mut Context<'_>, id: TopicPartition, config: &TopicConfig, state: PartitionState) {
-        if !self.partitions.contains_key(&id) {
+        if self.partitions.get(&id).is_none() {
             self.create(ctx, id, config);
         }
         let partition = self.partitions.get_mut(&id).expect("it was just created");
@@ -264,8 +269,8 @@ impl Replicas {
         if checkpoint.is_some_and(|checkpoint| checkpoint.high_watermark > committed) {
             self.correct_checkpoint(ctx.now);
         }
-        self.partitions
-            .insert(id, Partition::new(id, config.clone(), self.quirks, log, committed));
+        let partition = || Partition::new(id, config.clone(), self.quirks, log, committed);
+        self.partitions.get_or_insert_with(id, partition);
     }
 
     /// Takes an answer; returns false if the request was not one of this module's.
@@ -326,13 +331,13 @@ impl Replicas {
 
     /// Acts on what is due.
     pub fn on_wake(&mut self, ctx: &mut Context<'_>) {
-        while let Some((_, parked)) = self.produces.next_expired(ctx.now) {
+        while let Some(parked) = self.produces.next_expired(ctx.now) {
             self.answer_late(ctx, parked);
         }
-        while let Some((_, parked)) = self.deletions.next_expired(ctx.now) {
+        while let Some(parked) = self.deletions.next_expired(ctx.now) {
             self.answer_deletion(ctx, parked);
         }
-        while let Some((_, parked)) = self.fetches.next_expired(ctx.now) {
+        while let Some(parked) = self.fetches.next_expired(ctx.now) {
             self.answer_expired(ctx, &parked);
         }
         if ctx.now >= self.next_isr_check {
@@ -417,7 +422,7 @@ impl Replicas {
         let open = self
             .partitions
             .iter()
-            .filter_map(|(id, partition)| Some((*id, Checkpoint::of(partition.log(), partition.high_watermark())?)));
+            .filter_map(|(id, partition)| Some((id, Checkpoint::of(partition.log(), partition.high_watermark())?)));
         let not_opened = self.checkpoint.iter().map(|(id, checkpoint)| (*id, *checkpoint));
         let op = ctx.out.disk(DiskOp::Replace {
             file: FileName::HighWatermarkCheckpoint,
@@ -440,7 +445,7 @@ impl Replicas {
     /// Whether the disk has everything that it can still take.
     #[must_use]
     pub fn is_flushed(&self) -> bool {
-        let mut logs = self.partitions.values().map(Partition::log);
+        let mut logs = self.partitions.iter().map(|(_, partition)| partition.log());
         self.checkpoint_op.is_none() && logs.all(Log::is_closed)
     }
 }

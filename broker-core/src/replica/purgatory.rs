@@ -1,29 +1,32 @@
 //! Requests that wait (Kafka's purgatory): until when, and at which partition for what.
 
-use alloc::collections::{BTreeMap, BinaryHeap, VecDeque};
+use alloc::collections::VecDeque;
 use alloc::vec::Vec;
-use core::cmp::Reverse;
 
 use crate::machine::{ConnectionId, Instant, ReplyTo};
+use crate::replica::partition_map::PartitionMap;
+use crate::sorted::SortedMap;
 use crate::types::{Offset, TopicPartition};
 
-/// Names one parked request.
+/// Names one parked request. Ids are ordered by the time at which their requests are given up.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(super) struct ParkedId(u64);
+pub(super) struct ParkedId {
+    deadline: Instant,
+    /// Counts the requests as they come.
+    number: u64,
+}
 
-/// Requests by id, with the times at which they are given up.
+/// Requests by id. They are few: a connection has one request in progress.
 pub(super) struct Parked<T> {
-    requests: BTreeMap<ParkedId, T>,
-    deadlines: BinaryHeap<Reverse<(Instant, ParkedId)>>,
-    last: u64,
+    requests: SortedMap<ParkedId, T>,
+    count: u64,
 }
 
 impl<T> Default for Parked<T> {
     fn default() -> Self {
         Parked {
-            requests: BTreeMap::new(),
-            deadlines: BinaryHeap::new(),
-            last: 0,
+            requests: SortedMap::new(),
+            count: 0,
         }
     }
 }
@@ -31,10 +34,10 @@ impl<T> Default for Parked<T> {
 impl<T> Parked<T> {
     /// Parks a request until `deadline`.
     pub fn insert(&mut self, deadline: Instant, request: T) -> ParkedId {
-        self.last += 1;
-        let id = ParkedId(self.last);
+        self.count += 1;
+        let number = self.count;
+        let id = ParkedId { deadline, number };
         self.requests.insert(id, request);
-        self.deadlines.push(Reverse((deadline, id)));
         id
     }
 
@@ -48,55 +51,30 @@ impl<T> Parked<T> {
 
     /// Takes a request out.
     pub fn remove(&mut self, id: ParkedId) -> Option<T> {
-        let request = self.requests.remove(&id);
-        self.forget_gone();
-        request
+        self.requests.remove(&id)
     }
 
     /// Takes out those for which `gone` holds.
     pub fn discard(&mut self, mut gone: impl FnMut(&T) -> bool) {
         self.requests.retain(|_, request| !gone(request));
-        self.forget_gone();
     }
 
     /// Takes out those for which `is_done` holds, in the order in which they came.
     pub fn take_done(&mut self, mut is_done: impl FnMut(&T) -> bool) -> Vec<T> {
-        let done: Vec<T> = self
-            .requests
-            .extract_if(.., |_, request| is_done(request))
-            .map(|(_, request)| request)
-            .collect();
-        self.forget_gone();
-        done
+        let done = self.requests.extract_if(|_, request| is_done(request));
+        let by_number: SortedMap<u64, T> = done.map(|(id, request)| (id.number, request)).collect();
+        by_number.into_values().collect()
     }
 
     /// Takes out the next request whose time has come.
-    pub fn next_expired(&mut self, now: Instant) -> Option<(ParkedId, T)> {
-        while let Some(Reverse((deadline, id))) = self.deadlines.peek().copied() {
-            if deadline > now {
-                return None;
-            }
-            self.deadlines.pop();
-            if let Some(request) = self.requests.remove(&id) {
-                self.forget_gone();
-                return Some((id, request));
-            }
-        }
-        None
+    pub fn next_expired(&mut self, now: Instant) -> Option<T> {
+        let first = self.requests.keys().next().filter(|first| first.deadline <= now);
+        self.remove(*first?)
     }
 
     /// When the next request is given up.
     pub fn deadline(&self) -> Option<Instant> {
-        self.deadlines.peek().map(|Reverse((deadline, _))| *deadline)
-    }
-
-    /// Keeps the first deadline one of a request that is still here, so that no wake is for nothing.
-    fn forget_gone(&mut self) {
-        while let Some(Reverse((_, id))) = self.deadlines.peek()
-            && !self.requests.contains_key(id)
-        {
-            self.deadlines.pop();
-        }
+        self.requests.keys().next().map(|first| first.deadline)
     }
 }
 
@@ -123,12 +101,13 @@ impl AppendQueue {
 
 /// Who waits for what at which partition.
 #[derive(Default)]
-pub(super) struct Waiting(BTreeMap<TopicPartition, AppendQueue>);
+pub(super) struct Waiting(PartitionMap<AppendQueue>);
 
 impl Waiting {
     /// `request` waits until everything below `required` is there.
     pub fn push(&mut self, partition: TopicPartition, required: Offset, request: ParkedId) {
-        self.0.entry(partition).or_default().push(required, request);
+        let queue = self.0.get_or_insert_with(partition, AppendQueue::default);
+        queue.push(required, request);
     }
 
     /// The next request that waits for nothing above `reached`.
@@ -157,13 +136,13 @@ mod tests {
     #[test]
     fn the_first_deadline_is_that_of_a_request_that_still_waits() {
         let mut parked = Parked::default();
-        let first = parked.insert(Instant(10), 'a');
+        parked.insert(Instant(10), 'a');
         let second = parked.insert(Instant(5), 'b');
         assert_eq!(parked.deadline(), Some(Instant(5)));
         assert_eq!(parked.remove(second), Some('b'));
         assert_eq!(parked.deadline(), Some(Instant(10)));
         assert_eq!(parked.next_expired(Instant(9)), None);
-        assert_eq!(parked.next_expired(Instant(10)), Some((first, 'a')));
+        assert_eq!(parked.next_expired(Instant(10)), Some('a'));
         assert_eq!(parked.deadline(), None);
     }
 

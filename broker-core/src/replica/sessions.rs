@@ -326,34 +326,31 @@ impl Session {
     /// Makes an answer of what there may be to say, in the order in which it is read: `say` is given what is wanted of a
     /// partition and what the reader knows of it, and returns what the answer says.
     pub fn answer(&mut self, mut say: impl FnMut(&FetchPartition, Option<High>) -> Said) {
-        let due: Vec<(u64, TopicPartition)> = self.news.iter().copied().collect();
-        for (turn, id) in due {
-            let Some(wanted) = self.partitions.get_mut(&id) else {
-                continue;
+        self.news.retain_mut(|(turn, id)| {
+            let Some(wanted) = self.partitions.get_mut(id) else {
+                return true;
             };
             let said = say(&wanted.fetch, wanted.known);
             wanted.known = said.known;
             if said.has_records {
                 self.turns += 1;
-                wanted.turn = self.turns;
-                self.news.remove(&(turn, id));
-                self.news.insert((self.turns, id));
-            } else if said.is_settled {
-                self.news.remove(&(turn, id));
+                (wanted.turn, *turn) = (self.turns, self.turns);
             }
-        }
+            said.has_records || !said.is_settled
+        });
     }
 
-    /// Whether the reader knows this already.
-    pub fn knows(&self, id: TopicPartition, now: High) -> bool {
-        self.partitions.get(&id).is_some_and(|wanted| wanted.known == Some(now))
+    /// How many partitions an answer may have.
+    pub fn news_count(&self) -> usize {
+        self.news.len()
     }
 
-    /// There is nothing more to say about a partition.
-    pub fn settle(&mut self, id: TopicPartition) {
-        if let Some(wanted) = self.partitions.get(&id) {
-            self.news.remove(&(wanted.turn, id));
-        }
+    /// Looks no more at the partitions for which `is_settled` holds. It is called as `say` of [`Session::answer`] is.
+    pub fn settle(&mut self, mut is_settled: impl FnMut(&FetchPartition, Option<High>) -> bool) {
+        self.news.retain(|(_, id)| {
+            let wanted = &self.partitions[id];
+            !is_settled(&wanted.fetch, wanted.known)
+        });
     }
 }
 

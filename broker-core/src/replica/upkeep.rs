@@ -46,9 +46,9 @@ impl Replicas {
         if ctx.now >= self.upkeep.retention {
             self.upkeep.retention = ctx.now + self.upkeep.retention_interval;
             let mut moved = Vec::new();
-            for (id, partition) in &mut self.partitions {
+            for (id, partition) in self.partitions.iter_mut() {
                 if partition.delete_old_segments(ctx) {
-                    moved.push(*id);
+                    moved.push(id);
                 }
             }
             for id in moved {
