@@ -18,12 +18,15 @@ const AT_A_TIME: usize = 256;
 pub(super) struct Backlog<O> {
     observer: O,
     unseen: Vec<Seen>,
+    /// The lines of the history among that. They come in runs, which are moved in one piece.
+    entries: Vec<Entry>,
 }
 
 /// One call of an [`Observer`].
 enum Seen {
     Fact(At, NodeId, Event),
-    Entry(Entry),
+    /// The next so many of [`Backlog::entries`].
+    Entries(usize),
     NotDurable(At, NodeId, TopicPartition, Range<Offset>),
     Neglected(At, NodeId, NodeId, Neglect),
     Stored(At, NodeId, u64, u64),
@@ -35,18 +38,22 @@ impl<O: Observer> Backlog<O> {
         Backlog {
             observer,
             unseen: Vec::with_capacity(AT_A_TIME),
+            entries: Vec::with_capacity(AT_A_TIME),
         }
     }
 
+    #[inline(always)]
     pub(super) fn fact(&mut self, at: At, node: NodeId, event: Event) {
         self.add(Seen::Fact(at, node, event));
     }
 
-    pub(super) fn entry(&mut self, entry: Entry) {
+    /// Takes all of these lines.
+    pub(super) fn entries(&mut self, entries: &mut Vec<Entry>) {
         // Also routine traffic is judged by what is wrong at its time.
-        let is_urgent = matches!(entry.what, What::Environment(_));
-        self.add(Seen::Entry(entry));
-        if is_urgent {
+        let is_urgent = entries.iter().any(|entry| matches!(entry.what, What::Environment(_)));
+        self.unseen.push(Seen::Entries(entries.len()));
+        self.entries.append(entries);
+        if is_urgent || self.unseen.len() + self.entries.len() >= AT_A_TIME {
             self.catch_up();
         }
     }
@@ -88,7 +95,7 @@ impl<O: Observer> Backlog<O> {
         self.observer
     }
 
-    #[inline]
+    #[inline(always)]
     fn add(&mut self, seen: Seen) {
         self.unseen.push(seen);
         if self.unseen.len() >= AT_A_TIME {
@@ -96,12 +103,13 @@ impl<O: Observer> Backlog<O> {
         }
     }
 
+    #[inline(never)]
     fn catch_up(&mut self) {
-        let observer = &mut self.observer;
+        let (observer, mut entries) = (&mut self.observer, self.entries.iter());
         for seen in &self.unseen {
             match *seen {
                 Seen::Fact(at, node, ref event) => observer.fact(at, node, event),
-                Seen::Entry(ref entry) => observer.entry(entry),
+                Seen::Entries(count) => entries.by_ref().take(count).for_each(|entry| observer.entry(entry)),
                 Seen::NotDurable(at, node, partition, ref offsets) => {
                     observer.not_durable(at, node, partition, offsets.clone())
                 }
@@ -111,5 +119,6 @@ impl<O: Observer> Backlog<O> {
             }
         }
         self.unseen.clear();
+        self.entries.clear();
     }
 }

@@ -100,6 +100,11 @@ impl Drivers {
         }
     }
 
+    /// Whether some program may have a step to take.
+    pub(super) fn has_ready(&self) -> bool {
+        !self.ready.is_empty()
+    }
+
     /// The next program that is to take a step.
     pub(super) fn next(&mut self) -> Option<(usize, &mut Running)> {
         while let Some(program) = self.ready.pop_front() {

@@ -236,17 +236,13 @@ impl<'a, O: Observer> World<'a, O> {
             .push(SimTime::after(self.scenario.duration).0, WorldEvent::Heal);
     }
 
+    #[inline(always)]
     fn dispatch(&mut self, event: WorldEvent) {
         match event {
             WorldEvent::Message(message) => self.arrive(message),
             WorldEvent::Departure(flying) => self.leave(*flying),
             WorldEvent::Passed => self.pass(),
-            WorldEvent::Input {
-                node,
-                incarnation,
-                input,
-                cost,
-            } => self.reach(node, incarnation, *input, cost),
+            WorldEvent::Input(due) => self.reach(due.node, due.incarnation, due.input, due.cost),
             WorldEvent::Call { node, incarnation } => self.call(node, incarnation),
             WorldEvent::Alarm { node, incarnation } => self.alarm(node, incarnation),
             WorldEvent::Disk(done) => self.disk_done(*done),

@@ -15,19 +15,13 @@ use crate::program::station::SleeperId;
 /// What the queue holds.
 pub(super) enum WorldEvent {
     /// A message reaches its receiver's NIC.
-    Message(Message),
+    Message(Box<Message>),
     /// A message leaves its sender for a network card that connections share.
     Departure(Box<Flying>),
     /// A message has passed the shared network cards.
     Passed,
     /// An input reaches a process.
-    Input {
-        node: usize,
-        incarnation: u32,
-        input: Box<Input>,
-        /// The CPU time that it takes.
-        cost: u64,
-    },
+    Input(Box<Delivery>),
     /// The CPU is free for the next input of the inbox.
     Call { node: usize, incarnation: u32 },
     /// A machine's deadline may have come.
@@ -52,6 +46,18 @@ pub(super) enum WorldEvent {
     Heal,
     /// Has the cluster settled?
     Settle,
+}
+
+// The queue moves them by value.
+const _: () = assert!(size_of::<WorldEvent>() <= 16);
+
+/// An input on its way to a process.
+pub(super) struct Delivery {
+    pub(super) node: usize,
+    pub(super) incarnation: u32,
+    pub(super) input: Input,
+    /// The CPU time that it takes.
+    pub(super) cost: u64,
 }
 
 /// A disk operation that is done.

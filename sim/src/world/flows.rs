@@ -35,7 +35,7 @@ struct Stream {
 
 /// A message on its way through the cards.
 pub(super) struct Flying {
-    pub(super) message: Message,
+    pub(super) message: Box<Message>,
     /// What a fault adds to its latency.
     pub(super) delay: u64,
 }

@@ -71,19 +71,6 @@ impl Body {
         }
     }
 
-    /// Whether it says that this time is over.
-    pub(super) fn has_timed_out(&self) -> bool {
-        let is_over = |error: &ErrorCode| *error == ErrorCode::RequestTimedOut;
-        match self {
-            Body::Response(Response::Produce(body)) => body.partitions.iter().any(|of| is_over(&of.error)),
-            Body::Response(Response::DeleteRecords(body)) => {
-                let mut errors = body.partitions.iter().filter_map(|(_, begins)| begins.as_ref().err());
-                errors.any(is_over)
-            }
-            _ => false,
-        }
-    }
-
     /// Whether it is a request whose sender waits for the answer.
     pub(super) fn is_answered(&self) -> bool {
         matches!(self, Body::Request(body) if body.is_answered())
@@ -94,6 +81,19 @@ impl Body {
             Body::Request(_) => Direction::ToServer,
             Body::Response(_) => Direction::ToClient,
         }
+    }
+}
+
+/// Whether a response says that the time is over for which its request could wait.
+fn has_timed_out(response: &Response) -> bool {
+    let is_over = |error: &ErrorCode| *error == ErrorCode::RequestTimedOut;
+    match response {
+        Response::Produce(body) => body.partitions.iter().any(|of| is_over(&of.error)),
+        Response::DeleteRecords(body) => {
+            let mut errors = body.partitions.iter().filter_map(|(_, begins)| begins.as_ref().err());
+            errors.any(is_over)
+        }
+        _ => false,
     }
 }
 
@@ -201,17 +201,19 @@ impl ConnectionState {
     }
 
     /// The server answers a request. What is wrong with that.
-    pub(super) fn answered(&mut self, id: RequestId, body: &Body, now: u64) -> Option<Neglect> {
-        let place = self.unanswered.iter().position(|waiting| waiting.id == id)?;
-        let Waiting {
-            api, since, timeout, ..
-        } = self.unanswered.remove(place)?;
-        if place > 0 {
+    pub(super) fn answered(&mut self, id: RequestId, response: &Response, now: u64) -> Option<Neglect> {
+        if self.unanswered.front()?.id != id {
+            let place = self.unanswered.iter().position(|waiting| waiting.id == id)?;
+            self.unanswered.remove(place);
             return Some(Neglect::Overtaken);
         }
-        let (waited, timeout) = (Duration::from_nanos(now - since), timeout?);
+        let Waiting {
+            api, since, timeout, ..
+        } = self.unanswered.pop_front()?;
+        let timeout = timeout.filter(|_| has_timed_out(response))?;
+        let waited = Duration::from_nanos(now - since);
         // Clocks may be fast, but not by that much.
-        (waited < timeout / 2 && body.has_timed_out()).then_some(Neglect::GivenUpEarly(api, waited, timeout))
+        (waited < timeout / 2).then_some(Neglect::GivenUpEarly(api, waited, timeout))
     }
 }
 
@@ -235,6 +237,17 @@ struct Link {
     troubles: Vec<(usize, Trouble)>,
 }
 
+impl Link {
+    /// Draws the next latencies, exponentially distributed above `min`, and takes the first.
+    #[inline(never)]
+    fn draw_latencies(&mut self, min: u64, excess: f64) -> u64 {
+        let units: [f64; 16] = std::array::from_fn(|_| self.latency.unit());
+        let latency = |unit: &f64| min + (-libm::log(1.0 - unit) * excess) as i64 as u64;
+        self.drawn.extend(units[1..].iter().rev().map(latency));
+        latency(&units[0])
+    }
+}
+
 /// All links and connections. Nodes are named by their place in the world.
 pub(super) struct Network {
     ids: Vec<NodeId>,
@@ -244,6 +257,8 @@ pub(super) struct Network {
     /// For each ordered pair of nodes the place of its link plus one; 0 before the first message.
     places: Vec<u32>,
     links: Vec<Link>,
+    /// How many cuts and troubles all links have. Without any, a message need not look at its link for them.
+    faults: usize,
     pub(super) connections: Vec<ConnectionState>,
     /// The connections that are not established, or of which the client does not know it yet.
     pub(super) set_ups: SortedMap<Connection, SetUp>,
@@ -261,6 +276,7 @@ impl Network {
             latency_min: spec.latency_min.as_nanos() as u64,
             latency_excess: excess.as_nanos() as f64,
             links: Vec::new(),
+            faults: 0,
             connections: Vec::new(),
             set_ups: SortedMap::new(),
             silent: Vec::new(),
@@ -279,21 +295,12 @@ impl Network {
             return min;
         }
         let link = self.link(from, to);
-        if link.drawn.is_empty() {
-            let units: [f64; 16] = std::array::from_fn(|_| link.latency.unit());
-            link.drawn.extend(
-                units
-                    .iter()
-                    .rev()
-                    .map(|unit| min + (-libm::log(1.0 - unit) * excess) as u64),
-            );
-        }
-        link.drawn.pop().expect("some were just drawn")
+        link.drawn.pop().unwrap_or_else(|| link.draw_latencies(min, excess))
     }
 
     /// Whether messages from one to the other are lost.
     pub(super) fn is_cut(&self, from: usize, to: usize) -> bool {
-        self.cuts(from, to) > 0
+        self.faults > 0 && self.cuts(from, to) > 0
     }
 
     /// How many cuts lie on the link.
@@ -304,27 +311,33 @@ impl Network {
     /// Lays one more cut on the link.
     pub(super) fn cut(&mut self, from: usize, to: usize) {
         self.link(from, to).cuts += 1;
+        self.faults += 1;
     }
 
     /// Takes one cut away.
     pub(super) fn mend(&mut self, from: usize, to: usize) {
         self.link(from, to).cuts -= 1;
+        self.faults -= 1;
     }
 
     /// Adds the trouble of a fault.
     pub(super) fn trouble(&mut self, from: usize, to: usize, fault: usize, trouble: Trouble) {
         self.link(from, to).troubles.push((fault, trouble));
+        self.faults += 1;
     }
 
     /// Ends the trouble of a fault.
     pub(super) fn relieve(&mut self, from: usize, to: usize, fault: usize) {
-        self.link(from, to).troubles.retain(|(of, _)| *of != fault);
+        let ended = self.link(from, to).troubles.extract_if(.., |(of, _)| *of == fault);
+        let count = ended.count();
+        self.faults -= count;
     }
 
     /// Draws what happens to a message.
+    #[inline]
     pub(super) fn harm(&mut self, from: usize, to: usize) -> Harm {
         let mut harm = Harm::default();
-        if self.known_link(from, to).is_none_or(|link| link.troubles.is_empty()) {
+        if self.faults == 0 || self.known_link(from, to).is_none_or(|link| link.troubles.is_empty()) {
             return harm;
         }
         let link = self.link(from, to);
@@ -342,20 +355,26 @@ impl Network {
         }
     }
 
+    #[inline]
     fn link(&mut self, from: usize, to: usize) -> &mut Link {
         let pair = from * self.ids.len() + to;
         if self.places[pair] == 0 {
-            let (from, to) = (self.ids[from], self.ids[to]);
-            self.links.push(Link {
-                drawn: Vec::new(),
-                latency: Box::new(Random::new(self.seed, &format!("link {from}-{to}"))),
-                trouble: Box::new(Random::new(self.seed, &format!("trouble {from}-{to}"))),
-                cuts: 0,
-                troubles: Vec::new(),
-            });
-            self.places[pair] = self.links.len() as u32;
+            self.places[pair] = self.add_link(self.ids[from], self.ids[to]);
         }
         &mut self.links[self.places[pair] as usize - 1]
+    }
+
+    /// Returns its place plus one.
+    #[cold]
+    fn add_link(&mut self, from: NodeId, to: NodeId) -> u32 {
+        self.links.push(Link {
+            drawn: Vec::new(),
+            latency: Box::new(Random::new(self.seed, &format!("link {from}-{to}"))),
+            trouble: Box::new(Random::new(self.seed, &format!("trouble {from}-{to}"))),
+            cuts: 0,
+            troubles: Vec::new(),
+        });
+        self.links.len() as u32
     }
 
     // ---- connections

@@ -289,6 +289,11 @@ impl Node {
         matches!(self.state, State::Running | State::Paused)
     }
 
+    /// Whether its process runs, and has nothing to do.
+    pub(super) fn is_free(&self, now: u64) -> bool {
+        self.state == State::Running && self.busy_until <= now && self.inbox.is_empty()
+    }
+
     /// Whether this run of its process is there.
     pub(super) fn is_in_run(&self, incarnation: u32) -> bool {
         self.incarnation == incarnation && self.is_alive()

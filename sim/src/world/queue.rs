@@ -1,82 +1,101 @@
-//! The event queue: one binary heap, ordered by time and then by the order of scheduling.
+//! The event queue, ordered by time and then by the order of scheduling.
 
-use std::cmp::Reverse;
+use std::cmp::Ordering;
 use std::collections::BinaryHeap;
 
-/// Events to come. Bodies lie in a slab, so that the heap moves small keys only.
+/// How many events may wait in front of the heap.
+const SOON: usize = 16;
+
+/// Events to come. Most are messages, which arrive before any timer rings: in the heap each would rise to the top and sink
+/// again. So what is earlier than the whole heap waits in a short sorted list instead.
 pub(super) struct Queue<E> {
-    heap: BinaryHeap<Reverse<Key>>,
-    bodies: Vec<Option<E>>,
-    free: Vec<u32>,
+    /// The latest first.
+    soon: Vec<Scheduled<E>>,
+    later: BinaryHeap<Scheduled<E>>,
     sequence: u64,
 }
 
-/// The time in the upper 64 bits, then how many events were scheduled before (40 bits), then the slot of the body. One
-/// comparison of numbers orders two events; what was scheduled before is unique, so that the slot never decides.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Key(u128);
+/// Of two, the earlier is the greater.
+struct Scheduled<E> {
+    time: u64,
+    /// How many events were scheduled before.
+    sequence: u64,
+    event: E,
+}
 
-const SLOT_BITS: u32 = 24;
-const SEQUENCE_BITS: u32 = 40;
-
-impl Key {
-    fn new(time: u64, sequence: u64, slot: u32) -> Key {
-        let in_range = sequence >> SEQUENCE_BITS == 0 && slot >> SLOT_BITS == 0;
-        assert!(in_range, "the queue holds fewer than 2^{SLOT_BITS} events");
-        Key(u128::from(time) << 64 | u128::from(sequence << SLOT_BITS | u64::from(slot)))
-    }
-
-    fn time(self) -> u64 {
-        (self.0 >> 64) as u64
-    }
-
-    fn slot(self) -> usize {
-        self.0 as usize & ((1 << SLOT_BITS) - 1)
+impl<E> Scheduled<E> {
+    fn key(&self) -> u128 {
+        u128::from(self.time) << 64 | u128::from(self.sequence)
     }
 }
+
+impl<E> Ord for Scheduled<E> {
+    fn cmp(&self, other: &Self) -> Ordering {
+        other.key().cmp(&self.key())
+    }
+}
+
+impl<E> PartialOrd for Scheduled<E> {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl<E> PartialEq for Scheduled<E> {
+    fn eq(&self, other: &Self) -> bool {
+        self.key() == other.key()
+    }
+}
+
+impl<E> Eq for Scheduled<E> {}
 
 impl<E> Queue<E> {
     pub(super) fn new() -> Queue<E> {
         Queue {
-            heap: BinaryHeap::new(),
-            bodies: Vec::new(),
-            free: Vec::new(),
+            soon: Vec::with_capacity(SOON),
+            later: BinaryHeap::new(),
             sequence: 0,
         }
     }
 
     /// Schedules `event`; events of one time come in the order in which they were scheduled.
     pub(super) fn push(&mut self, time: u64, event: E) {
-        let slot = match self.free.pop() {
-            Some(slot) => {
-                self.bodies[slot as usize] = Some(event);
-                slot
-            }
-            None => {
-                self.bodies.push(Some(event));
-                (self.bodies.len() - 1) as u32
-            }
-        };
+        let sequence = self.sequence;
         self.sequence += 1;
-        self.heap.push(Reverse(Key::new(time, self.sequence, slot)));
+        let scheduled = Scheduled { time, sequence, event };
+        if self.soon.len() == SOON || self.later.peek().is_none_or(|first| first.time <= time) {
+            return self.later.push(scheduled);
+        }
+        let mut place = self.soon.len();
+        self.soon.push(scheduled);
+        while place > 0 && self.soon[place - 1].time <= time {
+            self.soon.swap(place - 1, place);
+            place -= 1;
+        }
     }
 
     /// When the next event is.
     pub(super) fn next_time(&self) -> Option<u64> {
-        self.heap.peek().map(|Reverse(key)| key.time())
+        self.soon.last().max(self.later.peek()).map(|first| first.time)
     }
 
     /// Takes the next event.
+    #[inline]
     pub(super) fn pop(&mut self) -> Option<(u64, E)> {
-        let Reverse(key) = self.heap.pop()?;
-        let event = self.bodies[key.slot()].take().expect("a key owns its slot");
-        self.free.push(key.slot() as u32);
-        Some((key.time(), event))
+        let first = match self.soon.last() > self.later.peek() {
+            true => self.soon.pop(),
+            false => self.later.pop(),
+        };
+        first.map(|first| (first.time, first.event))
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
+    use proptest::prelude::*;
+
     use super::*;
 
     #[test]
@@ -87,7 +106,23 @@ mod tests {
         }
         let order: Vec<_> = std::iter::from_fn(|| queue.pop()).collect();
         assert_eq!(order, [(1, "a"), (3, "b"), (5, "c"), (5, "d"), (5, "e")]);
-        queue.push(9, "again");
-        assert_eq!(queue.bodies.len(), 5, "slots are used again");
+    }
+
+    proptest! {
+        /// Most steps push, so that the short list runs over.
+        #[test]
+        fn it_behaves_like_a_sorted_set(steps in prop::collection::vec(prop::option::weighted(0.7, 0..40_u64), 0..200)) {
+            let (mut queue, mut model) = (Queue::new(), BTreeSet::new());
+            for (number, step) in steps.into_iter().enumerate() {
+                match step {
+                    Some(time) => {
+                        queue.push(time, number);
+                        model.insert((time, number));
+                    }
+                    None => prop_assert_eq!(queue.pop(), model.pop_first()),
+                }
+                prop_assert_eq!(queue.next_time(), model.first().map(|(time, _)| *time));
+            }
+        }
     }
 }

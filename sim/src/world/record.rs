@@ -16,11 +16,20 @@ use crate::words::{Names, Words};
 macro_rules! say {
     ($world:expr, $level:ident, $node:expr, $($text:tt)+) => {
         if $world.trace {
-            let text = format!($($text)+);
-            let (step, time, node) = ($world.step, SimTime($world.now), $world.name_of($node));
-            tracing::$level!(target: $crate::traced::WORLD, step, %time, node = %node, message = %text);
+            rarely(|| {
+                let text = format!($($text)+);
+                let (step, time, node) = ($world.step, SimTime($world.now), $world.name_of($node));
+                tracing::$level!(target: $crate::traced::WORLD, step, %time, node = %node, message = %text);
+            });
         }
     };
+}
+
+/// Keeps the code of `work` out of the function that calls it.
+#[cold]
+#[inline(never)]
+fn rarely(work: impl FnOnce()) {
+    work();
 }
 
 impl<O: Observer> World<'_, O> {
@@ -53,6 +62,7 @@ impl<O: Observer> World<'_, O> {
     }
 
     /// A machine states a fact.
+    #[inline(always)]
     pub(super) fn state_fact(&mut self, index: usize, event: Event) {
         let node = self.nodes[index].id;
         self.cluster.observe(node, &event);
@@ -101,31 +111,32 @@ impl<O: Observer> World<'_, O> {
     fn write(&mut self, process: NodeId, incarnation: u32, what: Environment) {
         let at = self.at();
         let what = What::Environment(what);
-        self.pass_on(Entry {
+        self.pass_on(&mut vec![Entry {
             at,
             process,
             incarnation,
             what,
-        });
+        }]);
     }
 
     /// Hands the lines of the history that programs and their clients have written to the observer.
+    #[inline]
     pub(super) fn pass_on_entries(&mut self) {
         if self.station.entries.is_empty() {
             return;
         }
         let mut entries = std::mem::take(&mut self.station.entries);
-        for entry in entries.drain(..) {
-            self.pass_on(entry);
-        }
+        self.pass_on(&mut entries);
         self.station.entries = entries;
     }
 
-    /// Hands a line of the history to the observer.
-    pub(super) fn pass_on(&mut self, entry: Entry) {
-        self.memory += size_of_entry(&entry);
-        say!(self, debug, entry.process, "{}", Words(self).what(&entry.what));
-        self.observer.entry(entry);
+    /// Moves lines of the history to the observer.
+    fn pass_on(&mut self, entries: &mut Vec<Entry>) {
+        for entry in &*entries {
+            self.memory += size_of_entry(entry);
+            say!(self, debug, entry.process, "{}", Words(self).what(&entry.what));
+        }
+        self.observer.entries(entries);
     }
 
     // ---- words

@@ -17,7 +17,14 @@ impl<O: Observer> World<'_, O> {
     }
 
     /// Lets every driver that has a reason take a step, until none has.
+    #[inline(always)]
     pub(super) fn run_drivers(&mut self) {
+        if self.drivers.has_ready() {
+            self.take_steps();
+        }
+    }
+
+    fn take_steps(&mut self) {
         let now = self.at();
         let mut steps = 0;
         while let Some((program, running)) = self.drivers.next() {

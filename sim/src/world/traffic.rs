@@ -7,7 +7,7 @@ use broker_core::protocol::{Request, Response};
 use broker_core::types::{ClientId, Endpoint, Listener, NodeId};
 
 use super::engine::World;
-use super::event::WorldEvent;
+use super::event::{Delivery, WorldEvent};
 use super::filters::Stream;
 use super::flows::{Flows, Flying};
 use super::network::{Body, Condition, Connection, Direction, Message};
@@ -98,6 +98,7 @@ impl<O: Observer> World<'_, O> {
         self.nodes[peer].id
     }
 
+    #[inline(always)]
     pub(super) fn send_request(&mut self, from: usize, connection: ConnectionId, id: RequestId, body: Request) {
         let connection = self.connection_of(from, connection);
         self.show(connection, Traffic::Asked(id, &body));
@@ -135,9 +136,11 @@ impl<O: Observer> World<'_, O> {
     fn note_unanswered(&mut self, connection: Connection) {
         let state = &self.network.connections[connection as usize];
         let (server, client) = (&self.nodes[state.server], &self.nodes[state.client]);
-        let is_idle = server.state == State::Running && server.inbox.is_empty() && server.busy_until <= self.now;
         let is_its_own = state.condition == Condition::Open && server.is_in_run(state.server_incarnation);
-        if let Some(waiting) = state.oldest_waiting().filter(|_| is_idle && is_its_own) {
+        if let Some(waiting) = state
+            .oldest_waiting()
+            .filter(|_| server.is_free(self.now) && is_its_own)
+        {
             let waited = Duration::from_nanos(self.now - waiting.since);
             let (server, client, how) = (server.id, client.id, Neglect::Unanswered(waiting.api, waited));
             self.observer.neglected(self.at(), server, client, how);
@@ -168,7 +171,7 @@ impl<O: Observer> World<'_, O> {
         self.network.connections[connection as usize].held[towards as usize] = false;
         if !stream.is_lost {
             for message in stream.messages {
-                self.fly(message, self.now, 0);
+                self.fly(Box::new(message), self.now, 0);
             }
         }
         if stream.is_closed {
@@ -188,6 +191,7 @@ impl<O: Observer> World<'_, O> {
         self.network.in_order(connection, towards, arrival)
     }
 
+    #[inline(always)]
     pub(super) fn send_response(&mut self, from: usize, to: ReplyTo, body: Response) {
         let connection = self.connection_of(from, to.connection);
         let state = &self.network.connections[connection as usize];
@@ -200,23 +204,36 @@ impl<O: Observer> World<'_, O> {
             return;
         }
         self.show(connection, Traffic::Answered(to.id, &body));
-        let body = Body::Response(body);
         let state = &mut self.network.connections[connection as usize];
         if let Some(how) = state.answered(to.id, &body, self.now) {
             let (server, at) = (self.nodes[from].id, self.at());
             self.observer.neglected(at, server, to.node, how);
         }
-        self.depart(connection, to.id, body);
+        self.depart(connection, to.id, Body::Response(body));
         self.request_is_over(from, to.connection);
     }
 
     /// A message leaves its sender once the CPU has done with the input that caused it, and the connection is established.
-    pub(super) fn depart(&mut self, connection: Connection, id: RequestId, mut body: Body) {
-        let direction = body.direction();
+    #[inline(always)]
+    pub(super) fn depart(&mut self, connection: Connection, id: RequestId, body: Body) {
+        let (from, _) = self.network.ends(connection, body.direction());
+        let sender = &self.nodes[from];
+        self.send(Box::new(Message {
+            connection,
+            incarnation: sender.incarnation,
+            departs: sender.busy_until.max(self.now),
+            size: 0,
+            id,
+            body,
+        }));
+    }
+
+    fn send(&mut self, mut message: Box<Message>) {
+        let (connection, direction) = (message.connection, message.body.direction());
         if direction == Direction::ToServer
             && let Some(set_up) = self.network.set_ups.get_mut(&connection)
         {
-            set_up.waiting.push((id, body));
+            set_up.waiting.push((message.id, message.body));
             return;
         }
         let state = &self.network.connections[connection as usize];
@@ -225,35 +242,28 @@ impl<O: Observer> World<'_, O> {
         }
         let is_held = state.held[direction as usize];
         let (from, to) = self.network.ends(connection, direction);
-        if direction == Direction::ToServer && !body.is_answered() {
-            self.write_to_socket(connection, id, body.size());
+        if direction == Direction::ToServer && !message.body.is_answered() {
+            self.write_to_socket(connection, message.id, message.body.size());
         }
         if self.watch.is_needed && direction == Direction::ToServer {
-            for fault in self.watch.observe_request(body.api_key()) {
+            for fault in self.watch.observe_request(message.body.api_key()) {
                 self.trigger(fault);
             }
         }
-        let verdict = self.faults.filters.pass((from, to), &mut body, is_held);
-        let sender = &mut self.nodes[from];
-        let message = Message {
-            connection,
-            incarnation: sender.incarnation,
-            departs: sender.busy_until.max(self.now),
-            size: body.size(),
-            id,
-            body,
-        };
+        let verdict = self.faults.filters.pass((from, to), &mut message.body, is_held);
+        // A filter may have changed it.
+        message.size = message.body.size();
         if let Some(verdict) = verdict {
             self.faults.had_effect(verdict.fault);
         }
         if is_held {
-            let fault = self.faults.filters.hold_behind(message);
+            let fault = self.faults.filters.hold_behind(*message);
             self.faults.had_effect(fault);
             return;
         }
         if let Some(verdict) = verdict.filter(|verdict| matches!(verdict.fate, Fate::Held | Fate::Lost)) {
             self.network.connections[connection as usize].held[direction as usize] = true;
-            self.faults.filters.hold(verdict, message);
+            self.faults.filters.hold(verdict, *message);
             return;
         }
         let harm = self.network.harm(from, to);
@@ -289,17 +299,17 @@ impl<O: Observer> World<'_, O> {
             connection: ConnectionId::Outbound(state.number),
             id,
         };
-        let event = WorldEvent::Input {
+        let delivery = Delivery {
             node: state.client,
             incarnation: state.client_incarnation,
-            input: Box::new(input),
+            input,
             cost: 0,
         };
-        self.queue.push(time, event);
+        self.queue.push(time, WorldEvent::Input(Box::new(delivery)));
     }
 
     /// Sends a message through the sender's NIC at `departs`, over the link, and to the receiver's NIC.
-    pub(super) fn fly(&mut self, message: Message, departs: u64, delay: u64) {
+    pub(super) fn fly(&mut self, message: Box<Message>, departs: u64, delay: u64) {
         let direction = message.body.direction();
         let (from, to) = self.network.ends(message.connection, direction);
         if self.flows.is_some() && from != to {
@@ -363,7 +373,8 @@ impl<O: Observer> World<'_, O> {
     // ---- arrival
 
     /// A message reaches its receiver's NIC, or is found to be lost.
-    pub(super) fn arrive(&mut self, message: Message) {
+    #[expect(clippy::boxed_local, reason = "its body is moved once, into the input")]
+    pub(super) fn arrive(&mut self, message: Box<Message>) {
         let connection = message.connection;
         let direction = message.body.direction();
         let (from, to) = self.network.ends(connection, direction);
@@ -418,10 +429,18 @@ impl<O: Observer> World<'_, O> {
             received = received.max(receiver.ingress_free + self.costs.nic.bytes(message.size));
             receiver.ingress_free = received;
         }
-        let incarnation = receiver.incarnation;
         let cost = self.costs.cpu(receiver.kind, message.size);
         self.note_congestion(received - self.now);
         let name = self.network.name(connection, direction);
+        if let Some((listener, client_id)) = accepted_by {
+            let opened = Input::Opened {
+                connection: name,
+                peer: self.calls_from(from, connection),
+                listener,
+                client_id,
+            };
+            self.receive(to, received, opened, 0);
+        }
         let input = match message.body {
             Body::Request(body) => Input::Request {
                 reply_to: ReplyTo {
@@ -437,30 +456,16 @@ impl<O: Observer> World<'_, O> {
                 body,
             },
         };
-        if let Some((listener, client_id)) = accepted_by {
-            let opened = Input::Opened {
-                connection: name,
-                peer: self.calls_from(from, connection),
-                listener,
-                client_id,
-            };
-            self.receive(to, incarnation, received, opened, 0);
-        }
-        self.receive(to, incarnation, received, input, cost);
+        self.receive(to, received, input, cost);
     }
 
     /// A process receives an input, now or once its bytes are in.
-    fn receive(&mut self, node: usize, incarnation: u32, received: u64, input: Input, cost: u64) {
-        if received == self.now {
-            return self.accept(node, input, cost);
+    #[inline(always)]
+    fn receive(&mut self, node: usize, received: u64, input: Input, cost: u64) {
+        match received == self.now {
+            true => self.accept(node, input, cost),
+            false => self.accept_at(node, received, input, cost),
         }
-        let input = WorldEvent::Input {
-            node,
-            incarnation,
-            input: Box::new(input),
-            cost,
-        };
-        self.queue.push(received, input);
     }
 
     /// Where the end of a connection is that opened it: the port is one of those that a system hands out.

@@ -9,7 +9,7 @@ use broker_core::machine::{ConnectionId, HaltReason, Input, Output};
 use super::cores::Admission;
 use super::drives::DiskTime;
 use super::engine::World;
-use super::event::{self, DiskDone, WorldEvent};
+use super::event::{self, Delivery, DiskDone, WorldEvent};
 use super::node::{Kind, Node, PerByte, State, Taken};
 use crate::clocks::NodeClocks;
 use crate::codec_time;
@@ -29,7 +29,18 @@ impl<O: Observer> World<'_, O> {
     }
 
     /// Hands an input to the machine if the CPU is free, else puts it into the inbox.
-    pub(super) fn accept(&mut self, index: usize, mut input: Input, cost: u64) {
+    #[inline(always)]
+    pub(super) fn accept(&mut self, index: usize, input: Input, cost: u64) {
+        let node = &self.nodes[index];
+        match node.cores.is_none() && node.is_free(self.now) {
+            true => self.turn(index, input, cost),
+            false => self.admit(index, input, cost),
+        }
+    }
+
+    /// The same for a node that is busy, or has several cores.
+    #[inline(never)]
+    fn admit(&mut self, index: usize, mut input: Input, cost: u64) {
         let node = &mut self.nodes[index];
         if let Some(cores) = &mut node.cores {
             match cores.admit(self.now, input, cost, &mut node.busy_until, &mut node.usage) {
@@ -38,10 +49,8 @@ impl<O: Observer> World<'_, O> {
                 Admission::Later => return,
             }
         }
-        let is_free = node.state == State::Running && node.busy_until <= self.now && node.inbox.is_empty();
-        if is_free {
-            self.turn(index, input, cost);
-            return;
+        if node.is_free(self.now) {
+            return self.turn(index, input, cost);
         }
         node.inbox.push_back((input, cost));
         if node.state == State::Running && node.busy_until + cost * node.inbox.len() as u64 > self.now + OVERLOAD {
@@ -94,8 +103,7 @@ impl<O: Observer> World<'_, O> {
         if node.alarms.wake_waits {
             return;
         }
-        let is_free = node.state == State::Running && node.busy_until <= self.now && node.inbox.is_empty();
-        if is_free {
+        if node.is_free(self.now) {
             self.turn(index, Input::Wake, 0);
             return;
         }
@@ -126,35 +134,27 @@ impl<O: Observer> World<'_, O> {
         }
         self.count(event::Kind::Input, id, |digest| input.hash(digest));
         self.say_input(id, &input);
+        let (mut established, mut unanswered, mut is_request) = (None, None, false);
         match &input {
-            Input::Response { connection, id, body } => {
-                self.show(self.connection_of(index, *connection), Traffic::Returned(*id, body))
+            Input::Request { reply_to, body } => {
+                self.count_message(index, reply_to.connection, Traffic::Received(reply_to.id));
+                unanswered = (!body.is_answered()).then_some(*reply_to);
+                is_request = true;
             }
-            Input::Closed {
-                connection: connection @ ConnectionId::Outbound(_),
-                ..
-            } => self.show(self.connection_of(index, *connection), Traffic::Lost),
-            Input::Closed { connection, .. } => self.show(self.connection_of(index, *connection), Traffic::Abandoned),
-            Input::Request { reply_to, .. } => self.show(
-                self.connection_of(index, reply_to.connection),
-                Traffic::Received(reply_to.id),
-            ),
+            Input::Response { connection, id, body } => {
+                self.count_message(index, *connection, Traffic::Returned(*id, body))
+            }
+            Input::Connected { connection } => established = Some(self.connection_of(index, *connection)),
+            Input::Closed { connection, .. } => {
+                let traffic = match connection {
+                    ConnectionId::Outbound(_) => Traffic::Lost,
+                    ConnectionId::Inbound(_) => Traffic::Abandoned,
+                };
+                self.show(self.connection_of(index, *connection), traffic);
+            }
             Input::Wake => self.count_wake(index),
-            _ => {}
+            Input::Opened { .. } | Input::Sent { .. } | Input::Disk { .. } | Input::Stop => {}
         }
-        if matches!(input, Input::Request { .. } | Input::Response { .. }) {
-            self.messages += 1;
-            self.nodes[index].usage.messages += 1;
-        }
-        let established = match input {
-            Input::Connected { connection } => Some(self.connection_of(index, connection)),
-            _ => None,
-        };
-        let unanswered = match &input {
-            Input::Request { reply_to, body } if !body.is_answered() => Some(*reply_to),
-            _ => None,
-        };
-        let is_request = matches!(input, Input::Request { .. });
         let waited = self.nodes[index].usage.writes;
         machine.as_machine().handle(now, input);
         let node = &mut self.nodes[index];
@@ -180,6 +180,14 @@ impl<O: Observer> World<'_, O> {
         }
     }
 
+    /// A machine is about to handle a request or a response.
+    #[inline(always)]
+    fn count_message(&mut self, index: usize, connection: ConnectionId, traffic: Traffic<'_>) {
+        self.show(self.connection_of(index, connection), traffic);
+        self.messages += 1;
+        self.nodes[index].usage.messages += 1;
+    }
+
     /// A node's codecs have taken so much CPU time.
     fn spend(&mut self, index: usize, coding: u64) {
         if coding > 0 {
@@ -201,14 +209,14 @@ impl<O: Observer> World<'_, O> {
     }
 
     /// A process gets an input later.
-    fn accept_at(&mut self, index: usize, time: u64, input: Input, cost: u64) {
-        let input = WorldEvent::Input {
+    pub(super) fn accept_at(&mut self, index: usize, time: u64, input: Input, cost: u64) {
+        let delivery = Delivery {
             node: index,
             incarnation: self.nodes[index].incarnation,
-            input: Box::new(input),
+            input,
             cost,
         };
-        self.queue.push(time, input);
+        self.queue.push(time, WorldEvent::Input(Box::new(delivery)));
     }
 
     /// Carries out what the machine of a client wants after its program used it.
@@ -234,18 +242,28 @@ impl<O: Observer> World<'_, O> {
     }
 
     fn carry_out_all(&mut self, index: usize, mut machine: Taken) {
-        while let Some(output) = machine.as_machine().poll() {
-            self.nodes[index].idle_wakes.0 = 0;
-            if let Some(halt) = self.carry_out(index, output) {
-                self.die(index, State::Dead);
-                self.note(index, halt.clone());
-                // The fault that asked for its end may be over already, or there was none.
-                let starts_again = matches!(halt, Environment::Ended | Environment::DamageFound);
-                if starts_again && self.nodes[index].kept_down == 0 {
-                    self.start(index);
+        let polled = machine.as_machine();
+        // One match takes each output apart: they are large, and every step on their way would copy them.
+        loop {
+            match polled.poll() {
+                None => break,
+                Some(Output::Open {
+                    connection,
+                    endpoint,
+                    client_id,
+                    ..
+                }) => self.open_connection(index, connection, endpoint, client_id),
+                Some(Output::Close { connection }) => self.close_connection(index, connection),
+                Some(Output::Request { connection, id, body }) => self.send_request(index, connection, id, body),
+                Some(Output::Response { to, body }) => self.send_response(index, to, body),
+                Some(Output::Disk { op, what }) => self.start_disk_operation(index, op, what),
+                Some(Output::Trace(event)) => self.state_fact(index, event),
+                Some(Output::Halt { reason }) => {
+                    self.nodes[index].idle_wakes.0 = 0;
+                    return self.halt(index, &reason);
                 }
-                return;
             }
+            self.nodes[index].idle_wakes.0 = 0;
         }
         self.put_back(index, machine);
         if let Kind::Client(place) = self.nodes[index].kind {
@@ -306,6 +324,7 @@ impl<O: Observer> World<'_, O> {
         self.pass_on_entries();
     }
 
+    #[inline(always)]
     fn take_machine(&mut self, index: usize) -> Taken {
         match self.nodes[index].kind {
             Kind::Server => Taken::Server(
@@ -321,6 +340,7 @@ impl<O: Observer> World<'_, O> {
         }
     }
 
+    #[inline(always)]
     fn put_machine(&mut self, index: usize, machine: Taken) {
         match (machine, self.nodes[index].kind) {
             (Taken::Server(machine), _) => self.nodes[index].machine = Some(machine),
@@ -331,36 +351,26 @@ impl<O: Observer> World<'_, O> {
         }
     }
 
-    // ---- outputs
-
-    /// Carries out one output; if it is a halt, says how the process ends.
-    fn carry_out(&mut self, index: usize, output: Output) -> Option<Environment> {
-        match output {
-            Output::Open {
-                connection,
-                endpoint,
-                client_id,
-                ..
-            } => self.open_connection(index, connection, endpoint, client_id),
-            Output::Close { connection } => self.close_connection(index, connection),
-            Output::Request { connection, id, body } => self.send_request(index, connection, id, body),
-            Output::Response { to, body } => self.send_response(index, to, body),
-            Output::Disk { op, what } => self.start_disk_operation(index, op, what),
-            Output::Trace(event) => self.state_fact(index, event),
-            Output::Halt { reason } => {
-                self.say_halt(self.nodes[index].id, &reason);
-                return Some(match reason {
-                    HaltReason::Stopped => Environment::Ended,
-                    HaltReason::DamagedLog(_) => {
-                        // Its host puts what is intact into a new folder.
-                        self.nodes[index].directories.logs.0 += 1;
-                        Environment::DamageFound
-                    }
-                    _ => self.nodes[index].halted(),
-                });
+    /// A machine stops itself.
+    #[cold]
+    fn halt(&mut self, index: usize, reason: &HaltReason) {
+        self.say_halt(self.nodes[index].id, reason);
+        let end = match reason {
+            HaltReason::Stopped => Environment::Ended,
+            HaltReason::DamagedLog(_) => {
+                // Its host puts what is intact into a new folder.
+                self.nodes[index].directories.logs.0 += 1;
+                Environment::DamageFound
             }
+            _ => self.nodes[index].halted(),
+        };
+        // The fault that asked for its end may be over already, or there was none.
+        let starts_again = matches!(end, Environment::Ended | Environment::DamageFound);
+        self.die(index, State::Dead);
+        self.note(index, end);
+        if starts_again && self.nodes[index].kept_down == 0 {
+            self.start(index);
         }
-        None
     }
 
     // ---- the disk
