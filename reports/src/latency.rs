@@ -61,6 +61,7 @@ impl Default for Distribution {
 
 impl Distribution {
     /// A record took so many nanoseconds.
+    #[inline]
     pub fn record(&mut self, nanos: u64) {
         self.0 += nanos.div_ceil(1_000);
     }

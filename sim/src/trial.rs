@@ -160,13 +160,13 @@ fn run_planned(scenario: &Scenario, own: Own<'_>, seed: u64, plan: FaultPlan, wa
     let Own { programs, checks } = own;
     let names = world::names_with(scenario, programs);
     let clients = clients(&names);
+    let has_series = wanted.record || !scenario.measures.is_empty();
     let watch = Watch {
         checks: standard_checks(scenario, programs),
         own: checks.map(|checks| OwnWatch::new(checks, &names)),
-        timer: Timer::new(SimTime::after(scenario.warm_up), clients.clone()),
+        timer: Timer::new(SimTime::after(scenario.warm_up), clients.clone(), has_series),
         reached: wanted.reached.then(Reached::default),
-        metrics: (wanted.record || !scenario.measures.is_empty())
-            .then(|| Metrics::new(Metrics::BUCKET, clients).with_names(names)),
+        metrics: has_series.then(|| Metrics::new(Metrics::BUCKET, clients).with_names(names)),
     };
     let setup = Setup {
         scenario,

@@ -1,5 +1,5 @@
-//! How long records take, and how long partitions take none. Each time is kept by itself, so that any part of a trial has
-//! exact figures; a record costs 40 bytes.
+//! How long records take, and how long partitions take none. For plots and measures each time is kept by itself, so that
+//! any part of a trial has exact figures; a record then costs 40 bytes.
 
 use broker_core::sorted::SortedMap;
 use broker_core::trace::{self, Event};
@@ -19,15 +19,27 @@ pub struct Timer {
     warm_up: SimTime,
     programs: SortedMap<NodeId, String>,
     topics: SortedMap<TopicId, TopicName>,
-    /// When each record was sent, by its number from 1; none for one that is not timed.
-    sent: Vec<Option<SimTime>>,
-    times: SortedMap<(Quantity, Option<NodeId>, TopicId), Vec<Time>>,
+    sent: Sent,
+    taken: Taken,
     /// For their acknowledgement.
     waits: SortedMap<TopicPartition, Wait>,
     /// For the programs of a name to process them.
     unprocessed: SortedMap<(NodeId, TopicPartition), Wait>,
     /// The first node of the same name, for each.
     first_of_name: SortedMap<NodeId, NodeId>,
+}
+
+/// When each record was sent, by its number from 1; [`Sent::UNTIMED`] for one that is not timed.
+#[derive(Default)]
+struct Sent(Vec<SimTime>);
+
+/// The times so far.
+#[derive(Default)]
+struct Taken {
+    latencies: Latencies,
+    /// Whether `each` is kept.
+    keeps_each: bool,
+    each: SortedMap<(Quantity, Option<NodeId>, TopicId), Vec<Time>>,
 }
 
 /// How long something took, and when it was done.
@@ -50,7 +62,10 @@ struct Wait {
 
 /// All times of a trial.
 #[derive(Clone, PartialEq, Debug, Default)]
-pub struct Times(Vec<Part>);
+pub struct Times {
+    latencies: Latencies,
+    parts: Vec<Part>,
+}
 
 /// The times of one program with one topic.
 #[derive(Clone, PartialEq, Debug)]
@@ -69,10 +84,16 @@ const LATENCIES: [(Quantity, Span); 3] = [
     (Quantity::ProcessedLatency, Span::Processed),
 ];
 
+/// Which latency a quantity is, if any.
+fn span_of(quantity: Quantity) -> Option<Span> {
+    LATENCIES.iter().find(|(of, _)| *of == quantity).map(|(_, span)| *span)
+}
+
 impl Timer {
-    /// Times what is sent from `warm_up` on. `programs` maps the client nodes to the names of their groups.
+    /// Times what is sent from `warm_up` on. `programs` maps the client nodes to the names of their groups. Unless it
+    /// `keeps_each` time, it has only [`Times::latencies`].
     #[must_use]
-    pub fn new(warm_up: SimTime, programs: SortedMap<NodeId, String>) -> Timer {
+    pub fn new(warm_up: SimTime, programs: SortedMap<NodeId, String>, keeps_each: bool) -> Timer {
         let mut names: SortedMap<&str, NodeId> = SortedMap::new();
         let mut first_of_name = SortedMap::new();
         for (node, name) in &programs {
@@ -84,8 +105,11 @@ impl Timer {
             unprocessed: SortedMap::new(),
             programs,
             topics: SortedMap::new(),
-            sent: Vec::new(),
-            times: SortedMap::new(),
+            sent: Sent::default(),
+            taken: Taken {
+                keeps_each,
+                ..Taken::default()
+            },
             waits: SortedMap::new(),
         }
     }
@@ -101,17 +125,11 @@ impl Timer {
     pub fn entry(&mut self, entry: &Entry) {
         let (now, process) = (entry.at.time, entry.process);
         match &entry.what {
-            What::SendInvoked(record) => {
-                let place = record.uid.0 as usize;
-                if place > self.sent.len() {
-                    self.sent.resize(place, None);
-                }
-                self.sent[place - 1] = (!record.is_probe && now >= self.warm_up).then_some(now);
-            }
+            What::SendInvoked(record) if !record.is_probe && now >= self.warm_up => self.sent.note(record.uid, now),
             What::SendsOk(ok) => self.acknowledged(now, process, ok),
             What::SendFailed(SendFailed { uid, partition, .. })
             | What::SendUnknown(SendUnknown { uid, partition, .. }) => {
-                if let (Some(partition), Some(sent)) = (partition, self.sent_at(*uid)) {
+                if let (Some(partition), Some(sent)) = (partition, self.sent.at(*uid)) {
                     self.waits.entry(*partition).or_default().fail(sent, now);
                 }
             }
@@ -122,69 +140,46 @@ impl Timer {
     }
 
     fn acknowledged(&mut self, now: SimTime, process: NodeId, ok: &SendsOk) {
-        let sent: Vec<SimTime> = ok.uids.iter().filter_map(|uid| self.sent_at(*uid)).collect();
-        self.add(
-            Quantity::PublishLatency,
-            Some(process),
-            ok.partition,
-            now,
-            sent.iter().copied(),
-        );
-        if let Some(first) = sent.iter().min() {
-            let since = self.waits.entry(ok.partition).or_default().serve(*first, now);
-            self.add(Quantity::Gap, None, ok.partition, now, [since]);
+        let sent = ok.uids.iter().filter_map(|uid| self.sent.at(*uid));
+        self.taken
+            .add(Quantity::PublishLatency, Some(process), ok.partition, now, sent.clone());
+        if self.taken.keeps_each
+            && let Some(first) = sent.min()
+        {
+            let since = self.waits.entry(ok.partition).or_default().serve(first, now);
+            self.taken.add(Quantity::Gap, None, ok.partition, now, [since]);
         }
     }
 
     fn polled(&mut self, now: SimTime, process: NodeId, records: &[PolledRecord]) {
         for run in records.chunk_by(|a, b| a.partition == b.partition) {
-            let sent: Vec<SimTime> = run.iter().filter_map(|record| self.sent_at(record.uid?)).collect();
-            self.add(Quantity::EndToEndLatency, Some(process), run[0].partition, now, sent);
+            let sent = run.iter().filter_map(|record| self.sent.at(record.uid?));
+            self.taken
+                .add(Quantity::EndToEndLatency, Some(process), run[0].partition, now, sent);
         }
     }
 
     fn processed(&mut self, now: SimTime, process: NodeId, ended: &ProcessEnded) {
         let partition = ended.processing.partition;
-        let Some(sent) = ended.processing.uid.and_then(|uid| self.sent_at(uid)) else {
+        let Some(sent) = ended.processing.uid.and_then(|uid| self.sent.at(uid)) else {
             return;
         };
         if ended.outcome == ProcessOutcome::Processed {
-            self.add(Quantity::ProcessedLatency, Some(process), partition, now, [sent]);
+            self.taken
+                .add(Quantity::ProcessedLatency, Some(process), partition, now, [sent]);
         }
-        if ended.outcome != ProcessOutcome::WillRetry {
+        if self.taken.keeps_each && ended.outcome != ProcessOutcome::WillRetry {
             let team = self.first_of_name.get(&process).copied().unwrap_or(process);
             let since = self.unprocessed.entry((team, partition)).or_default().serve(sent, now);
-            self.add(Quantity::Pause, Some(process), partition, now, [since]);
+            self.taken.add(Quantity::Pause, Some(process), partition, now, [since]);
         }
-    }
-
-    /// When a record was sent, if it is timed. Records of a user may look as if they had a name.
-    fn sent_at(&self, uid: Uid) -> Option<SimTime> {
-        let place = usize::try_from(uid.0).ok()?.checked_sub(1)?;
-        *self.sent.get(place)?
-    }
-
-    /// What began at these times is done now.
-    fn add(
-        &mut self,
-        quantity: Quantity,
-        process: Option<NodeId>,
-        partition: TopicPartition,
-        now: SimTime,
-        begun: impl IntoIterator<Item = SimTime>,
-    ) {
-        let times = self.times.entry((quantity, process, partition.topic)).or_default();
-        times.extend(begun.into_iter().map(|begun| Time {
-            at: now,
-            nanos: now.0 - begun.0,
-        }));
     }
 
     /// All that it has taken.
     #[must_use]
     pub fn finish(self) -> Times {
         let mut parts: SortedMap<(Quantity, String, String), Vec<Vec<Time>>> = SortedMap::new();
-        for ((quantity, process, topic), times) in self.times {
+        for ((quantity, process, topic), times) in self.taken.each {
             let program = process.and_then(|process| self.programs.get(&process)).cloned();
             let topic = self
                 .topics
@@ -204,7 +199,52 @@ impl Timer {
             topic,
             times,
         });
-        Times(parts.collect())
+        Times {
+            latencies: self.taken.latencies,
+            parts: parts.collect(),
+        }
+    }
+}
+
+impl Sent {
+    const UNTIMED: SimTime = SimTime(u64::MAX);
+
+    fn note(&mut self, uid: Uid, now: SimTime) {
+        let place = uid.0 as usize - 1;
+        if place < self.0.len() {
+            self.0[place] = now;
+        } else {
+            self.0.resize(place, Sent::UNTIMED);
+            self.0.push(now);
+        }
+    }
+
+    /// When a record was sent, if it is timed. Records of a user may look as if they had a name.
+    fn at(&self, uid: Uid) -> Option<SimTime> {
+        let place = usize::try_from(uid.0).ok()?.checked_sub(1)?;
+        self.0.get(place).copied().filter(|sent| *sent != Sent::UNTIMED)
+    }
+}
+
+impl Taken {
+    /// What began at these times is done now.
+    fn add(
+        &mut self,
+        quantity: Quantity,
+        process: Option<NodeId>,
+        partition: TopicPartition,
+        now: SimTime,
+        begun: impl IntoIterator<Item = SimTime, IntoIter: Clone>,
+    ) {
+        let nanos = begun.into_iter().map(|begun| now.0 - begun.0);
+        if let Some(span) = span_of(quantity).filter(|_| nanos.clone().next().is_some()) {
+            let distribution = self.latencies.entry(span).or_default();
+            nanos.clone().for_each(|nanos| distribution.record(nanos));
+        }
+        if self.keeps_each {
+            let each = self.each.entry((quantity, process, partition.topic)).or_default();
+            each.extend(nanos.map(|nanos| Time { at: now, nanos }));
+        }
     }
 }
 
@@ -239,16 +279,12 @@ impl Times {
     /// The distributions of the latencies, of all programs and topics together.
     #[must_use]
     pub fn latencies(&self) -> Latencies {
-        let mut latencies = Latencies::new();
-        for (span, part) in self.spans() {
-            latencies.entry(span).or_default().add(&part.distribution());
-        }
-        latencies
+        self.latencies.clone()
     }
 
     /// The times of a quantity, of one program or topic or of all; none if there never was any.
     pub(super) fn of(&self, quantity: Quantity, of: Option<&str>) -> Option<Vec<Time>> {
-        let parts = self.0.iter().filter(|part| part.quantity == quantity);
+        let parts = self.parts.iter().filter(|part| part.quantity == quantity);
         let parts = parts.filter(|part| of.is_none_or(|of| part.program == of || part.topic == of));
         let mut times: Vec<Time> = parts.flat_map(|part| &part.times).flatten().copied().collect();
         times.sort_by_key(|time| time.at);
@@ -285,10 +321,9 @@ impl Times {
 
     /// The parts that are latencies.
     fn spans(&self) -> impl Iterator<Item = (Span, &Part)> {
-        self.0.iter().filter_map(|part| {
-            let (_, span) = LATENCIES.iter().find(|(quantity, _)| *quantity == part.quantity)?;
-            Some((*span, part))
-        })
+        self.parts
+            .iter()
+            .filter_map(|part| Some((span_of(part.quantity)?, part)))
     }
 }
 

@@ -23,7 +23,7 @@ impl Feed {
     fn new(warm_up: u64) -> Feed {
         let programs = [(CHECKOUT, "checkout"), (BILLING, "billing"), (OTHER_BILLING, "billing")];
         let programs = programs.map(|(node, name)| (node, name.to_owned()));
-        let mut timer = Timer::new(at(warm_up), programs.into());
+        let mut timer = Timer::new(at(warm_up), programs.into(), true);
         timer.fact(&Event::TopicCreated(TopicCreated {
             name: "orders".into(),
             topic: TOPIC,
@@ -212,7 +212,7 @@ fn the_history_has_the_same_latencies() {
         gauge: None,
     };
     let watch = Twice {
-        timer: Timer::new(SimTime(0), SortedMap::new()),
+        timer: Timer::new(SimTime(0), SortedMap::new(), true),
         entries: Vec::new(),
     };
     let (_, Twice { timer, entries }) = world::run_with(setup, &[], watch);
