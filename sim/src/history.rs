@@ -513,8 +513,8 @@ impl Digests {
     /// Each part counts by its XXH3. This is not the checksum that the batch carries: what damages a record and keeps its
     /// CRC shows here.
     #[must_use]
+    #[inline(always)]
     pub fn of(key: Option<&[u8]>, value: Option<&[u8]>, headers: &[Header]) -> Digests {
-        let of_part = |part: Option<&[u8]>| part.map_or(0, XxHash3_64::oneshot);
         let (uid, payload) = match value.and_then(|value| value.split_first_chunk::<8>()) {
             Some((uid, payload)) => (u64::from_be_bytes(*uid), Some(payload)),
             None => (0, value),
@@ -532,6 +532,14 @@ impl Digests {
             fingerprint: digest.finish() as u32,
             payload: payload as u32,
         }
+    }
+}
+
+#[inline(always)]
+fn of_part(part: Option<&[u8]>) -> u64 {
+    match part {
+        Some(part) => XxHash3_64::oneshot(part),
+        None => 0,
     }
 }
 

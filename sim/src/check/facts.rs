@@ -34,7 +34,7 @@ impl Checks {
             Event::LogCleaned(fact) => model.partition(fact.partition).log_cleaned(scene, fact),
             Event::LogWentOffline(fact) => model.partition(fact.partition).went_offline(scene),
 
-            Event::BecameLeader(fact) => model.partition(fact.partition).became_leader(scene, fact),
+            Event::BecameLeader(fact) => self.became_leader(at, node, fact),
             Event::BecameFollower(fact) => model.partition(fact.partition).became_follower(scene, fact),
             Event::HighWatermarkChanged(fact) if fact.partition == METADATA => self.metadata_committed(at, node, fact),
             Event::HighWatermarkChanged(fact) => model.partition(fact.partition).high_watermark_changed(scene, fact),
@@ -94,6 +94,13 @@ impl Checks {
         if partition.is_internal {
             self.groups.appended(fact);
         }
+    }
+
+    fn became_leader(&mut self, at: At, node: NodeId, fact: &trace::BecameLeader) {
+        let scene = &mut scene!(self, at, node);
+        let place = self.model.place(fact.partition);
+        self.model.partitions[place].became_leader(scene, fact);
+        self.model.ever_led.entry(node).or_default().insert(place);
     }
 
     fn metadata_committed(&mut self, at: At, node: NodeId, fact: &trace::HighWatermarkChanged) {

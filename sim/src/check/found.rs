@@ -61,6 +61,8 @@ impl Found<'_> {
         self.add(findings, check, Ruling::Violation, shape, evidence);
     }
 
+    #[cold]
+    #[inline(never)]
     pub fn add<E: Into<Evidence>>(
         &self,
         findings: &mut Findings,

@@ -30,19 +30,19 @@ pub(super) struct Quiescence<'a> {
 }
 
 impl Sends {
-    /// Judges everything.
-    pub fn judge(&mut self, model: &mut Model, end: &Quiescence<'_>, findings: &mut Findings) -> Totals {
+    /// Judges everything. Returns the totals, and how many sends were answered by a broker, which promises something.
+    pub fn judge(&mut self, model: &mut Model, end: &Quiescence<'_>, findings: &mut Findings) -> (Totals, u64) {
         let committed = self.place(model, end, findings);
         self.mark_lost(model);
         let mut totals = Totals {
-            sent: self.sends.iter().filter(|send| !send.is_probe).count() as u64,
             committed,
             consumed: end.reads.consumed,
             ..Totals::default()
         };
         // Almost all of them stand where their acks say.
-        let mut others = Vec::new();
+        let (mut others, mut promised) = (Vec::new(), 0);
         for send in &self.sends {
+            totals.sent += u64::from(!send.is_probe);
             let count = match send.outcome {
                 Outcome::Ok(..) => &mut totals.acked,
                 Outcome::Failed(_) => &mut totals.failed,
@@ -50,7 +50,9 @@ impl Sends {
                 Outcome::Pending => continue,
             };
             *count += u64::from(!send.is_probe);
-            let acked = self.ack(send).and_then(|ack| Some((ack.partition, ack.offset?)));
+            let ack = self.ack(send);
+            promised += u64::from(!send.is_probe && ack.is_some_and(|ack| ack.acks != Acks::None));
+            let acked = ack.and_then(|ack| Some((ack.partition, ack.offset?)));
             if acked.is_none() || acked != send.place {
                 others.push(send);
             }
@@ -70,14 +72,7 @@ impl Sends {
         for partition in &model.partitions {
             judge_offsets(partition, end, findings);
         }
-        totals
-    }
-
-    /// How many sends were answered by a broker, and so by somebody who promised something.
-    pub fn promised(&self) -> u64 {
-        let sends = self.sends.iter().filter(|send| !send.is_probe);
-        let answered = sends.filter(|send| self.ack(send).is_some_and(|ack| ack.acks != Acks::None));
-        answered.count() as u64
+        (totals, promised)
     }
 
     /// Gives each send that was committed once the place of its loss.

@@ -329,7 +329,7 @@ impl Mirror {
         self.start = start;
         for batch in found {
             match batch {
-                Found::Read(batch) => match originals(&written, batch).filter(|_| self.is_cleaned) {
+                Found::Read(batch) => match self.is_cleaned.then(|| originals(&written, batch)).flatten() {
                     Some(originals) => _ = self.append_originals(originals),
                     None => _ = self.append(batch),
                 },
@@ -353,7 +353,7 @@ impl Mirror {
             let (originals, one) = match batch {
                 Found::Known(batch, _) => (None, [*batch]),
                 Found::Read(batch) => (
-                    originals(&self.batches, batch).filter(|_| self.is_cleaned),
+                    self.is_cleaned.then(|| originals(&self.batches, batch)).flatten(),
                     [Batch::behind(before, batch)],
                 ),
             };

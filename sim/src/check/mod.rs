@@ -59,6 +59,7 @@ mod retention;
 mod roles;
 mod send_counts;
 mod sends;
+mod sent_keys;
 mod stalls;
 mod storage;
 #[cfg(test)]
@@ -240,7 +241,7 @@ impl Checks {
             contracts: &self.groups.contracts,
             nodes: &self.nodes,
         };
-        let totals = self.sends.judge(&mut self.model, &quiescence, &mut self.findings);
+        let (totals, promised) = self.sends.judge(&mut self.model, &quiescence, &mut self.findings);
         let scene = &mut scene!(self, self.now, NodeId::default());
         self.model.check_upkeep(scene);
         self.groups.finish(scene, &self.model, &self.sends);
@@ -251,7 +252,7 @@ impl Checks {
             groups: self.groups.totals(),
             findings: self.findings,
             totals,
-            promised: self.sends.promised(),
+            promised,
             over_budget: self.over_budget,
             is_explained,
         }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use broker_core::config::{BrokerConfig, CleanupPolicy};
 use broker_core::protocol::{OffsetSpec, RecordBatch};
-use broker_core::sorted::{SortedMap, partition_point_near_end};
+use broker_core::sorted::{SortedMap, SortedSet, partition_point_near_end};
 use broker_core::trace::{TopicCreated, TopicDeleted};
 use broker_core::types::{
     BrokerEpoch, LeaderEpoch, NodeId, Offset, PartitionEpoch, Timestamp, TopicId, TopicName, TopicPartition,
@@ -473,6 +473,8 @@ pub(super) struct Model {
     places: SortedMap<TopicPartition, usize>,
     last: Option<(TopicPartition, usize)>,
     ids: SortedMap<TopicId, usize>,
+    /// The places of the partitions that each node has ever led.
+    pub ever_led: SortedMap<NodeId, SortedSet<usize>>,
     /// The newest registration of each broker.
     pub brokers: SortedMap<NodeId, Registration>,
     /// Brokers that were fenced or unfenced by metadata of which nobody has said yet that all of it is applied.
@@ -518,6 +520,7 @@ impl Model {
             places: SortedMap::new(),
             last: None,
             ids: SortedMap::new(),
+            ever_led: SortedMap::new(),
             brokers: SortedMap::new(),
             newly_changed: Vec::new(),
             offsets_topic: None,
@@ -674,16 +677,20 @@ impl<'a> Scene<'a> {
     }
 
     /// Adds a violation that no earlier event explains.
+    #[cold]
     pub fn finds(&mut self, check: Check, shape: &str, evidence: impl FnOnce() -> String) {
         self.violation(check, shape, &Notes::default(), evidence);
     }
 
     /// Adds that somebody has not kept to a setting.
+    #[cold]
     pub fn setting_not_kept(&mut self, setting: &str, evidence: impl FnOnce() -> String) {
         self.finds(Check::SettingNotKept, setting, || format!("{setting}: {}", evidence()));
     }
 
     /// Adds a finding. Its witness are the causes that the evidence names, and those of `notes` that bear on the check.
+    #[cold]
+    #[inline(never)]
     pub fn rule<E: Into<Evidence>>(
         &mut self,
         check: Check,
@@ -707,6 +714,7 @@ impl<'a> Scene<'a> {
     }
 
     /// Adds a violation, as [`Scene::rule`] does.
+    #[cold]
     pub fn violation<E: Into<Evidence>>(
         &mut self,
         check: Check,

@@ -25,11 +25,11 @@ const CALM: Duration = Duration::from_secs(10);
 impl Model {
     /// A node shows that it is awake: the partitions that it leads are looked at.
     pub fn look_at_leaders(&mut self, scene: &mut Scene<'_>) {
-        for partition in self
-            .partitions
-            .iter_mut()
-            .filter(|partition| partition.deleted.is_none())
-        {
+        for place in self.ever_led.get(&scene.node).into_iter().flatten() {
+            let partition = &mut self.partitions[*place];
+            if partition.deleted.is_some() {
+                continue;
+            }
             let of_node = partition
                 .replicas
                 .iter()

@@ -8,10 +8,11 @@ use broker_core::digest::digest_of;
 ///
 /// It knows them by 64-bit digests, so that a search looks at one cell and at no name. Among a million long names two have
 /// the same digest in one of thirty million trials.
-pub(super) struct Places<N> {
+#[derive(Default)]
+pub(super) struct Places {
     /// A power of two of them, at most half in use.
     cells: Vec<Cell>,
-    names: Vec<N>,
+    len: usize,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -21,47 +22,29 @@ struct Cell {
     number: u32,
 }
 
-impl<N> Default for Places<N> {
-    fn default() -> Places<N> {
-        Places {
-            cells: Vec::new(),
-            names: Vec::new(),
-        }
-    }
-}
-
-impl<N: Hash> Places<N> {
-    /// The name at a place.
-    ///
-    /// # Panics
-    /// When no name has it.
-    pub fn name(&self, place: usize) -> &N {
-        &self.names[place]
-    }
-
+impl Places {
     /// How many names there are.
     pub fn len(&self) -> usize {
-        self.names.len()
+        self.len
     }
 
     /// The place of `name`, which gets the next one if it has none.
-    pub fn place(&mut self, name: &N) -> usize
-    where
-        N: Clone,
-    {
-        if (self.names.len() + 1) * 2 > self.cells.len() {
+    #[inline]
+    pub fn place(&mut self, name: &impl Hash) -> usize {
+        if (self.len + 1) * 2 > self.cells.len() {
             self.grow();
         }
         let digest = digest_of(name);
         let cell = self.cell(digest);
         if self.cells[cell].number == 0 {
-            self.names.push(name.clone());
-            let number = u32::try_from(self.names.len()).expect("a trial has fewer than 2^32 names");
+            self.len += 1;
+            let number = u32::try_from(self.len).expect("a trial has fewer than 2^32 names");
             self.cells[cell] = Cell { digest, number };
         }
         self.cells[cell].number as usize - 1
     }
 
+    #[cold]
     fn grow(&mut self) {
         let size = (self.cells.len() * 2).max(1024);
         let before = core::mem::replace(&mut self.cells, vec![Cell::default(); size]);
@@ -96,7 +79,7 @@ mod tests {
                 let place = places.place(&name);
                 assert!(place <= count, "{name}");
                 count = count.max(place + 1);
-                assert_eq!((places.place(&name), places.name(place)), (place, &name));
+                assert_eq!(places.place(&name), place);
             }
         }
         assert!(count >= 10_000 && places.len() == count, "{count}");

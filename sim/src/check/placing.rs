@@ -22,7 +22,10 @@ impl Sends {
     /// Walks through all that is committed and gives each send its place: phantom, corruption, duplicate,
     /// nonmonotonic-send. Returns how many records are committed, probes apart.
     pub fn place(&mut self, model: &Model, end: &Quiescence<'_>, findings: &mut Findings) -> u64 {
+        let (keys, key_count) = self.keys.places();
         let mut walk = Walk {
+            keys,
+            key_count,
             by_key: self.nodes.iter().map(|node| end.contracts.partitioner(*node)).collect(),
             homes: vec![Vec::new(); self.topic_count()],
             latest: vec![vec![None; self.programs.len()]; model.partitions.len()],
@@ -74,6 +77,7 @@ impl Sends {
     }
 
     /// The record stands here, in the partition of this place.
+    #[inline]
     fn place_record(
         &mut self,
         walk: &mut Walk,
@@ -101,20 +105,15 @@ impl Sends {
             }
             return;
         }
-        if let (Some(key), Some(partitioner)) = (send.key, walk.by_key[send.program as usize]) {
+        if let Some(partitioner) = walk.by_key[send.program as usize].filter(|_| send.has_key) {
             let homes = &mut walk.homes[send.topic as usize];
-            homes.resize(self.keys.len(), Homes::default());
-            let homes = &mut homes[key as usize];
+            if homes.is_empty() {
+                homes.resize(walk.key_count, Homes::default());
+            }
+            let homes = &mut homes[walk.keys[sent] as usize];
             let own = homes[partitioner as usize].replace(place as u32);
             if own.is_none() && !send.is_probe && self.is_of_load(send) {
-                check_partition(
-                    self,
-                    send,
-                    (self.keys.name(key as usize), partitioner),
-                    model,
-                    finds,
-                    findings,
-                );
+                check_partition(self, send, (self.keys.get(sent), partitioner), model, finds, findings);
             }
             let is_elsewhere = |home: &u32| *home != place as u32 && model.partitions[*home as usize].deleted.is_none();
             let others = homes.iter().flatten().copied();
@@ -133,6 +132,7 @@ impl Sends {
     }
 
     /// duplicate: the send stands here and at `first`.
+    #[cold]
     fn judge_duplicate(&self, sent: usize, first: Offset, commit: &Commit, finds: &Found<'_>, findings: &mut Findings) {
         let send = &self.sends[sent];
         let partition = finds.partition;
@@ -163,6 +163,7 @@ impl Sends {
     }
 
     /// nonmonotonic-send: `sent` stands here, behind `later`.
+    #[cold]
     fn judge_order(&self, sent: usize, later: usize, commit: &Commit, finds: &Found<'_>, findings: &mut Findings) {
         let send = &self.sends[sent];
         let retry = self.retry(send, finds.partition.id, commit.at);
@@ -261,6 +262,10 @@ type Homes = [Option<u32>; 3];
 
 /// What is known on the way through all that is committed.
 struct Walk {
+    /// For each send the place of its key among all different ones.
+    keys: Vec<u32>,
+    /// How many different keys there are.
+    key_count: usize,
     /// How each program finds the partition of a key, if it leaves that to the key.
     by_key: Vec<Option<Partitioner>>,
     /// Per topic, for each key.
@@ -287,6 +292,7 @@ fn in_order_of_commits(model: &Model) -> impl Iterator<Item = (usize, usize)> {
 }
 
 /// key-moved: the key of `send` has records in partition `home` as well, of programs that find it as its own does or not.
+#[cold]
 fn judge_home(
     sends: &Sends,
     send: &Send,

@@ -8,11 +8,10 @@ use broker_core::protocol::{Acks, ErrorCode};
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::BatchSent;
 use broker_core::types::{NodeId, Offset, TopicName, TopicPartition};
-use bytes::Bytes;
 
 use super::nodes::{Named, Nodes};
-use super::places::Places;
 use super::send_counts::SendCounts;
+use super::sent_keys::SentKeys;
 use crate::history::{At, Entry, SendFailed, SendPromise, SendUnknown, SendsOk, SentRecord, Uid};
 use crate::scenario::{ProducerGroup, Scenario};
 use crate::words;
@@ -34,8 +33,8 @@ pub(super) struct Sends {
     /// What the newest producer of each node promises; a new one has a new node or a new run.
     promises: SortedMap<NodeId, SendPromise>,
     last_program: Option<((NodeId, u32), u32)>,
-    /// The keys of records, in the order of first use.
-    pub keys: Places<Bytes>,
+    /// Their keys.
+    pub keys: SentKeys,
     /// How the payloads of applications begin, where that is text.
     texts: SortedMap<Uid, Box<str>>,
     /// The scenario's topics, then others that something was sent to.
@@ -73,8 +72,8 @@ pub(super) struct Send {
     pub fingerprint: u32,
     /// Of the value behind its uid.
     pub payload: u32,
-    /// Its key, by its place in the order of first use.
-    pub key: Option<u32>,
+    /// Whether it has a key, which [`Sends::keys`] holds.
+    pub has_key: bool,
     /// It only shows that its sender reaches the partition.
     pub is_probe: bool,
     /// When it began.
@@ -129,7 +128,7 @@ impl Sends {
             nodes: Vec::new(),
             promises: SortedMap::new(),
             last_program: None,
-            keys: Places::default(),
+            keys: SentKeys::default(),
             texts: SortedMap::new(),
             topics: topics.collect(),
             healed: None,
@@ -164,7 +163,7 @@ impl Sends {
         self.by_uid[uid] = self.sends.len() as u32 + 1;
         let program = self.program(entry);
         let topic = topic_place(&mut self.topics, &record.topic) as u32;
-        let key = record.key.as_ref().map(|key| self.keys.place(key) as u32);
+        self.keys.push(record.key.as_deref().unwrap_or_default());
         if let Some(text) = record.value.as_deref().and_then(beginning) {
             self.texts.insert(record.uid, text);
         }
@@ -176,7 +175,7 @@ impl Sends {
             topic,
             fingerprint: record.fingerprint,
             payload: record.payload,
-            key,
+            has_key: record.key.is_some(),
             is_probe: record.is_probe,
             invoked: entry.at,
             outcome: Outcome::Pending,
@@ -278,10 +277,11 @@ impl Sends {
     }
 
     /// A send ended; `add` counts it for its client.
+    #[inline]
     fn end(&mut self, uid: Uid, outcome: Outcome, add: impl Fn(&mut SendCounts, u32)) {
         let Some(place) = self.place_of(uid) else { return };
         let send = &mut self.sends[place];
-        if send.outcome != Outcome::Pending {
+        if !matches!(send.outcome, Outcome::Pending) {
             return;
         }
         self.pending -= 1;
@@ -294,11 +294,20 @@ impl Sends {
                 add(since_heal, send.topic);
             }
         }
+        if is_healed {
+            self.ended_after_heal(place);
+        }
+    }
+
+    /// A send ended that began after the heal.
+    #[cold]
+    fn ended_after_heal(&mut self, place: usize) {
+        let send = &self.sends[place];
         let node = self.nodes[send.program as usize];
-        if is_healed && self.loads.contains_key(&node) {
+        if self.loads.contains_key(&node) {
             // Where a failed send went to is not known: each partition must be reached then.
             let at = (node, send.topic);
-            if let Outcome::Ok(ack, _) = outcome {
+            if let Outcome::Ok(ack, _) = send.outcome {
                 let reached = self.reached.entry(at).or_default();
                 reached.insert(self.acks[ack as usize].partition);
                 if reached.len() >= self.topics[send.topic as usize].partitions {
@@ -319,12 +328,6 @@ impl Sends {
     /// The send of this name.
     pub fn find(&self, uid: Uid) -> Option<&Send> {
         Some(&self.sends[self.place_of(uid)?])
-    }
-
-    /// The send of this name, and how many were before it.
-    pub fn numbered(&self, uid: Uid) -> Option<(&Send, usize)> {
-        let number = self.place_of(uid)?;
-        Some((&self.sends[number], number))
     }
 
     /// Every send to these topics, with the node that sent it.
@@ -356,7 +359,10 @@ impl Sends {
     /// The record of a send, for people: its uid, its key if it has one, how its payload begins if that is text.
     pub fn record(&self, send: &Send) -> String {
         let uid = send.uid.0;
-        let key = send.key.map(|place| self.keys.name(place as usize));
+        let key = self
+            .place_of(send.uid)
+            .filter(|_| send.has_key)
+            .map(|place| self.keys.get(place));
         let key = key.map(|key| format!("key {}", words::key(key)));
         let text = self.texts.get(&send.uid).map(|text| format!("payload {text:?}"));
         let more: Vec<String> = key.into_iter().chain(text).collect();

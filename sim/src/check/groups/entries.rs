@@ -54,12 +54,12 @@ impl Groups {
         if was_processed || !has(after) {
             return;
         }
-        if let Some((send, number)) = sends.numbered(root.uid) {
+        if let Some(number) = sends.place_of(root.uid) {
             let contract = self.contracts.of(scene.node);
             let root = (root, group.lanes.stint(root.place.0));
             group
                 .keys
-                .processed(scene, model, contract, &group.notes, (send, number), root);
+                .processed(scene, model, contract, &group.notes, (sends, number), root);
         }
     }
 

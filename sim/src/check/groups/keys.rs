@@ -1,13 +1,12 @@
 //! The order in which the records of each key are processed: retry-key-order.
 
-use std::collections::BTreeMap;
-
 use broker_core::types::{NodeId, Offset, TopicPartition};
 
 use super::hops::Root;
 use super::losses;
 use crate::check::model::{Model, Scene};
-use crate::check::sends::Send;
+use crate::check::places::Places;
+use crate::check::sends::Sends;
 use crate::check::witness::{Evidence, Notes};
 use crate::history::At;
 use crate::scenario::{CommitMode, WorkerGroup, WorkerProgram};
@@ -15,7 +14,10 @@ use crate::verdict::{Check, Ruling};
 
 /// The newest record of each key that a group has processed, by topic and key.
 #[derive(Default)]
-pub(super) struct Keys(BTreeMap<(u32, u32), Latest>);
+pub(super) struct Keys {
+    places: Places,
+    latest: Vec<Latest>,
+}
 
 struct Latest {
     place: (TopicPartition, Offset),
@@ -28,17 +30,20 @@ struct Latest {
 }
 
 impl Keys {
-    /// A record was processed for the first time. `send` is the first of its chain, and `number` counts all sends.
+    /// A record was processed for the first time. `number` is that of the first send of its chain.
     pub fn processed(
         &mut self,
         scene: &mut Scene<'_>,
         model: &Model,
         contract: Option<&WorkerGroup>,
         notes: &Notes,
-        (send, number): (&Send, usize),
+        (sends, number): (&Sends, usize),
         (root, stint): (Root, u32),
     ) {
-        let Some(key) = send.key else { return };
+        let send = &sends.sends[number];
+        if !send.has_key {
+            return;
+        }
         let latest = Latest {
             place: root.place,
             sent: (send.program, number),
@@ -46,8 +51,9 @@ impl Keys {
             stint,
             at: scene.at,
         };
-        let Some(before) = self.0.get_mut(&(send.topic, key)) else {
-            self.0.insert((send.topic, key), latest);
+        let place = self.places.place(&(send.topic, sends.keys.get(number)));
+        let Some(before) = self.latest.get_mut(place) else {
+            self.latest.push(latest);
             return;
         };
         let (same_partition, same_sender) = (before.place.0 == root.place.0, before.sent.0 == send.program);

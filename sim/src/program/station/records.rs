@@ -44,6 +44,7 @@ impl Station {
 }
 
 /// A record as the history has it when it is sent.
+#[inline(always)]
 pub(super) fn sent_record(record: ProducerRecord) -> SentRecord {
     let value = record.value.as_deref();
     let Digests { fingerprint, payload } = Digests::of(record.key.as_deref(), value, &record.headers);
