@@ -478,7 +478,7 @@ fn loads(scenario: &Scenario, names: &SortedMap<NodeId, String>) -> SortedMap<No
     let behind = |name: &str| {
         let group = name.split('/').next();
         let load = scenario.producers.iter().find(|producer| group == Some(&producer.name));
-        load.map(|load| load.behind)
+        load.map(ProducerGroup::behind)
             .or((name == "probe").then_some(Duration::ZERO))
     };
     names

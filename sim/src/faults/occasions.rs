@@ -5,6 +5,7 @@ use core::time::Duration;
 use super::{Fault, PlannedFault, Trigger};
 use crate::toml_file::keys::{Default, Key, Rule, Type, key};
 use crate::toml_file::reader::Table;
+use crate::toml_file::writer::{Written, duration, text};
 
 /// How often a fault comes, and what it waits for. By default it comes once, at its time.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -47,13 +48,15 @@ pub const KEYS: [Key; 5] = [
         Default::Words("once, or with `every` as often as there is time"),
         "how often it occurs; with `when` the second time is at twice the bound, and so on",
     ),
-    key("recoverable", Type::Boolean, Default::Value("false"), RECOVERABLE),
+    key(
+        "recoverable",
+        Type::Boolean,
+        Default::Value("false"),
+        "leave a fault out if it affects several nodes, while another one lasts, while a server is down, \
+         and while an ISR is not complete; `bit_rot` damages the disk of one broker only. Whatever was once in sync then always has \
+         an intact replica",
+    ),
 ];
-
-/// What `recoverable` means, for a fault and for those of the nemesis.
-pub const RECOVERABLE: &str = "leave a fault out if it affects several nodes, while another one lasts, while a server is down, \
-     and while an ISR is not complete; `bit_rot` damages the disk of one broker only. Whatever was once in sync then always has \
-     an intact replica";
 
 /// What they demand of each other.
 pub const RULE: Rule = Rule::Excludes("every", &["when", "delay"]);
@@ -86,6 +89,15 @@ impl Occasions {
             times: none_or(times)?,
             recoverable: recoverable?,
         })
+    }
+
+    /// Writes those that differ from their defaults.
+    pub(crate) fn write(&self, written: &mut Written) {
+        written.put_some("when", self.when.as_ref().map(|trigger| text(&trigger.to_string())));
+        written.put_some("delay", (!self.delay.is_zero()).then(|| duration(self.delay)));
+        written.put_some("every", self.every.map(duration));
+        written.put_some("times", self.times);
+        written.put_some("recoverable", self.recoverable.then_some(true));
     }
 }
 

@@ -95,7 +95,7 @@ pub(crate) fn cast(scenario: &Scenario, own: &[OwnProgram]) -> Cast {
         endpoints: Vec::new(),
     };
     for group in &scenario.producers {
-        let keys = Arc::new(KeySource::new(&group.keys, group.key_strategy));
+        let keys = Arc::new(KeySource::new(&group.keys.distribution, group.keys.strategy));
         let group = Arc::new(group.clone());
         for number in 1..=group.count {
             let role = Role::Load {

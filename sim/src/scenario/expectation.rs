@@ -1,28 +1,46 @@
-//! What must come out of the trials, as a scenario file says it: `expect`, `forbid`, `at_most`, `at_least`, `measures`.
+//! What must come out of the trials, as a scenario file says it: `expect`, `forbid`, `at_most`, `at_least`.
 
-use super::{Bounds, Expectation, Measure, measures};
+use std::collections::BTreeMap;
+
 use crate::nearest::nearest;
-use crate::toml_file::reader::{Named, Table, Value};
+use crate::toml_file::reader::{Named, Value};
+use crate::toml_file::writer::{inline, text, texts};
 use crate::verdict::Check;
 
-/// The keys of the top level that say it.
-pub(super) struct Wanted {
-    pub expect: Expectation,
-    pub forbid: Vec<String>,
-    pub at_most: Bounds,
-    pub at_least: Bounds,
-    pub measures: Vec<Measure>,
+/// What must come out of every trial of the scenario.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub enum Expectation {
+    /// No violation; anomalies that the contract allows are counted.
+    #[default]
+    Pass,
+    /// The named checks must each be found (as a violation or as allowed) in at least one of the scenario's trials,
+    /// and no other check may be violated in any.
+    Finds(Vec<String>),
 }
 
-/// Reads them. What they say must be possible together.
-pub(super) fn expectation(top: &Table<'_>) -> Wanted {
-    let expect = top.get("expect").map_or(Expectation::Pass, |value| expected(&value));
-    let forbid = forbidden(top.get("forbid").as_ref(), &expect);
-    let at_most = bounds(top.get("at_most").as_ref(), "reprocessed = 20", &forbid);
-    let at_least = bounds(top.get("at_least").as_ref(), "lost-write = 1", &forbid);
+/// Numbers of findings of one trial, by check: violations, and what the contract allows.
+pub type Bounds = BTreeMap<Check, u64>;
+
+impl Expectation {
+    /// As it stands behind `expect`.
+    pub(super) fn write(&self) -> String {
+        match self {
+            Expectation::Pass => text("pass"),
+            Expectation::Finds(names) => texts(names),
+        }
+    }
+}
+
+/// Reads `at_most`.
+pub(super) fn at_most(value: &Value<'_>, forbid: &[String]) -> Bounds {
+    counts(bounds(value, "reprocessed = 20", forbid))
+}
+
+/// Reads `at_least`, which must be possible together with `at_most`.
+pub(super) fn at_least(value: &Value<'_>, forbid: &[String], at_most: &Bounds) -> Bounds {
+    let at_least = bounds(value, "lost-write = 1", forbid);
     for (bound, check, least) in &at_least {
-        let most = at_most.iter().find(|(_, bounded, _)| bounded == check);
-        if let Some((_, _, most)) = most.filter(|(_, _, most)| least > most) {
+        if let Some(most) = at_most.get(check).filter(|most| least > most) {
             let message = format!(
                 "`{}` cannot be found at least {least} and at most {most} times",
                 bound.name
@@ -30,17 +48,20 @@ pub(super) fn expectation(top: &Table<'_>) -> Wanted {
             bound.problem(message, "lower `at_least`, or raise `at_most`");
         }
     }
-    let counts = |bounds: Vec<Bound<'_>>| bounds.into_iter().map(|(_, check, count)| (check, count)).collect();
-    Wanted {
-        expect,
-        forbid,
-        at_most: counts(at_most),
-        at_least: counts(at_least),
-        measures: measures::measures(top),
-    }
+    counts(at_least)
 }
 
-fn expected(value: &Value<'_>) -> Expectation {
+/// Writes either of them.
+pub(super) fn write_bounds(bounds: &Bounds) -> String {
+    inline(bounds.iter().map(|(check, count)| format!("{} = {count}", check.id())))
+}
+
+fn counts(bounds: Vec<Bound<'_>>) -> Bounds {
+    bounds.into_iter().map(|(_, check, count)| (check, count)).collect()
+}
+
+/// Reads `expect`.
+pub(super) fn expected(value: &Value<'_>) -> Expectation {
     if value.is_list() {
         let names = value.list().unwrap_or_default();
         if names.is_empty() {
@@ -64,9 +85,9 @@ fn expected(value: &Value<'_>) -> Expectation {
     }
 }
 
-/// What is expected cannot be forbidden as well.
-fn forbidden(value: Option<&Value<'_>>, expect: &Expectation) -> Vec<String> {
-    let values = value.and_then(Value::list).unwrap_or_default();
+/// Reads `forbid`. What is expected cannot be forbidden as well.
+pub(super) fn forbidden(value: &Value<'_>, expect: &Expectation) -> Vec<String> {
+    let values = value.list().unwrap_or_default();
     let mut names = Vec::new();
     for value in &values {
         let Some(name) = check(value) else { continue };
@@ -83,9 +104,8 @@ fn forbidden(value: Option<&Value<'_>>, expect: &Expectation) -> Vec<String> {
 type Bound<'a> = (Named<'a>, Check, u64);
 
 /// The counts of a table such as `{ reprocessed = 20 }`.
-fn bounds<'a>(value: Option<&Value<'a>>, example: &str, forbid: &[String]) -> Vec<Bound<'a>> {
-    let entries = value.and_then(|value| value.named(example)).unwrap_or_default();
-    let key = value.map_or_else(String::new, |value| value.name().to_owned());
+fn bounds<'a>(value: &Value<'a>, example: &str, forbid: &[String]) -> Vec<Bound<'a>> {
+    let entries = value.named(example).unwrap_or_default();
     let bound = |entry: Named<'a>| {
         let Some(check) = Check::from_name(entry.name) else {
             entry.problem(format!("unknown check `{}`", entry.name), check_hint(entry.name));
@@ -93,7 +113,7 @@ fn bounds<'a>(value: Option<&Value<'a>>, example: &str, forbid: &[String]) -> Ve
         };
         if entry.value.is_zero() {
             let message = format!("a bound of `{}` cannot be 0", entry.name);
-            let hint = match key.as_str() {
+            let hint = match value.name() {
                 "at_most" => format!("`forbid = [\"{}\"]` fails a trial that finds any", entry.name),
                 _ => "at least 1, or remove it".to_owned(),
             };

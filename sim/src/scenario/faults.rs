@@ -1,13 +1,14 @@
-//! Reads faults: when they begin, how long they last, and which of the registry they are.
+//! `[[faults]]`: when they begin, how long they last, and which of the registry they are.
 
 use core::time::Duration;
 
-use crate::faults::registry::{NAMES, REGISTRY};
+use crate::faults::registry::{FAULT, NAMES, REGISTRY};
 use crate::faults::{Occasions, PlannedFault};
 use crate::toml_file::reader::Table;
+use crate::toml_file::writer::{Written, duration};
 
 /// Reads one `[[faults]]`.
-pub fn fault(table: &Table<'_>) -> Option<PlannedFault> {
+pub fn read(table: &Table<'_>) -> Option<PlannedFault> {
     let at = match (table.get("at").or_else(|| table.get("every")), table.get("when")) {
         (Some(value), _) => value.duration(),
         (None, Some(_)) => Some(Duration::ZERO),
@@ -54,4 +55,15 @@ pub fn fault(table: &Table<'_>) -> Option<PlannedFault> {
         fault: fault?,
         occasions: occasions?,
     })
+}
+
+/// Writes one.
+pub fn write(planned: &PlannedFault) -> Written {
+    let mut written = Written::of(&FAULT);
+    written.put("at", duration(planned.at));
+    let length = planned.until.map(|until| until.saturating_sub(planned.at));
+    written.put_some("for", length.map(duration));
+    planned.occasions.write(&mut written);
+    written.put(planned.fault.entry().key.name, planned.fault.write());
+    written
 }

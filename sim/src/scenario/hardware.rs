@@ -1,44 +1,97 @@
-//! What the nodes run on: the costs of their hardware, and machines whose costs are known.
+//! `[cluster.hardware]` and `[cluster.network]`: what the nodes run on.
 
 use core::time::Duration;
 
-/// Costs of one node's hardware.
-///
-/// What is `None` or no time is left out of the simulation: without any of these a node works on one message after the
-/// other, its network card passes one after the other, and a write waits for the disk.
-#[derive(Clone, PartialEq, Debug)]
-pub struct Hardware {
-    /// CPU time of one request or response.
-    pub cpu_per_request: Duration,
-    /// CPU time of each byte in it, in nanoseconds.
-    pub cpu_per_byte_ns: f64,
-    /// How many messages a server works on at a time; of the requests of one connection it takes one after the other, as
-    /// Kafka's `SocketServer` does.
-    pub cores: Option<u32>,
-    /// Time that a load takes to hand a record to its producer.
-    pub cpu_per_sent_record: Duration,
-    /// Time that a plain consumer takes to get a record from its library.
-    pub cpu_per_read_record: Duration,
-    /// NIC bandwidth in bytes a second, each way.
-    pub nic_bytes_per_sec: u64,
-    /// Whether connections share the network cards, as TCP's streams do.
-    pub nic_is_shared: bool,
-    /// How many disks it has; each partition lies on one of them.
-    pub disks: u32,
-    /// Bandwidth of each disk in bytes a second.
-    pub disk_bytes_per_sec: u64,
-    /// How many bytes of files there is room for on all disks together; none if there is always more.
-    pub disk_size: Option<u64>,
-    /// What a GB of disk costs for a month, in any currency; `trial capacity` reckons with it.
-    pub disk_price: Option<f64>,
-    /// How many written bytes the page cache takes before writers wait for the disk.
-    pub dirty_limit: Option<u64>,
-    /// The time of one fsync besides the bytes it has to write; with `fsync_p99` its median.
-    pub fsync: Duration,
-    /// The time that one fsync of a hundred exceeds; the times are log-normally distributed.
-    pub fsync_p99: Option<Duration>,
-    /// The mean time between two moments at which a process is paused: garbage collection, a neighbour on the machine.
-    pub stall_every: Option<Duration>,
-    /// The median time for which it does; one of a hundred lasts ten times as long.
-    pub stall: Duration,
+use crate::toml_file::section::section;
+
+/// The machines whose costs are known, as a scenario file calls them.
+pub(super) const PROFILES: &[&str] = &["linkedin-2014", "i3en.2xlarge", "m5.xlarge", "laptop"];
+
+section! {
+    /// Costs of one node's hardware.
+    ///
+    /// What is `None` or no time is left out of the simulation: without any of these a node works on one message after the
+    /// other, its network card passes one after the other, and a write waits for the disk.
+    pub struct Hardware is HARDWARE {
+        name: "cluster.hardware",
+        meaning: "costs of one node's hardware",
+        rules: &[],
+        also: key("profile", Word(PROFILES), Words("none"), "the machine whose figures replace the defaults of omitted keys"),
+    }
+
+    cpu_per_request: Duration,
+        key("cpu_per_request", Duration, Value("\"20us\""), "CPU time of one request or response");
+    cpu_per_byte_ns: f64,
+        key("cpu_per_byte", Nanoseconds, Value("\"1ns\""),
+            "CPU time of each byte in it; may be a fraction of a nanosecond; codecs (`compression.type`) cost extra");
+    cores: Option<u32>,
+        key("cores", Whole(1, 1_024), Words("none: a node works on one message after the other"),
+            "how many messages a broker works on at a time: one per connection, limited by its threads \
+             (`num.network.threads`, `num.io.threads`); clients then pay no `cpu_per_byte`");
+    cpu_per_sent_record: Duration,
+        key("cpu_per_sent_record", Duration, Value("\"0s\""),
+            "time that a producer of the file takes to send one record; it sends no faster");
+    cpu_per_read_record: Duration,
+        key("cpu_per_read_record", Duration, Value("\"0s\""),
+            "time that a consumer of the file takes to read one record");
+    nic_bytes_per_sec: u64,
+        key("nic", Bandwidth, Value("\"125MB/s\""), "bandwidth of the network card, each way");
+    nic_is_shared: bool,
+        key("shared_nic", Boolean, Value("false"),
+            "connections share the network cards, as with TCP; else one message passes after the other");
+    disk_bytes_per_sec: u64,
+        key("disk", Bandwidth, Value("\"200MB/s\""), "bandwidth of a disk");
+    disks: u32,
+        key("disks", Whole(1, 64), Value("1"),
+            "how many disks a node has (`log.dirs`): a new partition goes to the one with the fewest");
+    dirty_limit: Option<u64>,
+        key("dirty_limit", Bytes(0, u64::MAX), Words("none: a write waits for the disk"),
+            "how much the page cache takes while the disk writes it, before writers wait (Linux `vm.dirty_ratio`); \
+             what was written is then read from memory, and fsyncs do not wait for each other");
+    disk_size: Option<u64>,
+        key("disk_size", Bytes(1, u64::MAX), Words("no limit"),
+            "total disk capacity: a broker that fills it halts, and starts again with more room when all faults are \
+             over");
+    disk_price: Option<f64>,
+        key("disk_price", Number(0.0, f64::MAX), Words("none"),
+            "what a GB of disk costs for a month, in any currency: `trial capacity` says what the records of a \
+             design cost");
+    fsync: Duration,
+        key("fsync", Duration, Value("\"2ms\""),
+            "time of one fsync besides the bytes that it writes; with `fsync_p99` its median");
+    /// The times are log-normally distributed.
+    fsync_p99: Option<Duration>,
+        key("fsync_p99", PositiveDuration, Words("none: every fsync takes the same time"),
+            "99th percentile of fsync time");
+    stall_every: Option<Duration>,
+        key("stall_every", PositiveDuration, Words("never"),
+            "mean time between two stalls of a process, as by garbage collection or a neighbour on the machine");
+    stall: Duration,
+        key("stall", PositiveDuration, Value("\"10ms\""),
+            "median time of a stall; one in a hundred lasts ten times as long");
+}
+
+impl Default for Hardware {
+    /// A small server with one flash disk and a 1 Gbit/s network card.
+    fn default() -> Hardware {
+        HARDWARE.defaults(Hardware::read)
+    }
+}
+
+section! {
+    /// The network between nodes.
+    pub struct Network is NETWORK { name: "cluster.network", meaning: "the network between nodes", rules: &[] }
+
+    latency_min: Duration,
+        key("latency_min", Duration, Value("\"200us\""), "the shortest one-way latency");
+    latency_mean: Duration,
+        key("latency_mean", Duration, Value("\"500us\""),
+            "the mean one-way latency; the excess is exponentially distributed");
+}
+
+impl Default for Network {
+    /// One data centre.
+    fn default() -> Network {
+        NETWORK.defaults(Network::read)
+    }
 }

@@ -228,7 +228,8 @@ impl<'a> Lint<'a> {
                 let message = format!("the producers end with the scenario, before {}", show_duration(stop));
                 self.add(&format!("{path}.stop"), message, "remove `stop`, or raise `duration`");
             }
-            if let Keys::Hot { count: 1, .. } | Keys::Uniform { count: 1 } | Keys::Zipf { count: 1, .. } = group.keys
+            if let Keys::Hot { count: 1, .. } | Keys::Uniform { count: 1 } | Keys::Zipf { count: 1, .. } =
+                group.keys.distribution
                 && !group.config.partitioner_ignore_keys
             {
                 self.add(

@@ -4,8 +4,66 @@ use core::fmt::{self, Write as _};
 use core::time::Duration;
 
 use crate::nearest::nearest;
+use crate::toml_file::keys::{Default, Rule, Section, Type, key};
 use crate::toml_file::reader::{Table, Value};
+use crate::toml_file::writer::Written;
 use crate::units::show_duration;
+
+/// `[[measures]]`
+pub const MEASURE: Section = Section {
+    name: "measures",
+    meaning: "metrics that must stay within bounds: `measures = [{ that = \"lag(billing)\", below = 100, from = \
+        \"50s\" }]`",
+    rules: &[
+        Rule::AtLeastOne(&["below", "above"]),
+        Rule::Excludes("at", &["from", "until"]),
+    ],
+    keys: &[
+        key(
+            "that",
+            Type::Measured,
+            Default::Required,
+            "what is measured, and in parentheses of which group, programs, topic or broker: `lag(billing)`; empty ones mean all: `failed()`",
+        ),
+        key(
+            "below",
+            Type::Either(&[Type::Number(0.0, f64::MAX), Type::PositiveDuration]),
+            Default::Words("none: no upper bound"),
+            "the figure must be less than this; a time for latencies and the like",
+        ),
+        key(
+            "above",
+            Type::Either(&[Type::Number(0.0, f64::MAX), Type::PositiveDuration]),
+            Default::Words("none: no lower bound"),
+            "the figure must be more than this; a time for latencies and the like",
+        ),
+        key(
+            "from",
+            Type::Duration,
+            Default::Value("\"0s\""),
+            "from when on, in simulated time; at most `duration`",
+        ),
+        key(
+            "until",
+            Type::Duration,
+            Default::Words("`duration`; for counts and times the end of the trial"),
+            "until when",
+        ),
+        key(
+            "at",
+            Type::Duration,
+            Default::Words("none"),
+            "at this moment alone, in place of `from` and `until`",
+        ),
+        key(
+            "aggregate",
+            Type::Word(&AGGREGATES),
+            Default::Words("none: each value must keep within the bounds"),
+            "how the values in that time are aggregated (one every 0.5 s, or in trials of more than 200 s a 400th of \
+             them); `that = \"lag(billing).max\"` says the same",
+        ),
+    ],
+};
 
 /// A figure and its bounds.
 #[derive(Clone, PartialEq, Debug)]
@@ -366,7 +424,7 @@ impl fmt::Display for Measure {
 }
 
 /// Reads an entry of `measures`.
-pub(super) fn measure(table: &Table<'_>) -> Option<Measure> {
+pub(super) fn read(table: &Table<'_>) -> Option<Measure> {
     let that = table.required("that").and_then(|value| quantity(&value));
     let get = |name: &str| table.get(name);
     let is_time = that
@@ -496,7 +554,7 @@ pub(super) fn that_pattern() -> String {
 }
 
 /// The tables of a scenario file for these measures, each key with its value as text.
-pub(super) fn write(measure: &Measure) -> Vec<(&'static str, String)> {
+pub(super) fn write(measure: &Measure) -> Written {
     let text = |text: &str| format!("\"{text}\"");
     let time = |name, time: Duration| (name, text(&show_duration(time)));
     let number = |name, bound: Option<f64>| {
@@ -517,15 +575,7 @@ pub(super) fn write(measure: &Measure) -> Vec<(&'static str, String)> {
     }
     let aggregate = measure.aggregate.map(|aggregate| ("aggregate", text(aggregate.name())));
     keys.extend(aggregate);
-    keys
-}
-
-/// Reads `measures`.
-pub(super) fn measures(top: &Table<'_>) -> Vec<Measure> {
-    let tables = top.get("measures").map(|value| value.tables());
-    tables
-        .into_iter()
-        .flatten()
-        .filter_map(|table| measure(&table))
-        .collect()
+    let mut written = Written::of(&MEASURE);
+    keys.into_iter().for_each(|(name, value)| written.put(name, value));
+    written
 }

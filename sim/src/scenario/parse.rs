@@ -10,7 +10,8 @@ use super::reading::{Case, read_case};
 use crate::toml_file::error::{Problem, ScenarioError};
 use crate::toml_file::sources::Sources;
 
-pub use super::reading::{Parsed, quirk_hint, quirk_set};
+pub use super::quirks::{quirk_hint, quirk_set};
+pub use super::reading::Parsed;
 
 /// How many seeds are tried when a file is read, so that what is wrong for some of them is found then.
 const TRIED: u64 = 40;

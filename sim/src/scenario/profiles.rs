@@ -5,7 +5,7 @@
 
 use core::time::Duration;
 
-use super::{Hardware, Network};
+use super::hardware::{Hardware, Network, PROFILES};
 
 /// A machine, and the network between machines of its kind.
 #[derive(Clone, PartialEq, Debug, Default)]
@@ -18,7 +18,7 @@ pub struct Profile {
 
 impl Profile {
     /// What they are called in a scenario file.
-    pub const NAMES: &[&str] = &["linkedin-2014", "i3en.2xlarge", "m5.xlarge", "laptop"];
+    pub const NAMES: &[&str] = PROFILES;
 
     /// The profile of this name.
     #[must_use]

@@ -2,8 +2,65 @@
 
 use core::time::Duration;
 
-use crate::toml_file::reader::{Table, Value};
-use crate::units::show_duration;
+use crate::toml_file::keys::{Default::*, Form, Rule, Section, Type, key};
+use crate::toml_file::reader::{self, Table};
+use crate::toml_file::writer::{Written, duration, list, text};
+
+const BACK: Form = Form {
+    words: "`back 100`",
+    pattern: r"^back \+?[0-9]+$",
+};
+
+const PARTITION: Form = Form {
+    words: "partition such as `orders/0`",
+    pattern: r"^.+/\+?[0-9]+$",
+};
+
+/// A step of `schedule = […]` of consumers
+pub const SCHEDULE: Section = Section {
+    name: "consumers.schedule",
+    meaning: "something that consumers do at a time: exactly one of `seek`, `pause`, `resume`",
+    rules: &[
+        Rule::ExactlyOne(&["seek", "pause", "resume"]),
+        Rule::Excludes("partition", &["pause", "resume"]),
+    ],
+    keys: &[
+        key(
+            "at",
+            Type::Duration,
+            Required,
+            "when; after the records in progress at that time",
+        ),
+        key(
+            "seek",
+            Type::Either(&[
+                Type::Word(&["beginning", "end"]),
+                Type::Form(&BACK),
+                Type::Whole(0, u32::MAX as u64),
+            ]),
+            Words("none"),
+            "where positions move to: `beginning`, `end`, an offset, or a number of records back: `back 100`",
+        ),
+        key(
+            "partition",
+            Type::Form(&PARTITION),
+            Words("all that a consumer reads"),
+            "of which partition: `orders/0`",
+        ),
+        key(
+            "pause",
+            Type::Either(&[Type::Word(&["all"]), Type::Form(&PARTITION)]),
+            Words("none"),
+            "what is not fetched any more: `orders/0`, or `all`",
+        ),
+        key(
+            "resume",
+            Type::Either(&[Type::Word(&["all"]), Type::Form(&PARTITION)]),
+            Words("none"),
+            "what is fetched again: `orders/0`, or `all`",
+        ),
+    ],
+};
 
 /// Something that consumers do at a time.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -43,10 +100,8 @@ pub enum SeekTarget {
 const TARGETS: &str = "write `\"beginning\"`, `\"end\"`, `\"back 100\"`, or an offset: `500`";
 
 /// Reads `schedule` of the consumers of `topic`.
-pub(super) fn schedule(table: &Table<'_>, topic: &str) -> Vec<ScheduledStep> {
-    let steps = table.get("schedule").map(|value| value.tables());
-    let steps = steps.into_iter().flatten();
-    let mut steps: Vec<ScheduledStep> = steps.filter_map(|table| step(&table, topic)).collect();
+pub(super) fn read(value: &reader::Value<'_>, topic: &str) -> Vec<ScheduledStep> {
+    let mut steps: Vec<ScheduledStep> = value.tables().iter().filter_map(|table| step(table, topic)).collect();
     steps.sort_by_key(|step| step.at);
     steps
 }
@@ -97,7 +152,7 @@ fn step(table: &Table<'_>, topic: &str) -> Option<ScheduledStep> {
     })
 }
 
-fn seek_target(value: &Value<'_>) -> Option<SeekTarget> {
+fn seek_target(value: &reader::Value<'_>) -> Option<SeekTarget> {
     if !value.is_text() {
         return value.count().map(SeekTarget::Offset);
     }
@@ -114,7 +169,7 @@ fn seek_target(value: &Value<'_>) -> Option<SeekTarget> {
     }
 }
 
-fn partition_of(value: &Value<'_>, topic: &str) -> Option<u32> {
+fn partition_of(value: &reader::Value<'_>, topic: &str) -> Option<u32> {
     let text = value.text()?;
     let index = text
         .rsplit_once('/')
@@ -129,23 +184,30 @@ fn partition_of(value: &Value<'_>, topic: &str) -> Option<u32> {
     index
 }
 
-/// A step as it stands in a file.
-pub(super) fn write(step: &ScheduledStep, topic: &str) -> String {
-    let at = show_duration(step.at);
-    let partition = step.partition.map(|index| format!("{topic}/{index}"));
-    let which = partition.as_deref().unwrap_or("all");
-    let target = match step.step {
-        ConsumerStep::Pause => return format!("{{ at = \"{at}\", pause = \"{which}\" }}"),
-        ConsumerStep::Resume => return format!("{{ at = \"{at}\", resume = \"{which}\" }}"),
-        ConsumerStep::Seek(SeekTarget::Beginning) => "\"beginning\"".to_owned(),
-        ConsumerStep::Seek(SeekTarget::End) => "\"end\"".to_owned(),
-        ConsumerStep::Seek(SeekTarget::Offset(offset)) => offset.to_string(),
-        ConsumerStep::Seek(SeekTarget::Back(count)) => format!("\"back {count}\""),
-    };
-    match partition {
-        Some(name) => format!("{{ at = \"{at}\", seek = {target}, partition = \"{name}\" }}"),
-        None => format!("{{ at = \"{at}\", seek = {target} }}"),
+/// A schedule as it stands in a file.
+pub(super) fn write(steps: &[ScheduledStep], topic: &str) -> String {
+    list(steps.iter().map(|step| write_step(step, topic).inline()))
+}
+
+fn write_step(step: &ScheduledStep, topic: &str) -> Written {
+    let partition = step.partition.map(|index| text(&format!("{topic}/{index}")));
+    let mut written = Written::of(&SCHEDULE);
+    written.put("at", duration(step.at));
+    match step.step {
+        ConsumerStep::Pause => written.put("pause", partition.unwrap_or_else(|| text("all"))),
+        ConsumerStep::Resume => written.put("resume", partition.unwrap_or_else(|| text("all"))),
+        ConsumerStep::Seek(target) => {
+            let target = match target {
+                SeekTarget::Beginning => text("beginning"),
+                SeekTarget::End => text("end"),
+                SeekTarget::Offset(offset) => offset.to_string(),
+                SeekTarget::Back(count) => text(&format!("back {count}")),
+            };
+            written.put("seek", target);
+            written.put_some("partition", partition);
+        }
     }
+    written
 }
 
 /// The first pause that nothing ends: its partition is never read to the end.

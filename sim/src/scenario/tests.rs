@@ -673,7 +673,7 @@ proptest! {
         scenario.faults = nemesis::plan(&scenario, seed);
         scenario.teaches = teaches;
         scenario.producers[0].rate = rate;
-        scenario.producers[1].keys = Keys::Hot { count: 3, share };
+        scenario.producers[1].keys = Keys::Hot { count: 3, share }.into();
         scenario.producers[1].start = Duration::from_nanos(start);
         scenario.cluster.hardware.cpu_per_byte_ns = cpu;
         scenario.nemesis = None;

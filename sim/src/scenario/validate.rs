@@ -183,14 +183,14 @@ impl Judge<'_> {
             let compacted = topics
                 .clone()
                 .find(|topic| topic.config.cleanup_policy.compacts() && group.topics.contains(&topic.name));
-            if let Some(topic) = compacted.filter(|_| group.keys == Keys::None) {
+            if let Some(topic) = compacted.filter(|_| group.keys.distribution == Keys::None) {
                 self.add(
                     &format!("{path}.keys"),
                     format!("`{}` is compacted, and takes no record without a key", topic.name),
                     "give the records keys: `keys = { distribution = \"uniform\", count = 1000 }`",
                 );
             }
-            if group.tombstones > 0.0 && group.keys == Keys::None {
+            if group.tombstones > 0.0 && group.keys.distribution == Keys::None {
                 self.add(
                     &format!("{path}.tombstones"),
                     "tombstones without keys delete nothing",

@@ -1,48 +1,157 @@
-//! Reads workers and services, and what producers do about keys and lag.
+//! `[[workers]]`: application programs in a consumer group.
+
+use core::time::Duration;
 
 use broker_core::config::{ConsumerConfig, ProducerConfig};
 use broker_core::topic_pattern::TopicPattern;
 
-use super::{Backpressure, CommitMode, KeyStrategy, Service, Topic, WorkerGroup, WorkerProgram};
+use super::clients::{CLIENTS_NAME, PRODUCER_SETTINGS};
+use super::topic::Topic;
+use super::worker_program::{CommitMode, WorkerProgram};
+use crate::toml_file::kafka_keys::Kind;
+use crate::toml_file::keys::{Rule, Settings, belongs};
 use crate::toml_file::reader::{Table, Value};
-use crate::toml_file::settings::{self, consumer_defaults};
+use crate::toml_file::section::{plain, section, settings, together};
+use crate::toml_file::settings::consumer_defaults;
+use crate::toml_file::writer::texts;
 
-/// Reads one `[[workers]]` of a scenario with these topics.
-pub fn worker(table: &Table<'_>, existing: &[Topic]) -> Option<WorkerGroup> {
-    let text = |name: &str| table.get(name).and_then(|value| value.text()).map(str::to_owned);
-    let duration = |name: &str| table.or_default(name, |value| value.duration());
-    let chance = |name: &str| table.read(name, |value| value.number());
-    let name = table.required("name").and_then(|value| value.text());
-    let pattern = table.get("pattern");
-    let topics = match &pattern {
-        Some(pattern) => matching(table, pattern, existing),
-        None => table
-            .required("topics")
-            .and_then(|value| value.list())
-            .map(|list| list.iter().filter_map(Value::text).map(str::to_owned).collect()),
-    };
-    let program = program(table);
-    let commit = commit(table);
-    let (failure, poison) = (chance("failure"), chance("poison"));
-    let group = WorkerGroup {
-        count: table.or_default("count", |value| value.count()),
-        group: text("group").or(name.map(str::to_owned)).unwrap_or_default(),
-        topics: topics?,
-        pattern: text("pattern"),
-        program: program?,
-        commit: commit?,
-        processing: duration("processing"),
-        failure: failure?,
-        poison: poison?,
-        service: text("service"),
-        start: duration("start"),
-        stagger: duration("stagger"),
-        stop: table.get("stop").and_then(|value| value.duration()),
-        consumer: consumer(table),
-        producer: producer(table),
-        name: name?.to_owned(),
-    };
-    Some(group)
+/// The settings of the consumers of workers.
+const WORKER_CONSUMER_SETTINGS: Settings = Settings {
+    kind: Kind::Consumer,
+    derived: &[
+        ("group.id", "name the group with `group`"),
+        (
+            "enable.auto.commit",
+            "say `commit = \"auto\"`, or another way to commit",
+        ),
+    ],
+};
+
+section! {
+    /// Equal application programs that share the partitions of some topics as one consumer group.
+    pub struct WorkerGroup(existing: &[Topic]) is WORKER {
+        name: "workers",
+        meaning: "a group of identical application programs that share the partitions of some topics",
+        rules: &[
+            Rule::ExactlyOne(&["topics", "pattern"]),
+            belongs("attempts", "program", &["retry-topic", "blocking-retry"], &[]),
+            belongs("backoff", "program", &["retry-topic", "blocking-retry"], &[]),
+            belongs(
+                "dead_letter_topic",
+                "program",
+                &["retry-topic", "blocking-retry"],
+                &["retry-topic"],
+            ),
+            belongs("retry_topic", "program", &["retry-topic"], &["retry-topic"]),
+            belongs("copy_first", "program", &["retry-topic"], &[]),
+            belongs("batch_size", "program", &["batch"], &[]),
+            belongs("output_topic", "program", &["aggregator"], &["aggregator"]),
+            belongs("tasks", "commit", &["async-pool"], &[]),
+        ],
+    }
+
+    name: String,
+        key("name", Form(&CLIENTS_NAME), Required, "their name; the programs are `<name>/1`, `<name>/2`, …");
+    count: u32,
+        key("count", Whole(1, 1_000), Value("1"), "how many");
+    group: String => plain().or(name.clone()),
+        key("group", String, Words("their name"), "the consumer group");
+    pattern: Option<String>,
+        key("pattern", String, Words("none: it or `topics` must be given"),
+            "a regular expression (RE2) over whole names of topics that they subscribe to, instead of `topics`: \
+             `orders-.*`");
+    /// With a pattern these are the scenario's topics that match it.
+    topics: Vec<String> => together(
+        |table| read_topics(table, existing),
+        |topics, written| written.put_some("topics", pattern.is_none().then(|| texts(topics))),
+    ),
+        key("topics", NonEmpty(&String), Words("none: it or `pattern` must be given"),
+            "what they subscribe to; a retry topic is added automatically");
+    program: WorkerProgram => together(WorkerProgram::read, WorkerProgram::write),
+        key("program", Word(&["plain", "retry-topic", "blocking-retry", "batch", "aggregator"]), Value("\"plain\""),
+            "what they do with a record: `plain`, `retry-topic`, `blocking-retry`, `batch` or `aggregator`"),
+        key("attempts", Whole(0, 1_000), Value("5"),
+            "of the retry programs: how many attempts at a record altogether; 0 lets `blocking-retry` try for ever"),
+        key("backoff", Duration, Value("\"1s\""),
+            "of the retry programs: how long after a failure the next attempt may begin"),
+        key("retry_topic", String, Words("none: `retry-topic` needs it"),
+            "of `retry-topic`: where failed records wait"),
+        key("dead_letter_topic", String, Words("none: `retry-topic` needs it"),
+            "of the retry programs: where records go after their last attempt; `blocking-retry` can do without and \
+             skips them"),
+        key("copy_first", Boolean, Value("true"),
+            "of `retry-topic`: the copy is acknowledged before the position is committed, not after"),
+        key("batch_size", Whole(1, 1_000_000), Value("100"), "of `batch`: the most records of a batch"),
+        key("output_topic", String, Words("none: `aggregator` needs it"), "of `aggregator`: where the counts go");
+    commit: CommitMode => together(CommitMode::read, CommitMode::write),
+        key("commit", Word(&["before", "after", "async", "auto", "async-pool", "none"]), Value("\"after\""),
+            "when a position is committed: `before` the work, `after` it, `async` (after it, without waiting for the \
+             answer), `auto` (by the consumer), `async-pool` (on a timer, with tasks at work) or `none`"),
+        key("tasks", Whole(1, 10_000), Value("8"), "of `async-pool`: how many records are processed at once");
+    processing: Duration,
+        key("processing", Duration, Value("\"0ms\""), "how long a program works on each record");
+    failure: f64,
+        key("failure", Probability, Value("0.0"), "probability that an attempt fails; the next may succeed");
+    poison: f64,
+        key("poison", Probability, Value("0.0"), "probability that a record fails every attempt");
+    service: Option<String>,
+        key("service", String, Words("none"), "the service that is called for each record");
+    start: Duration,
+        key("start", Duration, Value("\"0s\""), "when they begin");
+    stagger: Duration,
+        key("stagger", Duration, Value("\"0s\""), "the time between the starts of two of them");
+    stop: Option<Duration>,
+        key("stop", Duration, Words("never"), "when they leave their group and end");
+    /// [`WorkerGroup::consumer_of`] adds to them.
+    consumer: ConsumerConfig => settings(consumer_defaults()),
+        key("consumer", Settings(&WORKER_CONSUMER_SETTINGS), Value("{ \"auto.offset.reset\" = \"earliest\" }"),
+            "settings of their consumers; each static member has its number appended to `group.instance.id`");
+    producer: ProducerConfig => settings(ProducerConfig::default()),
+        key("producer", Settings(&PRODUCER_SETTINGS), Value("{}"), "settings of their producers");
+}
+
+impl WorkerGroup {
+    /// The settings of the consumer of program `number`, from 1: with the group, an instance id of its own if they are
+    /// static members, and auto-commit if that is how they commit.
+    #[must_use]
+    pub fn consumer_of(&self, number: u32) -> ConsumerConfig {
+        let instance = self.consumer.group_instance_id.as_ref();
+        ConsumerConfig {
+            group_id: Some(self.group.clone()),
+            group_instance_id: instance.map(|instance| format!("{instance}-{number}")),
+            enable_auto_commit: self.commit == CommitMode::Auto,
+            ..self.consumer.clone()
+        }
+    }
+
+    /// The topics that they subscribe to: theirs, and a retry topic.
+    pub fn subscription(&self) -> impl Iterator<Item = &str> {
+        let retry = match &self.program {
+            WorkerProgram::RetryTopic { retry_topic, .. } => Some(retry_topic),
+            _ => None,
+        };
+        self.topics.iter().chain(retry).map(String::as_str)
+    }
+
+    /// The topics that they send to.
+    pub fn outputs(&self) -> impl Iterator<Item = &str> {
+        self.program.output_topics().into_iter()
+    }
+
+    /// When program `number`, from 1, begins.
+    #[must_use]
+    pub fn start_of(&self, number: u32) -> Duration {
+        self.start + self.stagger * (number - 1)
+    }
+}
+
+/// `topics`, or those that `pattern` matches.
+fn read_topics(table: &Table<'_>, existing: &[Topic]) -> Option<Vec<String>> {
+    if let Some(pattern) = table.get("pattern") {
+        return matching(table, &pattern, existing);
+    }
+    let listed = table.required("topics")?.list()?;
+    Some(listed.iter().filter_map(Value::text).map(str::to_owned).collect())
 }
 
 /// The topics that a pattern matches.
@@ -65,114 +174,4 @@ fn matching(table: &Table<'_>, pattern: &Value<'_>, existing: &[Topic]) -> Optio
             None
         }
     }
-}
-
-fn program(table: &Table<'_>) -> Option<WorkerProgram> {
-    let name = table.read("program", |value| value.word())?;
-    table.refuse_keys_of_others("program", name);
-    let text = |name: &str| table.required(name).and_then(|value| value.text()).map(str::to_owned);
-    let backoff = || table.or_default("backoff", |value| value.duration());
-    let attempts = |least| table.read("attempts", |value| value.count_from(least));
-    let program = match name {
-        "plain" => WorkerProgram::Plain,
-        "retry-topic" => {
-            let (retry, dead) = (text("retry_topic"), text("dead_letter_topic"));
-            WorkerProgram::RetryTopic {
-                attempts: attempts(1)?,
-                backoff: backoff(),
-                retry_topic: retry?,
-                dead_letter_topic: dead?,
-                copy_first: table.read("copy_first", |value| value.boolean())?,
-            }
-        }
-        "blocking-retry" => WorkerProgram::BlockingRetry {
-            attempts: attempts(0)?,
-            backoff: backoff(),
-            dead_letter_topic: match table.get("dead_letter_topic") {
-                Some(value) => Some(value.text()?.to_owned()),
-                None => None,
-            },
-        },
-        "batch" => WorkerProgram::Batch {
-            size: table.read("batch_size", |value| value.count())?,
-        },
-        _ => WorkerProgram::Aggregator {
-            output_topic: text("output_topic")?,
-        },
-    };
-    Some(program)
-}
-
-fn commit(table: &Table<'_>) -> Option<CommitMode> {
-    let name = table.read("commit", |value| value.word())?;
-    table.refuse_keys_of_others("commit", name);
-    let mode = match name {
-        "before" => CommitMode::Before,
-        "after" => CommitMode::After,
-        "async" => CommitMode::Async,
-        "auto" => CommitMode::Auto,
-        "async-pool" => CommitMode::AsyncPool {
-            tasks: table.read("tasks", |value| value.count())?,
-        },
-        _ => CommitMode::None,
-    };
-    Some(mode)
-}
-
-fn consumer(table: &Table<'_>) -> ConsumerConfig {
-    let default = consumer_defaults();
-    let given = table
-        .get("consumer")
-        .and_then(|value| value.settings(ConsumerConfig::KEYS, &default));
-    given.map_or(default, |(config, _)| config)
-}
-
-fn producer(table: &Table<'_>) -> ProducerConfig {
-    let given = table
-        .get("producer")
-        .and_then(|value| value.settings(ProducerConfig::KEYS, &ProducerConfig::default()));
-    let Some((mut config, given)) = given else {
-        return ProducerConfig::default();
-    };
-    settings::complete_producer(&mut config, &given);
-    config
-}
-
-/// Reads one `[[services]]`.
-pub fn service(table: &Table<'_>) -> Option<Service> {
-    let chance = |name: &str| table.read(name, |value| value.number());
-    let name = table.required("name").and_then(|value| value.text());
-    let (failure, ambiguous) = (chance("failure"), chance("ambiguous"));
-    let latency = table.or_default("latency", |value| value.duration());
-    Some(Service {
-        name: name?.to_owned(),
-        latency,
-        failure: failure?,
-        ambiguous: ambiguous?,
-    })
-}
-
-/// Reads what a producer makes of its keys from the table of its `keys`.
-pub fn key_strategy(table: &Table<'_>) -> KeyStrategy {
-    let (salted, compound) = (table.get("salted"), table.get("compound"));
-    if let (Some(_), Some(compound)) = (&salted, &compound) {
-        compound.problem("keys are `salted` or `compound`, not both", "remove one");
-    }
-    let count = |value: &Value<'_>| value.count();
-    match (salted.as_ref().and_then(count), compound.as_ref().and_then(count)) {
-        (Some(salts), _) => KeyStrategy::Salted(salts),
-        (None, Some(values)) => KeyStrategy::Compound(values),
-        (None, None) => KeyStrategy::Plain,
-    }
-}
-
-/// Reads `backpressure` of a producer.
-pub fn backpressure(value: &Value<'_>) -> Option<Backpressure> {
-    let table = value.table()?;
-    let group = table.required("group").and_then(|value| value.text());
-    let lag = table.required("lag").and_then(|value| value.count());
-    Some(Backpressure {
-        group: group?.to_owned(),
-        lag: lag?,
-    })
 }

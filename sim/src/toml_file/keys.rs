@@ -49,6 +49,12 @@ impl Section {
     pub fn key(&self, name: &str) -> Option<&'static Key> {
         self.keys.iter().find(|key| key.name == name)
     }
+
+    /// The same for a name that the code has given, which would be unknown to `explain` if it were not listed.
+    pub(super) fn listed(&self, name: &str) -> &'static Key {
+        let unlisted = || panic!("`{name}` is not listed in section `{}`", self.name);
+        self.key(name).unwrap_or_else(unlisted)
+    }
 }
 
 /// A key, for tables of them.
@@ -174,6 +180,22 @@ pub enum Rule {
         /// The words with which it must be given.
         required_by: &'static [&'static str],
     },
+}
+
+/// [`Rule::Belongs`], for tables of rules.
+#[must_use]
+pub const fn belongs(
+    key: &'static str,
+    to: &'static str,
+    words: &'static [&'static str],
+    required_by: &'static [&'static str],
+) -> Rule {
+    Rule::Belongs {
+        key,
+        to,
+        words,
+        required_by,
+    }
 }
 
 impl Rule {

@@ -1,5 +1,6 @@
-//! TOML files by tables of keys: [`keys`] says which keys there are and what they take, [`reader`] reads values with their
-//! places, [`sources`] and [`overlay`] put a file and those that it includes together, [`error`] shows what is wrong with them, [`writer`] writes them.
+//! TOML files by tables of keys: [`keys`] says which keys there are and what they take, and [`section`] binds them to the
+//! fields of a struct. [`reader`] reads values with their places, [`sources`] and [`overlay`] put a file and those that it
+//! includes together, [`error`] shows what is wrong with them, and [`writer`] writes them.
 
 pub mod draws;
 pub mod error;
@@ -8,6 +9,7 @@ pub mod kafka_keys;
 pub mod keys;
 pub mod overlay;
 pub mod reader;
+pub mod section;
 pub mod settings;
 pub mod sources;
 pub mod writer;

@@ -116,16 +116,18 @@ impl<'a> Table<'a> {
         }
     }
 
+    /// The key of this name.
+    pub(super) fn key(&self, name: &str) -> &'static Key {
+        self.section.listed(name)
+    }
+
     /// The value of `name`, if the file gives one.
     ///
     /// # Panics
     /// When the section does not list `name`: then `explain` would not know it either.
     #[must_use]
     pub fn get(&self, name: &str) -> Option<Value<'a>> {
-        let takes = match self.section.key(name) {
-            Some(key) => key.takes,
-            None => panic!("`{name}` is not listed in section `{}`", self.section.name),
-        };
+        let takes = self.key(name).takes;
         let (key, value) = self.entries.get_key_value(name)?;
         let path = join(&self.path, name);
         self.notes.marks.borrow_mut().insert(path.clone(), value.span());
@@ -228,6 +230,11 @@ impl<'a> Table<'a> {
 }
 
 impl Section {
+    /// Reads a table that gives no key.
+    pub fn defaults<T>(&'static self, read: impl FnOnce(&Table<'_>) -> T) -> T {
+        read(&Table::top(&Notes::default(), &DeTable::new(), self))
+    }
+
     /// Reads the default of the key `name` as if a file gave it.
     ///
     /// # Panics

@@ -3,6 +3,8 @@
 use broker_core::config::{
     AcksSetting, AutoOffsetReset, BrokerConfig, ConsumerConfig, ProducerConfig, Setting, SettingType, TopicConfig,
 };
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use toml::Value;
 
 use super::kafka_keys::{Kind, unmodelled};
@@ -204,18 +206,46 @@ pub fn consumer_defaults() -> ConsumerConfig {
     }
 }
 
-/// Settles what the file left open, as Kafka's `ProducerConfig.postProcessParsedConfig` does: a producer that asks for
-/// less than `acks=all`, for no retries, or for more than five requests in flight is not idempotent unless it says so
-/// (and then it is refused), and a `delivery.timeout.ms` that nobody set is raised to `linger.ms + request.timeout.ms`.
-pub fn complete_producer(config: &mut ProducerConfig, given: &[String]) {
-    let is_given = |key: &str| given.iter().any(|name| name == key);
-    if !is_given("enable.idempotence") && idempotence_conflict(config).is_some() {
-        config.enable_idempotence = false;
+/// The settings of a node, a topic or a client.
+pub trait KafkaSettings: Clone + Serialize + DeserializeOwned {
+    /// Every key that a file may set.
+    const KEYS: &'static [&'static str];
+
+    /// With what Kafka derives from the settings that are `given`.
+    #[must_use]
+    fn completed(self, _given: &[String]) -> Self {
+        self
     }
-    if !is_given("delivery.timeout.ms") {
-        config.delivery_timeout_ms = config
-            .delivery_timeout_ms
-            .max(config.linger_ms.saturating_add(config.request_timeout_ms));
+}
+
+impl KafkaSettings for BrokerConfig {
+    const KEYS: &'static [&'static str] = BrokerConfig::KEYS;
+}
+
+impl KafkaSettings for TopicConfig {
+    const KEYS: &'static [&'static str] = TopicConfig::KEYS;
+}
+
+impl KafkaSettings for ConsumerConfig {
+    const KEYS: &'static [&'static str] = ConsumerConfig::KEYS;
+}
+
+impl KafkaSettings for ProducerConfig {
+    const KEYS: &'static [&'static str] = ProducerConfig::KEYS;
+
+    /// As Kafka's `ProducerConfig.postProcessParsedConfig` does: a producer that asks for less than `acks=all`, for no
+    /// retries, or for more than five requests in flight is not idempotent unless it says so (and then it is refused), and a
+    /// `delivery.timeout.ms` that nobody set is raised to `linger.ms + request.timeout.ms`.
+    fn completed(mut self, given: &[String]) -> ProducerConfig {
+        let is_given = |key: &str| given.iter().any(|name| name == key);
+        if !is_given("enable.idempotence") && idempotence_conflict(&self).is_some() {
+            self.enable_idempotence = false;
+        }
+        if !is_given("delivery.timeout.ms") {
+            let least = self.linger_ms.saturating_add(self.request_timeout_ms);
+            self.delivery_timeout_ms = self.delivery_timeout_ms.max(least);
+        }
+        self
     }
 }
 

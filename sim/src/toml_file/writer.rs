@@ -1,8 +1,78 @@
-//! Writes values as they stand in a TOML file.
+//! Writes values and tables as they stand in a TOML file.
 
+use core::fmt::{self, Display};
 use core::time::Duration;
 
+use super::keys::{Key, Section};
 use crate::units::{show_duration, show_signed_duration};
+
+/// A table that is being written. `Display` gives the lines of a file: its values, then each table in it under a header.
+pub struct Written {
+    section: &'static Section,
+    values: Vec<String>,
+    /// Each with whether it is an item of a list.
+    tables: Vec<(Written, bool)>,
+}
+
+impl Written {
+    /// An empty table of this section.
+    #[must_use]
+    pub fn of(section: &'static Section) -> Written {
+        Written {
+            section,
+            values: Vec::new(),
+            tables: Vec::new(),
+        }
+    }
+
+    /// The key of this name.
+    pub(super) fn key(&self, name: &str) -> &'static Key {
+        self.section.listed(name)
+    }
+
+    /// Adds a value.
+    ///
+    /// # Panics
+    /// When the section does not list `name`.
+    pub fn put(&mut self, name: &str, value: impl Display) {
+        self.values.push(format!("{} = {value}", self.key(name).name));
+    }
+
+    /// Adds a value, if there is one.
+    pub fn put_some(&mut self, name: &str, value: Option<impl Display>) {
+        if let Some(value) = value {
+            self.put(name, value);
+        }
+    }
+
+    /// Adds a table.
+    pub fn table(&mut self, table: Written) {
+        self.tables.push((table, false));
+    }
+
+    /// Adds a table to a list of them.
+    pub fn item(&mut self, table: Written) {
+        self.tables.push((table, true));
+    }
+
+    /// Its values as one: `{ a = 1, b = 2 }`.
+    #[must_use]
+    pub fn inline(&self) -> String {
+        inline(self.values.iter().cloned())
+    }
+}
+
+impl Display for Written {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for value in &self.values {
+            writeln!(f, "{value}")?;
+        }
+        self.tables.iter().try_for_each(|(table, is_item)| match is_item {
+            true => write!(f, "\n[[{}]]\n{table}", table.section.name),
+            false => write!(f, "\n[{}]\n{table}", table.section.name),
+        })
+    }
+}
 
 /// A string.
 #[must_use]
@@ -32,4 +102,31 @@ pub fn float(number: f64) -> String {
 #[must_use]
 pub fn list(items: impl Iterator<Item = String>) -> String {
     format!("[{}]", items.collect::<Vec<_>>().join(", "))
+}
+
+/// A list of strings.
+#[must_use]
+pub fn texts(texts: &[String]) -> String {
+    list(texts.iter().map(|one| text(one)))
+}
+
+/// A table of entries such as `a = 1`.
+#[must_use]
+pub fn inline(entries: impl Iterator<Item = String>) -> String {
+    match &entries.collect::<Vec<_>>()[..] {
+        [] => "{}".to_owned(),
+        entries => format!("{{ {} }}", entries.join(", ")),
+    }
+}
+
+/// A table of those of Kafka's settings that differ from `base`.
+///
+/// # Panics
+/// When they are not numbers, texts and truth values.
+#[must_use]
+pub fn differences<T: serde::Serialize>(settings: &T, base: &T) -> String {
+    let table = |settings| toml::Table::try_from(settings).expect("settings are numbers, texts and truth values");
+    let (settings, base) = (table(settings), table(base));
+    let different = settings.iter().filter(|(key, value)| base.get(*key) != Some(*value));
+    inline(different.map(|(key, value)| format!("\"{key}\" = {value}")))
 }

@@ -369,12 +369,13 @@ pub fn scenario(contract: Contract) -> Scenario {
             topics: vec!["orders".to_owned()],
             headers: 0,
             // The records of stories are of 1970.
-            behind: Duration::from_secs(2_000_000_000),
+            timestamps: Some(crate::scenario::Timestamps {
+                behind: Duration::from_secs(2_000_000_000),
+            }),
             tombstones: 0.0,
             rate: 1.0,
             record_size: 9,
-            keys: Keys::None,
-            key_strategy: crate::scenario::KeyStrategy::Plain,
+            keys: Keys::None.into(),
             backpressure: None,
             start: Duration::ZERO,
             stop: None,

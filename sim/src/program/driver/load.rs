@@ -219,7 +219,7 @@ impl RecordShape {
             });
             headers.extend(named);
         }
-        let behind = group.behind.as_millis() as u64;
+        let behind = group.behind().as_millis() as u64;
         let timestamp = (behind > 0).then(|| {
             let now = station.local_time(client).wall.0;
             Timestamp(now - random.within(0..=behind) as i64)

@@ -1,6 +1,7 @@
 //! What producers give their records, and what plain consumers do by the clock.
 
 use super::*;
+use crate::toml_file::writer::list;
 
 const PRODUCER: &str = "[[producers]]\nname = \"p\"\nrate = 1\n";
 const CONSUMER: &str = "[[consumers]]\nname = \"c\"\ntopic = \"orders\"\n";
@@ -14,7 +15,7 @@ fn records_have_headers_event_times_tombstones_and_several_topics() {
     let group = &read(&text).producers[0];
     assert_eq!(group.topics, ["orders", "audit"]);
     assert_eq!(
-        (group.headers, group.behind, group.tombstones),
+        (group.headers, group.behind(), group.tombstones),
         (2, Duration::from_secs(30), 0.05)
     );
 }
@@ -28,20 +29,20 @@ fn consumers_follow_a_schedule() {
     );
     let scenario = read(&text);
     let steps = &scenario.consumers[0].schedule;
-    let written: Vec<String> = steps
-        .iter()
-        .map(|step| crate::scenario::schedule::write(step, "orders"))
-        .collect();
     assert_eq!(
-        written,
-        [
-            "{ at = \"20s\", seek = \"beginning\" }",
-            "{ at = \"30s\", pause = \"orders/0\" }",
-            "{ at = \"35s\", seek = \"back 100\", partition = \"orders/0\" }",
-            "{ at = \"36s\", seek = 7 }",
-            "{ at = \"37s\", seek = \"end\" }",
-            "{ at = \"40s\", resume = \"all\" }",
-        ]
+        crate::scenario::schedule::write(steps, "orders"),
+        list(
+            [
+                "{ at = \"20s\", seek = \"beginning\" }",
+                "{ at = \"30s\", pause = \"orders/0\" }",
+                "{ at = \"35s\", seek = \"back 100\", partition = \"orders/0\" }",
+                "{ at = \"36s\", seek = 7 }",
+                "{ at = \"37s\", seek = \"end\" }",
+                "{ at = \"40s\", resume = \"all\" }",
+            ]
+            .map(str::to_owned)
+            .into_iter()
+        )
     );
     assert_eq!(read(&to_toml(&scenario)).consumers, scenario.consumers);
 }

@@ -17,6 +17,12 @@ impl<'a> Value<'a> {
         self.notes.problem(Problem::new(self.span.clone(), message).hint(hint));
     }
 
+    /// What its key takes.
+    #[must_use]
+    pub fn takes(&self) -> Type {
+        self.takes
+    }
+
     /// The last part of the path: the key.
     #[must_use]
     pub fn name(&self) -> &str {

@@ -1,0 +1,43 @@
+//! `[[consumers]]`: plain readers.
+
+use core::time::Duration;
+
+use broker_core::config::ConsumerConfig;
+
+use super::clients::CLIENTS_NAME;
+use super::schedule::{self, SCHEDULE, ScheduledStep};
+use crate::toml_file::kafka_keys::Kind;
+use crate::toml_file::keys::Settings;
+use crate::toml_file::section::{section, settings, value};
+use crate::toml_file::settings::consumer_defaults;
+
+/// The settings of plain consumers.
+const CONSUMER_SETTINGS: Settings = Settings {
+    kind: Kind::Consumer,
+    derived: &[],
+};
+
+section! {
+    /// Equal consumers, each with assigned partitions.
+    pub struct ConsumerGroup is CONSUMER { name: "consumers", meaning: "a group of identical consumers", rules: &[] }
+
+    name: String,
+        key("name", Form(&CLIENTS_NAME), Required, "their name; the programs are `<name>/1`, `<name>/2`, …");
+    count: u32,
+        key("count", Whole(1, 10_000), Value("1"), "how many; partitions are assigned round-robin");
+    topic: String,
+        key("topic", String, Required, "what they read");
+    processing: Duration,
+        key("processing", Duration, Value("\"0ms\""), "how long a program works on each record");
+    start: Duration,
+        key("start", Duration, Value("\"0s\""), "when they begin");
+    /// They are in the order of their times.
+    schedule: Vec<ScheduledStep> => value(
+        |value| Some(schedule::read(value, &topic)),
+        |steps| Some(schedule::write(steps, &topic)),
+    ),
+        key("schedule", Tables(&SCHEDULE), Value("[]"), "scheduled seeks, pauses and resumes");
+    config: ConsumerConfig => settings(consumer_defaults()),
+        key("config", Settings(&CONSUMER_SETTINGS), Value("{ \"auto.offset.reset\" = \"earliest\" }"),
+            "their settings");
+}

@@ -1,0 +1,23 @@
+//! `[limits]`: where a trial is cut off.
+
+use core::time::Duration;
+
+use crate::toml_file::section::{plain, section};
+
+section! {
+    /// Where a trial is cut off: beyond any of these it is inconclusive. By default they are generous, but a stalled run ends.
+    pub struct Limits(planned: Duration) is LIMITS {
+        name: "limits",
+        meaning: "where a trial is cut off and called inconclusive",
+        rules: &[],
+    }
+
+    events: u64,
+        key("events", Whole(1, u64::MAX), Value("50_000_000"), "delivered events");
+    records: u64,
+        key("records", Whole(1, u64::MAX), Value("5_000_000"), "records sent");
+    sim_time: Duration => plain().or(planned.saturating_mul(2)),
+        key("sim_time", PositiveDuration, Words("twice duration and settle together"), "simulated time altogether");
+    memory: u64,
+        key("memory", Bytes(1, u64::MAX), Value("\"1GiB\""), "bytes of logs and history");
+}

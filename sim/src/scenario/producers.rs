@@ -1,0 +1,128 @@
+//! `[[producers]]`: a load.
+
+use core::time::Duration;
+
+use broker_core::config::ProducerConfig;
+
+use super::clients::{CLIENTS_NAME, PRODUCER_SETTINGS};
+use super::record_keys::{KEYS, Keys, RecordKeys};
+use super::topic::Topic;
+use crate::toml_file::keys::Rule;
+use crate::toml_file::reader::Table;
+use crate::toml_file::section::{optional, section, settings, together, value};
+use crate::toml_file::writer::{Written, text, texts};
+
+section! {
+    /// Equal producers.
+    pub struct ProducerGroup(all: &[Topic]) is PRODUCER {
+        name: "producers",
+        meaning: "a group of identical producers",
+        rules: &[Rule::ExactlyOne(&["topic", "topics"])],
+    }
+
+    name: String,
+        key("name", Form(&CLIENTS_NAME), Required, "their name; the programs are `<name>/1`, `<name>/2`, …");
+    count: u32,
+        key("count", Whole(1, 10_000), Value("1"), "how many");
+    topics: Vec<String> => together(read_topics, |topics: &Vec<_>, written| write_topics(topics, written)),
+        key("topic", String, Words("none: it or `topics` must be given"), "where they send to"),
+        key("topics", NonEmpty(&String), Words("`topic` alone"),
+            "several topics to send to in turn, instead of `topic`");
+    rate: f64,
+        key("rate", Number(0.0, 1e9), Required, "records per second, per producer");
+    record_size: u32,
+        key("record_size", Bytes(8, 100 << 20), Value("100"), "bytes of a record's value, at least 8");
+    keys: RecordKeys => value(RecordKeys::read_value, |keys| Some(keys.write_value())).or(default_keys(&topics, all)),
+        key("keys", Either(&[Word(&["none"]), Table(&KEYS)]), Value("\"none\""),
+            "how keys are drawn; a compacted topic needs them, and defaults to 1,000 uniform ones");
+    headers: u32,
+        key("headers", Whole(0, 100), Value("0"),
+            "how many headers each record has: `header-1`, `header-2`, …, with the record's number as their value");
+    timestamps: Option<Timestamps> => optional(Timestamps::read, Timestamps::write),
+        key("timestamps", Table(&TIMESTAMPS), Words("the time of the send"), "what the records' timestamps are");
+    tombstones: f64,
+        key("tombstones", Probability, Value("0"), "the share of records without a value, 0 to 1; they need keys");
+    backpressure: Option<Backpressure> => optional(Backpressure::read, Backpressure::write),
+        key("backpressure", Table(&BACKPRESSURE), Words("none: they never look at their readers"),
+            "sends less while the readers are behind");
+    start: Duration,
+        key("start", Duration, Value("\"0s\""), "when they begin");
+    stop: Option<Duration>,
+        key("stop", Duration, Words("the end of the scenario's duration"), "when they stop");
+    config: ProducerConfig => settings(ProducerConfig::default()),
+        key("config", Settings(&PRODUCER_SETTINGS), Value("{}"), "their settings");
+}
+
+impl ProducerGroup {
+    /// How long before its send the timestamp of a record may be.
+    #[must_use]
+    pub fn behind(&self) -> Duration {
+        self.timestamps
+            .as_ref()
+            .map_or(Duration::ZERO, |timestamps| timestamps.behind)
+    }
+}
+
+section! {
+    /// Records that have the times of their events.
+    pub struct Timestamps is TIMESTAMPS {
+        name: "producers.timestamps",
+        meaning: "what the records' timestamps are",
+        rules: &[],
+    }
+
+    behind: Duration,
+        key("behind", PositiveDuration, Required, "event times: drawn uniformly, up to this long before the send");
+}
+
+section! {
+    /// A producer that looks at the lag of its readers and sends less while they are behind.
+    pub struct Backpressure is BACKPRESSURE {
+        name: "producers.backpressure",
+        meaning: "sends less while the readers are behind",
+        rules: &[],
+    }
+
+    group: String,
+        key("group", String, Required, "the consumer group whose committed positions count");
+    lag: u64,
+        key("lag", Whole(1, u64::MAX), Required,
+            "the lag allowed per partition; at n times this lag the rate drops to 1/n");
+}
+
+/// A compacted topic takes no record without a key.
+fn default_keys(topics: &[String], all: &[Topic]) -> RecordKeys {
+    let mut written = all.iter().filter(|topic| topics.contains(&topic.name));
+    match written.any(|topic| topic.config.cleanup_policy.compacts()) {
+        true => Keys::Uniform { count: 1_000 }.into(),
+        false => Keys::None.into(),
+    }
+}
+
+/// `topic`, or `topics`.
+fn read_topics(table: &Table<'_>) -> Option<Vec<String>> {
+    let Some(several) = table.get("topics") else {
+        let topic = table.required("topic")?.text()?;
+        return Some(vec![topic.to_owned()]);
+    };
+    if table.get("topic").is_some() {
+        several.problem(
+            "`topic` and `topics` exclude each other",
+            "name all of them in `topics`",
+        );
+        return None;
+    }
+    let listed = several.list()?;
+    if listed.is_empty() {
+        several.problem("`topics` names no topic", "write at least one: `topics = [\"orders\"]`");
+        return None;
+    }
+    listed.iter().map(|value| Some(value.text()?.to_owned())).collect()
+}
+
+fn write_topics(topics: &[String], written: &mut Written) {
+    match topics {
+        [topic] => written.put("topic", text(topic)),
+        topics => written.put("topics", texts(topics)),
+    }
+}

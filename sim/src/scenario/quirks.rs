@@ -1,0 +1,40 @@
+//! `quirks`: planted defects, by name.
+
+use broker_core::config::Quirks;
+
+use crate::nearest::nearest;
+use crate::toml_file::reader::Value;
+
+/// Reads the list.
+pub(super) fn read(value: &Value<'_>) -> Option<Vec<String>> {
+    Some(value.list()?.iter().filter_map(quirk).collect())
+}
+
+/// The core's switches for these quirks; unknown names were refused before.
+#[must_use]
+pub fn quirk_set(names: &[String]) -> Quirks {
+    let mut set = Quirks::default();
+    for name in names {
+        // An unknown name is a problem of its own that was kept where it stands.
+        let _ = set.enable(name);
+    }
+    set
+}
+
+fn quirk(value: &Value<'_>) -> Option<String> {
+    let name = value.text()?;
+    if let Err(error) = Quirks::default().enable(name) {
+        value.problem(error.to_string(), quirk_hint(name));
+        return None;
+    }
+    Some(name.to_owned())
+}
+
+/// The hint for an unknown quirk.
+#[must_use]
+pub fn quirk_hint(name: &str) -> String {
+    match nearest(name, Quirks::ALL.iter().map(|(name, _)| *name)) {
+        Some(near) => format!("did you mean `{near}`?"),
+        None => "`trial list` lists the quirks".to_owned(),
+    }
+}

@@ -1,0 +1,157 @@
+//! `keys` of producers: which keys their records have.
+
+use crate::toml_file::keys::{Rule, belongs};
+use crate::toml_file::reader::{Table, Value};
+use crate::toml_file::section::{section, together};
+use crate::toml_file::writer::{Written, float, text};
+
+section! {
+    /// The keys of records.
+    #[derive(Default)]
+    pub struct RecordKeys is KEYS {
+        name: "producers.keys",
+        meaning: "how keys are drawn",
+        rules: &[
+            belongs("exponent", "distribution", &["zipf"], &[]),
+            belongs("share", "distribution", &["hot"], &[]),
+            Rule::Excludes("salted", &["compound"]),
+        ],
+    }
+
+    distribution: Keys => together(Keys::read, Keys::write),
+        key("distribution", Word(&["uniform", "zipf", "hot"]), Required, "`uniform`, `zipf` or `hot`"),
+        key("count", Whole(1, 10_000_000), Required, "how many keys there are"),
+        key("exponent", Number(0.0, 100.0), Value("1.0"), "of `zipf`: key number k has weight 1/k^exponent"),
+        key("share", Probability, Value("0.5"), "of `hot`: the share of all records that the one hot key gets, 0 to 1");
+    strategy: KeyStrategy => together(KeyStrategy::read, KeyStrategy::write),
+        key("salted", Whole(1, 1_000_000), Words("none: the key as it is"),
+            "adds a random number below this to each key, so that a hot key spreads and loses its order"),
+        key("compound", Whole(1, 1_000_000), Words("none: the key as it is"),
+            "adds a second field with this many values to each key, so that a hot key spreads and each pair keeps \
+             its order");
+}
+
+impl RecordKeys {
+    /// Reads `"none"`, or a table.
+    pub(super) fn read_value(value: &Value<'_>) -> Option<RecordKeys> {
+        if value.is_table() {
+            return Some(RecordKeys::read(&value.table()?));
+        }
+        let word = value.text()?;
+        if word != "none" {
+            value.problem(
+                format!("`keys` cannot be `{word}`"),
+                "write `\"none\"` or `{ distribution = \"zipf\", count = 1000, exponent = 1.0 }`",
+            );
+        }
+        Some(RecordKeys::default())
+    }
+
+    /// Writes the same.
+    pub(super) fn write_value(&self) -> String {
+        match self.distribution {
+            Keys::None => text("none"),
+            _ => self.write().inline(),
+        }
+    }
+}
+
+impl From<Keys> for RecordKeys {
+    fn from(distribution: Keys) -> RecordKeys {
+        let strategy = KeyStrategy::Plain;
+        RecordKeys { distribution, strategy }
+    }
+}
+
+/// How keys are drawn.
+#[derive(Clone, PartialEq, Debug, Default)]
+pub enum Keys {
+    /// No keys: the sticky partitioner.
+    #[default]
+    None,
+    /// Each of `count` keys equally often.
+    Uniform {
+        /// How many keys.
+        count: u64,
+    },
+    /// Key number k with weight 1/k^exponent.
+    Zipf {
+        /// How many keys.
+        count: u64,
+        /// The exponent.
+        exponent: f64,
+    },
+    /// One key with a share of all records, the rest even.
+    Hot {
+        /// How many keys.
+        count: u64,
+        /// The share of the hot one, 0 to 1.
+        share: f64,
+    },
+}
+
+impl Keys {
+    fn read(table: &Table<'_>) -> Option<Keys> {
+        let count = table.required("count").and_then(|value| value.count());
+        let distribution = table.required("distribution")?.word()?;
+        table.refuse_keys_of_others("distribution", distribution);
+        let number = |name: &str| table.read(name, |value| value.number());
+        Some(match distribution {
+            "uniform" => Keys::Uniform { count: count? },
+            "zipf" => Keys::Zipf {
+                count: count?,
+                exponent: number("exponent")?,
+            },
+            _ => Keys::Hot {
+                count: count?,
+                share: number("share")?,
+            },
+        })
+    }
+
+    fn write(&self, written: &mut Written) {
+        let (distribution, count, more) = match *self {
+            Keys::None => return,
+            Keys::Uniform { count } => ("uniform", count, None),
+            Keys::Zipf { count, exponent } => ("zipf", count, Some(("exponent", exponent))),
+            Keys::Hot { count, share } => ("hot", count, Some(("share", share))),
+        };
+        written.put("distribution", text(distribution));
+        written.put("count", count);
+        if let Some((name, number)) = more {
+            written.put(name, float(number));
+        }
+    }
+}
+
+/// What a producer makes of a drawn key: how it spreads, or does not spread, what belongs together.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum KeyStrategy {
+    /// The key as it is: all records of a key go to one partition, in order.
+    #[default]
+    Plain,
+    /// The key and a random number below this: a hot key spreads, and loses its order.
+    Salted(u32),
+    /// The key and a second field of the record that has so many values: a hot key spreads, and each pair keeps its
+    /// order.
+    Compound(u32),
+}
+
+impl KeyStrategy {
+    fn read(table: &Table<'_>) -> Option<KeyStrategy> {
+        let (salted, compound) = (table.get("salted"), table.get("compound"));
+        if let (Some(_), Some(compound)) = (&salted, &compound) {
+            compound.problem("keys are `salted` or `compound`, not both", "remove one");
+        }
+        let [salts, values] = [salted, compound].map(|value| value?.count());
+        salts.map(KeyStrategy::Salted).or(values.map(KeyStrategy::Compound))
+    }
+
+    fn write(&self, written: &mut Written) {
+        match self {
+            KeyStrategy::Plain => {}
+            KeyStrategy::Salted(salts) => written.put("salted", salts),
+            KeyStrategy::Compound(values) => written.put("compound", values),
+        }
+    }
+}

@@ -1,0 +1,43 @@
+//! `seeds`: those of a plain `trial run`.
+
+use core::ops::Range;
+
+use crate::toml_file::keys::Form;
+use crate::toml_file::reader::Value;
+use crate::toml_file::writer::text;
+
+/// What a range of them looks like.
+pub(super) const SEEDS: Form = Form {
+    words: "first seed and one past the last: `0..3`",
+    pattern: r"^\s*\+?[0-9]+\s*\.\.\s*\+?[0-9]+\s*$",
+};
+
+/// Reads a range.
+pub(super) fn read(value: &Value<'_>) -> Option<Range<u64>> {
+    let text = value.text_such_as("first and one past the last seed, in quotes: `\"0..3\"`")?;
+    let parsed = text
+        .split_once("..")
+        .and_then(|(from, to)| Some(from.trim().parse().ok()?..to.trim().parse().ok()?));
+    match parsed {
+        Some(range) if !Range::is_empty(&range) => Some(range),
+        Some(_) => {
+            value.problem(
+                format!("`seeds` names no seed: {text}"),
+                "the range ends before its second number: `\"0..3\"` is 0, 1, 2",
+            );
+            None
+        }
+        None => {
+            value.problem(
+                format!("`seeds` cannot be `{text}`"),
+                "write first and one past the last seed: `\"0..3\"`",
+            );
+            None
+        }
+    }
+}
+
+/// Writes it.
+pub(super) fn write(seeds: &Range<u64>) -> String {
+    text(&format!("{}..{}", seeds.start, seeds.end))
+}

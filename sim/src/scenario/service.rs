@@ -1,0 +1,23 @@
+//! `[[services]]`: what workers call besides the cluster.
+
+use core::time::Duration;
+
+use crate::toml_file::section::section;
+
+section! {
+    /// Something outside the cluster that programs call: an object store, a web site.
+    pub struct Service is SERVICE {
+        name: "services",
+        meaning: "something outside the cluster that workers call for each record",
+        rules: &[],
+    }
+
+    name: String,
+        key("name", String, Required, "its name");
+    latency: Duration,
+        key("latency", Duration, Value("\"10ms\""), "how long a call takes on average, exponentially distributed");
+    failure: f64,
+        key("failure", Probability, Value("0.0"), "probability that a call fails");
+    ambiguous: f64,
+        key("ambiguous", Probability, Value("0.0"), "probability that a failed call still took effect");
+}

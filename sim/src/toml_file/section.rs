@@ -1,0 +1,363 @@
+//! A table of a file and the struct that it stands for, declared together: each key is written down once.
+//!
+//! [`section!`] makes the struct, its [`Section`](super::keys::Section) (for `explain` and the JSON Schema), its reader and its
+//! writer. A field is read and written as its Rust type and its key's [`Type`] say ([`Field`]), unless it names another
+//! [`Binding`].
+
+use core::time::Duration;
+
+use super::keys::{self, Key, Type};
+use super::reader::{Table, Value};
+use super::settings::KafkaSettings;
+use super::writer::{self, Written};
+
+/// Declares a section and its struct.
+///
+/// ```text
+/// section! {
+///     /// A topic.
+///     pub struct Topic(cluster: &Cluster) is TOPIC { name: "topics", meaning: "a topic", rules: &[] }
+///
+///     partitions: u32,
+///         key("partitions", Whole(1, 10_000), Value("1"), "how many partitions");
+///     replication_factor: u16 => plain().or(cluster.brokers.min(3) as u16),
+///         key("replication_factor", Whole(1, 1_000), Words("3, or all brokers"), "how many replicas of each");
+/// }
+/// ```
+///
+/// A field has any number of keys, whose meanings are its documentation. Its binding, behind `=>`, may use the fields before
+/// it and the arguments behind the struct's name, which `read` and `write` take. `also` lists keys that others read.
+macro_rules! section {
+    (
+        $(#[$doc:meta])*
+        pub struct $struct:ident $(($($argument:ident: $of:ty),+))? is $section:ident {
+            name: $name:literal, meaning: $meaning:literal, rules: $rules:expr $(, also: $also:expr)? $(,)?
+        }
+        $(
+            $(#[$field_doc:meta])*
+            $field:ident: $type:ty $(=> $binding:expr)?
+            $(, key($key:literal, $takes:expr, $default:expr, $key_meaning:literal $(,)?))*;
+        )+
+    ) => {
+        $(#[$doc])*
+        #[derive(Clone, PartialEq, Debug)]
+        pub struct $struct {$(
+            $(#[doc = concat!("`", $key, "`: ", $key_meaning, ".\n")])*
+            $(#[$field_doc])*
+            pub $field: $type,
+        )+}
+
+        #[doc = concat!("The keys of [`", stringify!($struct), "`].")]
+        pub const $section: $crate::toml_file::keys::Section = {
+            use $crate::toml_file::keys::{Default::*, Section, Type::*, key};
+            Section {
+                name: $name,
+                meaning: $meaning,
+                rules: $rules,
+                keys: &[$($also,)? $($(key($key, $takes, $default, $key_meaning),)*)+],
+            }
+        };
+
+        impl $struct {
+            /// After a mistake, which the table keeps, a default stands in.
+            pub(crate) fn read(table: &$crate::toml_file::reader::Table<'_> $($(, $argument: $of)+)?) -> $struct {
+                $(let $field: $type = section!(@binding $($binding)?).read(table, &[$($key),*]);)+
+                $struct { $($field),+ }
+            }
+
+            pub(crate) fn write(&self $($(, $argument: $of)+)?) -> $crate::toml_file::writer::Written {
+                let mut written = $crate::toml_file::writer::Written::of(&$section);
+                let $struct { $($field),+ } = self.clone();
+                $(section!(@binding $($binding)?).write(&$field, &mut written, &[$($key),*]);)+
+                written
+            }
+        }
+
+        impl $crate::toml_file::section::Fields for $struct {
+            fn over(self, base: $struct, table: &$crate::toml_file::reader::Table<'_>) -> $struct {
+                $struct { $($field: if table.given(&[$($key),*]).is_empty() { base.$field } else { self.$field }),+ }
+            }
+        }
+    };
+    (@binding) => { $crate::toml_file::section::plain() };
+    (@binding $binding:expr) => { $binding };
+}
+pub(crate) use section;
+
+/// The struct of a section.
+pub trait Fields {
+    /// What was read from `table`, with the fields of `base` in place of defaults.
+    #[must_use]
+    fn over(self, base: Self, table: &Table<'_>) -> Self;
+}
+
+/// The names of a field's keys.
+type Names = &'static [&'static str];
+type Read<'a, T> = Box<dyn FnOnce(&Table<'_>, Names) -> T + 'a>;
+type Write<'a, T> = Box<dyn FnOnce(&T, &mut Written, Names) + 'a>;
+
+/// How a field is read from its keys, and written to them.
+pub struct Binding<'a, T> {
+    read: Read<'a, T>,
+    write: Write<'a, T>,
+}
+
+impl<'a, T: 'a> Binding<'a, T> {
+    fn new(
+        read: impl FnOnce(&Table<'_>, Names) -> T + 'a,
+        write: impl FnOnce(&T, &mut Written, Names) + 'a,
+    ) -> Binding<'a, T> {
+        let (read, write) = (Box::new(read), Box::new(write));
+        Binding { read, write }
+    }
+
+    /// The same with a default that depends on other keys.
+    #[must_use]
+    pub fn or(self, default: T) -> Binding<'a, T> {
+        let Binding { read, write } = self;
+        let read = |table: &Table<'_>, names: Names| match table.given(names).is_empty() {
+            true => default,
+            false => read(table, names),
+        };
+        Binding::new(read, write)
+    }
+
+    /// Reads the field whose keys have these names.
+    pub fn read(self, table: &Table<'_>, names: Names) -> T {
+        (self.read)(table, names)
+    }
+
+    /// Writes it.
+    pub fn write(self, field: &T, written: &mut Written, names: Names) {
+        (self.write)(field, written, names);
+    }
+}
+
+/// One key, read and written as its type says.
+#[must_use]
+pub fn plain<'a, T: Field + 'a>() -> Binding<'a, T> {
+    Binding::new(
+        |table, names| given_or_default(table, names[0], T::read).unwrap_or_default(),
+        |field, written, names| written.put_some(names[0], field.write(written.key(names[0]).takes)),
+    )
+}
+
+/// One key with a reader and a writer of its own. It is left out where `write` gives nothing.
+pub fn value<'a, T: Default + 'a>(
+    read: impl Fn(&Value<'_>) -> Option<T> + 'a,
+    write: impl FnOnce(&T) -> Option<String> + 'a,
+) -> Binding<'a, T> {
+    Binding::new(
+        |table, names| given_or_default(table, names[0], read).unwrap_or_default(),
+        |field, written, names| written.put_some(names[0], write(field)),
+    )
+}
+
+/// Keys that depend on each other: `read` and `write` have the whole table.
+pub fn together<'a, T: Default + 'a>(
+    read: impl FnOnce(&Table<'_>) -> Option<T> + 'a,
+    write: impl FnOnce(&T, &mut Written) + 'a,
+) -> Binding<'a, T> {
+    Binding::new(
+        |table, _| read(table).unwrap_or_default(),
+        |field, written, _| write(field, written),
+    )
+}
+
+/// No key: the field follows from others.
+pub fn derived<'a, T: 'a>(field: T) -> Binding<'a, T> {
+    Binding::new(|_, _| field, |_, _, _| ())
+}
+
+/// A table that may be left out, and has its defaults then.
+pub fn table<'a, T: 'a>(read: impl Fn(&Table<'_>) -> T + 'a, write: impl FnOnce(&T) -> Written + 'a) -> Binding<'a, T> {
+    Binding::new(
+        move |table, names| table.or_default(names[0], |value| Some(read(&value.table()?))),
+        |field, written, _| written.table(write(field)),
+    )
+}
+
+/// A table that may be left out, and is none then.
+pub fn optional<'a, T: 'a>(
+    read: impl FnOnce(&Table<'_>) -> T + 'a,
+    write: impl FnOnce(&T) -> Written + 'a,
+) -> Binding<'a, Option<T>> {
+    Binding::new(
+        |table, names| Some(read(&table.get(names[0])?.table()?)),
+        |field, written, _| {
+            if let Some(field) = field {
+                written.table(write(field));
+            }
+        },
+    )
+}
+
+/// A list of tables. Those are left out for which `read` gives nothing, after a mistake.
+pub fn tables<'a, T: 'a>(
+    read: impl Fn(&Table<'_>) -> Option<T> + 'a,
+    write: impl Fn(&T) -> Written + 'a,
+) -> Binding<'a, Vec<T>> {
+    let read = move |value: &Value<'_>| Some(value.tables().iter().filter_map(&read).collect());
+    Binding::new(
+        |table, names| given_or_default(table, names[0], read).unwrap_or_default(),
+        move |items: &Vec<T>, written, _| items.iter().for_each(|item| written.item(write(item))),
+    )
+}
+
+/// A table of Kafka's settings. It is read over `base`, and only what differs from that is written.
+pub fn settings<'a, T: KafkaSettings + 'a>(base: T) -> Binding<'a, T> {
+    let unchanged = base.clone();
+    let read = |table: &Table<'_>, names: Names| {
+        let given = table.get(names[0]).and_then(|value| value.settings(T::KEYS, &base));
+        given.map_or(base, |(settings, given)| settings.completed(&given))
+    };
+    Binding::new(read, move |field, written, names| {
+        written.put(names[0], writer::differences(field, &unchanged));
+    })
+}
+
+/// The value of a key, or its default. None if it has neither, which is a mistake of a required one.
+fn given_or_default<T>(table: &Table<'_>, name: &str, read: impl Fn(&Value<'_>) -> Option<T>) -> Option<T> {
+    let Key { default, .. } = table.key(name);
+    match default {
+        keys::Default::Required => read(&table.required(name)?),
+        keys::Default::Value(_) => Some(table.or_default(name, |value| read(&value))),
+        keys::Default::Words(_) => read(&table.get(name)?),
+    }
+}
+
+/// What a single key can hold.
+pub trait Field: Default {
+    /// None after a mistake.
+    fn read(value: &Value<'_>) -> Option<Self>;
+
+    /// As it stands behind a key of this type; none if the key is left out.
+    fn write(&self, takes: Type) -> Option<String>;
+}
+
+impl<T: Field> Field for Option<T> {
+    fn read(value: &Value<'_>) -> Option<Self> {
+        T::read(value).map(Some)
+    }
+
+    fn write(&self, takes: Type) -> Option<String> {
+        self.as_ref()?.write(takes)
+    }
+}
+
+impl Field for String {
+    fn read(value: &Value<'_>) -> Option<Self> {
+        value.text().map(str::to_owned)
+    }
+
+    fn write(&self, _: Type) -> Option<String> {
+        Some(writer::text(self))
+    }
+}
+
+impl Field for bool {
+    fn read(value: &Value<'_>) -> Option<Self> {
+        value.boolean()
+    }
+
+    fn write(&self, _: Type) -> Option<String> {
+        Some(self.to_string())
+    }
+}
+
+impl Field for Duration {
+    fn read(value: &Value<'_>) -> Option<Self> {
+        value.duration()
+    }
+
+    fn write(&self, _: Type) -> Option<String> {
+        Some(writer::duration(*self))
+    }
+}
+
+impl Field for f64 {
+    fn read(value: &Value<'_>) -> Option<Self> {
+        match value.takes() {
+            Type::Nanoseconds => value.nanoseconds(),
+            _ => value.number(),
+        }
+    }
+
+    fn write(&self, takes: Type) -> Option<String> {
+        Some(match takes {
+            Type::Nanoseconds => writer::text(&format!("{self}ns")),
+            _ => writer::float(*self),
+        })
+    }
+}
+
+macro_rules! whole {
+    ($($type:ty),+) => {$(
+        impl Field for $type {
+            fn read(value: &Value<'_>) -> Option<Self> {
+                match value.takes() {
+                    Type::Bytes(..) | Type::Bandwidth => value.bytes()?.try_into().ok(),
+                    _ => value.count(),
+                }
+            }
+
+            fn write(&self, takes: Type) -> Option<String> {
+                Some(match takes {
+                    Type::Bandwidth => writer::text(&format!("{self}B/s")),
+                    _ => self.to_string(),
+                })
+            }
+        }
+    )+};
+}
+whole!(u16, u32, u64);
+
+#[cfg(test)]
+mod tests {
+    use toml::de::DeTable;
+
+    use super::*;
+    use crate::toml_file::reader::Notes;
+
+    section! {
+        /// For these tests.
+        pub struct Pump(most: u32) is PUMP { name: "", meaning: "a pump", rules: &[] }
+
+        name: String,
+            key("name", String, Required, "its name");
+        stages: u32,
+            key("stages", Whole(1, 9), Value("2"), "how many stages");
+        valves: u32 => plain().or(most.min(stages * 2)),
+            key("valves", Whole(0, 99), Words("two a stage"), "how many valves");
+        flow: Option<u64>,
+            key("flow", Bandwidth, Words("none"), "how much passes");
+    }
+
+    /// What is written of what is read, or the mistakes.
+    fn again(text: &str) -> String {
+        let (notes, document) = (Notes::default(), DeTable::parse(text).expect("it is TOML"));
+        let pump = Pump::read(&Table::top(&notes, document.get_ref(), &PUMP), 5);
+        let problems: Vec<String> = notes.finish().0.into_iter().map(|problem| problem.message).collect();
+        match problems.is_empty() {
+            true => pump.write(5).inline(),
+            false => problems.join("; "),
+        }
+    }
+
+    #[test]
+    fn one_declaration_gives_keys_reader_and_writer() {
+        let names: Vec<&str> = PUMP.keys.iter().map(|key| key.name).collect();
+        assert_eq!(names, ["name", "stages", "valves", "flow"]);
+        for (text, expected) in [
+            ("name = 'a'", r#"{ name = "a", stages = 2, valves = 4 }"#),
+            ("name = 'a'\nstages = 3", r#"{ name = "a", stages = 3, valves = 5 }"#),
+            (
+                "name = 'a'\nvalves = 0\nflow = '1kB/s'",
+                r#"{ name = "a", stages = 2, valves = 0, flow = "1000B/s" }"#,
+            ),
+            ("stages = 10", "`name` is missing; `stages` cannot be 10"),
+        ] {
+            assert_eq!(again(text), expected, "{text}");
+        }
+    }
+}
