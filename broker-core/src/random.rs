@@ -60,7 +60,21 @@ impl Random {
     /// A number in `[0, 1)` with 53 random bits.
     #[inline]
     pub fn unit(&mut self) -> f64 {
-        (self.next_u64() >> 11) as f64 * (1.0 / (1u64 << 53) as f64)
+        unit(self.next_u64())
+    }
+
+    /// The same as `N` calls of [`Random::unit`], in less time.
+    ///
+    /// ```
+    /// # use broker_core::random::Random;
+    /// let (mut together, mut singly) = (Random::new(7, "link"), Random::new(7, "link"));
+    /// assert_eq!(together.units::<40>(), core::array::from_fn(|_| singly.unit()));
+    /// ```
+    #[inline]
+    pub fn units<const N: usize>(&mut self) -> [f64; N] {
+        let mut words = [[0; 8]; N];
+        self.0.fill_bytes(words.as_flattened_mut());
+        words.map(|word| unit(u64::from_le_bytes(word)))
     }
 
     /// True with probability `p`; no draw is made at 0, so that a fault switched off costs nothing.
@@ -68,4 +82,9 @@ impl Random {
     pub fn chance(&mut self, p: f64) -> bool {
         p > 0.0 && self.unit() < p
     }
+}
+
+#[inline]
+fn unit(bits: u64) -> f64 {
+    (bits >> 11) as f64 * (1.0 / (1u64 << 53) as f64)
 }

@@ -3,7 +3,6 @@
 //! Together with the machines' trace events ([`broker_core::trace`]) this is all that checkers and reports read.
 
 use core::fmt;
-use core::hash::Hasher as _;
 use core::ops;
 use core::time::Duration;
 use std::borrow::Cow;
@@ -11,7 +10,6 @@ use std::sync::Arc;
 
 use broker_core::client::consumer::Rebalance;
 use broker_core::config::{AcksSetting, ConsumerConfig, ProducerConfig};
-use broker_core::digest::DigestHasher;
 use broker_core::machine::RequestId;
 use broker_core::protocol::{Acks, ApiKey, ErrorCode, Header, OffsetSpec, Request, Response};
 use broker_core::trace::Event;
@@ -520,19 +518,26 @@ impl Digests {
             None => (0, value),
         };
         let payload = of_part(payload);
-        let mut digest = DigestHasher::new();
-        digest.write_u64(payload);
-        digest.write_u64(uid);
-        digest.write_u64(of_part(key));
-        for header in headers {
-            digest.write_u64(of_part(Some(&header.key)));
-            digest.write_u64(of_part(header.value.as_deref()));
-        }
+        let digest = headers.iter().fold(fold(fold(payload, uid), of_part(key)), with_header);
         Digests {
-            fingerprint: digest.finish() as u32,
+            fingerprint: (digest >> 32) as u32,
             payload: payload as u32,
         }
     }
+}
+
+/// Adds a word to a digest, whose upper half then depends on all bits of both.
+#[inline(always)]
+fn fold(digest: u64, word: u64) -> u64 {
+    (digest.rotate_left(29) ^ word).wrapping_mul(0x9e37_79b9_7f4a_7c15)
+}
+
+#[inline(never)]
+fn with_header(digest: u64, header: &Header) -> u64 {
+    fold(
+        fold(digest, of_part(Some(&header.key))),
+        of_part(header.value.as_deref()),
+    )
 }
 
 #[inline(always)]
@@ -545,6 +550,7 @@ fn of_part(part: Option<&[u8]>) -> u64 {
 
 /// A digest of key, value and headers ([`Digests::fingerprint`]).
 #[must_use]
+#[inline(always)]
 pub fn fingerprint(key: Option<&[u8]>, value: Option<&[u8]>, headers: &[Header]) -> u32 {
     Digests::of(key, value, headers).fingerprint
 }

@@ -123,6 +123,7 @@ impl Connections {
 
 impl Context<'_> {
     /// Queues a request to `to` and returns its id. It goes over the open connection for this purpose, or over a new one.
+    #[inline]
     pub fn request(&mut self, channel: Channel, to: NodeId, body: Request) -> RequestId {
         let number = self.connect(channel, to);
         self.out.requests += 1;
@@ -260,6 +261,7 @@ impl Outbox {
     }
 
     /// Queues an answer.
+    #[inline]
     pub fn respond(&mut self, to: ReplyTo, body: Response) {
         self.answered.push_back((to.connection, to.id));
         self.queue.push_back(Output::Response { to, body });
@@ -285,6 +287,7 @@ impl Outbox {
     }
 
     /// States a fact.
+    #[inline]
     pub fn trace(&mut self, event: Event) {
         self.queue.push_back(Output::Trace(event));
     }
@@ -300,6 +303,7 @@ impl Outbox {
     }
 
     /// The next output, in the order in which they were queued.
+    #[inline]
     pub fn poll(&mut self) -> Option<Output> {
         self.queue.pop_front()
     }

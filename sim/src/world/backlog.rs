@@ -77,7 +77,7 @@ impl<O: Observer> Backlog<O> {
     /// Messages go on to their receivers, and so they are seen at once.
     #[inline]
     pub(super) fn traffic(&mut self, at: At, link: Link, traffic: Traffic<'_>) {
-        if !traffic.is_routine() {
+        if !self.unseen.is_empty() && !traffic.is_routine() {
             self.catch_up();
         }
         self.observer.traffic(at, link, traffic);

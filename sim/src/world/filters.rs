@@ -32,12 +32,14 @@ pub(super) struct Verdict {
 
 impl Filters {
     /// Has a message pass all filters; `is_held` says whether it is held anyway. Of several fates the gravest comes true.
-    pub(super) fn pass(&mut self, (from, to): (usize, usize), body: &mut Body, is_held: bool) -> Option<Verdict> {
+    #[inline]
+    pub(super) fn pass(&mut self, message: &mut Message, is_held: bool) -> Option<Verdict> {
+        let Message { route, size, body, .. } = message;
         let mut found: Option<Verdict> = None;
         for (fault, filter) in &mut self.filters {
             let mut message = Passing {
-                from,
-                to,
+                from: route.from,
+                to: route.to,
                 is_held,
                 api: body.api_key(),
                 response: match body {
@@ -46,6 +48,8 @@ impl Filters {
                 },
             };
             let fate = filter.pass(&mut message);
+            // It may have been changed.
+            *size = body.size();
             if found.is_none_or(|found| rank(fate) > rank(found.fate)) {
                 found = Some(Verdict { fate, fault: *fault });
             }
@@ -61,8 +65,8 @@ impl Filters {
     pub(super) fn hold(&mut self, Verdict { fate, fault }: Verdict, message: Message) {
         self.streams.push(Stream {
             fault,
-            connection: message.connection,
-            direction: message.body.direction(),
+            connection: message.route.connection,
+            direction: message.route.direction,
             messages: vec![message],
             is_lost: fate == Fate::Lost,
             is_closed: false,
@@ -71,7 +75,7 @@ impl Filters {
 
     /// Holds a message behind one that is held. Returns the fault.
     pub(super) fn hold_behind(&mut self, message: Message) -> usize {
-        let stream = self.stream(message.connection, message.body.direction());
+        let stream = self.stream(message.route.connection, message.route.direction);
         stream.messages.push(message);
         stream.fault
     }

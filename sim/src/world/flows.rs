@@ -6,7 +6,7 @@
 
 use std::collections::VecDeque;
 
-use super::network::{Connection, Direction, Message};
+use super::network::{Connection, Direction, Message, Route};
 
 /// All streams that have something to send.
 pub(super) struct Flows {
@@ -73,8 +73,13 @@ impl Flows {
     }
 
     /// A message leaves its sender.
-    pub(super) fn send(&mut self, now: u64, (from, to): (usize, usize), flying: Flying) {
-        let (connection, direction) = (flying.message.connection, flying.message.body.direction());
+    pub(super) fn send(&mut self, now: u64, flying: Flying) {
+        let Route {
+            connection,
+            direction,
+            from,
+            to,
+        } = flying.message.route;
         let mut streams = self.streams.iter_mut();
         if let Some(stream) = streams.find(|stream| (stream.connection, stream.direction) == (connection, direction)) {
             stream.messages.push_back(flying);

@@ -27,10 +27,19 @@ pub(super) const NOBODY: u32 = u32::MAX;
 /// The latency of a message from a node to itself, in nanoseconds.
 const LOOPBACK: u64 = 10_000;
 
+/// One direction of a connection, and the places of the nodes at its ends.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Route {
+    pub(super) connection: Connection,
+    pub(super) direction: Direction,
+    pub(super) from: usize,
+    pub(super) to: usize,
+}
+
 /// One request or response on its way.
 #[derive(Clone, Debug)]
 pub(super) struct Message {
-    pub(super) connection: Connection,
+    pub(super) route: Route,
     /// Which run of the sender's process sent it.
     pub(super) incarnation: u32,
     /// When it left the sender; a sender that died earlier never sent it.
@@ -62,25 +71,20 @@ impl Body {
         }
     }
 
-    /// How long a request may wait for replicas, if it says so.
-    pub(super) fn timeout(&self) -> Option<Duration> {
-        match self {
-            Body::Request(Request::Produce(body)) => Some(body.timeout),
-            Body::Request(Request::DeleteRecords(body)) => Some(body.timeout),
-            _ => None,
-        }
-    }
-
-    /// Whether it is a request whose sender waits for the answer.
-    pub(super) fn is_answered(&self) -> bool {
-        matches!(self, Body::Request(body) if body.is_answered())
-    }
-
     pub(super) fn direction(&self) -> Direction {
         match self {
             Body::Request(_) => Direction::ToServer,
             Body::Response(_) => Direction::ToClient,
         }
+    }
+}
+
+/// How long a request may wait for replicas, if it says so.
+fn timeout(request: &Request) -> Option<Duration> {
+    match request {
+        Request::Produce(body) => Some(body.timeout),
+        Request::DeleteRecords(body) => Some(body.timeout),
+        _ => None,
     }
 }
 
@@ -186,12 +190,13 @@ pub(super) struct Waiting {
 
 impl ConnectionState {
     /// A request has reached the server, which will answer it.
-    pub(super) fn asked(&mut self, id: RequestId, body: &Body, since: u64) {
+    #[inline]
+    pub(super) fn asked(&mut self, id: RequestId, request: &Request, since: u64) {
         self.unanswered.push_back(Waiting {
             id,
-            api: body.api_key(),
+            api: request.api_key(),
             since,
-            timeout: body.timeout(),
+            timeout: timeout(request),
         });
     }
 
@@ -241,7 +246,7 @@ impl Link {
     /// Draws the next latencies, exponentially distributed above `min`, and takes the first.
     #[inline(never)]
     fn draw_latencies(&mut self, min: u64, excess: f64) -> u64 {
-        let units: [f64; 16] = std::array::from_fn(|_| self.latency.unit());
+        let units: [f64; 16] = self.latency.units();
         let latency = |unit: &f64| min + (-libm::log(1.0 - unit) * excess) as i64 as u64;
         self.drawn.extend(units[1..].iter().rev().map(latency));
         latency(&units[0])
@@ -286,6 +291,7 @@ impl Network {
     // ---- links
 
     /// Draws how long a message takes from one node to the other.
+    #[inline]
     pub(super) fn latency(&mut self, from: usize, to: usize) -> u64 {
         if from == to {
             return LOOPBACK;
@@ -355,7 +361,7 @@ impl Network {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn link(&mut self, from: usize, to: usize) -> &mut Link {
         let pair = from * self.ids.len() + to;
         if self.places[pair] == 0 {
@@ -424,6 +430,17 @@ impl Network {
         match direction {
             Direction::ToServer => (client, server),
             Direction::ToClient => (server, client),
+        }
+    }
+
+    /// The same with what leads to them.
+    pub(super) fn route(&self, connection: Connection, direction: Direction) -> Route {
+        let (from, to) = self.ends(connection, direction);
+        Route {
+            connection,
+            direction,
+            from,
+            to,
         }
     }
 

@@ -294,6 +294,11 @@ impl Node {
         self.state == State::Running && self.busy_until <= now && self.inbox.is_empty()
     }
 
+    /// Whether its machine gets an input at once, with no core to wait for.
+    pub(super) fn takes_input(&self, now: u64) -> bool {
+        self.cores.is_none() && self.is_free(now)
+    }
+
     /// Whether this run of its process is there.
     pub(super) fn is_in_run(&self, incarnation: u32) -> bool {
         self.incarnation == incarnation && self.is_alive()
@@ -343,6 +348,7 @@ pub(super) struct Alarms {
 
 impl Alarms {
     /// The time of a further alarm, if `deadline` needs one. Nothing rings before `now`.
+    #[inline]
     pub(super) fn set(&mut self, deadline: Option<Instant>, clocks: &NodeClocks, now: u64) -> Option<u64> {
         if deadline == self.checked || self.wake_waits {
             return None;

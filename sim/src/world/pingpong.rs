@@ -130,6 +130,7 @@ impl Machine for Ping {
                     epoch: LeaderEpoch(0),
                 };
                 self.out.respond(reply_to, body.into());
+                self.out.next_answered();
             }
             Input::Connected { connection } => {
                 self.out.connected(connection);

@@ -10,7 +10,7 @@ use super::engine::World;
 use super::event::{Delivery, WorldEvent};
 use super::filters::Stream;
 use super::flows::{Flows, Flying};
-use super::network::{Body, Condition, Connection, Direction, Message};
+use super::network::{Body, Condition, Connection, Direction, Message, Route};
 use super::node::State;
 use crate::address;
 use crate::faults::Fate;
@@ -216,20 +216,25 @@ impl<O: Observer> World<'_, O> {
     /// A message leaves its sender once the CPU has done with the input that caused it, and the connection is established.
     #[inline(always)]
     pub(super) fn depart(&mut self, connection: Connection, id: RequestId, body: Body) {
-        let (from, _) = self.network.ends(connection, body.direction());
-        let sender = &self.nodes[from];
+        let route = self.network.route(connection, body.direction());
+        let sender = &self.nodes[route.from];
         self.send(Box::new(Message {
-            connection,
+            route,
             incarnation: sender.incarnation,
             departs: sender.busy_until.max(self.now),
-            size: 0,
+            size: body.size(),
             id,
             body,
         }));
     }
 
     fn send(&mut self, mut message: Box<Message>) {
-        let (connection, direction) = (message.connection, message.body.direction());
+        let Route {
+            connection,
+            direction,
+            from,
+            to,
+        } = message.route;
         if direction == Direction::ToServer
             && let Some(set_up) = self.network.set_ups.get_mut(&connection)
         {
@@ -241,18 +246,15 @@ impl<O: Observer> World<'_, O> {
             return;
         }
         let is_held = state.held[direction as usize];
-        let (from, to) = self.network.ends(connection, direction);
-        if direction == Direction::ToServer && !message.body.is_answered() {
-            self.write_to_socket(connection, message.id, message.body.size());
+        if matches!(&message.body, Body::Request(request) if !request.is_answered()) {
+            self.write_to_socket(connection, message.id, message.size);
         }
         if self.watch.is_needed && direction == Direction::ToServer {
             for fault in self.watch.observe_request(message.body.api_key()) {
                 self.trigger(fault);
             }
         }
-        let verdict = self.faults.filters.pass((from, to), &mut message.body, is_held);
-        // A filter may have changed it.
-        message.size = message.body.size();
+        let verdict = self.faults.filters.pass(&mut message, is_held);
         if let Some(verdict) = verdict {
             self.faults.had_effect(verdict.fault);
         }
@@ -309,12 +311,17 @@ impl<O: Observer> World<'_, O> {
     }
 
     /// Sends a message through the sender's NIC at `departs`, over the link, and to the receiver's NIC.
+    #[inline(always)]
     pub(super) fn fly(&mut self, message: Box<Message>, departs: u64, delay: u64) {
-        let direction = message.body.direction();
-        let (from, to) = self.network.ends(message.connection, direction);
+        let Route {
+            connection,
+            direction,
+            from,
+            to,
+        } = message.route;
         if self.flows.is_some() && from != to {
             // Two cores may send over one connection, which keeps their order.
-            let departs = self.network.leave_in_order(message.connection, direction, departs);
+            let departs = self.network.leave_in_order(connection, direction, departs);
             let flying = Box::new(Flying { message, delay });
             return self.queue.push(departs, WorldEvent::Departure(flying));
         }
@@ -327,17 +334,15 @@ impl<O: Observer> World<'_, O> {
             self.note_congestion(sent - departs);
         }
         let arrival = sent + self.network.latency(from, to) + delay;
-        let arrival = self.network.in_order(message.connection, direction, arrival);
+        let arrival = self.network.in_order(connection, direction, arrival);
         self.queue.push(arrival, WorldEvent::Message(message));
     }
 
     /// A message begins to pass the network cards that connections share.
     pub(super) fn leave(&mut self, flying: Flying) {
         let Some(flows) = &mut self.flows else { return };
-        let (connection, direction) = (flying.message.connection, flying.message.body.direction());
-        let (from, to) = self.network.ends(connection, direction);
-        self.nodes[from].usage.sent_bytes += flying.message.size;
-        flows.send(self.now, (from, to), flying);
+        self.nodes[flying.message.route.from].usage.sent_bytes += flying.message.size;
+        flows.send(self.now, flying);
         self.schedule_passage();
     }
 
@@ -347,8 +352,12 @@ impl<O: Observer> World<'_, O> {
             return;
         };
         for Flying { message, delay } in flows.passed(self.now) {
-            let (connection, direction) = (message.connection, message.body.direction());
-            let (from, to) = self.network.ends(connection, direction);
+            let Route {
+                connection,
+                direction,
+                from,
+                to,
+            } = message.route;
             self.note_congestion(self.now - message.departs);
             let arrival = self.now + self.network.latency(from, to) + delay;
             let arrival = self.network.in_order(connection, direction, arrival);
@@ -364,6 +373,7 @@ impl<O: Observer> World<'_, O> {
     }
 
     /// A message takes so many nanoseconds to get through a network card.
+    #[inline(always)]
     fn note_congestion(&mut self, time: u64) {
         if time > CONGESTION {
             self.observer.congested(self.at());
@@ -373,11 +383,13 @@ impl<O: Observer> World<'_, O> {
     // ---- arrival
 
     /// A message reaches its receiver's NIC, or is found to be lost.
-    #[expect(clippy::boxed_local, reason = "its body is moved once, into the input")]
     pub(super) fn arrive(&mut self, message: Box<Message>) {
-        let connection = message.connection;
-        let direction = message.body.direction();
-        let (from, to) = self.network.ends(connection, direction);
+        let Route {
+            connection,
+            direction,
+            from,
+            to,
+        } = message.route;
         if self.nodes[from].died_before(message.incarnation, message.departs) {
             return;
         }
@@ -398,20 +410,20 @@ impl<O: Observer> World<'_, O> {
             return;
         }
         let mut accepted_by = None;
-        let is_expected = match direction {
-            Direction::ToServer => {
+        let is_expected = match &message.body {
+            Body::Request(request) => {
                 let is_expected =
                     state.server_incarnation == receiver.incarnation && !state.closed_by[Direction::ToClient as usize];
                 if is_expected && !state.is_accepted {
                     state.is_accepted = true;
                     accepted_by = Some((state.listener, state.client_id.clone()));
                 }
-                if is_expected && message.body.is_answered() {
-                    state.asked(message.id, &message.body, self.now);
+                if is_expected && request.is_answered() {
+                    state.asked(message.id, request, self.now);
                 }
                 is_expected
             }
-            Direction::ToClient => {
+            Body::Response(_) => {
                 state.client_incarnation == receiver.incarnation
                     && state.condition != Condition::Closed
                     && !state.closed_by[Direction::ToServer as usize]
@@ -441,10 +453,11 @@ impl<O: Observer> World<'_, O> {
             };
             self.receive(to, received, opened, 0);
         }
-        let input = match message.body {
+        let node = self.nodes[from].id;
+        let input = || match message.body {
             Body::Request(body) => Input::Request {
                 reply_to: ReplyTo {
-                    node: self.nodes[from].id,
+                    node,
                     connection: name,
                     id: message.id,
                 },
@@ -456,11 +469,14 @@ impl<O: Observer> World<'_, O> {
                 body,
             },
         };
-        self.receive(to, received, input, cost);
+        // An input is large: it is made where it is used.
+        match received == self.now && self.nodes[to].takes_input(self.now) {
+            true => self.turn(to, input(), cost),
+            false => self.receive(to, received, input(), cost),
+        }
     }
 
     /// A process receives an input, now or once its bytes are in.
-    #[inline(always)]
     fn receive(&mut self, node: usize, received: u64, input: Input, cost: u64) {
         match received == self.now {
             true => self.accept(node, input, cost),

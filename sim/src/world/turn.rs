@@ -4,7 +4,7 @@ use std::hash::Hash;
 use std::ops::Range;
 
 use broker_core::disk::{DiskError, DiskOp, DiskReply, FileName, OpId};
-use broker_core::machine::{ConnectionId, HaltReason, Input, Output};
+use broker_core::machine::{ConnectionId, HaltReason, Input, Instant, Output};
 
 use super::cores::Admission;
 use super::drives::DiskTime;
@@ -29,18 +29,7 @@ impl<O: Observer> World<'_, O> {
     }
 
     /// Hands an input to the machine if the CPU is free, else puts it into the inbox.
-    #[inline(always)]
-    pub(super) fn accept(&mut self, index: usize, input: Input, cost: u64) {
-        let node = &self.nodes[index];
-        match node.cores.is_none() && node.is_free(self.now) {
-            true => self.turn(index, input, cost),
-            false => self.admit(index, input, cost),
-        }
-    }
-
-    /// The same for a node that is busy, or has several cores.
-    #[inline(never)]
-    fn admit(&mut self, index: usize, mut input: Input, cost: u64) {
+    pub(super) fn accept(&mut self, index: usize, mut input: Input, cost: u64) {
         let node = &mut self.nodes[index];
         if let Some(cores) = &mut node.cores {
             match cores.admit(self.now, input, cost, &mut node.busy_until, &mut node.usage) {
@@ -115,20 +104,17 @@ impl<O: Observer> World<'_, O> {
     // ---- the machine
 
     /// The machine handles `input`, which takes the CPU `cost`, and its outputs are carried out.
-    fn turn(&mut self, index: usize, input: Input, cost: u64) {
+    pub(super) fn turn(&mut self, index: usize, input: Input, cost: u64) {
         let mut machine = self.take_machine(index);
         let node = &mut self.nodes[index];
         let now = node.clocks.at(SimTime(self.now));
         let id = node.id;
         if let Input::Wake = input {
             node.alarms.wake_waits = false;
-            let is_due = machine
-                .as_machine()
-                .deadline()
-                .is_some_and(|deadline| deadline <= now.monotonic);
-            if !is_due {
+            let deadline = machine.as_machine().deadline();
+            if deadline.is_none_or(|deadline| deadline > now.monotonic) {
                 // The alarm was set for a deadline that has moved since.
-                self.put_back(index, machine);
+                self.put_back(index, machine, deadline);
                 return;
             }
         }
@@ -265,15 +251,16 @@ impl<O: Observer> World<'_, O> {
             }
             self.nodes[index].idle_wakes.0 = 0;
         }
-        self.put_back(index, machine);
+        let deadline = polled.deadline();
+        self.put_back(index, machine, deadline);
         if let Kind::Client(place) = self.nodes[index].kind {
             self.after_client_turn(place);
         }
     }
 
     /// Puts a machine back and sees that an alarm rings at its deadline.
-    fn put_back(&mut self, index: usize, mut machine: Taken) {
-        let deadline = machine.as_machine().deadline();
+    #[inline(always)]
+    fn put_back(&mut self, index: usize, machine: Taken, deadline: Option<Instant>) {
         self.put_machine(index, machine);
         let node = &mut self.nodes[index];
         if let Some(time) = node.alarms.set(deadline, &node.clocks, self.now) {

@@ -190,7 +190,7 @@ fn field_size(field: Option<&[u8]>) -> usize {
     }
 }
 
-#[inline]
+#[inline(always)]
 fn write_field(out: &mut Vec<u8>, field: Option<&[u8]>) {
     match field {
         Some(bytes) => {

@@ -69,6 +69,7 @@ impl Station {
     }
 
     /// The producer of client `index` has taken this record. The end of its send is kept if that is watched.
+    #[inline]
     pub(crate) fn sent(&mut self, index: usize, taken: Taken, record: ProducerRecord, watched: bool) -> SendId {
         let Taken(id) = taken;
         let topic = watched.then(|| record.topic.clone());
@@ -237,6 +238,7 @@ impl Sends {
     }
 
     /// Send `id` has ended, and nobody waits for it any more.
+    #[inline]
     fn remove(&mut self, id: SendId) {
         self.slots[(id.0 - self.first) as usize] = None;
         while let Some(None) = self.slots.front() {
