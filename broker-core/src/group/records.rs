@@ -5,6 +5,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
+use postcard::ser_flavors::Size;
 use serde::{Deserialize, Serialize};
 
 use core::time::Duration;
@@ -231,15 +232,12 @@ impl GroupRecord {
     /// Key and value of the log record; no value for a tombstone.
     #[must_use]
     pub fn encode(&self) -> (Bytes, Option<Bytes>) {
-        let bytes_of = |record: &GroupRecord| -> Bytes {
-            let bytes = postcard::to_allocvec(record).expect("a record is always serialisable into memory");
-            bytes.into()
-        };
-        let mut whole = bytes_of(self);
-        let mut key = bytes_of(&self.tombstone());
-        key.truncate(key.len() - 1);
-        let value = whole.split_off(key.len());
-        let value = (value[0] == SOME).then(|| value.slice(1..));
+        const FITS: &str = "a record is always serialisable into memory";
+        // A tombstone is the key, and one byte that says that no value follows.
+        let tombstone: usize = postcard::serialize_with_flavor(&self.tombstone(), Size::default()).expect(FITS);
+        let mut whole = Bytes::from(postcard::to_extend(self, Vec::with_capacity(tombstone + 64)).expect(FITS));
+        let key = whole.split_to(tombstone - 1);
+        let value = (whole[0] == SOME).then(|| whole.slice(1..));
         (key, value)
     }
 
