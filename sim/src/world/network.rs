@@ -291,7 +291,7 @@ impl Network {
     // ---- links
 
     /// Draws how long a message takes from one node to the other.
-    #[inline]
+    #[inline(always)]
     pub(super) fn latency(&mut self, from: usize, to: usize) -> u64 {
         if from == to {
             return LOOPBACK;
@@ -340,7 +340,7 @@ impl Network {
     }
 
     /// Draws what happens to a message.
-    #[inline]
+    #[inline(always)]
     pub(super) fn harm(&mut self, from: usize, to: usize) -> Harm {
         let mut harm = Harm::default();
         if self.faults == 0 || self.known_link(from, to).is_none_or(|link| link.troubles.is_empty()) {

@@ -218,14 +218,18 @@ impl<O: Observer> World<'_, O> {
     pub(super) fn depart(&mut self, connection: Connection, id: RequestId, body: Body) {
         let route = self.network.route(connection, body.direction());
         let sender = &self.nodes[route.from];
-        self.send(Box::new(Message {
-            route,
-            incarnation: sender.incarnation,
-            departs: sender.busy_until.max(self.now),
-            size: body.size(),
-            id,
-            body,
-        }));
+        // Its place is there first, so that it is written once.
+        self.send(Box::write(
+            Box::new_uninit(),
+            Message {
+                route,
+                incarnation: sender.incarnation,
+                departs: sender.busy_until.max(self.now),
+                size: body.size(),
+                id,
+                body,
+            },
+        ));
     }
 
     fn send(&mut self, mut message: Box<Message>) {
