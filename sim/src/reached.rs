@@ -116,7 +116,7 @@ facts! {
     Event::BatchCompleted(_) => "a batch failed",
     Event::PositionReset(fact) if fact.cause == ResetCause::NoPosition => "a consumer began without a position",
     Event::PositionReset(fact) if fact.cause == ResetCause::OutOfRange => "a consumer's position was out of range",
-    Event::PositionReset(fact) if fact.cause == ResetCause::Truncated => "a consumer's log was cut below its position",
+    Event::PositionReset(fact) if fact.cause == ResetCause::Truncated => "a consumer's log was truncated below its position",
     Event::PositionReset(fact) if fact.cause == ResetCause::Seek => "a consumer sought a position",
     Event::PositionReset(_) => "a consumer went on at its committed position",
 }

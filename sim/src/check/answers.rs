@@ -40,7 +40,7 @@ impl Answers {
             return;
         }
         let (node, partition) = (scene.name(), model.partition(fact.partition));
-        let shape = "a producer took a batch for stored that no leader said to be";
+        let shape = "a producer reported a batch as stored that no leader acknowledged";
         scene.violation(Check::UnfoundedAck, shape, &partition.notes, || {
             let at = fact
                 .base_offset
@@ -70,7 +70,7 @@ pub(super) fn neglected(scene: &mut Scene<'_>, client: NodeId, how: Neglect) {
 /// A request had this much of its time, and was answered as if all of it were over.
 fn given_up_early(scene: &mut Scene<'_>, client: NodeId, api: ApiKey, (waited, timeout): (Duration, Duration)) {
     let (node, client) = (scene.name(), scene.nodes.named(client));
-    let shape = "a request was answered as timed out before its time";
+    let shape = "a request was answered as timed out too early";
     scene.violation(Check::Unanswered, shape, &Notes::default(), || {
         let shown = |time: Duration| show_duration(Duration::from_millis(time.as_millis() as u64));
         let (waited, timeout) = (shown(waited), shown(timeout));

@@ -174,7 +174,7 @@ fn gave_up(name: &Named<'_>, at: At, failure: &ConsumerFailure, model: &Model) -
         ),
         ConsumerFailure::LogCut(partition, position) => (
             Check::ThrownOut,
-            "a consumer's log was cut below its position".to_owned(),
+            "a consumer's log was truncated below its position".to_owned(),
             format!(
                 "{name} stood at {position} of {}, whose log was cut below that, and auto.offset.reset=none names no \
                  other position: its poll ended with an error, and nobody sought",

@@ -31,7 +31,7 @@ impl Partition {
         let shape = if end > replica.high_watermark {
             Some("the cleaner went beyond the high watermark")
         } else if !replica.mirror.begins_segment(end) {
-            Some("the cleaner took the active segment, or a part of one")
+            Some("the cleaner compacted the active segment, or a part of a segment")
         } else {
             None
         };
@@ -88,7 +88,7 @@ impl Partition {
         for record in plain.iter().flat_map(RecordBatch::views).map_while(Result::ok) {
             let shape = match record.key {
                 Some(key) if !keys.insert(XxHash3_64::oneshot(key)) => "compaction left two records of one key",
-                _ if is_due && record.value.is_none() => "compaction left a tombstone whose time is over",
+                _ if is_due && record.value.is_none() => "compaction left an expired tombstone",
                 _ => continue,
             };
             let name = scene.name();

@@ -39,7 +39,7 @@ impl Model {
                 ..registration
             },
         );
-        scene.violation(Check::R9, "a broker epoch fell", &Notes::default(), || {
+        scene.violation(Check::R9, "a broker epoch decreased", &Notes::default(), || {
             format!("broker {broker} was given broker epoch {epoch} after {before}")
         });
     }
@@ -104,7 +104,7 @@ impl Partition {
         let shape = if state.isr.len() as usize != fact.isr.len() || state.isr.len() == 0 {
             "an ISR is empty, or names a replica twice"
         } else if state.isr.without(state.replicas).len() > 0 {
-            "an in-sync replica is none of the partition's replicas"
+            "an in-sync replica is not a replica of the partition"
         } else if state.leader.is_some_and(|leader| !state.isr.contains(leader)) {
             "the leader is not in sync"
         } else if from_outside.is_some() && !self.promise.unclean_election && !self.is_bereft {
@@ -210,13 +210,10 @@ impl Partition {
             lost_before && !self.holds_all(*slot) && self.is_live(*slot, scene.nodes)
         };
         let (shape, which) = if asked.is_none() {
-            (
-                "an ISR grew although its leader had not asked for that on the state before",
-                joined,
-            )
+            ("an ISR grew without a proposal based on its previous state", joined)
         } else if let Some(slot) = joined.iter().find(is_other_run) {
             (
-                "a broker joined an ISR in another registration than it had caught up in",
+                "a broker joined an ISR on the progress of an earlier registration",
                 one(slot),
             )
         } else if let Some(slot) = joined.iter().find(lacks) {
@@ -283,7 +280,7 @@ impl Partition {
                 || is_same_run && !follower.mirror.shares(replica.mirror.batches(), count)
         };
         if let Some(member) = joined.iter().find(lacks) {
-            scene.violation(Check::R7, "a replica was to join an ISR before it had caught up", &self.notes, || {
+            scene.violation(Check::R7, "a leader proposed to add a replica before it had caught up", &self.notes, || {
                 let name = |slot: usize| scene.nodes.named(self.replicas[slot].node);
                 let end = self.replicas[member].mirror.end();
                 format!(

@@ -275,7 +275,7 @@ fn check_commit_before_ack(sends: &Sends, send: &Send, acked: At, finds: &Found<
     finds.violation(
         findings,
         Check::R13,
-        "a producer took a record for stored before it was committed",
+        "a producer reported a record as stored before it was committed",
         || {
             format!(
                 "{} was acked, and committed only later, at {}",

@@ -67,7 +67,7 @@ impl Keys {
         }
         match is_tombstone {
             false => Some((Check::C3, "compaction removed the latest record of a key")),
-            true if !is_old => Some((Check::C4, "compaction removed a tombstone before its time")),
+            true if !is_old => Some((Check::C4, "compaction removed a tombstone too early")),
             true => None,
         }
     }

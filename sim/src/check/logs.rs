@@ -140,13 +140,13 @@ impl Partition {
         }
         let codec = self.promise.codec.filter(|_| *role == ReplicaRole::Leader);
         if let Some(codec) = codec.filter(|codec| *codec as i16 != batch.compression()) {
-            let shape = "a leader stored a batch in another codec than compression.type says";
+            let shape = "a leader stored a batch without the codec of compression.type";
             scene.violation(Check::D3, shape, &self.notes, || {
                 format!("{node} appended {} to {} without {codec:?}", span(batch), self.label)
             });
         }
         if last.is_some_and(|last| last > batch.leader_epoch()) {
-            scene.violation(Check::R9, "epochs fall along a log", &self.notes, || {
+            scene.violation(Check::R9, "epochs decrease along a log", &self.notes, || {
                 format!(
                     "{node} appended {} to {} after a batch of a later epoch",
                     span(batch),
@@ -169,7 +169,7 @@ impl Partition {
                     if batch.leader_epoch() != own {
                         scene.violation(
                             Check::R9,
-                            "a leader wrote in another epoch than its own",
+                            "a leader wrote in an epoch that is not its own",
                             &self.notes,
                             || {
                                 format!(
@@ -243,7 +243,7 @@ impl Partition {
         }
         scene.violation(
             Check::R10,
-            "a follower went on behind other records than its leader has",
+            "a follower appended to a log that differs from its leader's",
             &self.notes,
             || {
                 let name = |replica: &Replica| scene.nodes.named(replica.node);
@@ -286,19 +286,19 @@ impl Partition {
         self.notes
             .add(scene.at, scene.node, Noted::Truncated { from, to, epoch, cause });
         let shape = if replica.leading.is_some() {
-            "a leader cut its own log"
+            "a leader truncated its own log"
         } else if epoch != replica.epoch {
-            "a log was cut by the answer of another epoch's leader"
+            "a log was truncated on an answer from another epoch's leader"
         } else if cause == TruncationCause::HighWatermark {
-            "a log was cut without a leader's answer"
+            "a log was truncated without a leader's answer"
         } else if to > from && to > self.deleted_below {
-            "a log began anew behind records that nobody has deleted"
+            "a log was reset past records that nobody has deleted"
         } else if is_needless {
-            "a log began anew although it has records of its leader"
+            "a log was reset although it shares records with its leader"
         } else if stay < held && !self.is_giving_up() && self.is_in_sync(slot) {
-            "an in-sync replica cut committed records"
+            "an in-sync replica truncated committed records"
         } else if self.replicas[slot].mirror.end() != to {
-            "a log was cut to an end that it does not have"
+            "a log was truncated to an offset where none of its batches ends"
         } else {
             return;
         };

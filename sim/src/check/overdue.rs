@@ -127,7 +127,7 @@ impl Checks {
         let shape = match wait.check {
             Check::L1 => "no single controller after the heal",
             Check::L2 => "a partition does not work after the heal",
-            Check::L5 => "a send did not end well after the heal",
+            Check::L5 => "a send did not succeed after the heal",
             Check::L7 => "a group did not become stable after the heal",
             Check::L9 => "a retry topic was not drained after the heal",
             _ => "a replica or a consumer did not catch up after the heal",

@@ -259,7 +259,7 @@ impl Partition {
             .find(|(_, since)| scene.is_before(*since, self.lag_time_max))
         {
             let (leader, member) = (scene.name(), scene.nodes.named(self.replicas[member].node));
-            scene.violation(Check::L4, "a replica was to leave the ISR before its time", &self.notes, || format!("{leader} asked to drop {member} from the in-sync replicas of {}, which had all records at {since}", self.label));
+            scene.violation(Check::L4, "a leader proposed to remove a lagging replica too early", &self.notes, || format!("{leader} asked to drop {member} from the in-sync replicas of {}, which had all records at {since}", self.label));
         }
         let calm = scene.nodes.calm_for(scene.at.time);
         if dropped.len() == 0 || calm.is_none_or(|calm| calm < CALM.max(self.lag_time_max * 2)) {
@@ -272,7 +272,7 @@ impl Partition {
         if let Some(member) = dropped.iter().find(keeps_up) {
             scene.violation(
                 Check::L4,
-                "a replica that keeps up was to leave the ISR",
+                "a leader proposed to remove a replica that keeps up",
                 &self.notes,
                 || {
                     let name = |slot: usize| scene.nodes.named(self.replicas[slot].node);

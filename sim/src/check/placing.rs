@@ -152,7 +152,7 @@ impl Sends {
             findings,
             Check::Duplicate,
             ruling,
-            "one record stands at two offsets",
+            "one record is at two offsets",
             || {
                 let text = format!("{} is already committed at offset {first}", self.record(send));
                 by_send(self, send, finds.nodes, text)
@@ -186,7 +186,7 @@ impl Sends {
                 .partition
                 .ruling_of_loss_between(send.invoked.time, commit.at.time),
         };
-        let shape = "records stand in another order than they were sent in";
+        let shape = "records are not in the order in which they were sent";
         finds.add(findings, Check::NonmonotonicSend, ruling, shape, || {
             let later = &self.sends[later];
             let text = format!(
@@ -229,7 +229,7 @@ impl Sends {
         let shape = if fingerprint != send.fingerprint {
             "a record's content is not what was sent"
         } else if elsewhere || topic.is_some_and(|topic| topic != &*sent_to.0) {
-            "a record stands in another partition than it was sent to"
+            "a record is not in the partition that it was sent to"
         } else {
             return;
         };
@@ -333,7 +333,7 @@ fn check_partition(
     };
     let right = partitioners::partition(partitioner, key, count);
     if right as i32 != id.partition.0 && !model.was_raised(id.topic) {
-        let shape = "a key is in another partition than its hash says";
+        let shape = "a key is not in the partition of its hash";
         finds.violation(findings, Check::WrongPartition, shape, || {
             by_send(
                 sends,

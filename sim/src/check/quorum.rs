@@ -135,7 +135,7 @@ impl Quorum {
             );
         }
         if last.is_some_and(|last| last > batch.leader_epoch()) {
-            scene.violation(Check::R9, "epochs fall along a log", &self.notes, || {
+            scene.violation(Check::R9, "epochs decrease along a log", &self.notes, || {
                 format!(
                     "{node} appended {} to {LABEL} after a batch of a later epoch",
                     span(batch)
@@ -180,11 +180,11 @@ impl Quorum {
         let is_counted =
             voter.role != QuorumRole::Observer && self.committed.last().is_none_or(|last| last.epoch <= epoch);
         let shape = if voter.role == QuorumRole::Leader {
-            "a quorum leader cut its own log"
+            "a quorum leader truncated its own log"
         } else if stay < held && is_counted || to < high_watermark {
-            "committed metadata was cut"
+            "committed metadata was truncated"
         } else if voter.mirror.end() != to {
-            "a log was cut to an end that it does not have"
+            "a log was truncated to an offset that is no batch boundary"
         } else {
             return;
         };
@@ -224,7 +224,7 @@ impl Quorum {
         voter.role = role;
         voter.epoch = epoch;
         if epoch < before {
-            scene.violation(Check::Q6, "a node's quorum epoch fell", &self.notes, || {
+            scene.violation(Check::Q6, "a node's quorum epoch decreased", &self.notes, || {
                 format!("{node} became {role:?} in epoch {epoch} after epoch {before}")
             });
         }
@@ -307,7 +307,7 @@ impl Quorum {
         let voter = self.speaker(scene);
         let before = core::mem::replace(&mut voter.durable_epoch, epoch);
         if epoch < before {
-            scene.violation(Check::Q6, "a durable epoch fell", &self.notes, || {
+            scene.violation(Check::Q6, "a durable epoch decreased", &self.notes, || {
                 format!("{node} stored epoch {epoch} after epoch {before}")
             });
         }
@@ -338,7 +338,7 @@ impl Quorum {
             let node = scene.name();
             scene.violation(
                 Check::L1,
-                "a quorum leader ended in good order without resigning",
+                "a quorum leader shut down cleanly without resigning",
                 &self.notes,
                 || format!("{node} has ended, and the voters were not notified"),
             );
@@ -381,7 +381,7 @@ impl Quorum {
         }
         self.check_held(scene, to);
         let shape = if to < before {
-            "the quorum leader's high watermark fell"
+            "the quorum leader's high watermark decreased"
         } else if last != Some(epoch) {
             "the quorum's high watermark moved without an entry of the leader's epoch"
         } else {

@@ -219,7 +219,7 @@ impl Reads {
                 });
             }
             if let Some((spec, _)) = stream.asked.take() {
-                let (node, shape) = (scene.name(), "a consumer went on at its old position after a seek");
+                let (node, shape) = (scene.name(), "a consumer continued at its old position after a seek");
                 scene.violation(Check::UnexplainedReset, shape, &partition.notes, || {
                     format!(
                         "{node} got offset {} of {} after its program had asked for {spec:?}",
@@ -259,7 +259,7 @@ fn check_parting(scene: &mut Scene<'_>, partition: &Partition, epoch: LeaderEpoc
     });
     if epoch != LeaderEpoch::NONE && shared_ends.min().is_some_and(|end| to < end) {
         let (node, label) = (scene.name(), &partition.label);
-        let shape = "a consumer did not go on where its log was cut";
+        let shape = "a consumer did not resume where its log was truncated";
         scene.violation(Check::UnexplainedReset, shape, &partition.notes, || {
             format!("{node} had read records of leader epoch {epoch} in {label}, which are still in the log, but rewinds past them to {to}")
         });
@@ -286,7 +286,7 @@ fn validate(scene: &mut Scene<'_>, partition: &Partition, stream: &Stream, recor
         return;
     };
     let (node, label, epoch) = (scene.name(), &partition.label, stream.epoch);
-    let shape = "a consumer went on behind records that a new leader does not have";
+    let shape = "a consumer continued after records that a new leader does not have";
     scene.violation(Check::UndetectedTruncation, shape, &partition.notes, || {
         format!(
             "{node} got offset {} of {label} behind a record of leader epoch {epoch}, but the log has leader epoch {} there",
@@ -307,7 +307,7 @@ fn validate_stored(scene: &mut Scene<'_>, partition: &Partition, stored: (Offset
         return;
     };
     let (node, label) = (scene.name(), &partition.label);
-    let shape = "a consumer took up a position above the place where the log was cut";
+    let shape = "a consumer resumed beyond the point where the log was truncated";
     scene.violation(Check::UndetectedTruncation, shape, &partition.notes, || {
         format!(
             "{node} began at the stored position {position} of {label}, behind a record of leader epoch {epoch}, but the log has leader epoch {} there",
@@ -350,7 +350,7 @@ fn follow(scene: &mut Scene<'_>, partition: &Partition, stream: &mut Stream, rec
         None => scene.violation(Check::NonmonotonicPoll, "a consumer went backwards", &partition.notes, || {
             format!("{node} got offset {} of {} when offset {from} was next", record.offset, partition.label)
         }),
-        Some(skipped) => scene.violation(Check::PollSkip, "a consumer jumped over visible records", &partition.notes, || {
+        Some(skipped) => scene.violation(Check::PollSkip, "a consumer skipped visible records", &partition.notes, || {
             format!(
                 "{node} got offset {} of {} when offset {from} was next: {skipped} visible records were jumped over",
                 record.offset, partition.label
@@ -409,7 +409,7 @@ fn compare(scene: &mut Scene<'_>, partition: &mut Partition, record: &PolledReco
     let node = scene.name();
     let (shape, committed) = match partition.ledger.at(record.offset) {
         Some(_) => (
-            "a consumer got another record than the committed one",
+            "a consumer got a record that differs from the committed one",
             "another record is committed there",
         ),
         None => (
@@ -462,7 +462,7 @@ fn check_answer(scene: &mut Scene<'_>, partition: &Partition, (spec, asked): (Of
         return;
     }
     let (node, label) = (scene.name(), &partition.label);
-    let shape = "a consumer moved elsewhere than its program had said";
+    let shape = "a consumer moved to an offset that its program did not ask for";
     scene.violation(Check::UnexplainedReset, shape, &partition.notes, || {
         format!("{node} moved to {to} of {label}, but no leader has said that this is {spec:?} since its program asked for that")
     });
@@ -480,7 +480,7 @@ pub(super) fn listed(scene: &mut Scene<'_>, partition: &mut Partition, fact: &Of
     let start = partition.replicas[slot].mirror.start;
     if fact.spec == OffsetSpec::Earliest && fact.offset != start {
         let node = scene.name();
-        let shape = "a leader named another beginning than its log has";
+        let shape = "a leader reported a wrong log start offset";
         scene.violation(Check::LogStartRegression, shape, &partition.notes, || {
             format!(
                 "{node} said that {} begins at {}, but its log starts at {start}",
@@ -497,9 +497,12 @@ pub(super) fn listed(scene: &mut Scene<'_>, partition: &mut Partition, fact: &Of
     let (check, shape) = if fact.spec != OffsetSpec::Latest {
         return;
     } else if fact.offset < committed && is_newest {
-        (Check::EndOffsetRegression, "the end of a partition went back")
+        (Check::EndOffsetRegression, "the end offset of a partition decreased")
     } else if fact.offset > ever {
-        (Check::UncommittedRead, "a leader named an end above the high watermark")
+        (
+            Check::UncommittedRead,
+            "a leader reported an end offset above the high watermark",
+        )
     } else {
         return;
     };
@@ -520,7 +523,7 @@ fn check_time(scene: &mut Scene<'_>, partition: &Partition, slot: usize, time: T
     let offset = fact.offset;
     if fact.timestamp < time {
         let (node, age) = (scene.name(), time.0 - fact.timestamp.0);
-        let shape = "a leader named a record that is older than the time";
+        let shape = "a lookup by time returned an older record";
         scene.violation(Check::OffsetsForTimes, shape, &partition.notes, || {
             format!(
                 "{node} said that the first record of {} from {} on is at {offset}, which is {age} ms older",
@@ -540,7 +543,7 @@ fn check_time(scene: &mut Scene<'_>, partition: &Partition, slot: usize, time: T
         return;
     }
     let node = scene.name();
-    let shape = "a leader named another offset for a time than its log has";
+    let shape = "a lookup by time returned a wrong offset";
     scene.violation(Check::OffsetsForTimes, shape, &partition.notes, || {
         let first = first.map_or_else(
             || "there is none".to_owned(),

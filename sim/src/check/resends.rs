@@ -72,7 +72,7 @@ impl Resends {
         batch.hasty = if is_hasty { batch.hasty + 1 } else { 0 };
         if batch.hasty == HASTY {
             let (node, to) = (scene.name(), scene.nodes.named(to));
-            let shape = "a producer sends a batch again and again sooner than its back-off allows";
+            let shape = "a producer retries a batch sooner than its back-off allows";
             scene.violation(Check::L11, shape, &Notes::default(), || {
                 let attempt = fact.attempt;
                 format!("{node} sent a batch to {to} once more after {pause:?}, in attempt {attempt}")
@@ -86,7 +86,7 @@ impl Resends {
             return;
         }
         let node = scene.name();
-        let shape = "a producer does not give a batch up in time";
+        let shape = "a producer does not expire a batch in time";
         scene.violation(Check::L5, shape, &Notes::default(), || {
             let (tried, attempt, timeout) = (tried.as_secs(), fact.attempt, timeout.as_millis());
             format!(
@@ -142,7 +142,7 @@ fn given_up(scene: &mut Scene<'_>, model: &Model, fact: &BatchCompleted, timeout
     let led_for = Duration::from_nanos(scene.at.time.0.saturating_sub(led_since.0));
     if let Some(calm) = scene.nodes.calm_for(scene.at.time) {
         if calm.min(led_for) > after.max(timeout / 2) {
-            let shape = "a producer gave a batch up though nothing disturbed it";
+            let shape = "a producer expired a batch although nothing disturbed it";
             scene.violation(Check::L5, shape, &Notes::default(), || {
                 let calm = calm.as_secs();
                 format!("{node} gave up on a batch ({error:?}), though the cluster had been whole for {calm} s")

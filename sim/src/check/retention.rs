@@ -59,7 +59,10 @@ impl Partition {
         let cleaned = (self.cleaned_by.0 - to.0).max(0).cast_unsigned();
         let is_young = |batch: &Batch| batch.timestamp.0 > oldest && is_whole(batch);
         let fault = if from != before || to <= before {
-            Some((Check::LogStartRegression, "a log's start moved from where it was not"))
+            Some((
+                Check::LogStartRegression,
+                "a log's start moved from an offset that it was not at",
+            ))
         } else if to > high_watermark {
             Some((Check::C1, "retention deleted what was not committed"))
         } else {
@@ -68,7 +71,7 @@ impl Partition {
                 StartCause::Request => None,
                 _ if !mirror.begins_segment(to) => Some("retention deleted a part of a segment"),
                 StartCause::Age if deleted.iter().any(is_young) && !scene.nodes.had_wrong_clocks() => {
-                    Some("retention deleted records before their time")
+                    Some("retention deleted records too early")
                 }
                 StartCause::Size if keeps_bytes.is_none_or(|keeps| bytes(mirror.kept()) + cleaned * GROWTH < keeps) => {
                     Some("retention deleted records for which there was room")
@@ -102,7 +105,7 @@ impl Partition {
             return;
         };
         let (node, replica) = (scene.name(), &self.replicas[slot]);
-        let shape = "records were said to be deleted that a replica still has";
+        let shape = "records were reported as deleted but a replica still has them";
         scene.violation(Check::L10, shape, &self.notes, || {
             format!(
                 "{node} answered that {} begins at {to}, but the log of {} begins at {}",
@@ -255,7 +258,7 @@ pub(super) fn position_gone(scene: &mut Scene<'_>, model: &Model, fact: &Positio
     if count == 0 {
         return;
     }
-    let ruling = Ruling::Allowed("who deletes records does not wait for readers".to_owned());
+    let ruling = Ruling::Allowed("deletion does not wait for readers".to_owned());
     let (node, label) = (scene.name(), &partition.label);
     let shape = "records were deleted before a consumer had read them";
     scene.rule(Check::DeletedUnread, ruling, shape, &partition.notes, || {

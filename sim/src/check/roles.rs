@@ -96,7 +96,7 @@ impl Partition {
         );
         let begins = replica.leading.is_none() || replica.epoch != epoch;
         if replica.epoch > epoch {
-            scene.violation(Check::R9, "a replica's leader epoch fell", &self.notes, || {
+            scene.violation(Check::R9, "a replica's leader epoch decreased", &self.notes, || {
                 format!(
                     "{node} began to lead {} in epoch {epoch} after epoch {}",
                     self.label, replica.epoch
@@ -206,7 +206,7 @@ impl Partition {
         self.check_checkpoint(scene, slot, high_watermark);
         let replica = &mut self.replicas[slot];
         if replica.epoch > epoch {
-            scene.violation(Check::R9, "a replica's leader epoch fell", &self.notes, || {
+            scene.violation(Check::R9, "a replica's leader epoch decreased", &self.notes, || {
                 format!(
                     "{node} followed {} in epoch {epoch} after epoch {}",
                     self.label, replica.epoch
@@ -252,7 +252,7 @@ impl Partition {
             return;
         }
         let name = scene.name();
-        let shape = "a replica that was stopped in order has forgotten its high watermark";
+        let shape = "a replica lost its high watermark in a clean shutdown";
         scene.violation(Check::R2, shape, &self.notes, || {
             format!(
                 "{name} takes part in {} with high watermark {high_watermark}, and had {known} when it was stopped",

@@ -108,7 +108,7 @@ impl Checks {
             millis(config.max_block_ms) + millis(config.delivery_timeout_ms) + GRACE,
         ) {
             let (record, sender) = (self.sends.record(send), self.nodes.named(node));
-            scene.finds(Check::L5, "a producer does not give a batch up in time", || {
+            scene.finds(Check::L5, "a producer does not expire a batch in time", || {
                 format!("{record}, which {sender} sent at {}, has not ended", send.invoked.time)
             });
         }
@@ -129,7 +129,7 @@ impl Checks {
             Stall::Metadata(..) => (Check::SettingNotKept, "metadata.max.age.ms"),
             Stall::Reader(..) => (
                 Check::StalledConsumer,
-                "a consumer does not get on although its leader works",
+                "a consumer makes no progress although its leader is healthy",
             ),
             Stall::Uncommitted(..) => (Check::SettingNotKept, "auto.commit.interval.ms"),
             Stall::Heartbeat(..) => (Check::SettingNotKept, "heartbeat.interval.ms"),

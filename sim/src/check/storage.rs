@@ -124,7 +124,7 @@ pub(super) fn recovered(
         mirror.go_back(found.start, found.end());
     }
     if !power_lost && found.start < mirror.start && !mirror.begins_segment(mirror.start) {
-        let shape = "records come back that were deleted";
+        let shape = "deleted records reappear";
         scene.violation(Check::L10, shape, notes, || {
             let (start, before) = (found.start, mirror.start);
             format!(
@@ -206,12 +206,17 @@ pub(super) fn check_found(scene: &mut Scene<'_>, label: &str, notes: &Notes, fac
         .filter(|_| !scene.nodes.had_damage);
     if let Some(end) = on_disk.filter(|end| *end != fact.log_end_offset) {
         let node = scene.name();
-        scene.violation(Check::D2, "a log was not recovered as its disk has it", notes, || {
-            format!(
-                "{node} recovered {label} up to offset {}; on its disk it is intact up to {end}",
-                fact.log_end_offset
-            )
-        });
+        scene.violation(
+            Check::D2,
+            "a recovered log differs from what its disk holds",
+            notes,
+            || {
+                format!(
+                    "{node} recovered {label} up to offset {}; on its disk it is intact up to {end}",
+                    fact.log_end_offset
+                )
+            },
+        );
     }
     let (expected, left) = format::longest_prefix(&fact.files);
     let found: Vec<Intact> = fact.batches.iter().map(Intact::stated).collect();
@@ -219,7 +224,7 @@ pub(super) fn check_found(scene: &mut Scene<'_>, label: &str, notes: &Notes, fac
         return;
     }
     let node = scene.name();
-    scene.violation(Check::D2, "a log was not recovered as its files are", notes, || {
+    scene.violation(Check::D2, "a recovered log differs from the files that were read", notes, || {
         let end = |batches: &[Intact]| batches.last().map_or(fact.log_start_offset, |last| last.next);
         format!(
             "{node} recovered {label} up to offset {} with {} bytes cut; its files are intact up to {}, with {left} bytes behind",

@@ -248,7 +248,7 @@ impl Quorum {
             });
         }
         if let Some((broker, _)) = shut_out.filter(|_| has_shut_out) {
-            scene.violation(Check::L3, "a broker that works stays fenced", &self.notes, || {
+            scene.violation(Check::L3, "a healthy broker stays fenced", &self.notes, || {
                 let broker = scene.nodes.named(*broker);
                 format!("{broker} runs and nothing keeps it from {node}, but it is still fenced")
             });
@@ -266,7 +266,7 @@ impl Model {
         let has_waited = |since: At| Duration::from_nanos(scene.at.time.0 - since.time.0) > SHUTDOWN;
         let gave_up = scene.nodes.oldest_fault().is_some_and(has_waited);
         if counts && !gave_up && !is_starting && self.config.controlled_shutdown_enable {
-            let (node, shape) = (scene.name(), "a broker that ended in good order is not fenced");
+            let (node, shape) = (scene.name(), "a broker that shut down cleanly is not fenced");
             scene.violation(Check::L3, shape, &Notes::default(), || {
                 format!("{node} shut down cleanly, but the controller has not fenced it")
             });
@@ -285,10 +285,7 @@ impl Model {
         let Some((partition, log)) = unflushed.next() else {
             return;
         };
-        let (node, shape) = (
-            scene.name(),
-            "a broker ended in good order before its logs were flushed",
-        );
+        let (node, shape) = (scene.name(), "a broker shut down cleanly before its logs were flushed");
         scene.violation(Check::D1, shape, &partition.notes, || {
             let (label, flushed, end) = (&partition.label, log.flushed, log.end());
             format!("{node} shut down cleanly with {label} up to {end}, of which {flushed} is flushed")

@@ -86,7 +86,7 @@ impl Partition {
             if role == ReplicaRole::Leader {
                 scene.violation(
                     Check::R2,
-                    "a leader's high watermark fell within its epoch",
+                    "a leader's high watermark decreased within its epoch",
                     &self.notes,
                     || {
                         format!(
@@ -359,7 +359,7 @@ impl Partition {
         if fact.fetched_in.is_some_and(|fetched_in| fetched_in != epoch) {
             scene.violation(
                 Check::R12,
-                "a leader took a fetch of another epoch",
+                "a leader accepted a fetch of another epoch",
                 &self.notes,
                 || {
                     let follower = scene.nodes.named(fact.follower);
@@ -374,7 +374,7 @@ impl Partition {
         let log = &self.replicas[follower];
         let is_durable = end <= log.mirror.flushed || log.epoch != epoch || !self.is_live(follower, scene.nodes);
         if self.promise.flushes_each && !is_durable {
-            scene.violation(Check::D5, "a follower fetched on before its log was flushed", &self.notes, || {
+            scene.violation(Check::D5, "a follower fetched again before its log was flushed", &self.notes, || {
                 let (follower, flushed) = (scene.nodes.named(fact.follower), log.mirror.flushed);
                 format!("{follower} acknowledged {} up to {end} to {node}, but only what is below {flushed} was flushed", self.label)
             });
@@ -417,7 +417,7 @@ impl Partition {
         if now.broker_epoch < before.broker_epoch {
             scene.violation(
                 Check::R12,
-                "a leader took a fetch of an earlier registration",
+                "a leader accepted a fetch of an earlier registration",
                 &self.notes,
                 || {
                     format!(
@@ -432,7 +432,7 @@ impl Partition {
         let is_next = now.end > before.end && is_same_run;
         let sent = before.high_watermark.min(now.end);
         if is_next && log.high_watermark < sent && self.is_live(follower, scene.nodes) {
-            let shape = "a follower does not take over its leader's high watermark";
+            let shape = "a follower does not adopt its leader's high watermark";
             scene.violation(Check::StalledHighWatermark, shape, &self.notes, || {
                 format!(
                     "{name_of_follower}'s high watermark of {} is {}, but {leader} had sent it {sent}",

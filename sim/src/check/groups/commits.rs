@@ -261,7 +261,7 @@ pub(super) fn check_answered(
         let shape = match position {
             _ if right => "a coordinator answered with a position before that was committed",
             None => "a coordinator answered with no position where one was committed",
-            Some(_) => "a coordinator answered with another position than the last one committed",
+            Some(_) => "a coordinator answered with a position that is not the last one committed",
         };
         scene.violation(Check::LostCommittedOffset, shape, &group.notes, || {
             let text = format!(
@@ -322,7 +322,7 @@ pub(super) fn expired(
     if let Some(age) = age.filter(|age| *age + CLOCKS < retention) {
         // An older position is the one that expired if the newest is lost.
         let ruling = group.log.forgotten(model, since.unwrap_or(scene.at), scene.at);
-        let shape = "a position expired before its time";
+        let shape = "a position expired too early";
         scene.rule(Check::G5, ruling, shape, &group.notes, || {
             let (age, kept) = (show_duration(age), show_duration(retention));
             let label = model.label(partition);
@@ -337,20 +337,25 @@ pub(super) fn expired(
             .member(scene.nodes, partition)
             .is_some_and(|member| group.members.removal(member).is_none())
     {
-        scene.violation(Check::G5, "a position expired that was in use", &group.notes, || {
-            let text = format!(
-                "group {id} lost its position in {} while a member owned the partition",
-                model.label(partition)
-            );
-            Evidence::from(text).on(partition).and(lines)
-        });
+        scene.violation(
+            Check::G5,
+            "a position expired while it was in use",
+            &group.notes,
+            || {
+                let text = format!(
+                    "group {id} lost its position in {} while a member owned the partition",
+                    model.label(partition)
+                );
+                Evidence::from(text).on(partition).and(lines)
+            },
+        );
     }
     group.positions.push(scene, session, partition, None, log);
 }
 
 /// A coordinator took a position of a topic that it knows to be deleted. G3.
 pub(super) fn of_deleted(scene: &mut Scene<'_>, model: &Model, group: &Group, commit: &OffsetCommitted) {
-    let shape = "a position was taken of a topic that was deleted";
+    let shape = "a position was accepted for a deleted topic";
     scene.violation(Check::G3, shape, &group.notes, || {
         let (id, label) = (&group.id, model.label(commit.partition));
         format!(

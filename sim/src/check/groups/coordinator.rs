@@ -136,7 +136,7 @@ impl Coordinators {
         *newest = leader_epoch.max(*newest);
         let replay = self.replay(model, partition, node, end);
         if let Some(expected) = replay.filter(|expected| *expected != digest) {
-            let shape = "a coordinator loaded something else than its log";
+            let shape = "a coordinator loaded a state that differs from its log";
             scene.violation(Check::G1, shape, &Notes::default(), || {
                 format!(
                     "{name} loaded {}-{index} up to {end} with digest {digest:016x}, but its log's digest is {expected:016x}",
@@ -180,7 +180,7 @@ impl Coordinators {
         let (node, index) = (scene.name(), self.partition_of(group));
         let (shape, why) = match self.running(scene, index) {
             Some(_) => ("a coordinator answered while it was loading", "is still loading"),
-            None => ("a node answered that coordinates nothing", "does not coordinate"),
+            None => ("a node answered that is not the coordinator", "does not coordinate"),
         };
         scene.violation(Check::G1, shape, &Notes::default(), || {
             format!(

@@ -341,7 +341,7 @@ fn check_patience(scene: &mut Scene<'_>, contracts: &Contracts, group: &Group, f
     if fact.cause != RemovalCause::RebalanceTimeout || waited + LATE >= longest {
         return;
     }
-    let shape = "a member was removed as late that had time left";
+    let shape = "a member was removed as late although it had time left";
     scene.violation(Check::G6, shape, &group.notes, || {
         let name = group.of_members.name(scene.nodes, &fact.member);
         let (waited, longest) = (waited.as_secs(), longest.as_secs());
@@ -363,7 +363,7 @@ fn check_silence(scene: &mut Scene<'_>, model: &Model, group: &Group, node: Node
         return;
     }
     let coordinator = scene.name();
-    let shape = "a member was removed as silent that nothing had silenced";
+    let shape = "a member's session expired although nothing disturbed it";
     scene.violation(Check::G6, shape, &group.notes, || {
         let (name, id) = (scene.nodes.named(node), &group.id);
         format!("{coordinator} removed {name} from group {id} after its session timeout, though it runs and nothing keeps it from its coordinator")

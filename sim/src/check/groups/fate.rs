@@ -76,7 +76,7 @@ impl Groups {
                 "members of group {id} lost their place {late} times since the heal, because the work on a poll's \
                  records took longer than max.poll.interval.ms ({interval}; a poll brings up to {most}); {waits_for}"
             );
-            let shape = "members lose their place because their polls come too late";
+            let shape = "members are removed because they poll too late";
             return found(Check::SlowPoll, shape, evidence);
         }
         if !group.busy.has_begun() {

@@ -108,14 +108,19 @@ impl Hops {
         };
         let (node, now) = (scene.name(), scene.at.time);
         let made = copy.map(|copy| self.copies[*copy].line(scene.nodes));
-        scene.violation(Check::EarlyRetry, "a copy was tried before its time", notes, || {
-            let text = format!(
-                "{node} began attempt {} at {} at {now}, but was asked not to before {not_before}",
-                processing.attempt,
-                name(processing.uid)
-            );
-            Evidence::from(text).and(made).alone()
-        });
+        scene.violation(
+            Check::EarlyRetry,
+            "a copy was retried before its back-off had ended",
+            notes,
+            || {
+                let text = format!(
+                    "{node} began attempt {} at {} at {now}, but was asked not to before {not_before}",
+                    processing.attempt,
+                    name(processing.uid)
+                );
+                Evidence::from(text).and(made).alone()
+            },
+        );
     }
 }
 
@@ -287,7 +292,7 @@ impl Groups {
             copy,
             Check::Provenance,
             Ruling::Violation,
-            "a copy is not what it says",
+            "a copy does not match its headers",
             || what,
         );
     }
@@ -353,7 +358,7 @@ impl Groups {
                 copy,
                 Check::DuplicateHop,
                 ruling,
-                "one attempt was handed on twice",
+                "one attempt was forwarded twice",
                 || {
                     let text = format!("uid {first} is a copy of the same attempt");
                     Evidence::from(text).and([before.line(nodes)])

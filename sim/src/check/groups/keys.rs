@@ -89,7 +89,7 @@ impl Keys {
         };
         let (later, node, now) = (before.place, scene.name(), scene.at);
         let (first, before_at) = (scene.nodes.named(before.by), before.at);
-        let shape = "records of one key were processed in another order";
+        let shape = "records of one key were processed out of order";
         scene.rule(Check::RetryKeyOrder, ruling, shape, notes, || {
             let (uid, at) = (
                 root.uid.0,

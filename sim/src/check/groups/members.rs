@@ -250,7 +250,7 @@ pub(super) fn group_changed(
         });
     }
     if let Some(before) = members.state.filter(|before| !follows_by_rule(*before, fact)) {
-        scene.violation(Check::G2, "a group's epoch did not rise by rule", &group.notes, || { let (was, earlier, had) = before;
+        scene.violation(Check::G2, "a group's epoch did not increase as the protocol requires", &group.notes, || { let (was, earlier, had) = before;
 format!("group {} was {was:?} in epoch {earlier} with {had} members, and is {state:?} in epoch {epoch} with {count}", group.id) });
     }
     if !members.is_classic || members.state.is_none_or(|(_, before, _)| before != epoch) {
@@ -306,7 +306,7 @@ format!("group {} was {was:?} in epoch {earlier} with {had} members, and is {sta
             true => Ruling::Violation,
             false => group.log.forgotten(model, group.members.received_at, scene.at),
         };
-        scene.rule(Check::G2, ruling, "a group's epoch fell", &group.notes, || {
+        scene.rule(Check::G2, ruling, "a group's epoch decreased", &group.notes, || {
             format!("{node} put group {id} at epoch {epoch} after {floor}")
         });
     }

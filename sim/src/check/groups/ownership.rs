@@ -172,7 +172,7 @@ pub(super) fn check_committed(scene: &mut Scene<'_>, model: &Model, group: &Grou
         return;
     };
     let ruling = group.log.forgotten(model, owner.since, scene.at);
-    let shape = "a commit was taken from a former owner";
+    let shape = "a commit was accepted from a former owner";
     scene.rule(Check::StaleOwnerCommit, ruling, shape, &group.notes, || {
         let (committer, label, offset) = (nodes.named(committer), model.label(partition), commit.offset);
         let (owner, since, id) = (nodes.named(owner.node), owner.since.time, &group.id);

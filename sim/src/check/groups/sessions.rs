@@ -266,11 +266,13 @@ impl Group {
                     .revokes_since(&fact.member)
                     .is_some_and(|since| scene.is_before(since, member.rebalance_timeout)) =>
             {
-                "a member was removed as late that had time left"
+                "a member was removed as late although it had time left"
             }
-            RemovalCause::Replaced if member.holds_on == Some(true) => "a static member was replaced that had not left",
+            RemovalCause::Replaced if member.holds_on == Some(true) => {
+                "a static member was replaced although it had not left"
+            }
             RemovalCause::RebalanceTimeout if is_done && self.members.count().is_some() => {
-                "a member was removed as late that had done all it was asked to"
+                "a member was removed as late although it had done all it was asked to"
             }
             _ => return,
         };

@@ -124,7 +124,7 @@ pub(super) const BROKEN: &[(Altered, Check, &str)] = &[
     (
         Altered::Scenario("murmur2", "crc32"),
         Check::WrongPartition,
-        "than its hash says",
+        "the partition of its hash",
     ),
     (
         Altered::Producer(|config| config.batch_size = 70),
@@ -164,12 +164,12 @@ pub(super) const BROKEN: &[(Altered, Check, &str)] = &[
     (
         Altered::Missing(|what| matches!(what, What::Polled(_))),
         Check::StalledConsumer,
-        "does not get on",
+        "makes no progress",
     ),
     (
         Altered::Repeated(|response| matches!(response, Response::Heartbeat(_))),
         Check::L11,
-        "without a pause",
+        "without a back-off",
     ),
     (
         Altered::Requests(|request| {
@@ -223,7 +223,7 @@ pub(super) const BROKEN: &[(Altered, Check, &str)] = &[
 
 /// The same of the trial with faults.
 const BROKEN_UNDER_FAULTS: &[(Altered, Check, &str)] = &[
-    (Altered::Disks, Check::D2, "as its disk has it"),
+    (Altered::Disks, Check::D2, "what its disk holds"),
     (
         Altered::Facts(|seen| {
             if let Event::GroupChanged(fact) = seen
@@ -233,7 +233,7 @@ const BROKEN_UNDER_FAULTS: &[(Altered, Check, &str)] = &[
             }
         }),
         Check::G2,
-        "rise by rule",
+        "did not increase",
     ),
     (
         Altered::Requests(|seen| {
@@ -264,7 +264,7 @@ const BROKEN_UNDER_FAULTS: &[(Altered, Check, &str)] = &[
         Check::SettingNotKept,
         "closed a connection",
     ),
-    (Altered::Scenario("2004", "9000"), Check::L4, "before its time"),
+    (Altered::Scenario("2004", "9000"), Check::L4, "too early"),
     (
         Altered::Producer(|config| config.reconnect_backoff_max_ms = 60_000),
         Check::SettingNotKept,
@@ -273,7 +273,7 @@ const BROKEN_UNDER_FAULTS: &[(Altered, Check, &str)] = &[
     (
         Altered::Consumer(|config| config.auto_offset_reset = AutoOffsetReset::None),
         Check::UnexplainedReset,
-        "asked for another offset",
+        "asked for an offset",
     ),
     (
         Altered::Facts(|seen| {
@@ -342,7 +342,7 @@ const BROKEN_UNDER_FAULTS: &[(Altered, Check, &str)] = &[
             }
         }),
         Check::UndetectedTruncation,
-        "confirmed its position",
+        "validated its position",
     ),
     (
         Altered::Returned(|seen| {

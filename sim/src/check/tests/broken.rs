@@ -275,7 +275,7 @@ const STORIES: &[Story<'_>] = &[
         finds: "duplicate",
     },
     Story {
-        name: "records stand in another order than they were sent in",
+        name: "records are not in the order in which they were sent",
         contract: PLAIN,
         script: "
             send a b
@@ -455,7 +455,7 @@ const STORIES: &[Story<'_>] = &[
         finds: "R9",
     },
     Story {
-        name: "epochs fall along a log",
+        name: "epochs decrease along a log",
         contract: PLAIN,
         script: "
             send a b

@@ -560,7 +560,7 @@ pub const BROKEN: &[Story<'_>] = &[
         "L11",
     ),
     story(
-        "a broker that ended in good order is not fenced",
+        "a broker that shut down cleanly is not fenced",
         PLAIN,
         "
             unfence 3
@@ -630,7 +630,7 @@ pub const BROKEN: &[Story<'_>] = &[
         "R8",
     ),
     story(
-        "a broker that works stays fenced",
+        "a healthy broker stays fenced",
         PLAIN,
         "
             fence 3

@@ -30,7 +30,7 @@ pub(super) fn check(
         }
         (_, Response::DeleteTopics(answer)) => answer.topics.iter().find_map(|(topic, error)| match topic {
             TopicReference::Id(id) if error.is_ok() && !model.is_deleted(TopicPartition::new(*id, 0)) => {
-                Some("a topic was said to be deleted that is there")
+                Some("a topic was reported as deleted but still exists")
             }
             _ => None,
         }),
@@ -61,7 +61,7 @@ fn of_creation(model: &Model, topic: &NewTopic, id: TopicId) -> Option<&'static 
             .and_then(|partition| partition.state.as_ref());
         state.is_some_and(|state| state.replicas.len() == u32::from(topic.replication_factor))
     };
-    (!(0..topic.partitions).all(is_there)).then_some("a topic was said to be created that lacks partitions or replicas")
+    (!(0..topic.partitions).all(is_there)).then_some("a topic was reported as created but lacks partitions or replicas")
 }
 
 fn of_growth(model: &Model, asked: &CreatePartitionsRequest, sent: SimTime, error: ErrorCode) -> Option<&'static str> {
@@ -70,7 +70,7 @@ fn of_growth(model: &Model, asked: &CreatePartitionsRequest, sent: SimTime, erro
         .filter(|partition| partition.id.partition.0 as u32 + 1 == asked.count);
     let created = last.filter_map(|partition| partition.created).max();
     match error {
-        ErrorCode::None if created < Some(sent) => Some("partitions were said to be added, and none were"),
+        ErrorCode::None if created < Some(sent) => Some("partitions were reported as added, but none were"),
         ErrorCode::InvalidPartitions if created.is_none() => Some("more partitions were refused without a reason"),
         _ => None,
     }
@@ -84,7 +84,7 @@ fn of_deletion(
     let may_delete = partition.promise.cleanup != CleanupPolicy::Compact;
     match result {
         Ok(start) if !may_delete || before > Some(start) || start > partition.deleted_below => {
-            Some("records were said to be deleted that are not, or may not be")
+            Some("records were reported as deleted that are not, or must not be")
         }
         Err(ErrorCode::PolicyViolation) if may_delete => Some("a deletion of records was refused without a reason"),
         Err(ErrorCode::OffsetOutOfRange) if before.is_none() => {
@@ -106,5 +106,5 @@ fn of_timeout(scene: &Scene<'_>, model: &Model, partition: &Partition, sent: Sim
     let follows = |slot: usize| partition.is_in_sync(slot) && partition.is_live(slot, scene.nodes);
     let had_time = waited > partition.fetch_wait_max && partition.works_for(scene)? > waited + backoff * 2;
     (had_time && (0..partition.replicas.len()).all(|slot| follows(slot) || is_fenced(slot)))
-        .then_some("a deletion of records timed out although all replicas that are alive work")
+        .then_some("a deletion of records timed out although all live replicas are healthy")
 }

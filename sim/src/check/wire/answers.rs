@@ -148,10 +148,10 @@ impl<'a> Answer<'a, '_> {
                 (Check::R12, "a leader answered a client that knows another leader epoch")
             }
             E::FencedLeaderEpoch if epoch.is_some_and(|epoch| epoch >= replica.epoch) => {
-                (Check::WrongAnswer, "a leader epoch was refused as old that is not")
+                (Check::WrongAnswer, "a leader epoch was wrongly refused as too old")
             }
             E::UnknownLeaderEpoch if epoch.is_some_and(|epoch| epoch <= replica.epoch) => {
-                (Check::WrongAnswer, "a leader epoch was refused as new that is not")
+                (Check::WrongAnswer, "a leader epoch was wrongly refused as too new")
             }
             E::NotLeaderOrFollower | E::UnknownTopicOrPartition | E::UnknownTopicId => {
                 (Check::WrongAnswer, "a leader denied that it leads")
@@ -160,9 +160,10 @@ impl<'a> Answer<'a, '_> {
                 Check::WrongAnswer,
                 "records were refused although enough replicas are in sync",
             ),
-            E::MessageTooLarge if fits && partition.promise.codec.is_none() => {
-                (Check::WrongAnswer, "a batch was refused as too large that is not")
-            }
+            E::MessageTooLarge if fits && partition.promise.codec.is_none() => (
+                Check::WrongAnswer,
+                "a batch within the size limit was refused as too large",
+            ),
             _ => return,
         };
         self.is_wrong(
@@ -192,7 +193,7 @@ impl<'a> Answer<'a, '_> {
             );
             self.is_wrong(
                 Check::OffsetsForTimes,
-                "a leader found no record for a time for which it has one",
+                "a lookup by time missed a record that the leader has",
                 what,
             );
         }
@@ -214,7 +215,7 @@ impl<'a> Answer<'a, '_> {
             );
             self.is_wrong(
                 Check::WrongAnswer,
-                "a leader named another end of an epoch than its log has",
+                "a leader reported a wrong end offset for an epoch",
                 what,
             );
         }

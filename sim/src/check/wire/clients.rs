@@ -344,7 +344,7 @@ impl Libraries {
         let was_awake = scene.nodes.was_awake(scene.node, scene.at.time, scene.at.time);
         self.forget(scene.node);
         let shape = match (has_time, stays && was_awake) {
-            _ if took >= CLOSING && has_idled => "a consumer took all of its time to close, and waited for nothing",
+            _ if took >= CLOSING && has_idled => "a consumer used its whole close timeout with nothing to wait for",
             _ if took >= CLOSING || scene.nodes.had_wrong_clocks() => return,
             (true, _) => "a consumer was closed while a commit waited for its answer",
             (_, true) => "a consumer was closed without leaving its group",

@@ -46,7 +46,7 @@ impl Commits {
         if is_single && is_in_doubt && !error.is_ok() && !error.is_retriable() {
             scene.finds(
                 Check::WrongAnswer,
-                "a commit was reported as refused that may be stored",
+                "a commit that may be stored was reported as refused",
                 || format!("a commit of {name} ended with {error:?} after an attempt without a definite answer"),
             );
         }

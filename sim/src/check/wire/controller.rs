@@ -153,12 +153,12 @@ impl Heartbeats {
                 if !(is_behind && is_first) {
                     return;
                 }
-                "a broker was unfenced that does not know of its own registration"
+                "a broker was unfenced before it had replayed its own registration"
             }
             (Request::AlterPartition(asked), Response::AlterPartition(answer))
                 if takes_stale(model, sent, asked, answer) =>
             {
-                "a proposal for the ISR was taken that rests on an old state"
+                "a proposal for the ISR was accepted although it is based on a stale state"
             }
             _ => return,
         };
@@ -207,7 +207,7 @@ impl Heartbeats {
             let (broker, other) = (scene.name(), scene.nodes.named(*other));
             scene.finds(
                 Check::L3,
-                "a broker was let go before the others knew its successors",
+                "a broker was allowed to shut down before the others knew the new leaders",
                 || format!("{broker} handed its partitions over at {since}, and {other} has sent no heartbeat since"),
             );
         }

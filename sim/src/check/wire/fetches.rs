@@ -101,7 +101,7 @@ impl Given {
             });
         }
         if said > ledger.ever_end {
-            let shape = "a leader named an end above the high watermark";
+            let shape = "a leader reported an end offset above the high watermark";
             scene.violation(Check::UncommittedRead, shape, &partition.notes, || {
                 format!("{server} said to {client} that {label} ends at {said}")
             });
@@ -111,7 +111,7 @@ impl Given {
         };
         let delay = self.answered.since(since.max(self.asked));
         if delay > MOMENT + model.round_trips && since > self.asked && scene.is_steady_since(self.asked) {
-            let shape = "a fetch waited for all of its time although records had come";
+            let shape = "a fetch waited until its timeout although records had arrived";
             scene.violation(Check::StalledConsumer, shape, &partition.notes, || {
                 format!("{server} gave {client} records of {label} {delay:.1?} after their commit")
             });

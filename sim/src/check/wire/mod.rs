@@ -153,9 +153,11 @@ impl Wire {
                 let before = core::mem::replace(&mut connection.session, (session, epoch));
                 if session == before.0 && epoch > 0 && before.1 > 0 && epoch - 1 != before.1 {
                     let client = scene.name();
-                    scene.finds(Check::WrongAnswer, "the fetches of a session are not counted", || {
-                        format!("{client} sent fetch {epoch} of a session after fetch {}", before.1)
-                    });
+                    scene.finds(
+                        Check::WrongAnswer,
+                        "the epochs of a fetch session are not consecutive",
+                        || format!("{client} sent fetch {epoch} of a session after fetch {}", before.1),
+                    );
                 }
             }
             Request::BrokerRegistration(_) => self.lifecycles.sent(scene, &model.config),

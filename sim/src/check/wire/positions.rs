@@ -90,7 +90,7 @@ impl Positions {
             let (name, label) = (scene.name(), model.label(partition));
             scene.finds(
                 Check::UnexplainedReset,
-                "a consumer took a log for cut that is not",
+                "a consumer reported a truncation that did not happen",
                 || format!("{name} stood at {position} of {label}, and the epoch of its last record ends at {end}"),
             );
         }
@@ -147,7 +147,7 @@ impl Positions {
                 let (name, label) = (scene.name(), model.label(partition));
                 scene.finds(
                     Check::UndetectedTruncation,
-                    "a consumer went on before a new leader had confirmed its position",
+                    "a consumer continued before a new leader had validated its position",
                     || {
                         format!(
                             "{name} got offset {} of {label} without learning where the previous epoch ends",
@@ -169,7 +169,8 @@ impl Positions {
                     if position.sought_in != scene.at.step
                         && !is_wanted(scene, position.stage, config.auto_offset_reset, *spec)
                     {
-                        let shape = "a consumer asked for another offset than its program or auto.offset.reset names";
+                        let shape =
+                            "a consumer asked for an offset that neither its program nor auto.offset.reset chose";
                         scene.finds(Check::UnexplainedReset, shape, || {
                             format!("{name} asked for {spec:?} of {}", model.label(*partition))
                         });

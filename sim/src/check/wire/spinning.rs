@@ -94,7 +94,7 @@ impl Spinning {
             if u128::from(count).saturating_sub(BURST) * pause.as_millis() > 2000 * side_by_side {
                 let (client, server) = (scene.nodes.named(client), scene.nodes.named(server));
                 let what = api.map_or_else(|| "connections".to_owned(), |api| format!("{api:?} requests"));
-                scene.finds(Check::L11, "a node asks on and on without a pause", || {
+                scene.finds(Check::L11, "a node repeats requests without a back-off", || {
                     format!("{count} {what} of {client} to {server} within a second made no progress")
                 });
             }

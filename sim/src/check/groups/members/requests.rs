@@ -30,7 +30,7 @@ pub fn check_release(scene: &mut Scene<'_>, group: &mut Group, fact: &HeartbeatT
     member.overdue += 1;
     if member.overdue == OVERDUE {
         let name = of_members.name(scene.nodes, &fact.member);
-        let shape = "a member that does not give its partitions up was not removed";
+        let shape = "a member that does not release its partitions was not removed";
         scene.violation(Check::G6, shape, &group.notes, || {
             let (id, waited, timeout) = (&group.id, waited.as_secs(), timeout.as_secs());
             format!("{name} of group {id} was to give partitions up {waited} s ago, and has {timeout} s for that")
@@ -71,7 +71,7 @@ pub fn check_heartbeat(scene: &mut Scene<'_>, group: &mut Group, session: Sessio
             format!("whose epoch is {current}")
         }
     };
-    let shape = "a heartbeat was taken from who is no member in that epoch";
+    let shape = "a heartbeat was accepted from a client that is no member in that epoch";
     scene.violation(Check::G3, shape, &group.notes, || {
         let member = group.of_members.name(scene.nodes, &fact.member);
         format!(
@@ -106,7 +106,7 @@ pub fn check_fenced(scene: &mut Scene<'_>, group: &mut Group, session: Session, 
     if !known.is_some_and(is_current) {
         return;
     }
-    let shape = "a heartbeat was refused to a current member";
+    let shape = "a current member's heartbeat was refused";
     scene.violation(Check::G3, shape, &group.notes, || {
         let member = group.of_members.name(scene.nodes, &fact.member);
         format!(
@@ -138,7 +138,7 @@ pub fn check_refused(scene: &mut Scene<'_>, group: &mut Group, session: Session,
             "a commit was refused before members had joined again"
         }
         ErrorCode::UnknownMemberId | ErrorCode::IllegalGeneration | ErrorCode::StaleMemberEpoch if is_current => {
-            "a commit was refused to a current member"
+            "a current member's commit was refused"
         }
         _ => return,
     };
@@ -173,7 +173,7 @@ pub fn check_committer(
     let epoch = commit.epoch;
     if !positions.was_asked(commit) {
         let offset = commit.offset;
-        let shape = "a position was taken that nobody had asked for";
+        let shape = "a position was stored that nobody had committed";
         scene.violation(Check::G3, shape, notes, || {
             format!("group {id} took position {offset} of {at}, which no member had asked it to")
         });
@@ -189,7 +189,7 @@ pub fn check_committer(
         if count > 0 {
             scene.violation(
                 Check::G3,
-                "a commit without a member was taken from a stranger",
+                "a commit without a member id was accepted for a group with members",
                 notes,
                 || format!("group {id} took position {offset} of {at} from no member while it had {count}"),
             );
@@ -198,7 +198,7 @@ pub fn check_committer(
     };
     let shown = || of_members.name(nodes, member);
     let Some(known) = members.members.get(member) else {
-        scene.violation(Check::G3, "a commit was taken from a stranger", notes, || {
+        scene.violation(Check::G3, "a commit was accepted from a non-member", notes, || {
             format!(
                 "group {id} took position {offset} of {at} from {}, which never was a member",
                 shown()
@@ -230,7 +230,7 @@ pub fn check_committer(
         }
         (Ruling::Violation, format!("whose epoch is {current}"))
     };
-    let shape = "a commit was taken from a member that was not current";
+    let shape = "a commit was accepted from a stale member";
     scene.rule(Check::StaleOwnerCommit, ruling, shape, notes, || {
         format!(
             "group {id} took position {offset} of {at} in epoch {epoch} from {}, {stale}",
