@@ -184,7 +184,7 @@ impl Quorum {
         } else if stay < held && is_counted || to < high_watermark {
             "committed metadata was truncated"
         } else if voter.mirror.end() != to {
-            "a log was truncated to an offset that is no batch boundary"
+            "a log was truncated to an offset where none of its batches ends"
         } else {
             return;
         };

@@ -142,7 +142,7 @@ fn given_up(scene: &mut Scene<'_>, model: &Model, fact: &BatchCompleted, timeout
     let led_for = Duration::from_nanos(scene.at.time.0.saturating_sub(led_since.0));
     if let Some(calm) = scene.nodes.calm_for(scene.at.time) {
         if calm.min(led_for) > after.max(timeout / 2) {
-            let shape = "a producer expired a batch although nothing disturbed it";
+            let shape = "a producer gave up on a batch although nothing disturbed it";
             scene.violation(Check::L5, shape, &Notes::default(), || {
                 let calm = calm.as_secs();
                 format!("{node} gave up on a batch ({error:?}), though the cluster had been whole for {calm} s")

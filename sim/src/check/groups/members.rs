@@ -250,7 +250,7 @@ pub(super) fn group_changed(
         });
     }
     if let Some(before) = members.state.filter(|before| !follows_by_rule(*before, fact)) {
-        scene.violation(Check::G2, "a group's epoch did not increase as the protocol requires", &group.notes, || { let (was, earlier, had) = before;
+        scene.violation(Check::G2, "a group's epoch did not change as the protocol requires", &group.notes, || { let (was, earlier, had) = before;
 format!("group {} was {was:?} in epoch {earlier} with {had} members, and is {state:?} in epoch {epoch} with {count}", group.id) });
     }
     if !members.is_classic || members.state.is_none_or(|(_, before, _)| before != epoch) {

@@ -145,7 +145,7 @@ fn check_reach(scene: &mut Scene<'_>, model: &Model, group: &mut Group, moved: &
     }
     let ruling = Ruling::Allowed("auto.offset.reset=latest: a group without a position begins at the end".to_owned());
     let (id, node) = (&group.id, scene.name());
-    let shape = "a group without a position skipped existing records";
+    let shape = "a group without a position skipped records that came after its start";
     scene.rule(Check::PollSkip, ruling, shape, &group.notes, || {
         let text = format!(
             "{node} of group {id} began at {} of {}: {missed} records that came while the group was there are never read",

@@ -123,7 +123,7 @@ impl Groups {
             let (count, most) = (group.members.rebalances_since_heal, 10 + 4 * workers);
             if count > most {
                 let id = &group.id;
-                let shape = "rebalances never stopped after the heal";
+                let shape = "a group rebalanced too often after the heal";
                 scene.violation(Check::L11, shape, &group.notes, || {
                     format!("group {id} was rebalanced {count} times after the heal, more than {most} times")
                 });

@@ -233,7 +233,7 @@ const BROKEN_UNDER_FAULTS: &[(Altered, Check, &str)] = &[
             }
         }),
         Check::G2,
-        "did not increase",
+        "did not change as",
     ),
     (
         Altered::Requests(|seen| {
