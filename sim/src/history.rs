@@ -3,6 +3,7 @@
 //! Together with the machines' trace events ([`broker_core::trace`]) this is all that checkers and reports read.
 
 use core::fmt;
+use core::hash::Hasher as _;
 use core::ops;
 use core::time::Duration;
 use std::borrow::Cow;
@@ -10,6 +11,7 @@ use std::sync::Arc;
 
 use broker_core::client::consumer::Rebalance;
 use broker_core::config::{AcksSetting, ConsumerConfig, ProducerConfig};
+use broker_core::digest::DigestHasher;
 use broker_core::machine::RequestId;
 use broker_core::protocol::{Acks, ApiKey, ErrorCode, Header, OffsetSpec, Request, Response};
 use broker_core::trace::Event;
@@ -518,26 +520,19 @@ impl Digests {
             None => (0, value),
         };
         let payload = of_part(payload);
-        let digest = headers.iter().fold(fold(fold(payload, uid), of_part(key)), with_header);
+        let mut digest = DigestHasher::new();
+        digest.write_u64(payload);
+        digest.write_u64(uid);
+        digest.write_u64(of_part(key));
+        for header in headers {
+            digest.write_u64(of_part(Some(&header.key)));
+            digest.write_u64(of_part(header.value.as_deref()));
+        }
         Digests {
-            fingerprint: (digest >> 32) as u32,
+            fingerprint: digest.finish() as u32,
             payload: payload as u32,
         }
     }
-}
-
-/// Adds a word to a digest, whose upper half then depends on all bits of both.
-#[inline(always)]
-fn fold(digest: u64, word: u64) -> u64 {
-    (digest.rotate_left(29) ^ word).wrapping_mul(0x9e37_79b9_7f4a_7c15)
-}
-
-#[inline(never)]
-fn with_header(digest: u64, header: &Header) -> u64 {
-    fold(
-        fold(digest, of_part(Some(&header.key))),
-        of_part(header.value.as_deref()),
-    )
 }
 
 #[inline(always)]
