@@ -337,8 +337,15 @@ impl<O: Observer> World<'_, O> {
             sender.usage.sent_bytes += message.size;
             self.note_congestion(sent - departs);
         }
-        let arrival = sent + self.network.latency(from, to) + delay;
-        let arrival = self.network.in_order(connection, direction, arrival);
+        self.cross_link(message, sent + delay);
+    }
+
+    /// A message arrives one latency after `time`, behind those before it on its connection.
+    #[inline(always)]
+    fn cross_link(&mut self, message: Box<Message>, time: u64) {
+        let route = message.route;
+        let arrival = time + self.network.latency(route.from, route.to);
+        let arrival = self.network.in_order(route.connection, route.direction, arrival);
         self.queue.push(arrival, WorldEvent::Message(message));
     }
 
@@ -356,16 +363,8 @@ impl<O: Observer> World<'_, O> {
             return;
         };
         for Flying { message, delay } in flows.passed(self.now) {
-            let Route {
-                connection,
-                direction,
-                from,
-                to,
-            } = message.route;
             self.note_congestion(self.now - message.departs);
-            let arrival = self.now + self.network.latency(from, to) + delay;
-            let arrival = self.network.in_order(connection, direction, arrival);
-            self.queue.push(arrival, WorldEvent::Message(message));
+            self.cross_link(message, self.now + delay);
         }
         self.schedule_passage();
     }
