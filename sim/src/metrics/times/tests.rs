@@ -101,6 +101,20 @@ pub(in crate::metrics) fn times() -> Times {
 }
 
 #[test]
+fn latencies_do_not_need_the_single_times() {
+    let [with, without] = [true, false].map(|keeps_each| {
+        let mut feed = Feed(Timer::new(at(0), SortedMap::new(), keeps_each));
+        feed.send(100, 1, false);
+        feed.ok(110, &[1], 0);
+        feed.poll(140, &[1]);
+        feed.0.finish()
+    });
+    assert_eq!((with.latencies().len(), without.latencies()), (2, with.latencies()));
+    let is_kept = |times: &Times| times.of(Quantity::PublishLatency, None).is_some();
+    assert_eq!((is_kept(&with), is_kept(&without)), (true, false));
+}
+
+#[test]
 fn a_record_is_timed_from_its_send() {
     let times = times();
     let latencies = times.latencies();
