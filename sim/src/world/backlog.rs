@@ -6,6 +6,9 @@
 
 use std::ops::Range;
 
+use broker_core::machine::RequestId;
+use broker_core::protocol::{Request, Response};
+use broker_core::sorted::SortedSet;
 use broker_core::trace::Event;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 
@@ -20,6 +23,8 @@ pub(super) struct Backlog<O> {
     unseen: Vec<Seen>,
     /// The lines of the history among that. They come in runs, which are moved in one piece.
     entries: Vec<Entry>,
+    /// The connections that have offset commits among that.
+    committing: SortedSet<usize>,
 }
 
 /// One call of an [`Observer`].
@@ -27,10 +32,30 @@ enum Seen {
     Fact(At, NodeId, Event),
     /// The next so many of [`Backlog::entries`].
     Entries(usize),
+    Commit(At, Link, RequestId, Commit),
     NotDurable(At, NodeId, TopicPartition, Range<Offset>),
     Neglected(At, NodeId, NodeId, Neglect),
     Stored(At, NodeId, u64, u64),
     Congested(At),
+}
+
+/// The traffic of an offset commit, with a copy of its message.
+enum Commit {
+    Asked(Box<Request>),
+    Received,
+    Answered(Box<Response>),
+    Returned(Box<Response>),
+}
+
+impl Commit {
+    fn traffic(&self, id: RequestId) -> Traffic<'_> {
+        match self {
+            Commit::Asked(request) => Traffic::Asked(id, request),
+            Commit::Received => Traffic::Received(id),
+            Commit::Answered(response) => Traffic::Answered(id, response),
+            Commit::Returned(response) => Traffic::Returned(id, response),
+        }
+    }
 }
 
 impl<O: Observer> Backlog<O> {
@@ -39,6 +64,7 @@ impl<O: Observer> Backlog<O> {
             observer,
             unseen: Vec::with_capacity(AT_A_TIME),
             entries: Vec::with_capacity(AT_A_TIME),
+            committing: SortedSet::new(),
         }
     }
 
@@ -74,13 +100,25 @@ impl<O: Observer> Backlog<O> {
         self.add(Seen::Congested(at));
     }
 
-    /// Messages go on to their receivers, and so they are seen at once.
+    /// Messages go on to their receivers, and so they are seen at once. Offset commits are copied instead: they are not routine,
+    /// and so frequent that catching up for each would leave nothing to buffer. A connection's traffic stays in order.
     #[inline]
     pub(super) fn traffic(&mut self, at: At, link: Link, traffic: Traffic<'_>) {
-        if !self.unseen.is_empty() && !traffic.is_routine() {
-            self.catch_up();
-        }
-        self.observer.traffic(at, link, traffic);
+        let is_committing = self.committing.contains(&link.number);
+        let (id, commit) = match traffic {
+            Traffic::Asked(id, body @ Request::OffsetCommit(_)) => (id, Commit::Asked(body.clone().into())),
+            Traffic::Received(id) if is_committing => (id, Commit::Received),
+            Traffic::Answered(id, body @ Response::OffsetCommit(_)) => (id, Commit::Answered(body.clone().into())),
+            Traffic::Returned(id, body @ Response::OffsetCommit(_)) => (id, Commit::Returned(body.clone().into())),
+            _ => {
+                if is_committing || !self.unseen.is_empty() && !traffic.is_routine() {
+                    self.catch_up();
+                }
+                return self.observer.traffic(at, link, traffic);
+            }
+        };
+        self.committing.insert(link.number);
+        self.add(Seen::Commit(at, link, id, commit));
     }
 
     /// The observer, once it has seen everything so far.
@@ -110,6 +148,7 @@ impl<O: Observer> Backlog<O> {
             match *seen {
                 Seen::Fact(at, node, ref event) => observer.fact(at, node, event),
                 Seen::Entries(count) => entries.by_ref().take(count).for_each(|entry| observer.entry(entry)),
+                Seen::Commit(at, link, id, ref commit) => observer.traffic(at, link, commit.traffic(id)),
                 Seen::NotDurable(at, node, partition, ref offsets) => {
                     observer.not_durable(at, node, partition, offsets.clone())
                 }
@@ -120,5 +159,6 @@ impl<O: Observer> Backlog<O> {
         }
         self.unseen.clear();
         self.entries.clear();
+        self.committing.clear();
     }
 }
