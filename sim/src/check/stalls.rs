@@ -312,7 +312,9 @@ impl Look<'_, '_> {
                 .peekable();
             // Each split of a batch that is too large takes its pauses.
             let can_end = partitions.peek().is_some() && partitions.all(|of| self.works(of) && !of.has_refused_large);
-            if can_end && self.is_free(*node) {
+            // A producer keeps asking the broker that it is connected to, which has no ids until it is registered.
+            let can_get_id = libraries.refused_id.get(node).is_none_or(|broker| self.serves(*broker));
+            if can_end && can_get_id && self.is_free(*node) {
                 self.list.push((Stall::Send(*place), timing.most_pauses));
             }
         }

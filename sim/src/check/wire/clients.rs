@@ -30,6 +30,8 @@ pub(in crate::check) struct Libraries {
     pub consumers: SortedMap<NodeId, Consumer>,
     /// When each last got metadata.
     pub refreshed: SortedMap<NodeId, SimTime>,
+    /// The producers that wait for an id, each with the broker that last refused it one.
+    pub refused_id: SortedMap<NodeId, NodeId>,
 }
 
 /// A consumer.
@@ -101,6 +103,7 @@ impl Libraries {
         self.producers.remove(&node);
         self.consumers.remove(&node);
         self.refreshed.remove(&node);
+        self.refused_id.remove(&node);
     }
 
     pub fn has(&self, node: NodeId) -> bool {
@@ -145,10 +148,15 @@ impl Libraries {
     }
 
     /// A client gets an answer that is not about records.
-    pub(super) fn returned(&mut self, scene: &Scene<'_>, sent: SimTime, response: &Response) {
-        if let Response::Metadata(_) = response {
-            self.refreshed.insert(scene.node, scene.at.time);
-            return;
+    pub(super) fn returned(&mut self, scene: &Scene<'_>, server: NodeId, sent: SimTime, response: &Response) {
+        match response {
+            Response::Metadata(_) => {
+                self.refreshed.insert(scene.node, scene.at.time);
+                return;
+            }
+            Response::InitProducerId(answer) if answer.error.is_ok() => _ = self.refused_id.remove(&scene.node),
+            Response::InitProducerId(_) => _ = self.refused_id.insert(scene.node, server),
+            _ => {}
         }
         let Some(consumer) = self.consumers.get_mut(&scene.node) else {
             return;

@@ -255,7 +255,7 @@ impl Wire {
                 self.heartbeats.returned(scene, exchange.sent, response);
             }
             (Asked::Other(request), _) => {
-                self.libraries.returned(scene, exchange.sent, response);
+                self.libraries.returned(scene, link.server, exchange.sent, response);
                 self.positions.returned(scene, response);
                 groups.returned(scene, request, response);
             }
