@@ -113,7 +113,7 @@ impl Partition {
             let producer = gone.numbered.map(|numbered| numbered.producer);
             producer.is_some_and(|id| {
                 let mut newer = newer.filter_map(|batch| batch.numbered);
-                newer.all(|numbered| numbered.producer != id) && !self.is_idle(log, id, scene)
+                newer.all(|numbered| numbered.producer != id) && !self.is_producer_idle(log, id, scene)
             })
         };
         let Some(last) = gone.iter().find(|gone| is_last(gone)) else {

@@ -69,7 +69,7 @@ impl Sends {
             }
         }
         self.judge_strange(model, end, findings);
-        for partition in &model.partitions {
+        for partition in model.partitions.iter() {
             judge_offsets(partition, end, findings);
         }
         (totals, promised)

@@ -7,6 +7,7 @@
 //! Requests and answers are judged by [`wire`], and [`stalls`] looks once a second for what does not get on.
 //!
 //! The cost of a fact does not depend on the length of any log, except where one is cut, recovered or takes another role.
+//! The periodic checks of replication skip idle partitions ([`activity`]).
 
 /// The scene of something that happened at a node. Unlike a method, it leaves the other fields free to be borrowed.
 macro_rules! scene {
@@ -20,6 +21,7 @@ macro_rules! scene {
     };
 }
 
+mod activity;
 mod answers;
 mod blame;
 mod budget;
@@ -220,7 +222,7 @@ impl Checks {
     /// The findings, once nothing more will happen.
     #[must_use]
     pub fn finish(mut self, end: Finish<'_>) -> Judged {
-        for partition in &mut self.model.partitions {
+        for partition in self.model.partitions.iter_mut() {
             let scene = &mut scene!(self, self.now, NodeId::default());
             partition.check_divergence(scene);
 
@@ -295,7 +297,7 @@ impl Checks {
             _ => Noted::Crashed(loss),
         };
         self.quorum.note(at, node, crashed.clone());
-        for partition in &mut self.model.partitions {
+        for partition in self.model.partitions.iter_mut() {
             if partition.replicas.iter().any(|replica| replica.node == node) {
                 partition.notes.add(at, node, crashed.clone());
             }
@@ -377,6 +379,7 @@ impl Observer for Checks {
     }
 
     fn look(&mut self, at: At, awaited: &[NodeId], hindered: &[NodeId]) {
+        self.model.partitions.mark_idle(model::Partition::is_idle);
         let scene = &mut scene!(self, at, NodeId::default());
         self.wire.look(scene, &self.model, &self.quorum);
         self.model.check_upkeep(scene);

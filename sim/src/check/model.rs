@@ -11,6 +11,7 @@ use broker_core::types::{
     BrokerEpoch, LeaderEpoch, NodeId, Offset, PartitionEpoch, Timestamp, TopicId, TopicName, TopicPartition,
 };
 
+use super::activity::Activity;
 use super::ledger::Ledger;
 use super::mirror::{Batch, Mirror};
 use super::nodes::{Named, Nodes};
@@ -283,6 +284,11 @@ impl Pace {
         }
     }
 
+    /// Whether nothing is due, and the last look found nothing.
+    fn is_idle(&self) -> bool {
+        (self.due, self.stalled, self.late, self.undecided) == (None, 0, 0, 0)
+    }
+
     /// When the first batch came that begins at `from` or later.
     pub fn append_at(&self, from: Offset) -> Option<SimTime> {
         let first = partition_point_near_end(&self.appends, |(base, _)| *base < from);
@@ -413,6 +419,45 @@ impl Partition {
             .shares(&self.ledger.batches, self.ledger.batches.len())
     }
 
+    /// How soon a replica's log has to be flushed, if at all.
+    pub fn flush_due_within(&self, slot: usize) -> Option<Duration> {
+        let (log, promise) = (&self.replicas[slot].mirror, &self.promise);
+        match u64::try_from(log.end().0 - log.flushed.max(log.start).0).unwrap_or(0) {
+            0 => None,
+            unflushed if unflushed >= promise.flush_messages || log.is_overgrown(promise.segment_bytes) => {
+                Some(Duration::ZERO)
+            }
+            _ => promise.flushes_within,
+        }
+    }
+
+    /// Whether nothing is expected of its replicas, however much time passes: its preferred leader leads alone, has committed
+    /// everything and wants no other ISR, and all replicas are in sync, have everything and need no flush.
+    pub fn is_idle(&self) -> bool {
+        if self.deleted.is_some() {
+            return true;
+        }
+        let Some((state, slot)) = self.state.as_ref().and_then(|state| Some((state, state.leader?))) else {
+            return false;
+        };
+        let leader = &self.replicas[slot];
+        let Some(leading) = &leader.leading else { return false };
+        let end = leader.mirror.end();
+        let has_fetched_all = |member| member == slot || leading.fetched_by(member).is_some_and(|of| of.end == end);
+        let is_in_sync = |member| {
+            state.isr.contains(member)
+                && self.replicas[member].mirror.end() == end
+                && self.flush_due_within(member).is_none()
+        };
+        leader.high_watermark == end
+            && (Some(slot), leader.epoch) == (state.preferred, state.leader_epoch)
+            && self.replicas.iter().filter(|of| of.leading.is_some()).count() == 1
+            && leading.proposal.is_none()
+            && leading.pace.is_idle()
+            && leading.isr.iter().all(has_fetched_all)
+            && state.replicas.iter().all(is_in_sync)
+    }
+
     /// The newest leader epoch that the controller committed.
     pub fn newest_epoch(&self) -> LeaderEpoch {
         self.state
@@ -469,7 +514,7 @@ pub(super) struct Model {
     /// The scenario's topics, then others as they are created.
     pub topics: Vec<Topic>,
     /// Every partition that was ever named, in the order of first naming.
-    pub partitions: Vec<Partition>,
+    pub partitions: Activity<Partition>,
     places: SortedMap<TopicPartition, usize>,
     last: Option<(TopicPartition, usize)>,
     ids: SortedMap<TopicId, usize>,
@@ -516,7 +561,7 @@ impl Model {
         });
         Model {
             topics: topics.collect(),
-            partitions: Vec::new(),
+            partitions: Activity::new(),
             places: SortedMap::new(),
             last: None,
             ids: SortedMap::new(),

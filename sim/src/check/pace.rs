@@ -26,10 +26,10 @@ impl Model {
     /// A node shows that it is awake: the partitions that it leads are looked at.
     pub fn look_at_leaders(&mut self, scene: &mut Scene<'_>) {
         for place in self.ever_led.get(&scene.node).into_iter().flatten() {
-            let partition = &mut self.partitions[*place];
-            if partition.deleted.is_some() {
+            let active = self.partitions.active_mut(*place);
+            let Some(partition) = active.filter(|partition| partition.deleted.is_none()) else {
                 continue;
-            }
+            };
             let of_node = partition
                 .replicas
                 .iter()

@@ -130,7 +130,7 @@ impl Partition {
     }
 
     /// Whether an idempotent producer has written nothing for so long that a log may have forgotten it.
-    pub fn is_idle(&self, log: &[Batch], id: ProducerId, scene: &Scene<'_>) -> bool {
+    pub fn is_producer_idle(&self, log: &[Batch], id: ProducerId, scene: &Scene<'_>) -> bool {
         let is_theirs = |batch: &&Batch| batch.numbered.is_some_and(|numbered| numbered.producer == id);
         let newest = log.iter().rev().find(is_theirs).map_or(0, |batch| batch.timestamp.0);
         let oldest = wall(scene.at.time).0.saturating_sub_unsigned(self.producers_expire_ms) + CLOCKS;
@@ -230,8 +230,12 @@ impl Model {
         };
         let periods =
             millis(self.config.log_initial_task_delay_ms) + millis(self.config.log_retention_check_interval_ms) * 2;
-        for partition in &self.partitions {
-            if calm >= periods && !scene.nodes.had_wrong_clocks() {
+        let may_be_overdue = calm >= periods && !scene.nodes.had_wrong_clocks();
+        if !may_be_overdue && !self.topics.iter().any(|topic| topic.promise.cleans_at_once) {
+            return;
+        }
+        for partition in self.partitions.iter() {
+            if may_be_overdue {
                 partition.check_overdue(scene, periods);
             }
             if partition.promise.cleans_at_once {

@@ -288,7 +288,7 @@ impl Partition {
             && !self.is_cleaned;
         let remembered = if has_had_all { log } else { kept };
         let of_kept = producers::replay(remembered, None).producers;
-        let are_idle = |id| self.is_idle(remembered, id, scene);
+        let are_idle = |id| self.is_producer_idle(remembered, id, scene);
         let shape = if !producers::are_epochs_from(start, epochs, &stated.epochs, kept.is_empty()) {
             "a log's epochs are not those of its batches"
         } else if !self.may_lack_producers(slot)

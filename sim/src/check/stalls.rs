@@ -212,7 +212,7 @@ impl Look<'_, '_> {
                 ));
             }
         }
-        let partitions = model.partitions.iter().enumerate();
+        let partitions = model.partitions.active();
         for (place, partition) in partitions.filter(|(_, partition)| partition.deleted.is_none()) {
             self.at_leader(place, partition);
             self.at_replicas(place, partition);
@@ -256,16 +256,7 @@ impl Look<'_, '_> {
         let pauses = (millis(config.replica_fetch_backoff_ms) + millis(config.replica_fetch_wait_max_ms)) * 2;
         for slot in state.replicas.iter() {
             let (node, log) = (partition.replicas[slot].node, &partition.replicas[slot].mirror);
-            let unflushed = u64::try_from(log.end().0 - log.flushed.max(log.start).0).unwrap_or(0);
-            let flush = match unflushed {
-                0 => None,
-                _ if unflushed >= partition.promise.flush_messages
-                    || log.is_overgrown(partition.promise.segment_bytes) =>
-                {
-                    Some(Duration::ZERO)
-                }
-                _ => partition.promise.flushes_within,
-            };
+            let flush = partition.flush_due_within(slot);
             if let Some(within) = flush.filter(|_| partition.is_live(slot, self.scene.nodes) && self.is_free(node)) {
                 self.list
                     .push((Stall::Unflushed(place, node, (log.flushed, within)), within));

@@ -71,7 +71,7 @@ impl Heartbeats {
 
     /// L4: a leader that knows where to send its heartbeats has sent its proposals, too, unless earlier ones wait for their answer.
     pub(super) fn check_proposals(&self, scene: &mut Scene<'_>, model: &Model) {
-        for partition in model.partitions.iter().filter(|partition| partition.deleted.is_none()) {
+        for (_, partition) in model.partitions.active().filter(|(_, of)| of.deleted.is_none()) {
             for replica in &partition.replicas {
                 let (Some(proposal), node) = (
                     replica.leading.as_ref().and_then(|leading| leading.proposal),
