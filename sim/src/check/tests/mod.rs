@@ -7,6 +7,7 @@ mod cluster;
 mod compaction;
 mod good;
 mod groups;
+mod idle;
 mod live;
 mod liveness;
 mod mutation;
