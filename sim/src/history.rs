@@ -632,7 +632,8 @@ pub trait Observer {
     /// A node treated a request of a client in a way that clients do not expect.
     fn neglected(&mut self, _at: At, _node: NodeId, _client: NodeId, _how: Neglect) {}
 
-    /// Something happened on a connection. What [is routine](Traffic::is_routine) may be seen ahead of earlier facts.
+    /// Something happened on a connection. What [is routine](Traffic::is_routine) may be seen ahead of earlier facts, and
+    /// of offset commits on other connections.
     fn traffic(&mut self, _at: At, _link: Link, _traffic: Traffic<'_>) {}
 
     /// About a second has passed, and no machine is in the middle of a step. These consumers are waited for by their programs, and

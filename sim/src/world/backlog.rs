@@ -162,3 +162,55 @@ impl<O: Observer> Backlog<O> {
         self.committing.clear();
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use broker_core::protocol::{ErrorCode, OffsetCommitRequest};
+    use broker_core::types::GroupEpoch;
+
+    use super::*;
+
+    /// Notes the connection and the kind of all traffic.
+    impl Observer for Vec<(usize, &'static str)> {
+        fn fact(&mut self, _: At, _: NodeId, _: &Event) {}
+
+        fn entry(&mut self, _: &Entry) {}
+
+        fn traffic(&mut self, _: At, link: Link, traffic: Traffic<'_>) {
+            let kind = match traffic {
+                Traffic::Asked(..) => "asked",
+                Traffic::Received(_) => "received",
+                Traffic::Answered(..) => "answered",
+                Traffic::Returned(..) => "returned",
+                _ => "ended",
+            };
+            self.push((link.number, kind));
+        }
+    }
+
+    #[test]
+    fn commits_are_buffered_and_only_other_connections_overtake_them() {
+        let request = Request::from(OffsetCommitRequest {
+            group: "billing".into(),
+            generation_id_or_member_epoch: GroupEpoch::NONE,
+            member: None,
+            instance: None,
+            partitions: Vec::new(),
+        });
+        let (id, response) = (RequestId(1), request.error_response(ErrorCode::NotCoordinator));
+        let mut backlog = Backlog::new(Vec::new());
+        for (number, traffic) in [
+            (0, Traffic::Asked(id, &request)),
+            (0, Traffic::Received(id)),
+            (0, Traffic::Answered(id, &response)),
+            (0, Traffic::Returned(id, &response)),
+            (1, Traffic::Received(id)),
+            (0, Traffic::Abandoned),
+        ] {
+            let (client, server) = (NodeId(1), NodeId(2));
+            backlog.traffic(At::default(), Link { number, client, server }, traffic);
+        }
+        let of_commit = ["asked", "received", "answered", "returned", "ended"].map(|kind| (0, kind));
+        assert_eq!(backlog.observer, [&[(1, "received")], &of_commit[..]].concat());
+    }
+}
