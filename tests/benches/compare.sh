@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# compare.sh COMMIT [ROUNDS]: the speed of an earlier commit beside that of the files here, run in turns on one core.
+# compare.sh COMMIT [ROUNDS]: the speed of an earlier commit beside that of the files here, on one core.
 #
 # Prints the medians of both and their ratio: above 1, the files here are faster. Compared are the speed bench, and the
-# release build of `trial` on the earlier commit's durability and group suites. The last line is two jobs beside one.
+# release build of `trial` on the earlier commit's durability and group suites (side-by-side.sh). The last line is two jobs beside one.
 # The earlier commit is built below target/compare. Four builds take a quarter of an hour on two cores.
 set -euo pipefail
 [ $# -ge 1 ] || { sed -n '2,6s/^# \{0,1\}//p' "$0"; exit 64; }
@@ -52,9 +52,10 @@ for round in $(seq "$rounds"); do
     echo "round $round of $rounds" >&2
     for which in old new; do
         benches $which | sed "s/^/$which /"
-        for suite in durability groups; do
-            echo "$which suite_$suite $(trials $pin "$scratch/$which.trial" run "$there/scenarios/$suite" --seeds 0..4 --jobs 1)"
-        done
+    done
+    for suite in durability groups; do
+        tests/benches/side-by-side.sh "$scratch"/{old,new}.trial "$there/scenarios/$suite" --seeds 0..2 |
+            sed "1s/^/old suite_$suite /; 2s/^/new suite_$suite /"
     done
     for jobs in 1 2; do
         echo "$jobs jobs $(trials "$scratch/new.trial" run scenarios/durability/nemesis.toml --seeds 0..200 --jobs $jobs)"

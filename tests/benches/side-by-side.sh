@@ -1,0 +1,27 @@
+#!/usr/bin/env bash
+# side-by-side.sh A B ARGUMENTS...: runs `A run ARGUMENTS` and `B run ARGUMENTS`, two builds of `trial`, at once on one core.
+#
+# Prints the trials per CPU second of each. Sharing a core, both suffer the same noise from other users of the machine:
+# their ratio repeats within a few per cent where single timings vary by half.
+set -euo pipefail
+[ $# -ge 3 ] || { sed -n '2,5s/^# \{0,1\}//p' "$0"; exit 64; }
+builds=("$1" "$2")
+shift 2
+scratch=$(mktemp -d)
+trap 'rm -rf "$scratch"' EXIT
+pin=$(command -v taskset >/dev/null && echo "taskset -c 0" || true)
+# As under `cargo run`.
+export MIMALLOC_PURGE_DELAY=-1
+TIMEFORMAT='%U %S'
+
+for side in 0 1; do
+    at=$scratch/$side
+    # Verdicts do not matter: a few seeds need not find what a scenario expects.
+    { time $pin "${builds[side]}" run "$@" --jobs 1 --json --out "$at" >"$at.trials" 2>"$at.errors" || true; } 2>"$at.time" &
+done
+wait
+for side in 0 1; do
+    at=$scratch/$side
+    [ -s "$at.trials" ] || { cat "$at.errors" >&2; exit 1; }
+    awk -v trials="$(wc -l <"$at.trials")" '{ printf "%.2f\n", trials / ($1 + $2) }' "$at.time"
+done
