@@ -30,7 +30,7 @@ pub(in crate::check) struct Libraries {
     pub consumers: SortedMap<NodeId, Consumer>,
     /// When each last got metadata.
     pub refreshed: SortedMap<NodeId, SimTime>,
-    /// The producers that wait for an id, each with the broker that last refused it one.
+    /// The producers that wait for an id, each with the broker that last refused it one, while they are connected.
     pub refused_id: SortedMap<NodeId, NodeId>,
 }
 
@@ -186,6 +186,9 @@ impl Libraries {
 
     /// A client has closed a connection, or lost it. It does not give up on records before their time.
     pub(super) fn disconnected(&mut self, scene: &mut Scene<'_>, connection: &Connection, by_itself: bool) {
+        if self.refused_id.get(&scene.node) == Some(&connection.link.server) {
+            self.refused_id.remove(&scene.node);
+        }
         if let Some(consumer) = self.consumers.get_mut(&scene.node) {
             consumer.heartbeat_due = None;
             let commits = connection
