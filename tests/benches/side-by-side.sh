@@ -16,12 +16,15 @@ TIMEFORMAT='%U %S'
 
 for side in 0 1; do
     at=$scratch/$side
-    # Verdicts do not matter: a few seeds need not find what a scenario expects.
-    { time $pin "${builds[side]}" run "$@" --jobs 1 --json --out "$at" >"$at.trials" 2>"$at.errors" || true; } 2>"$at.time" &
+    { time $pin "${builds[side]}" run "$@" --jobs 1 --json --out "$at" >"$at.trials" 2>"$at.errors" || echo $? >"$at.exit"; } 2>"$at.time" &
 done
 wait
 for side in 0 1; do
     at=$scratch/$side
-    [ -s "$at.trials" ] || { cat "$at.errors" >&2; exit 1; }
+    # Exit codes 1 and 2 are verdicts: a few seeds need not find what a scenario expects.
+    if [ -e "$at.exit" ] && [ "$(cat "$at.exit")" -gt 2 ]; then
+        cat "$at.errors" >&2
+        exit 1
+    fi
     awk -v trials="$(wc -l <"$at.trials")" '{ printf "%.2f\n", trials / ($1 + $2) }' "$at.time"
 done
