@@ -27,7 +27,7 @@ rm -rf "$out"
 build "-Cprofile-generate=$out/raw"
 # Exit codes 1 and 2 are verdicts: one seed need not find what a scenario expects.
 "$built" run scenarios/{durability,swarm,retries,ordering,retention} scenarios/groups/{nemesis,rolling,worker}-* \
-    --seed 0 --jobs 1 --verify-every 0 --out "$out/runs" >/dev/null || [ $? -le 2 ]
+    --seeds 0..1 --jobs 1 --verify-every 0 --out "$out/runs" >/dev/null || [ $? -le 2 ]
 "$profdata" merge -o "$out/trial.profdata" "$out/raw"
 build "-Cprofile-use=$out/trial.profdata"
 mv "$built" "$out/trial"
