@@ -108,8 +108,8 @@ impl Said {
                 let is_number = words[index]
                     .chars()
                     .all(|c| c.is_ascii_digit() || matches!(c, '.' | ','));
-                let is_build =
-                    words[index].starts_with("0.1.0+") || words[index].starts_with('(') && words[index].ends_with("×)");
+                let is_build = words[index].starts_with(concat!(env!("CARGO_PKG_VERSION"), "+"))
+                    || words[index].starts_with('(') && words[index].ends_with("×)");
                 if (next && is_number) || is_build {
                     words[index] = "#".to_owned();
                 }
