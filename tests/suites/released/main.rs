@@ -1,0 +1,3 @@
+//! What the last release promised, and later versions must keep.
+
+mod api;
