@@ -18,8 +18,9 @@ use crate::history::{At, Entry, Link, Neglect, Observer, Traffic, What};
 const AT_A_TIME: usize = 256;
 
 /// An observer, and what it has yet to see, in order.
-pub(super) struct Backlog<O> {
-    observer: O,
+pub(super) struct Backlog<'a> {
+    /// A trait object, so that the world's code is generated once, in this crate, rather than in every crate that runs one.
+    observer: &'a mut dyn Observer,
     unseen: Vec<Seen>,
     /// The lines of the history among that. They come in runs, which are moved in one piece.
     entries: Vec<Entry>,
@@ -58,8 +59,8 @@ impl Commit {
     }
 }
 
-impl<O: Observer> Backlog<O> {
-    pub(super) fn new(observer: O) -> Backlog<O> {
+impl<'a> Backlog<'a> {
+    pub(super) fn new(observer: &'a mut dyn Observer) -> Backlog<'a> {
         Backlog {
             observer,
             unseen: Vec::with_capacity(AT_A_TIME),
@@ -122,15 +123,14 @@ impl<O: Observer> Backlog<O> {
     }
 
     /// The observer, once it has seen everything so far.
-    pub(super) fn caught_up(&mut self) -> &mut O {
-        self.catch_up();
-        &mut self.observer
-    }
-
-    /// The observer, which has seen everything.
-    pub(super) fn finish(mut self) -> O {
+    pub(super) fn caught_up(&mut self) -> &mut dyn Observer {
         self.catch_up();
         self.observer
+    }
+
+    /// Shows the observer what is left.
+    pub(super) fn finish(mut self) {
+        self.catch_up();
     }
 
     #[inline(always)]
@@ -143,7 +143,7 @@ impl<O: Observer> Backlog<O> {
 
     #[inline(never)]
     fn catch_up(&mut self) {
-        let (observer, mut entries) = (&mut self.observer, self.entries.iter());
+        let (observer, mut entries) = (&mut *self.observer, self.entries.iter());
         for seen in &self.unseen {
             match *seen {
                 Seen::Fact(at, node, ref event) => observer.fact(at, node, event),
@@ -171,7 +171,9 @@ mod tests {
     use super::*;
 
     /// Notes the connection and the kind of all traffic.
-    impl Observer for Vec<(usize, &'static str)> {
+    struct Kinds(Vec<(usize, &'static str)>);
+
+    impl Observer for Kinds {
         fn fact(&mut self, _: At, _: NodeId, _: &Event) {}
 
         fn entry(&mut self, _: &Entry) {}
@@ -184,7 +186,7 @@ mod tests {
                 Traffic::Returned(..) => "returned",
                 _ => "ended",
             };
-            self.push((link.number, kind));
+            self.0.push((link.number, kind));
         }
     }
 
@@ -198,7 +200,8 @@ mod tests {
             partitions: Vec::new(),
         });
         let (id, response) = (RequestId(1), request.error_response(ErrorCode::NotCoordinator));
-        let mut backlog = Backlog::new(Vec::new());
+        let mut seen = Kinds(Vec::new());
+        let mut backlog = Backlog::new(&mut seen);
         for (number, traffic) in [
             (0, Traffic::Asked(id, &request)),
             (0, Traffic::Received(id)),
@@ -211,6 +214,6 @@ mod tests {
             backlog.traffic(At::default(), Link { number, client, server }, traffic);
         }
         let of_commit = ["asked", "received", "answered", "returned", "ended"].map(|kind| (0, kind));
-        assert_eq!(backlog.observer, [&[(1, "received")], &of_commit[..]].concat());
+        assert_eq!(seen.0, [&[(1, "received")], &of_commit[..]].concat());
     }
 }

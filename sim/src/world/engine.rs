@@ -45,7 +45,7 @@ const MOST_WAKES: usize = 10_000;
 const MOST_IDLE_WAKES: u32 = 300;
 
 /// Runs a world with servers of any kind.
-pub(super) fn run<O: Observer>(setup: Setup<'_>, cast: Cast, node_factory: NodeFactory, observer: O) -> (Report, O) {
+pub(super) fn run(setup: Setup<'_>, cast: Cast, node_factory: NodeFactory, observer: &mut dyn Observer) -> Report {
     host::block_on(setup.seed, async move {
         let mut world = World::new(&setup, cast, node_factory, observer);
         let end = world.run().await;
@@ -55,7 +55,7 @@ pub(super) fn run<O: Observer>(setup: Setup<'_>, cast: Cast, node_factory: NodeF
 }
 
 /// Everything that is simulated.
-pub(super) struct World<'a, O> {
+pub(super) struct World<'a> {
     pub(super) scenario: &'a Scenario,
     pub(super) seed: u64,
     pub(super) trace: bool,
@@ -86,7 +86,7 @@ pub(super) struct World<'a, O> {
     pub(super) host: Host,
     pub(super) drivers: Drivers,
     has_own_programs: bool,
-    pub(super) observer: Backlog<O>,
+    pub(super) observer: Backlog<'a>,
     /// How many programs' waits have ended since they last ran.
     pub(super) woken: u32,
     /// Requests and responses delivered.
@@ -108,8 +108,8 @@ pub(super) struct World<'a, O> {
     end: Option<End>,
 }
 
-impl<'a, O: Observer> World<'a, O> {
-    fn new(setup: &Setup<'a>, cast: Cast, node_factory: NodeFactory, observer: O) -> World<'a, O> {
+impl<'a> World<'a> {
+    fn new(setup: &Setup<'a>, cast: Cast, node_factory: NodeFactory, observer: &'a mut dyn Observer) -> World<'a> {
         let (scenario, seed) = (setup.scenario, setup.seed);
         let servers = servers(&scenario.cluster);
         let hardware = &scenario.cluster.hardware;
@@ -459,7 +459,7 @@ impl<'a, O: Observer> World<'a, O> {
             .collect()
     }
 
-    fn finish(self, end: End) -> (Report, O) {
+    fn finish(self, end: End) -> Report {
         let report = Report {
             digest: self.digest.finish(),
             events: self.step,
@@ -475,6 +475,7 @@ impl<'a, O: Observer> World<'a, O> {
                 .flat_map(|node| node.disk.logs().map(|log| (node.id, log)))
                 .collect(),
         };
-        (report, self.observer.finish())
+        self.observer.finish();
+        report
     }
 }

@@ -10,14 +10,13 @@ use super::engine::World;
 use super::event::WorldEvent;
 use super::network::{Condition, Connection, Direction, Handshake, SetUp};
 use super::node::State;
-use crate::history::Observer;
 
 /// When a SYN without an answer goes out again for the first time; each time after that takes twice as long.
 const RETRANSMISSION: u64 = 1_000_000_000;
 /// How often it goes out again (Linux `tcp_syn_retries`).
 const RETRIES: u32 = 6;
 
-impl<O: Observer> World<'_, O> {
+impl World<'_> {
     /// A node's machine begins to establish a connection, once the CPU has done with the input that asked for it.
     pub(super) fn begin_handshake(&mut self, connection: Connection) {
         self.network.set_ups.insert(connection, SetUp::default());

@@ -9,12 +9,12 @@ use super::NewNode;
 use super::engine::World;
 use super::event::WorldEvent;
 use super::node::{Kind, State};
-use crate::history::{Environment, Observer, SimTime};
+use crate::history::{Environment, SimTime};
 use crate::panics::Panic;
 use crate::program::Role;
 use crate::program::client::{Admin, ClientMachine};
 
-impl<O: Observer> World<'_, O> {
+impl World<'_> {
     /// A new run of a node's process begins.
     pub(super) fn start(&mut self, index: usize) {
         let had_power = self.nodes[index].state != State::PowerOff;

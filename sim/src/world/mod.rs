@@ -132,10 +132,10 @@ pub fn run<O: Observer>(setup: Setup<'_>, observer: O) -> (Report, O) {
 }
 
 /// The same, with programs of a user besides those of the scenario.
-pub(crate) fn run_with<O: Observer>(setup: Setup<'_>, own: &[OwnProgram], observer: O) -> (Report, O) {
+pub(crate) fn run_with<O: Observer>(setup: Setup<'_>, own: &[OwnProgram], mut observer: O) -> (Report, O) {
     let cast = cast(setup.scenario, own);
     let node_factory = brokers(setup.scenario);
-    engine::run(setup, cast, node_factory, observer)
+    (engine::run(setup, cast, node_factory, &mut observer), observer)
 }
 
 /// What people call each node of `scenario`: `broker 1`, `controller 1`, `<group>/<number>`; further clients of one

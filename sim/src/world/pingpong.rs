@@ -30,7 +30,7 @@ pub fn ping_pong(messages: u64) -> u64 {
         gauge: None,
     };
     let factory = |new: NewNode| -> Box<dyn Machine> { Box::new(Ping::new(new)) };
-    let (report, NobodyLooks) = engine::run(setup, cast(&scenario, &[]), Box::new(factory), NobodyLooks);
+    let report = engine::run(setup, cast(&scenario, &[]), Box::new(factory), &mut NobodyLooks);
     assert!(matches!(report.end, End::Limit(_)), "{:?}", report.end);
     report.messages
 }

@@ -9,7 +9,7 @@ use broker_core::types::{MemberId, NodeId, TopicId, TopicName};
 
 use super::engine::World;
 use super::event::{Kind, NOWHERE};
-use crate::history::{At, Entry, Environment, Observer, SimTime, What};
+use crate::history::{At, Entry, Environment, SimTime, What};
 use crate::words::{Names, Words};
 
 /// States a line, if somebody replays the trial. Free of charge if not.
@@ -32,7 +32,7 @@ fn rarely(work: impl FnOnce()) {
     work();
 }
 
-impl<O: Observer> World<'_, O> {
+impl World<'_> {
     pub(super) fn at(&self) -> At {
         At {
             step: self.step,
@@ -149,7 +149,7 @@ impl<O: Observer> World<'_, O> {
     }
 }
 
-impl<O: Observer> Names for World<'_, O> {
+impl Names for World<'_> {
     fn node(&self, node: NodeId) -> String {
         self.name_of(node)
     }

@@ -2,12 +2,12 @@
 
 use super::engine::World;
 use super::event::{Kind, WorldEvent};
-use crate::history::{Observer, SimTime};
+use crate::history::SimTime;
 
 /// More steps than these at one instant are a loop without end.
 const MOST_STEPS: u32 = 1_000_000;
 
-impl<O: Observer> World<'_, O> {
+impl World<'_> {
     /// A driver has waited long enough.
     pub(super) fn ring_driver(&mut self, program: usize) {
         if self.drivers.ring(program, SimTime(self.now)) {

@@ -10,9 +10,8 @@ use broker_core::types::{NodeId, TopicName};
 use super::FIRST_CONTROLLER;
 use super::engine::World;
 use crate::faults::{Fault, Target};
-use crate::history::Observer;
 
-impl<O: Observer> World<'_, O> {
+impl World<'_> {
     /// The nodes that a target means now; none if nobody knows.
     pub(super) fn resolve(&self, target: &Target) -> Vec<usize> {
         let node = |id| vec![self.place(id)];

@@ -14,7 +14,7 @@ use super::network::{Body, Condition, Connection, Direction, Message, Route};
 use super::node::State;
 use crate::address;
 use crate::faults::Fate;
-use crate::history::{Link, Neglect, Observer, Traffic};
+use crate::history::{Link, Neglect, Traffic};
 
 /// When the ends of a connection learn that a message was lost: TCP has then tried again a few times.
 const RETRANSMISSIONS: u64 = 1_000_000_000;
@@ -23,7 +23,7 @@ const CONGESTION: u64 = 20_000_000;
 /// How often it is looked whether a stream that ends has sent everything.
 const FLUSH: u64 = 100_000;
 
-impl<O: Observer> World<'_, O> {
+impl World<'_> {
     /// The place of a node.
     ///
     /// # Panics

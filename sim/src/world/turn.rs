@@ -13,12 +13,12 @@ use super::event::{self, Delivery, DiskDone, WorldEvent};
 use super::node::{Kind, Node, PerByte, State, Taken};
 use crate::clocks::NodeClocks;
 use crate::codec_time;
-use crate::history::{At, Environment, Observer, SimTime, Traffic};
+use crate::history::{At, Environment, SimTime, Traffic};
 
 /// A processor or a disk that has work for longer than this holds everybody up.
 const OVERLOAD: u64 = 250_000_000;
 
-impl<O: Observer> World<'_, O> {
+impl World<'_> {
     // ---- the way to the machine
 
     /// An input reaches a process, if that still runs.

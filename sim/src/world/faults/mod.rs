@@ -10,13 +10,13 @@ use super::engine::World;
 use super::event::{Kind, NOWHERE, WorldEvent, fold};
 use super::plan::Course;
 use crate::faults::{Applied, Fault, PlannedFault, Primitives};
-use crate::history::{Effect, Environment, Observer, SimTime};
+use crate::history::{Effect, Environment, SimTime};
 use primitives::Acting;
 
 /// How often a fault that waits for a condition looks.
 const CHECK: Duration = Duration::from_millis(100);
 
-impl<O: Observer> World<'_, O> {
+impl World<'_> {
     // ---- beginning
 
     pub(super) fn begin_fault(&mut self, number: usize) {

@@ -5,7 +5,7 @@ use broker_core::machine::Input;
 use broker_core::types::{NodeId, Offset};
 
 use crate::faults::{Drift, Filter, Node, Primitives, Target, Trouble};
-use crate::history::{Environment, Observer};
+use crate::history::Environment;
 use crate::world::engine::World;
 use crate::world::node::State;
 
@@ -15,14 +15,14 @@ pub(super) struct Acting<'w, W> {
     pub(super) fault: usize,
 }
 
-impl<O: Observer> Acting<'_, World<'_, O>> {
+impl Acting<'_, World<'_>> {
     /// Whether a node's clocks are its own: a server, or the first node of a program.
     fn has_clocks(&self, node: Node) -> bool {
         node < self.world.roles.len() || self.world.headed_by(node).is_some()
     }
 }
 
-impl<O: Observer> Primitives for Acting<'_, World<'_, O>> {
+impl Primitives for Acting<'_, World<'_>> {
     // ---- what there is
 
     fn resolve(&self, target: &Target) -> Vec<Node> {

@@ -416,11 +416,11 @@ impl Stage {
             trace,
             gauge: None,
         };
-        let witness = Witness {
+        let mut witness = Witness {
             settles_at: self.settles_at.as_nanos() as u64,
             ..Witness::default()
         };
-        let (report, witness) = engine::run(setup, cast, node_factory, witness);
+        let report = engine::run(setup, cast, node_factory, &mut witness);
         Play {
             report,
             seen: witness.seen,
