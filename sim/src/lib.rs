@@ -9,33 +9,27 @@
 //! neither.
 #![forbid(unsafe_code)]
 
-mod address;
 pub mod capacity;
-pub mod check;
-mod clocks;
-mod codec_time;
 #[cfg(feature = "command")]
 pub mod command;
-pub mod faults;
-pub mod gauge;
-pub mod history;
 pub mod journey;
-mod mark;
+mod load;
 pub mod metrics;
-pub mod nearest;
-pub mod nemesis;
 pub mod outcome;
-pub mod panics;
-pub mod program;
 pub mod reached;
-mod running;
-mod scaled;
-pub mod scenario;
 pub mod sweep;
-pub mod toml_file;
-mod traced;
 pub mod trial;
-pub mod units;
-pub mod verdict;
-mod words;
-pub mod world;
+
+pub use sim_check as check;
+pub use sim_history::{history, units, verdict};
+use sim_history::{mark, words};
+pub use sim_scenario::{faults, nearest, nemesis, toml_file};
+pub use sim_world::{gauge, panics, program, world};
+use sim_world::{running, traced};
+
+/// Scenarios, and the files that they are read from.
+pub mod scenario {
+    pub use sim_scenario::scenario::*;
+
+    pub use crate::load::{files, shipped};
+}

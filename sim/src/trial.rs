@@ -31,6 +31,8 @@ mod fresh;
 mod own;
 mod own_checks;
 mod run;
+#[cfg(test)]
+mod tests;
 mod trace_file;
 mod verify;
 

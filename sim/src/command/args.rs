@@ -12,7 +12,7 @@ use super::filter::Filter;
 use super::moment::Moment;
 use super::shard::Shard;
 use super::vary::Vary;
-use crate::scenario::shipped;
+use crate::load::shipped;
 pub use crate::sweep::seed::{Seed, SeedError, SeedRange};
 use crate::units;
 

@@ -10,7 +10,7 @@ use super::filter::Filter;
 use super::plan::{PlanError, selected};
 use super::voice::Voice;
 use crate::faults::registry::REGISTRY;
-use crate::scenario::files::{find, load};
+use crate::load::files::{find, load};
 use crate::scenario::schema;
 use crate::toml_file::error::ScenarioError;
 use crate::verdict::Check;

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::{self, Read as _};
 use std::sync::OnceLock;
 
-use crate::scenario::files::Loaded;
+use crate::load::files::Loaded;
 
 /// How much of an executable is read at a time.
 const PART: usize = 1 << 16;

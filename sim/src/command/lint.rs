@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use super::exit::Exit;
 use super::plan::PlanError;
 use super::voice::Voice;
-use crate::scenario::files::{Survey, load, survey};
+use crate::load::files::{Survey, load, survey};
 use crate::scenario::lint::warnings;
 use crate::sweep::failures::counted;
 use crate::toml_file::error::{Severity, render_problems};

@@ -9,8 +9,8 @@ use reports::verdict::Word;
 
 use super::exit::Exit;
 use super::plan::Mode;
+use crate::load::files::Loaded;
 use crate::scenario::Expectation;
-use crate::scenario::files::Loaded;
 use crate::sweep::failures::{Failures, counted, rank};
 use crate::sweep::keep::Store;
 use crate::sweep::tally::Tally;

@@ -16,8 +16,8 @@ use super::columns::columns;
 use super::exit::Exit;
 use super::voice::Voice;
 use super::{meanings, trace};
+use crate::load::shipped::SHIPPED;
 use crate::nearest::nearest;
-use crate::scenario::shipped::SHIPPED;
 use crate::verdict::Check;
 
 /// Explains what a name means. One name may mean several things.

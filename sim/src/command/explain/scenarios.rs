@@ -5,9 +5,9 @@ use std::path::PathBuf;
 
 use crate::command::catalogue::SCENARIOS;
 use crate::command::columns::columns;
+use crate::load::files::{Loaded, load, survey};
+use crate::load::shipped;
 use crate::scenario::Expectation;
-use crate::scenario::files::{Loaded, load, survey};
-use crate::scenario::shipped;
 use crate::verdict::Check;
 
 /// What there is to say of scenarios, or a folder of them, of this name: the whole name, or its last part.

@@ -1,0 +1,445 @@
+//! The checks: they watch the facts and the history as they happen, and rule on them.
+//!
+//! [`Checks`] is driven as an [`Observer`]. It keeps an outline of every replica's log ([`mirror`]) and, per
+//! partition, a ledger of what was committed ([`ledger`]) that no later event can change. Invariants of replication,
+//! quorum and storage are checked at each fact, for what it changed; what clients saw is judged at the end, when every
+//! unknown outcome has shown itself. Only violations and what the contract allows come out: [`blame`] knows which.
+//! Requests and answers are judged by [`wire`], and [`stalls`] looks once a second for what does not get on.
+//!
+//! The cost of a fact does not depend on the length of any log, except where one is cut, recovered or takes another role.
+//! The periodic checks of replication skip idle partitions ([`activity`]).
+#![forbid(unsafe_code)]
+
+/// The scene of something that happened at a node. Unlike a method, it leaves the other fields free to be borrowed.
+macro_rules! scene {
+    ($checks:ident, $at:expr, $node:expr) => {
+        $crate::model::Scene {
+            at: $at,
+            node: $node,
+            nodes: &$checks.nodes,
+            findings: &mut $checks.findings,
+        }
+    };
+}
+
+mod activity;
+mod answers;
+mod blame;
+mod budget;
+mod causes;
+mod clients;
+mod compaction;
+mod disks;
+mod electorate;
+mod facts;
+mod flow;
+mod format;
+mod found;
+mod full_disk;
+mod groups;
+mod insync;
+mod judge;
+mod keys;
+mod ledger;
+mod liveness;
+mod logs;
+mod mirror;
+mod model;
+mod nodes;
+mod numbering;
+mod overdue;
+mod pace;
+mod partitioners;
+mod places;
+mod placing;
+mod producers;
+mod promise;
+mod quorum;
+mod reads;
+mod replica_set;
+mod resends;
+mod retention;
+mod roles;
+mod send_counts;
+mod sends;
+mod sent_keys;
+mod stalls;
+mod storage;
+#[cfg(test)]
+mod tests;
+mod votes;
+mod wait;
+mod watermark;
+mod wire;
+mod witness;
+
+use core::ops::Range;
+use core::time::Duration;
+
+use broker_core::config::AutoOffsetReset;
+use broker_core::sorted::{SortedMap, SortedSet};
+use broker_core::trace::Event;
+use broker_core::types::{NodeId, Offset, TopicPartition};
+use bytes::Bytes;
+use reports::record::{GroupTotals, Totals};
+use sim_history::{clocks, history, mark, units, verdict, words};
+use sim_scenario::scenario;
+
+use crate::history::{At, Entry, Environment, Link, Neglect, Observer, SendPromise, Traffic, What};
+use crate::scenario::Scenario;
+use crate::verdict::{Check, Findings};
+use answers::Answers;
+use clients::Clients;
+use groups::Groups;
+use judge::Quiescence;
+use model::Model;
+use nodes::Nodes;
+use producers::ProducerIds;
+use quorum::Quorum;
+use reads::Reads;
+use resends::Resends;
+use sends::Sends;
+use stalls::Stalls;
+use wire::Wire;
+use witness::Noted;
+
+/// All checks of one trial.
+///
+/// Hand it every fact and every line of the history in the order in which they happened, ask [`Checks::settled`]
+/// after the heal, and take the findings with [`Checks::finish`].
+pub struct Checks {
+    model: Model,
+    nodes: Nodes,
+    quorum: Quorum,
+    producer_ids: ProducerIds,
+    sends: Sends,
+    resends: Resends,
+    answers: Answers,
+    reads: Reads,
+    readers: Vec<Reader>,
+    groups: Groups,
+    clients: Clients,
+    wire: Wire,
+    stalls: Stalls,
+    findings: Findings,
+    now: At,
+    /// When a fault last began or ended.
+    quiet_since: At,
+    over_budget: Option<String>,
+}
+
+/// A group of consumers that must have read everything in the end.
+struct Reader {
+    name: String,
+    topic: String,
+    resets: AutoOffsetReset,
+    /// How long its program works on a record.
+    processing: Duration,
+}
+
+/// How the trial ended.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Finish<'a> {
+    /// The healed cluster recovered and drained in time.
+    pub settled: bool,
+    /// A limit ended the trial before its time: this one. Nothing can be said of progress then.
+    pub cut_off: Option<String>,
+    /// Whose logs lie on which disks.
+    pub logs: &'a SortedSet<(NodeId, TopicPartition)>,
+}
+
+/// What came out.
+#[derive(Clone, Debug)]
+pub struct Judged {
+    /// Violations, and what the contract allows.
+    pub findings: Findings,
+    /// Counts of records.
+    pub totals: Totals,
+    /// Records that somebody was promised to keep: their sends were answered ok with `acks=1` or `acks=all`.
+    pub promised: u64,
+    /// What all consumer groups together did.
+    pub groups: GroupTotals,
+    /// The cluster did all that it could: what is still waited for is explained by findings about its clients.
+    pub is_explained: bool,
+    /// When and where more replicas had lost records than their topic is made for, if ever.
+    pub over_budget: Option<String>,
+}
+
+impl Checks {
+    /// The checks of a trial of `scenario`, whose nodes people call so. Which faults are planned makes no difference:
+    /// only what affects somebody counts.
+    #[must_use]
+    pub fn new(scenario: &Scenario, names: &SortedMap<NodeId, String>) -> Checks {
+        let readers = scenario
+            .consumers
+            .iter()
+            .filter(|group| group.start < scenario.duration);
+        Checks {
+            model: Model::new(scenario),
+            nodes: Nodes::new(names),
+            quorum: Quorum::new(scenario),
+            producer_ids: ProducerIds::default(),
+            sends: Sends::new(scenario, names),
+            resends: Resends::default(),
+            answers: Answers::default(),
+            reads: Reads::default(),
+            readers: readers
+                .map(|group| Reader {
+                    name: group.name.clone(),
+                    processing: group.processing,
+                    topic: group.topic.clone(),
+                    resets: group.config.auto_offset_reset,
+                })
+                .collect(),
+            groups: Groups::new(scenario, names),
+            clients: Clients::default(),
+            wire: Wire::default(),
+            stalls: Stalls::default(),
+            findings: Findings::default(),
+            now: At::default(),
+            quiet_since: At::default(),
+            over_budget: None,
+        }
+    }
+
+    /// The same for a trial in which programs of a user may take part, which use their clients as they like.
+    #[must_use]
+    pub fn with_own_programs(mut self, has_any: bool) -> Checks {
+        self.wire.has_own_programs = has_any;
+        self
+    }
+
+    /// Whether the cluster has recovered and drained: one controller, every partition led and wholly committed, every
+    /// replica in sync, every send ended, every consumer at the end.
+    ///
+    /// # Errors
+    /// What is still waited for, one line each.
+    pub fn settled(&self) -> Result<(), Vec<String>> {
+        let waits = self.waits();
+        if waits.is_empty() {
+            return Ok(());
+        }
+        Err(waits.into_iter().map(|wait| wait.text).collect())
+    }
+
+    /// The findings, once nothing more will happen.
+    #[must_use]
+    pub fn finish(mut self, end: Finish<'_>) -> Judged {
+        for partition in self.model.partitions.iter_mut() {
+            let scene = &mut scene!(self, self.now, NodeId::default());
+            partition.check_divergence(scene);
+
+            partition.check_followers(scene);
+            if end.settled {
+                partition.check_left_over(scene, end.logs, |scene, node| !self.wire.applied.is_behind(scene, node));
+            }
+        }
+        let is_explained = self.judge_progress(&end);
+        if end.cut_off.is_none() {
+            let (sends, model, nodes) = (&self.sends, &self.model, &self.nodes);
+            self.clients.finish(sends, model, nodes, &mut self.findings);
+        }
+        let settled = (end.settled || is_explained) && end.cut_off.is_none();
+        let quiescence = Quiescence {
+            settled,
+            reads: &self.reads,
+            contracts: &self.groups.contracts,
+            nodes: &self.nodes,
+        };
+        let (totals, promised) = self.sends.judge(&mut self.model, &quiescence, &mut self.findings);
+        let scene = &mut scene!(self, self.now, NodeId::default());
+        self.model.check_upkeep(scene);
+        self.groups.finish(scene, &self.model, &self.sends);
+        if end.cut_off.is_none() {
+            self.groups.check_idle(scene, &self.model, self.quiet_since);
+        }
+        Judged {
+            groups: self.groups.totals(),
+            findings: self.findings,
+            totals,
+            promised,
+            over_budget: self.over_budget,
+            is_explained,
+        }
+    }
+
+    /// Something affected a node, or ended.
+    fn environment_changed(&mut self, at: At, node: NodeId, event: &Environment) {
+        let is_relief = match event {
+            Environment::Started => self.nodes.down_since(node).is_none(),
+            Environment::Ended => true,
+            _ => false,
+        };
+        if !is_relief {
+            self.quiet_since = at;
+        }
+        if *event == Environment::Started {
+            self.clients.started(node);
+        }
+        if *event == Environment::Ended {
+            let scene = &mut scene!(self, at, node);
+            self.quorum.check_shutdown(scene);
+            self.model.check_shutdown(scene, self.wire.heartbeats.is_starting(node));
+        }
+        if let Environment::BatchDamaged { partition, offset } = event {
+            self.model.partition(*partition).damaged(node, *offset);
+        }
+        if let Environment::DiskFull { disk_size, .. } = event {
+            self.findings
+                .add(full_disk::found(at, &self.nodes.named(node), *disk_size));
+        }
+        let Some(loss) = self.nodes.environment_changed(at, node, event) else {
+            return;
+        };
+        if self.over_budget.is_none() {
+            self.over_budget = budget::exceeded(&self.model, &self.nodes).map(|how| format!("at {}: {how}", at.time));
+        }
+        self.wire.libraries.forget(node);
+        let crashed = match event {
+            Environment::DiskFailed { .. } | Environment::DiskFull { .. } => Noted::WentOffline,
+            _ => Noted::Crashed(loss),
+        };
+        self.quorum.note(at, node, crashed.clone());
+        for partition in self.model.partitions.iter_mut() {
+            if partition.replicas.iter().any(|replica| replica.node == node) {
+                partition.notes.add(at, node, crashed.clone());
+            }
+        }
+        let scene = scene!(self, at, node);
+        self.groups.died(&scene);
+    }
+}
+
+impl Observer for Checks {
+    fn fact(&mut self, at: At, node: NodeId, event: &Event) {
+        self.now = at;
+        let scene = &mut scene!(self, at, node);
+        self.wire
+            .fact(scene, (&self.model, &self.quorum), &mut self.sends, event);
+        self.route(at, node, event);
+    }
+
+    fn entry(&mut self, entry: &Entry) {
+        self.now = entry.at;
+        let (model, sends, groups) = (&mut self.model, &mut self.sends, &mut self.groups);
+        let scene = &mut scene!(self, entry.at, entry.process);
+        self.wire.entry(scene, model, sends, &entry.what);
+        match &entry.what {
+            What::SendInvoked(record) => {
+                sends.invoked(entry, record);
+                groups.send_invoked(model, entry, record);
+            }
+            What::SendsOk(ok) => {
+                sends.ok(entry.at, model.place(ok.partition), ok);
+                groups.acked(scene, model, &ok.uids);
+            }
+            What::SendFailed(failed) => sends.failed(entry.at, failed),
+            What::SendUnknown(unknown) => sends.unknown(entry.at, unknown),
+            What::ProducerOpened(config) => sends.opened(entry.process, SendPromise::of(config)),
+            What::ConsumerFailed(failure) => self.clients.failed(
+                scene,
+                failure,
+                self.wire.libraries.has_own_instance(entry.process),
+                groups.has_stray_join(entry.process),
+            ),
+            What::Polled(records) => {
+                self.reads.polled(scene, model, entry, records);
+                self.clients.polled(entry.process, records, entry.at.time);
+                groups.polled(scene, model, records);
+            }
+            What::Sought(sought) => {
+                self.reads.sought(scene, model, sought);
+                self.clients.has_position(entry.process, sought.partition);
+                groups.sought(scene, model, sought);
+            }
+            What::SoughtTo(sought) => {
+                self.clients.has_position(entry.process, sought.partition);
+                self.reads.sought_to(scene, model, sought);
+            }
+            What::Paused(paused) => self.reads.paused(scene, model, paused),
+            What::ProcessBegun(processing) => groups.process_begun(scene, model, processing),
+            What::ProcessEnded(ended) => groups.process_ended(scene, model, sends, ended),
+            What::CommitInvoked(commit) => groups.commit_invoked(scene, model, commit),
+            What::CommitEnded(commit) => groups.commit_ended(scene, model, commit),
+            What::BufferHeld(_)
+            | What::ConsumerOpened(_)
+            | What::ConsumerClosed(_)
+            | What::Notified(_)
+            | What::ServiceCalled(_) => {}
+            What::Environment(Environment::Healed) => {
+                sends.healed(entry.at);
+                groups.healed(entry.at.time);
+                self.clients.healed(entry.at.time);
+            }
+            What::Environment(event) => self.environment_changed(entry.at, entry.process, event),
+        }
+    }
+
+    fn traffic(&mut self, at: At, link: Link, traffic: Traffic<'_>) {
+        let scene = &mut scene!(self, at, link.client);
+        self.wire
+            .traffic(scene, (&self.model, &self.quorum), &mut self.groups, link, traffic);
+    }
+
+    fn look(&mut self, at: At, awaited: &[NodeId], hindered: &[NodeId]) {
+        self.model.partitions.mark_idle(model::Partition::is_idle);
+        let scene = &mut scene!(self, at, NodeId::default());
+        self.wire.look(scene, &self.model, &self.quorum);
+        self.model.check_upkeep(scene);
+        self.groups.look(scene, &self.model);
+        self.look_for_stalls(at, awaited, hindered);
+    }
+
+    fn segments(&mut self, node: NodeId, segments: &[(TopicPartition, Offset, Bytes)]) {
+        self.nodes.disks.read(node, segments);
+    }
+
+    fn spins(&mut self, at: At, node: NodeId, wakes: u32) {
+        let config = &self.model.config;
+        let periods = [
+            config.log_flush_scheduler_interval_ms,
+            config.log_cleaner_backoff_ms,
+            config.log_retention_check_interval_ms,
+            config.offsets_retention_check_interval_ms,
+            config.producer_id_expiration_check_interval_ms,
+            config.replica_high_watermark_checkpoint_interval_ms,
+            config.replica_lag_time_max_ms / 2,
+        ];
+        if u64::from(wakes) <= periods.iter().map(|period| 1400 / period.max(&1)).sum() {
+            return;
+        }
+        let scene = &mut scene!(self, at, node);
+        let name = scene.name();
+        scene.finds(Check::L11, "a node spins", || {
+            format!("{name} was woken for its deadline {wakes} times within a second")
+        });
+    }
+
+    fn congested(&mut self, at: At) {
+        self.nodes.congested(at);
+    }
+
+    fn not_durable(&mut self, at: At, node: NodeId, partition: TopicPartition, offsets: Range<Offset>) {
+        let scene = &mut scene!(self, at, node);
+        let (label, notes) = if partition == TopicPartition::CLUSTER_METADATA {
+            (quorum::LABEL, &self.quorum.notes)
+        } else {
+            let partition = self.model.partition(partition);
+            (&*partition.label, &partition.notes)
+        };
+        storage::not_durable(scene, label, notes, &offsets);
+    }
+
+    fn neglected(&mut self, at: At, node: NodeId, client: NodeId, how: Neglect) {
+        let scene = &mut scene!(self, at, node);
+        answers::neglected(scene, client, how);
+    }
+
+    fn settled(&self, _now: At) -> Result<(), Vec<String>> {
+        Checks::settled(self)
+    }
+
+    fn is_settled(&self, _now: At) -> bool {
+        !self.groups.is_any_behind(&self.nodes, &self.model, &self.reads) && self.waits().is_empty()
+    }
+}

@@ -1,0 +1,684 @@
+//! What happened, in the order in which it happened: the clients' operations and the environment's events.
+//!
+//! Together with the machines' trace events ([`broker_core::trace`]) this is all that checkers and reports read.
+
+use core::fmt;
+use core::hash::Hasher as _;
+use core::ops;
+use core::time::Duration;
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use broker_core::client::consumer::Rebalance;
+use broker_core::config::{AcksSetting, ConsumerConfig, ProducerConfig};
+use broker_core::digest::DigestHasher;
+use broker_core::machine::RequestId;
+use broker_core::protocol::{Acks, ApiKey, ErrorCode, Header, OffsetSpec, Request, Response};
+use broker_core::trace::Event;
+use broker_core::types::{GroupId, LeaderEpoch, NodeId, Offset, TopicName, TopicPartition};
+use bytes::Bytes;
+use twox_hash::XxHash3_64;
+
+/// Simulated time: nanoseconds since the trial began, on no node's clock.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+pub struct SimTime(pub u64);
+
+impl SimTime {
+    /// The time this long after the beginning.
+    #[must_use]
+    pub fn after(duration: Duration) -> SimTime {
+        SimTime(duration.as_nanos() as u64)
+    }
+
+    /// How long after `earlier` it is; zero if it is before.
+    #[must_use]
+    pub fn since(self, earlier: SimTime) -> Duration {
+        Duration::from_nanos(self.0.saturating_sub(earlier.0))
+    }
+
+    /// Seconds since the beginning.
+    #[must_use]
+    pub fn seconds(self) -> f64 {
+        self.0 as f64 / 1e9
+    }
+}
+
+impl ops::Add<Duration> for SimTime {
+    type Output = SimTime;
+
+    /// Saturates at the end of time.
+    #[inline]
+    fn add(self, later: Duration) -> SimTime {
+        let nanos = u64::try_from(later.as_nanos()).unwrap_or(u64::MAX);
+        SimTime(self.0.saturating_add(nanos))
+    }
+}
+
+impl fmt::Display for SimTime {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{:06}s", self.0 / 1_000_000_000, self.0 % 1_000_000_000 / 1_000)
+    }
+}
+
+impl fmt::Debug for SimTime {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
+
+/// When something happened: the number of the delivered event that caused it, and the time.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash, Default)]
+pub struct At {
+    /// Counts delivered events from 1; 0 is the set-up.
+    pub step: u64,
+    /// The time.
+    pub time: SimTime,
+}
+
+/// Names one record that a program sent, unique in the run: they are counted from 1. A record's value begins with it,
+/// big-endian; a tombstone has it in a header.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
+pub struct Uid(pub u64);
+
+/// One line of the history.
+#[derive(Clone, Debug)]
+pub struct Entry {
+    /// When.
+    pub at: At,
+    /// Whose doing: a client's node, or the node that the environment affected.
+    pub process: NodeId,
+    /// Which run of that process, from 0.
+    pub incarnation: u32,
+    /// What.
+    pub what: What,
+}
+
+impl Entry {
+    /// The line by itself, or one line for each of the sends that it is about.
+    #[doc(hidden)]
+    pub fn singly(&self) -> impl Iterator<Item = Cow<'_, Entry>> {
+        let sends = match &self.what {
+            What::SendsOk(ok) if ok.uids.len() > 1 => Some(ok),
+            _ => None,
+        };
+        let each = sends.into_iter().flat_map(|ok| {
+            ok.uids.iter().enumerate().map(|(nth, uid)| {
+                Cow::Owned(Entry {
+                    at: self.at,
+                    process: self.process,
+                    incarnation: self.incarnation,
+                    what: What::SendsOk(SendsOk {
+                        uids: vec![*uid],
+                        base_offset: ok.offset(nth),
+                        ..*ok
+                    }),
+                })
+            })
+        });
+        sends.is_none().then_some(Cow::Borrowed(self)).into_iter().chain(each)
+    }
+}
+
+/// What happened.
+#[derive(Clone, Debug)]
+pub enum What {
+    /// A program handed a record to its producer.
+    SendInvoked(SentRecord),
+    /// The sends of one batch took effect.
+    SendsOk(SendsOk),
+    /// The send did not take effect and never will.
+    SendFailed(SendFailed),
+    /// The send may have taken effect, or may still.
+    SendUnknown(SendUnknown),
+    /// All sends of a producer have ended, and it still counts so many bytes of `buffer.memory` as used.
+    BufferHeld(u64),
+    /// A producer was opened with these settings.
+    ProducerOpened(Arc<ProducerConfig>),
+    /// A consumer was opened with these settings.
+    ConsumerOpened(Arc<ConsumerConfig>),
+    /// A program has closed its consumer, which took so long.
+    ConsumerClosed(Duration),
+    /// A program's listener was notified of a rebalance.
+    Notified(Rebalance),
+    /// A consumer cannot go on by itself: its program's next poll ends with an error.
+    ConsumerFailed(ConsumerFailure),
+    /// A poll returned records, in this order.
+    Polled(Vec<PolledRecord>),
+    /// A consumer's program moved a position by itself.
+    Sought(Sought),
+    /// A consumer's program moved a position to an offset that its consumer has to ask for.
+    SoughtTo(SoughtTo),
+    /// A consumer's program wants no records of a partition for now, or wants them again.
+    Paused(Paused),
+    /// A program began to work on a record.
+    ProcessBegun(Processing),
+    /// It ended that work.
+    ProcessEnded(ProcessEnded),
+    /// A program asked its consumer to commit positions, or the consumer did so by itself.
+    CommitInvoked(CommitInvoked),
+    /// A commit ended.
+    CommitEnded(CommitEnded),
+    /// A program called a service.
+    ServiceCalled(ServiceCalled),
+    /// A fault began or ended.
+    Environment(Environment),
+}
+
+// Lines are moved by value.
+const _: () = assert!(size_of::<What>() <= 112);
+
+/// The sends of one batch took effect.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct SendsOk {
+    /// Which records, in the order of the log.
+    pub uids: Vec<Uid>,
+    /// Where they went.
+    pub partition: TopicPartition,
+    /// The offset of the first of them, if the ack has one.
+    pub base_offset: Option<Offset>,
+    /// Under which promise.
+    pub acks: Acks,
+}
+
+impl SendsOk {
+    /// The offset of the `nth` of them, from 0.
+    #[must_use]
+    pub fn offset(&self, nth: usize) -> Option<Offset> {
+        Some(self.base_offset?.plus(nth as i64))
+    }
+}
+
+/// The send did not take effect and never will.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct SendFailed {
+    /// Which record.
+    pub uid: Uid,
+    /// Where it was to go, if its producer had decided that.
+    pub partition: Option<TopicPartition>,
+    /// Why.
+    pub error: ErrorCode,
+}
+
+/// The send may have taken effect, or may still.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct SendUnknown {
+    /// Which record.
+    pub uid: Uid,
+    /// Where it was to go, if its producer had decided that.
+    pub partition: Option<TopicPartition>,
+    /// The error that the producer reported; its process may also have died ([`ErrorCode::UnknownServerError`]).
+    pub error: ErrorCode,
+}
+
+/// A consumer's program moved a position by itself.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Sought {
+    /// Of which partition.
+    pub partition: TopicPartition,
+    /// Where to.
+    pub to: Offset,
+}
+
+/// A consumer's program moved a position to an offset that its consumer has to ask for.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct SoughtTo {
+    /// Of which partition.
+    pub partition: TopicPartition,
+    /// Where to.
+    pub spec: OffsetSpec,
+}
+
+/// A consumer's program paused a partition, or resumed it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Paused {
+    /// Which partition.
+    pub partition: TopicPartition,
+    /// Whether it is paused from now on.
+    pub is_paused: bool,
+}
+
+/// A program ended its work on a record.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ProcessEnded {
+    /// Which.
+    pub processing: Processing,
+    /// With what.
+    pub outcome: ProcessOutcome,
+}
+
+/// A program asked its consumer to commit positions, or the consumer did so by itself.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct CommitInvoked {
+    /// The group.
+    pub group: GroupId,
+    /// The positions: the next offsets to read.
+    pub offsets: Vec<(TopicPartition, Offset)>,
+}
+
+/// A commit ended.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct CommitEnded {
+    /// The group.
+    pub group: GroupId,
+    /// The positions.
+    pub offsets: Vec<(TopicPartition, Offset)>,
+    /// Success, or why not; anything retriable may have taken effect.
+    pub error: ErrorCode,
+}
+
+/// A program called a service.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ServiceCalled {
+    /// Its name.
+    pub service: Arc<str>,
+    /// For which record.
+    pub uid: Option<Uid>,
+    /// Whether the call took effect.
+    pub effect: bool,
+    /// Whether the caller got a success.
+    pub ok: bool,
+}
+
+/// What the configuration of a producer promises of its sends.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct SendPromise {
+    /// When they are answered.
+    pub acks: Acks,
+    /// A batch may be stored twice: it is sent again, and the broker does not know it.
+    pub may_double: bool,
+    /// A batch may be overtaken by a later one.
+    pub may_reorder: bool,
+    /// The parts of a batch that was too large may be overtaken, also without retries.
+    pub may_reorder_parts: bool,
+    /// A batch is given up after this time (`delivery.timeout.ms`).
+    pub within: Duration,
+    /// The pause before a batch is sent again to the same leader for the first time, and the longest there is
+    /// (`retry.backoff.ms`, `retry.backoff.max.ms`).
+    pub pauses: (Duration, Duration),
+}
+
+impl SendPromise {
+    /// What these settings promise.
+    #[must_use]
+    pub fn of(config: &ProducerConfig) -> SendPromise {
+        let in_flight = config.max_in_flight_requests_per_connection;
+        let idempotent = config.enable_idempotence && config.acks == AcksSetting::All && in_flight <= 5;
+        let may_double = !idempotent && config.retries > 0;
+        SendPromise {
+            acks: match config.acks {
+                AcksSetting::None => Acks::None,
+                AcksSetting::Leader => Acks::Leader,
+                AcksSetting::All => Acks::All,
+            },
+            may_double,
+            may_reorder: may_double && in_flight > 1,
+            may_reorder_parts: !idempotent && in_flight > 1,
+            within: Duration::from_millis(config.delivery_timeout_ms),
+            pauses: (
+                Duration::from_millis(config.retry_backoff_ms),
+                Duration::from_millis(config.retry_backoff_max_ms),
+            ),
+        }
+    }
+
+    /// The least time from an attempt to the next, if the leader is the same: twice as long after each, less a fifth by chance
+    /// (KIP-580).
+    #[must_use]
+    pub fn least_pause(&self, attempt: u32) -> Duration {
+        let (first, longest) = self.pauses;
+        let doubled = first.saturating_mul(1_u32.checked_shl(attempt.saturating_sub(1)).unwrap_or(u32::MAX));
+        (doubled.min(longest.max(first)) * 4 / 5).min(longest)
+    }
+}
+
+/// Why a consumer cannot go on by itself.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum ConsumerFailure {
+    /// It has no position in a partition, and `auto.offset.reset` is `none`.
+    NoPosition(TopicPartition),
+    /// The log was cut below its position, and `auto.offset.reset` is `none`.
+    LogCut(TopicPartition, Offset),
+    /// Its group has no place for it: FENCED_INSTANCE_ID, GROUP_MAX_SIZE_REACHED, INCONSISTENT_GROUP_PROTOCOL and the like.
+    NoPlace(GroupId, ErrorCode),
+}
+
+/// A program's work on one record.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Processing {
+    /// For which group; none without one.
+    pub group: Option<GroupId>,
+    /// Where the record was read.
+    pub partition: TopicPartition,
+    /// Its offset.
+    pub offset: Offset,
+    /// Its name, if its value has one.
+    pub uid: Option<Uid>,
+    /// Counts the attempts at this record through all topics that it passes, from 1.
+    pub attempt: u32,
+}
+
+/// What became of a record.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ProcessOutcome {
+    /// It was processed.
+    Processed,
+    /// This attempt failed, and the same program will try again before it goes on.
+    WillRetry,
+    /// This attempt failed; a copy was acknowledged by the retry topic.
+    Retried(Uid),
+    /// This attempt failed; a copy was acknowledged by the dead-letter topic.
+    DeadLettered(Uid),
+    /// This attempt failed, and the program goes on without the record.
+    Skipped,
+}
+
+/// Where a record of a retry or dead-letter topic comes from; a program writes it into the record's headers.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Hop {
+    /// The first record, as a producer sent it.
+    pub origin: Uid,
+    /// Where the record was read that this one is a copy of.
+    pub from: (TopicPartition, Offset),
+    /// How many attempts were made before this copy.
+    pub attempts: u32,
+    /// Before this time nobody may try again.
+    pub not_before: Option<SimTime>,
+    /// Whether it is a dead letter.
+    pub dead_letter: bool,
+}
+
+/// A record as its program sent it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct SentRecord {
+    /// Its name.
+    pub uid: Uid,
+    /// Where to.
+    pub topic: TopicName,
+    /// Its key.
+    pub key: Option<Bytes>,
+    /// Its value: the uid, and then what it carries.
+    pub value: Option<Bytes>,
+    /// Of key, value and headers ([`fingerprint`]).
+    pub fingerprint: u32,
+    /// Of the value behind its uid ([`Digests::payload`]): equal for all copies of one record.
+    pub payload: u32,
+    /// Where it comes from, if it is a copy in a retry or dead-letter topic.
+    pub hop: Option<Box<Hop>>,
+    /// Whether it only shows that its sender reaches the partition after the heal. No program gets it.
+    pub is_probe: bool,
+}
+
+/// A record as a program's consumer got it; a probe it keeps from the program.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct PolledRecord {
+    /// Where from.
+    pub partition: TopicPartition,
+    /// Its offset.
+    pub offset: Offset,
+    /// The epoch of the leader that appended it.
+    pub leader_epoch: LeaderEpoch,
+    /// Its name, if its value has one.
+    pub uid: Option<Uid>,
+    /// Of key, value and headers ([`fingerprint`]).
+    pub fingerprint: u32,
+    /// Whether it is one of the records that close a trial.
+    pub is_probe: bool,
+}
+
+/// An event of the environment: a failure, a fault, or its end.
+#[derive(Clone, PartialEq, Eq, Debug, Hash)]
+pub enum Environment {
+    /// The process ended; its page cache is kept.
+    Killed,
+    /// The machine lost power; so many bytes that no sync had covered are gone.
+    PowerLost {
+        /// Bytes of the page cache that the durable image lacks.
+        lost_bytes: u64,
+    },
+    /// The process ended, and an empty disk has taken the place of its own.
+    DiskReplaced {
+        /// Bytes of all files that were on the old one.
+        lost_bytes: u64,
+    },
+    /// A batch on the node's disk was damaged.
+    BatchDamaged {
+        /// Whose log.
+        partition: TopicPartition,
+        /// The offset of its first record.
+        offset: Offset,
+    },
+    /// The machine stopped itself because it had read a damaged batch; its host starts it again.
+    DamageFound,
+    /// The process runs (again).
+    Started,
+    /// The process is paused.
+    Paused,
+    /// The process goes on.
+    Resumed,
+    /// The machine stopped itself.
+    Halted,
+    /// The machine stopped itself because its disk failed.
+    DiskFailed {
+        /// Bytes that it had written since, and that are gone.
+        lost_bytes: u64,
+    },
+    /// The machine stopped itself because its files fill its disk.
+    DiskFull {
+        /// What the disk has room for, in bytes.
+        disk_size: u64,
+        /// Bytes that the machine had written since, and that are gone.
+        lost_bytes: u64,
+    },
+    /// The program finished, and its process with it.
+    Ended,
+    /// The program panicked, and its process died of it.
+    Panicked {
+        /// `file:line:column`.
+        place: String,
+        /// What it said.
+        message: String,
+    },
+    /// A fault of network, disk, clock or program began: its description, for people, and its effect.
+    FaultBegan(String, Effect),
+    /// It ended.
+    FaultEnded(String),
+    /// The faults are over, everything is healed and running: from here on the cluster must recover.
+    Healed,
+}
+
+/// What a fault does, as far as it matters for what is legal meanwhile.
+#[derive(Clone, PartialEq, Eq, Debug, Hash)]
+pub enum Effect {
+    /// Messages or disks are slow, or connections break.
+    Disturbance,
+    /// Nodes are cut off from others, both ways.
+    Isolation,
+    /// A program does not poll. Its consumer goes on, and nobody else notices.
+    IdleProgram,
+    /// Clocks are wrong.
+    WrongClock,
+    /// Clients get metadata that lacks a topic.
+    WrongMetadata,
+}
+
+/// Digests of what a record holds, made in one pass.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Digests {
+    /// Of key, value and headers.
+    pub fingerprint: u32,
+    /// Of the value behind its first eight bytes, which are the uid.
+    pub payload: u32,
+}
+
+impl Digests {
+    /// Each part counts by its XXH3. This is not the checksum that the batch carries: what damages a record and keeps its
+    /// CRC shows here.
+    #[must_use]
+    #[inline(always)]
+    pub fn of(key: Option<&[u8]>, value: Option<&[u8]>, headers: &[Header]) -> Digests {
+        let (uid, payload) = match value.and_then(|value| value.split_first_chunk::<8>()) {
+            Some((uid, payload)) => (u64::from_be_bytes(*uid), Some(payload)),
+            None => (0, value),
+        };
+        let payload = of_part(payload);
+        let mut digest = DigestHasher::new();
+        digest.write_u64(payload);
+        digest.write_u64(uid);
+        digest.write_u64(of_part(key));
+        for header in headers {
+            digest.write_u64(of_part(Some(&header.key)));
+            digest.write_u64(of_part(header.value.as_deref()));
+        }
+        Digests {
+            fingerprint: digest.finish() as u32,
+            payload: payload as u32,
+        }
+    }
+}
+
+#[inline(always)]
+fn of_part(part: Option<&[u8]>) -> u64 {
+    match part {
+        Some(part) => XxHash3_64::oneshot(part),
+        None => 0,
+    }
+}
+
+/// A digest of key, value and headers ([`Digests::fingerprint`]).
+#[must_use]
+#[inline(always)]
+pub fn fingerprint(key: Option<&[u8]>, value: Option<&[u8]>, headers: &[Header]) -> u32 {
+    Digests::of(key, value, headers).fingerprint
+}
+
+/// What can be wrong with the answer to a request.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Neglect {
+    /// It came behind that to a later request of the same connection.
+    Overtaken,
+    /// There was none when the client gave the connection up: which API it was, and for how long the request had been there.
+    Unanswered(ApiKey, Duration),
+    /// It said after the first time that its own timeout, the second, was over.
+    GivenUpEarly(ApiKey, Duration, Duration),
+}
+
+/// A connection and its ends.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Link {
+    /// Counts the connections of a trial from 0.
+    pub number: usize,
+    /// Who has opened it, and sends requests.
+    pub client: NodeId,
+    /// Who answers them.
+    pub server: NodeId,
+}
+
+/// What happens on a connection.
+#[derive(Clone, Copy, Debug)]
+pub enum Traffic<'a> {
+    /// Its client begins to open it.
+    Opened,
+    /// Its client sends a request.
+    Asked(RequestId, &'a Request),
+    /// Its server reads the request.
+    Received(RequestId),
+    /// Its server sends an answer.
+    Answered(RequestId, &'a Response),
+    /// Its client gets the answer.
+    Returned(RequestId, &'a Response),
+    /// Its client closes it.
+    Closed,
+    /// Its client learns that it is broken.
+    Lost,
+    /// Its server closes it.
+    HungUp,
+    /// Its server learns that it is gone.
+    Abandoned,
+}
+
+impl Traffic<'_> {
+    /// Whether it has no content, or is about records that are written or read without an error: most of all traffic.
+    #[must_use]
+    #[inline]
+    pub fn is_routine(self) -> bool {
+        match self {
+            Traffic::Received(_) | Traffic::Abandoned => true,
+            Traffic::Asked(_, request) => matches!(request, Request::Produce(_) | Request::Fetch(_)),
+            Traffic::Returned(_, response) => matches!(response, Response::Produce(_) | Response::Fetch(_)),
+            Traffic::Answered(_, Response::Produce(body)) => body.partitions.iter().all(|of| of.error.is_ok()),
+            Traffic::Answered(_, Response::Fetch(body)) => {
+                body.error.is_ok() && body.partitions.iter().all(|of| of.error.is_ok())
+            }
+            Traffic::Answered(..) | Traffic::Opened | Traffic::Closed | Traffic::Lost | Traffic::HungUp => false,
+        }
+    }
+}
+
+/// Who wants to know what happens, as it happens.
+pub trait Observer {
+    /// A machine stated a fact.
+    fn fact(&mut self, at: At, node: NodeId, event: &Event);
+    /// A line was added to the history.
+    fn entry(&mut self, entry: &Entry);
+
+    /// A machine has just stated that these offsets of a log are durable, and its disk has not synced them.
+    fn not_durable(&mut self, _at: At, _node: NodeId, _partition: TopicPartition, _offsets: ops::Range<Offset>) {}
+
+    /// These segments are on the disk of a node that starts, or has just lost power: each with its log and its base offset, in order.
+    fn segments(&mut self, _node: NodeId, _segments: &[(TopicPartition, Offset, Bytes)]) {}
+
+    /// A machine was woken so often within a second, and did nothing.
+    fn spins(&mut self, _at: At, _node: NodeId, _wakes: u32) {}
+
+    /// A node treated a request of a client in a way that clients do not expect.
+    fn neglected(&mut self, _at: At, _node: NodeId, _client: NodeId, _how: Neglect) {}
+
+    /// Something happened on a connection. What [is routine](Traffic::is_routine) may be seen ahead of earlier facts, and
+    /// of offset commits on other connections.
+    fn traffic(&mut self, _at: At, _link: Link, _traffic: Traffic<'_>) {}
+
+    /// About a second has passed, and no machine is in the middle of a step. These consumers are waited for by their programs, and
+    /// have nothing for them; and something is wrong with the links, disks or clocks of those nodes.
+    fn look(&mut self, _at: At, _awaited: &[NodeId], _hindered: &[NodeId]) {}
+
+    /// The files of a node take up this many bytes of its disk from now on; so many of them are segments.
+    fn stored(&mut self, _at: At, _node: NodeId, _bytes: u64, _segments: u64) {}
+
+    /// A network card, a processor or a disk has more to do than it can: what reaches it waits, until this time at least.
+    fn congested(&mut self, _at: At) {}
+
+    /// Whether the healed cluster has settled; if not, what is still missing, line by line. Asked now and then
+    /// after the heal, once all sends have ended; the run ends with the first `Ok`. An observer that waits for
+    /// nothing is settled at once.
+    ///
+    /// # Errors
+    /// When something is missing.
+    fn settled(&self, _now: At) -> Result<(), Vec<String>> {
+        Ok(())
+    }
+
+    /// The same without the reasons. This is asked ten times a simulated second, and for the reasons only when time is up.
+    fn is_settled(&self, now: At) -> bool {
+        self.settled(now).is_ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// `ExponentialBackoffTest`: each pause is twice the one before, up to the longest, and a fifth less or more by chance.
+    #[test]
+    fn pauses_between_attempts_grow() {
+        let pauses = |config| {
+            let promise = SendPromise::of(&config);
+            [1, 2, 3, 4, 5, 40].map(|attempt| promise.least_pause(attempt).as_millis())
+        };
+        assert_eq!(pauses(ProducerConfig::default()), [80, 160, 320, 640, 800, 800]);
+        let none = ProducerConfig {
+            retry_backoff_ms: 0,
+            ..ProducerConfig::default()
+        };
+        assert_eq!(pauses(none), [0; 6]);
+    }
+}

@@ -1,0 +1,11 @@
+//! What happens in a trial: its events, how they are worded, and the catalogue of checks.
+//!
+//! Internal to Trial: depend on `sim`, which re-exports what is stable.
+#![forbid(unsafe_code)]
+
+pub mod clocks;
+pub mod history;
+pub mod mark;
+pub mod units;
+pub mod verdict;
+pub mod words;

@@ -1,0 +1,146 @@
+//! A scenario: a cluster, a load, faults, and what is expected of them. All that a trial needs besides its seed.
+//!
+//! Each table of a scenario file has a file here, which declares its keys together with the struct that they fill
+//! ([`crate::toml_file::section`]); the top level is below. [`parse`] turns the text of a file into a
+//! [`Scenario`], [`validate`] refuses what is impossible, [`lint`] doubts what is probably not meant, and [`mod@write`] makes a
+//! file of a scenario.
+
+mod clients;
+mod cluster;
+mod consumers;
+pub mod cost;
+pub mod examples;
+mod expectation;
+mod faults;
+mod hardware;
+pub mod keys;
+mod limits;
+pub mod lint;
+pub mod measures;
+mod nemesis;
+pub mod parse;
+mod producers;
+mod profiles;
+mod quirks;
+mod reading;
+mod record_keys;
+mod schedule;
+pub mod schema;
+mod seeds;
+mod service;
+mod surroundings;
+mod topic;
+pub mod validate;
+mod worker_program;
+mod workers;
+pub mod write;
+
+#[cfg(test)]
+mod tests;
+
+use core::ops::Range;
+use core::time::Duration;
+use std::sync::Arc;
+
+use broker_core::config::Quirks;
+
+use crate::faults::PlannedFault;
+use crate::faults::registry::FAULT;
+use crate::toml_file::section::{derived, optional, section, table, tables, value};
+use crate::toml_file::writer::texts;
+
+pub use cluster::Cluster;
+pub use consumers::ConsumerGroup;
+pub use expectation::{Bounds, Expectation};
+pub use hardware::{Hardware, Network};
+pub use limits::Limits;
+pub use measures::Measure;
+pub use nemesis::{NemesisSpec, Weights};
+pub use parse::Cases;
+pub use producers::{Backpressure, ProducerGroup, Timestamps};
+pub use profiles::Profile;
+pub use record_keys::{KeyStrategy, Keys, RecordKeys};
+pub use schedule::{ConsumerStep, ScheduledStep, SeekTarget};
+pub use service::Service;
+pub use topic::Topic;
+pub use worker_program::{CommitMode, WorkerProgram};
+pub use workers::WorkerGroup;
+
+section! {
+    /// A validated scenario: every name resolves, every topology is possible.
+    pub struct Scenario is TOP {
+        name: "",
+        meaning: "a scenario",
+        rules: &[],
+        also: key(keys::INCLUDE, String, Words("none"),
+            "another scenario file to inherit from, relative to this one. Keys here override its keys, and tables in \
+             a list override those with the same `name`; others are added, and `faults = []` removes all"),
+    }
+
+    /// The file's path below the scenario root, without the ending: `durability/leader-killed-acks-all`.
+    name: String => derived(String::new());
+    teaches: String,
+        key("teaches", String, Value("\"\""), "one sentence: what the scenario teaches");
+    compare: Option<String>,
+        key("compare", String, Words("none"), "scenarios of one run with the same value here are plotted together");
+    duration: Duration,
+        key("duration", PositiveDuration, Value("\"60s\""), "how long load and faults last, in simulated time");
+    settle: Duration,
+        key("settle", PositiveDuration, Value("\"180s\""),
+            "how long the healed cluster may take to recover and drain; by default longer than \
+             `delivery.timeout.ms`, in which every send ends");
+    seeds: Range<u64> => value(seeds::read, |seeds| Some(seeds::write(seeds))),
+        key("seeds", Form(&seeds::SEEDS), Value("\"0..3\""), "the seeds of a plain `trial run`: first and one past the last");
+    expect: Expectation => value(|value| Some(expectation::expected(value)), |expect| Some(expect.write())),
+        key("expect", Either(&[Word(&["pass"]), NonEmpty(&Check)]), Value("\"pass\""),
+            "`pass`, or the names of the checks that must find something, as a violation or as allowed, in at least \
+             one of the scenario's trials: `expect = [\"lost-write\"]`; no other check may be violated in any");
+    forbid: Vec<String> => value(|value| Some(expectation::forbidden(value, &expect)), |names| Some(texts(names))),
+        key("forbid", List(&Check), Value("[]"),
+            "checks that fail the trial in which they find something, also where the contract allows it: `forbid = \
+             [\"lost-write\"]`");
+    at_most: Bounds => value(
+        |value| Some(expectation::at_most(value, &forbid)),
+        |bounds| Some(expectation::write_bounds(bounds)),
+    ),
+        key("at_most", Counts, Value("{}"),
+            "how often each of these checks may find something in one trial, as a violation or as allowed: `at_most \
+             = { reprocessed = 20 }`; a trial with more of it is `missed`");
+    at_least: Bounds => value(
+        |value| Some(expectation::at_least(value, &forbid, &at_most)),
+        |bounds| Some(expectation::write_bounds(bounds)),
+    ),
+        key("at_least", Counts, Value("{}"),
+            "how often each of these checks must find something in every single trial: `at_least = { lost-write = 1 \
+             }`; a trial with less of it is `missed`");
+    quirks: Vec<String> => value(quirks::read, |names| Some(texts(names))),
+        key("quirks", List(&Quirk), Value("[]"), "deliberate defects to plant, by name");
+    /// The same, as the core wants them.
+    quirk_set: Quirks => derived(quirks::quirk_set(&quirks));
+    warm_up: Duration,
+        key("warm_up", Duration, Value("\"0s\""), "latencies exclude records sent before this");
+    measures: Vec<Measure> => tables(measures::read, measures::write),
+        key("measures", Tables(&measures::MEASURE), Value("[]"),
+            "metrics that must stay within bounds, such as a lag; a trial in which one does not is `missed`");
+    cluster: Cluster => table(Cluster::read, Cluster::write),
+        key("cluster", Table(&cluster::CLUSTER), Value("{}"), "the nodes and what they run on");
+    topics: Vec<Topic> => tables(|table| Some(Topic::read(table, &cluster)), |topic| topic.write(&cluster)),
+        key("topics", NonEmptyTables(&topic::TOPIC), Required, "topics, created before the load begins");
+    producers: Vec<ProducerGroup> =>
+        tables(|table| Some(ProducerGroup::read(table, &topics)), |group| group.write(&topics)),
+        key("producers", Tables(&producers::PRODUCER), Value("[]"), "groups of identical producers");
+    consumers: Vec<ConsumerGroup> => tables(|table| Some(ConsumerGroup::read(table)), ConsumerGroup::write),
+        key("consumers", Tables(&consumers::CONSUMER), Value("[]"), "groups of identical consumers");
+    workers: Vec<WorkerGroup> => tables(|table| Some(WorkerGroup::read(table, &topics)), |group| group.write(&topics)),
+        key("workers", Tables(&workers::WORKER), Value("[]"), "groups of identical application programs, each a consumer group");
+    services: Vec<Service> => tables(|table| Some(Service::read(table)), Service::write),
+        key("services", Tables(&service::SERVICE), Value("[]"), "what the workers call besides the cluster");
+    faults: Vec<PlannedFault> => tables(faults::read, faults::write),
+        key("faults", Tables(&FAULT), Value("[]"), "faults at fixed times");
+    nemesis: Option<NemesisSpec> => optional(|table| NemesisSpec::read(table, duration), |spec| spec.write(duration)),
+        key("nemesis", Table(&nemesis::NEMESIS), Words("none: only the fixed faults"), "faults drawn from the seed");
+    limits: Limits => table(|table| Limits::read(table, duration + settle), |limits| limits.write(duration + settle)),
+        key("limits", Table(&limits::LIMITS), Value("{}"), "where a trial is cut off and called inconclusive");
+    /// What each seed draws its own scenario from, if the file leaves something to it.
+    cases: Option<Arc<Cases>> => derived(None);
+}

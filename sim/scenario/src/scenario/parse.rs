@@ -1,0 +1,131 @@
+//! From the text of a file to a [`Scenario`], or to one for each seed: a file may leave values to it
+//! ([`crate::toml_file::draws`]).
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::Scenario;
+use super::reading::{Case, read_case};
+use crate::toml_file::error::{Problem, ScenarioError};
+use crate::toml_file::sources::Sources;
+
+pub use super::quirks::{quirk_hint, quirk_set};
+pub use super::reading::Parsed;
+
+/// How many seeds are tried when a file is read, so that what is wrong for some of them is found then.
+const TRIED: u64 = 40;
+/// So many of them must be possible.
+const POSSIBLE: usize = 5;
+/// How often a seed draws until the values are possible together.
+const MOST_DRAWS: u64 = 1_000;
+
+/// Reads the text of a scenario file. `path` is for messages.
+///
+/// # Errors
+/// [`ScenarioError::Invalid`] with everything that is wrong.
+pub fn parse(name: &str, path: &str, text: &str) -> Result<Parsed, ScenarioError> {
+    parse_sources(name, Sources::one(path, text), &[])
+}
+
+/// The same for a file with those that it includes, and for a stage on which programs of a user play too, by name and number
+/// of instances: faults may affect them.
+///
+/// # Errors
+/// [`ScenarioError::Invalid`] with everything that is wrong.
+#[doc(hidden)]
+pub fn parse_sources(name: &str, sources: Sources, own: &[(String, u32)]) -> Result<Parsed, ScenarioError> {
+    let cases = Cases {
+        name: name.to_owned(),
+        sources: sources.clone(),
+        own: own.to_vec(),
+    };
+    cases
+        .parse()
+        .map_err(|problems| ScenarioError::Invalid { sources, problems })
+}
+
+/// A text of which each seed makes a scenario.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Cases {
+    /// The scenario's name.
+    name: String,
+    /// The file, with those that it includes.
+    sources: Sources,
+    /// The programs of a user, by name and number of instances.
+    own: Vec<(String, u32)>,
+}
+
+impl Cases {
+    /// The first possible case, which stands for all of them in lists; with everything that is wrong for any of the first
+    /// seeds, or that makes nearly all of them impossible.
+    fn parse(self) -> Result<Parsed, Vec<Problem>> {
+        let (mut possible, mut conflicts) = (Vec::new(), None);
+        for seed in 0..TRIED {
+            let case = self.read(seed)?;
+            if !case.conflicts.is_empty() {
+                conflicts.get_or_insert(case.conflicts);
+            } else if case.draws.places.is_empty() {
+                return Ok(case.parsed);
+            } else {
+                possible.push(case.parsed);
+            }
+        }
+        if let Some(conflicts) = conflicts.filter(|_| possible.len() < POSSIBLE) {
+            return Err(conflicts);
+        }
+        let mut parsed = possible.swap_remove(0);
+        parsed.scenario.cases = Some(Arc::new(self));
+        Ok(parsed)
+    }
+
+    /// The choices that no trial will have, since they go with nothing else in the file.
+    pub(super) fn impossible_choices(&self) -> Vec<Problem> {
+        const DRAWS: u64 = 200;
+        /// A choice that was drawn less often may have had bad luck.
+        const ENOUGH: usize = 20;
+        let cases: Vec<Case> = (0..DRAWS).filter_map(|seed| self.read(seed).ok()).collect();
+        let mut by_choice: BTreeMap<(usize, usize), Vec<&Case>> = BTreeMap::new();
+        for case in &cases {
+            for choice in &case.draws.chosen {
+                by_choice.entry((choice.start, choice.end)).or_default().push(case);
+            }
+        }
+        by_choice.retain(|_, cases| cases.len() >= ENOUGH && cases.iter().all(|case| !case.conflicts.is_empty()));
+        let warning = |((start, end), cases): ((usize, usize), Vec<&Case>)| {
+            let message = format!("no trial has this choice: {}", cases[0].conflicts[0].message);
+            Problem::new(start..end, message).hint("remove it, or what it conflicts with")
+        };
+        by_choice.into_iter().map(warning).collect()
+    }
+
+    fn read(&self, seed: u64) -> Result<Case, Vec<Problem>> {
+        read_case(&self.name, &self.sources, &self.own, seed)
+    }
+
+    fn of(&self, seed: u64) -> Scenario {
+        // What is not possible together, as more replicas than brokers, is drawn again.
+        let seeds = (0..MOST_DRAWS).map(|turn| seed.wrapping_add(turn.wrapping_mul(0x9e37_79b9_7f4a_7c15)));
+        let mut cases = seeds.filter_map(|seed| self.read(seed).ok());
+        let case = cases.find(|case| case.conflicts.is_empty());
+        case.expect("some draws were possible when the file was read")
+            .parsed
+            .scenario
+    }
+}
+
+impl Scenario {
+    /// The scenario of one seed: this one, unless the file leaves something to the seed.
+    #[must_use]
+    pub fn case(&self, seed: u64) -> Cow<'_, Scenario> {
+        match &self.cases {
+            None => Cow::Borrowed(self),
+            Some(cases) => Cow::Owned(Scenario {
+                name: self.name.clone(),
+                quirks: self.quirks.clone(),
+                quirk_set: self.quirk_set,
+                ..cases.of(seed)
+            }),
+        }
+    }
+}

@@ -1,0 +1,8 @@
+//! Finds and reads scenario files, from the disk or from the binary.
+
+pub mod files;
+mod include;
+pub mod shipped;
+mod source_file;
+#[cfg(test)]
+mod tests;
