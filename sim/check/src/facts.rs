@@ -4,15 +4,17 @@ use broker_core::protocol::ErrorCode;
 use broker_core::trace::{self, Event};
 use broker_core::types::{NodeId, TopicPartition};
 
-use super::{Checks, reads, retention};
+use crate::Checks;
+use crate::client::reads;
 use crate::history::At;
+use crate::log::retention;
 
 const METADATA: TopicPartition = TopicPartition::CLUSTER_METADATA;
 
 impl Checks {
     /// Hands a fact to the check that owns it. One that concerns several checks has a method below.
     #[inline]
-    pub(super) fn route(&mut self, at: At, node: NodeId, event: &Event) {
+    pub(crate) fn route(&mut self, at: At, node: NodeId, event: &Event) {
         let (model, quorum, groups) = (&mut self.model, &mut self.quorum, &mut self.groups);
         let scene = &mut scene!(self, at, node);
         match event {

@@ -1,13 +1,13 @@
 //! The checks: they watch the facts and the history as they happen, and rule on them.
 //!
-//! [`Checks`] is driven as an [`Observer`]. It keeps an outline of every replica's log ([`mirror`]) and, per
-//! partition, a ledger of what was committed ([`ledger`]) that no later event can change. Invariants of replication,
+//! [`Checks`] is driven as an [`Observer`]. It keeps an outline of every replica's log ([`model::mirror`]) and, per
+//! partition, a ledger of what was committed ([`model::ledger`]) that no later event can change. Invariants of replication,
 //! quorum and storage are checked at each fact, for what it changed; what clients saw is judged at the end, when every
-//! unknown outcome has shown itself. Only violations and what the contract allows come out: [`blame`] knows which.
-//! Requests and answers are judged by [`wire`], and [`stalls`] looks once a second for what does not get on.
+//! unknown outcome has shown itself. Only violations and what the contract allows come out: [`durability::blame`] knows which.
+//! Requests and answers are judged by [`wire`], and [`liveness::stalls`] looks once a second for what does not get on.
 //!
 //! The cost of a fact does not depend on the length of any log, except where one is cut, recovered or takes another role.
-//! The periodic checks of replication skip idle partitions ([`activity`]).
+//! The periodic checks of replication skip idle partitions ([`model::activity`]).
 #![forbid(unsafe_code)]
 
 /// The scene of something that happened at a node. Unlike a method, it leaves the other fields free to be borrowed.
@@ -22,56 +22,18 @@ macro_rules! scene {
     };
 }
 
-mod activity;
-mod answers;
-mod blame;
-mod budget;
-mod causes;
-mod clients;
-mod compaction;
-mod disks;
-mod electorate;
+mod client;
+mod durability;
 mod facts;
-mod flow;
-mod format;
-mod found;
-mod full_disk;
 mod groups;
-mod insync;
-mod judge;
-mod keys;
-mod ledger;
 mod liveness;
-mod logs;
-mod mirror;
+mod log;
 mod model;
-mod nodes;
-mod numbering;
-mod overdue;
-mod pace;
-mod partitioners;
-mod places;
-mod placing;
-mod producers;
-mod promise;
 mod quorum;
-mod reads;
-mod replica_set;
-mod resends;
-mod retention;
-mod roles;
-mod send_counts;
-mod sends;
-mod sent_keys;
-mod stalls;
-mod storage;
+mod replication;
 #[cfg(test)]
 mod tests;
-mod votes;
-mod wait;
-mod watermark;
 mod wire;
-mod witness;
 
 use core::ops::Range;
 use core::time::Duration;
@@ -88,20 +50,20 @@ use sim_scenario::scenario;
 use crate::history::{At, Entry, Environment, Link, Neglect, Observer, SendPromise, Traffic, What};
 use crate::scenario::Scenario;
 use crate::verdict::{Check, Findings};
-use answers::Answers;
-use clients::Clients;
+use client::answers::Answers;
+use client::clients::Clients;
+use client::reads::Reads;
+use client::resends::Resends;
+use durability::judge::Quiescence;
 use groups::Groups;
-use judge::Quiescence;
+use liveness::stalls::Stalls;
+use log::producers::ProducerIds;
 use model::Model;
-use nodes::Nodes;
-use producers::ProducerIds;
+use model::nodes::Nodes;
+use model::sends::Sends;
+use model::witness::Noted;
 use quorum::Quorum;
-use reads::Reads;
-use resends::Resends;
-use sends::Sends;
-use stalls::Stalls;
 use wire::Wire;
-use witness::Noted;
 
 /// All checks of one trial.
 ///
@@ -286,13 +248,14 @@ impl Checks {
         }
         if let Environment::DiskFull { disk_size, .. } = event {
             self.findings
-                .add(full_disk::found(at, &self.nodes.named(node), *disk_size));
+                .add(log::full_disk::found(at, &self.nodes.named(node), *disk_size));
         }
         let Some(loss) = self.nodes.environment_changed(at, node, event) else {
             return;
         };
         if self.over_budget.is_none() {
-            self.over_budget = budget::exceeded(&self.model, &self.nodes).map(|how| format!("at {}: {how}", at.time));
+            self.over_budget =
+                durability::budget::exceeded(&self.model, &self.nodes).map(|how| format!("at {}: {how}", at.time));
         }
         self.wire.libraries.forget(node);
         let crashed = match event {
@@ -427,12 +390,12 @@ impl Observer for Checks {
             let partition = self.model.partition(partition);
             (&*partition.label, &partition.notes)
         };
-        storage::not_durable(scene, label, notes, &offsets);
+        log::storage::not_durable(scene, label, notes, &offsets);
     }
 
     fn neglected(&mut self, at: At, node: NodeId, client: NodeId, how: Neglect) {
         let scene = &mut scene!(self, at, node);
-        answers::neglected(scene, client, how);
+        client::answers::neglected(scene, client, how);
     }
 
     fn settled(&self, _now: At) -> Result<(), Vec<String>> {

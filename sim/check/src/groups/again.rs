@@ -3,8 +3,8 @@
 use broker_core::types::{NodeId, TopicPartition};
 
 use crate::history::At;
-use crate::nodes::Nodes;
-use crate::witness::{Line, Note, Noted, Notes, OfGroup};
+use crate::model::nodes::Nodes;
+use crate::model::witness::{Line, Note, Noted, Notes, OfGroup};
 
 /// What happened to a record's partition between two ends of work on it.
 pub(super) struct Again {

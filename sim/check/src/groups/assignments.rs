@@ -7,8 +7,8 @@ use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{GroupEpoch, MemberId, NodeId, PartitionIndex, TopicName};
 
 use crate::model::Scene;
+use crate::model::witness::Notes;
 use crate::verdict::Check;
-use crate::witness::Notes;
 
 /// What the leaders of a classic group were answered when they joined, until they have assigned.
 #[derive(Default)]

@@ -13,11 +13,11 @@ use broker_core::types::{LeaderEpoch, NodeId, Offset, TopicPartition};
 use super::Group;
 use super::coordinator::Session;
 use crate::history::{At, SimTime};
-use crate::mirror::{Batch, count_below};
+use crate::model::mirror::{Batch, count_below};
+use crate::model::witness::{Evidence, Line};
 use crate::model::{Model, Scene};
 use crate::units::show_duration;
 use crate::verdict::Check;
-use crate::witness::{Evidence, Line};
 
 /// How long an answer may be on its way from what it was read from to the fact that states it.
 const WINDOW: Duration = Duration::from_secs(10);

@@ -8,9 +8,9 @@ use broker_core::protocol::{Compacted, RecordBatch};
 use broker_core::trace::{Appended, CoordinatorLoaded};
 use broker_core::types::{GroupId, LeaderEpoch, NodeId, Offset, PartitionIndex, TopicName, TopicPartition};
 
-use super::super::mirror::count_below;
-use super::super::model::{Model, Scene};
-use super::super::witness::Notes;
+use crate::model::mirror::count_below;
+use crate::model::witness::Notes;
+use crate::model::{Model, Scene};
 use crate::verdict::Check;
 
 /// The coordinators of all partitions of the offsets topic.

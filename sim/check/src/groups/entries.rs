@@ -6,9 +6,9 @@ use broker_core::types::{Offset, TopicPartition};
 use super::processing::Ends;
 use super::{Groups, commits, ownership, processing};
 use crate::history::{CommitEnded, CommitInvoked, PolledRecord, ProcessEnded, ProcessOutcome, Processing, Sought};
+use crate::model::sends::Sends;
+use crate::model::witness::OfGroup;
 use crate::model::{Model, Scene};
-use crate::sends::Sends;
-use crate::witness::OfGroup;
 
 impl Groups {
     /// A program began to work on a record.

@@ -13,10 +13,10 @@ use broker_core::types::{GroupId, NodeId, TopicId, TopicPartition};
 
 use super::contract::Contracts;
 use super::{Group, Groups, commits, labels, members, ownership, positions, processing};
+use crate::model::witness::OfGroup;
 use crate::model::{Model, Scene};
 use crate::units::show_duration;
 use crate::verdict::Check;
-use crate::witness::OfGroup;
 use crate::words;
 
 /// A heartbeat may have been on its way when something disturbed it.

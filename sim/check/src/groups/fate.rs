@@ -7,16 +7,16 @@ use broker_core::sorted::SortedSet;
 use broker_core::types::{GroupId, NodeId};
 
 use super::{Group, Groups};
-use crate::clients::Clients;
-use crate::flow::{BUSY, Flow};
+use crate::client::clients::Clients;
 use crate::history::{At, SimTime};
+use crate::liveness::flow::{BUSY, Flow};
+use crate::liveness::wait::{On, Wait};
+use crate::model::nodes::Nodes;
+use crate::model::witness::Evidence;
 use crate::model::{Model, Partition, Scene};
-use crate::nodes::Nodes;
 use crate::scenario::WorkerGroup;
 use crate::units::show_duration;
 use crate::verdict::{Check, Finding, Ruling, with_way_out};
-use crate::wait::{On, Wait};
-use crate::witness::Evidence;
 
 /// What became of a group.
 pub(crate) enum Fate {

@@ -8,14 +8,14 @@ use broker_core::types::{NodeId, Offset, TopicPartition};
 use super::Groups;
 use super::contract::{copies_late, may_skip};
 use super::processing::{Ends, Lane};
+use crate::client::reads::name;
 use crate::history::{At, Entry, Hop, Processing, SentRecord, Uid};
+use crate::model::nodes::Nodes;
+use crate::model::sends::{Outcome, Sends};
+use crate::model::witness::{Evidence, Line, Notes};
 use crate::model::{Model, Scene};
-use crate::nodes::Nodes;
-use crate::reads::name;
 use crate::scenario::{WorkerGroup, WorkerProgram};
-use crate::sends::{Outcome, Sends};
 use crate::verdict::{Check, Ruling};
-use crate::witness::{Evidence, Line, Notes};
 
 /// Every copy that a program sent.
 #[derive(Default)]

@@ -5,12 +5,12 @@ use broker_core::types::{NodeId, Offset, TopicPartition};
 use super::hops::Root;
 use super::losses;
 use crate::history::At;
+use crate::model::places::Places;
+use crate::model::sends::Sends;
+use crate::model::witness::{Evidence, Notes};
 use crate::model::{Model, Scene};
-use crate::places::Places;
 use crate::scenario::{CommitMode, WorkerGroup, WorkerProgram};
-use crate::sends::Sends;
 use crate::verdict::{Check, Ruling};
-use crate::witness::{Evidence, Notes};
 
 /// The newest record of each key that a group has processed, by topic and key.
 #[derive(Default)]

@@ -6,10 +6,10 @@ use core::time::Duration;
 use broker_core::protocol::Acks;
 use broker_core::types::{Offset, PartitionIndex, TopicName, TopicPartition};
 
-use crate::blame;
+use crate::durability::blame;
 use crate::history::{At, SimTime, Uid};
 use crate::model::Model;
-use crate::sends::{Ack, Sends};
+use crate::model::sends::{Ack, Sends};
 use crate::verdict::Ruling;
 
 /// How long what a coordinator stated before a loss may take to reach the fact that reports it.

@@ -16,9 +16,9 @@ use super::Group;
 use super::assignments::Share;
 use super::coordinator::Session;
 use crate::history::{At, SimTime};
+use crate::model::witness::Evidence;
 use crate::model::{Model, Scene};
 use crate::verdict::{Check, Ruling};
-use crate::witness::Evidence;
 
 /// A group's members.
 #[derive(Default)]

@@ -50,11 +50,11 @@ use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{GroupEpoch, GroupId, MemberId, NodeId, Offset, TopicId, TopicPartition};
 use reports::record::GroupTotals;
 
-use super::model::{Model, Partition, Scene};
-use super::nodes::Nodes;
-use super::sends::Sends;
-use super::witness::{Noted, Notes, OfGroup};
 use crate::history::SimTime;
+use crate::model::nodes::Nodes;
+use crate::model::sends::Sends;
+use crate::model::witness::{Noted, Notes, OfGroup};
+use crate::model::{Model, Partition, Scene};
 use crate::scenario::Scenario;
 use busy::Busy;
 use commits::Positions;

@@ -9,11 +9,11 @@ use super::losses;
 use super::processing::Ends;
 use super::{Group, Groups};
 use crate::history::Uid;
+use crate::model::sends::Sends;
+use crate::model::witness::Evidence;
 use crate::model::{Model, Scene};
 use crate::scenario::WorkerGroup;
-use crate::sends::Sends;
 use crate::verdict::{Check, Ruling};
-use crate::witness::Evidence;
 
 /// What is known of one record.
 struct Outcome<'a> {

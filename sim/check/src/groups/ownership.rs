@@ -6,10 +6,10 @@ use broker_core::types::{MemberId, NodeId, TopicPartition};
 
 use super::Group;
 use crate::history::{At, PolledRecord};
+use crate::model::nodes::Nodes;
+use crate::model::witness::Evidence;
 use crate::model::{Model, Scene};
-use crate::nodes::Nodes;
 use crate::verdict::{Check, Ruling};
-use crate::witness::Evidence;
 use crate::words;
 
 /// The owners of a group's partitions.

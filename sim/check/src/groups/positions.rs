@@ -6,10 +6,10 @@ use broker_core::types::{NodeId, Offset, TopicPartition};
 
 use super::Group;
 use super::commits::{Answer, shown};
-use crate::mirror::count_below;
+use crate::model::mirror::count_below;
+use crate::model::witness::{Evidence, Notes};
 use crate::model::{Model, Partition, Scene};
 use crate::verdict::{Check, Ruling};
-use crate::witness::{Evidence, Notes};
 
 /// The positions that coordinators answered each consumer with since it last took one.
 #[derive(Default)]
@@ -137,7 +137,7 @@ fn check_reach(scene: &mut Scene<'_>, model: &Model, group: &mut Group, moved: &
         .filter(|offset| {
             ledger
                 .at(Offset(*offset))
-                .is_some_and(super::super::ledger::Committed::is_for_programs)
+                .is_some_and(crate::model::ledger::Committed::is_for_programs)
         })
         .count();
     if missed == 0 {

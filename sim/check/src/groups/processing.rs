@@ -8,13 +8,13 @@ use broker_core::types::{NodeId, Offset, TopicPartition};
 use super::again::{Again, Cause};
 use super::contract::{copies_late, may_skip};
 use super::{Group, losses};
+use crate::client::reads::name;
 use crate::history::{At, PolledRecord, ProcessOutcome, Processing, Uid};
+use crate::model::nodes::Nodes;
+use crate::model::witness::{Evidence, Line};
 use crate::model::{Model, Partition, Scene};
-use crate::nodes::Nodes;
-use crate::reads::name;
 use crate::scenario::{CommitMode, WorkerGroup};
 use crate::verdict::{Check, Ruling};
-use crate::witness::{Evidence, Line};
 
 /// Nanoseconds after the last disturbance, from when on nothing that a client does is delayed by it any more.
 const CALM: u64 = 10_000_000_000;

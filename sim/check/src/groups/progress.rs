@@ -4,14 +4,14 @@ use broker_core::config::AutoOffsetReset;
 use broker_core::types::{GroupId, TopicPartition};
 
 use super::{Group, Groups};
+use crate::client::reads::{Reads, Stream};
 use crate::history::At;
+use crate::liveness::wait::{On, Wait};
+use crate::model::nodes::Nodes;
+use crate::model::witness::Evidence;
 use crate::model::{Model, Partition, Scene};
-use crate::nodes::Nodes;
-use crate::reads::{Reads, Stream};
 use crate::scenario::{CommitMode, WorkerGroup, WorkerProgram};
 use crate::verdict::Check;
-use crate::wait::{On, Wait};
-use crate::witness::Evidence;
 use crate::words;
 
 impl Groups {

@@ -21,7 +21,7 @@ mod stage_reader;
 mod stage_retention;
 mod witness;
 
-use super::Judged;
+use crate::Judged;
 use script::{Contract, PLAIN, found, judge};
 
 /// Three replicas in sync, broker 1 leading.

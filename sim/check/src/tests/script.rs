@@ -115,8 +115,10 @@ use broker_core::sorted::SortedMap;
 use broker_core::trace::Event;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 
-use super::super::{Checks, Finish, Judged};
 use super::stage::{ORDERS, Stage, node, number};
+use crate::Checks;
+use crate::Finish;
+use crate::Judged;
 use crate::history::{At, Entry, Neglect, Observer, SimTime, What};
 use crate::scenario::{
     Bounds, Cluster, CommitMode, ConsumerGroup, Expectation, Hardware, Keys, Limits, Network, ProducerGroup, Scenario,

@@ -8,11 +8,11 @@ use broker_core::types::{
     ProducerId, Sequence, Timestamp, TopicId, TopicPartition,
 };
 
-use super::super::mirror::Batch;
-use super::super::producers::{begin_at, replay};
 use super::script::{Contract, Step};
 use super::stage_retention::Parts;
 use crate::history::{Environment, PolledRecord, SendFailed, SendUnknown, SendsOk, SentRecord, Uid, What};
+use crate::log::producers::{begin_at, replay};
+use crate::model::mirror::Batch;
 
 pub(super) const ORDERS: TopicPartition = TopicPartition {
     topic: TopicId(100),

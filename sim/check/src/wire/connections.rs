@@ -11,7 +11,7 @@ use broker_core::types::{NodeId, TopicPartition};
 use super::turns::Turns;
 use crate::history::{Link, SimTime};
 use crate::model::Scene;
-use crate::nodes::Nodes;
+use crate::model::nodes::Nodes;
 
 /// Every connection, by its number.
 #[derive(Default)]

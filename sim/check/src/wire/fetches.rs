@@ -6,8 +6,8 @@ use broker_core::protocol::{FetchPartitionResponse, FetchResponse, RecordBatch};
 use broker_core::types::{Offset, TopicPartition};
 
 use super::connections::Fetch;
-use crate::format;
 use crate::history::{Link, SimTime};
+use crate::log::format;
 use crate::model::{Model, Partition, Scene};
 use crate::verdict::Check;
 

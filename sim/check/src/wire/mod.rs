@@ -17,7 +17,7 @@
 //! | [`controller`] | what the controller makes of heartbeats and proposals | wrong-answer, L3 |
 //! | [`spinning`] | who asks on and on without a pause | L11 |
 //!
-//! Facts and the history come in by [`events`]. What members and coordinators say to each other goes on to [`super::groups`].
+//! Facts and the history come in by [`events`]. What members and coordinators say to each other goes on to [`crate::groups`].
 
 mod admin;
 mod answers;
@@ -43,11 +43,11 @@ use broker_core::protocol::{ApiKey, Request, Response};
 use broker_core::sorted::SortedSet;
 use broker_core::types::NodeId;
 
-use super::groups::Groups;
-use super::model::{Model, Scene};
-use super::nodes::Nodes;
-use super::quorum::Quorum;
+use crate::groups::Groups;
 use crate::history::{Link, SimTime, Traffic};
+use crate::model::nodes::Nodes;
+use crate::model::{Model, Scene};
+use crate::quorum::Quorum;
 
 use crate::verdict::Check;
 use answers::Applied;

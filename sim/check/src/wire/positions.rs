@@ -8,8 +8,8 @@ use broker_core::trace::{PositionReset, ResetCause};
 use broker_core::types::{LeaderEpoch, NodeId, Offset, TopicPartition};
 
 use crate::history::PolledRecord;
+use crate::log::retention::wall;
 use crate::model::{Model, Scene};
-use crate::retention::wall;
 use crate::verdict::Check;
 
 /// How far a consumer's clock is from the right time at most, in milliseconds, besides its drift.

@@ -13,8 +13,8 @@ use broker_core::types::{
     ProducerEpoch, ProducerId, Sequence, Timestamp, TopicId, TopicName, TopicPartition,
 };
 
-use super::super::Finish;
 use super::script::{Contract, Step, steps, watch};
+use crate::Finish;
 use crate::history::{
     CommitEnded, CommitInvoked, Paused, PolledRecord, ProcessEnded, ProcessOutcome, Processing, SendFailed,
     SendUnknown, SendsOk, SentRecord, Sought, SoughtTo, Uid, What,

@@ -1,0 +1,10 @@
+//! Rules about one log: its format, durability, retention, compaction and producer state.
+
+pub(crate) mod compaction;
+pub(crate) mod format;
+pub(crate) mod full_disk;
+pub(crate) mod logs;
+pub(crate) mod numbering;
+pub(crate) mod producers;
+pub(crate) mod retention;
+pub(crate) mod storage;

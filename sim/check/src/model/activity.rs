@@ -1,0 +1,98 @@
+//! A list that knows which of its items are active, so that periodic checks can skip the idle ones.
+
+use core::ops::{Deref, Index, IndexMut};
+
+/// Reads like a slice. An item becomes active whenever it is borrowed mutably, so no change can go unnoticed, and stays so
+/// until [`Activity::mark_idle`] finds it idle.
+pub(crate) struct Activity<T> {
+    items: Vec<T>,
+    is_active: Vec<bool>,
+}
+
+impl<T> Activity<T> {
+    /// An empty list.
+    pub fn new() -> Activity<T> {
+        Activity {
+            items: Vec::new(),
+            is_active: Vec::new(),
+        }
+    }
+
+    /// Adds an active item at the end.
+    pub fn push(&mut self, item: T) {
+        self.items.push(item);
+        self.is_active.push(true);
+    }
+
+    /// All items, which become active.
+    pub fn iter_mut(&mut self) -> impl Iterator<Item = &mut T> {
+        self.is_active.fill(true);
+        self.items.iter_mut()
+    }
+
+    /// The active items with their places, in order.
+    pub fn active(&self) -> impl Iterator<Item = (usize, &T)> {
+        self.items
+            .iter()
+            .enumerate()
+            .filter(|(place, _)| self.is_active[*place])
+    }
+
+    /// The item at `place`, if it is active.
+    pub fn active_mut(&mut self, place: usize) -> Option<&mut T> {
+        self.is_active[place].then(|| &mut self.items[place])
+    }
+
+    /// Marks the active items for which `is_idle` holds. It must depend on the item alone, not on the time.
+    pub fn mark_idle(&mut self, is_idle: impl Fn(&T) -> bool) {
+        for (item, is_active) in self.items.iter().zip(&mut self.is_active) {
+            *is_active = *is_active && !is_idle(item);
+        }
+    }
+}
+
+impl<T> Deref for Activity<T> {
+    type Target = [T];
+
+    fn deref(&self) -> &[T] {
+        &self.items
+    }
+}
+
+impl<T> Index<usize> for Activity<T> {
+    type Output = T;
+
+    fn index(&self, place: usize) -> &T {
+        &self.items[place]
+    }
+}
+
+impl<T> IndexMut<usize> for Activity<T> {
+    fn index_mut(&mut self, place: usize) -> &mut T {
+        self.is_active[place] = true;
+        &mut self.items[place]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_idle_item_is_skipped_until_it_is_borrowed_mutably() {
+        let active = |list: &Activity<u32>| list.active().map(|(place, _)| place).collect::<Vec<_>>();
+        let mut list = Activity::new();
+        for item in [0, 1, 0] {
+            list.push(item);
+        }
+        assert_eq!(active(&list), [0, 1, 2]);
+        list.mark_idle(|item| *item == 0);
+        assert_eq!((list[0], list.active_mut(0)), (0, None));
+        list.mark_idle(|_| false);
+        assert_eq!(active(&list), [1]);
+        list[2] += 1;
+        assert_eq!(active(&list), [1, 2]);
+        list.iter_mut().for_each(|item| *item += 1);
+        assert_eq!(active(&list), [0, 1, 2]);
+    }
+}

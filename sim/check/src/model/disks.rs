@@ -1,0 +1,108 @@
+//! What is on the nodes' disks when they start or lose power, read from the bytes. No node has a say in it, and no index is
+//! believed: it is a second count of what a restart must find (D2) and of who has lost a record ([`crate::durability::blame`]).
+
+use broker_core::sorted::SortedMap;
+use broker_core::types::{NodeId, Offset, TopicPartition};
+use bytes::Bytes;
+
+use crate::log::format::Intact;
+
+/// The segments of each log on each node, in order.
+#[derive(Default)]
+pub(crate) struct Disks(SortedMap<NodeId, SortedMap<TopicPartition, Vec<Segment>>>);
+
+struct Segment {
+    base: Offset,
+    /// The intact batches at its front that continue each other.
+    batches: Vec<Intact>,
+    /// It has nothing else.
+    is_whole: bool,
+}
+
+impl Segment {
+    fn read(base: Offset, mut bytes: &[u8]) -> Segment {
+        let mut batches: Vec<Intact> = Vec::new();
+        while let Some((batch, size)) = Intact::read(bytes)
+            && batches.last().map_or(batch.base == base, |last| {
+                batch.base == last.next && batch.epoch >= last.epoch
+            })
+        {
+            batches.push(batch);
+            bytes = &bytes[size..];
+        }
+        Segment {
+            base,
+            batches,
+            is_whole: bytes.is_empty(),
+        }
+    }
+
+    fn end(&self) -> Offset {
+        self.batches.last().map_or(self.base, |last| last.next)
+    }
+}
+
+impl Disks {
+    /// The disk of a node has these segments now.
+    pub fn read(&mut self, node: NodeId, segments: &[(TopicPartition, Offset, Bytes)]) {
+        let logs = self.0.entry(node).or_default();
+        logs.clear();
+        for (partition, base, bytes) in segments {
+            logs.entry(*partition).or_default().push(Segment::read(*base, bytes));
+        }
+    }
+
+    /// How far a log is intact, from its segment at `first` on; none if the disk has not been seen.
+    pub fn intact_end(&self, node: NodeId, partition: TopicPartition, first: Offset) -> Option<Offset> {
+        let segments = self.0.get(&node)?.get(&partition).into_iter().flatten();
+        let (mut end, mut epoch) = (first, None);
+        for segment in segments.filter(|segment| segment.base >= first) {
+            if segment.base < end && segment.is_whole && segment.end() <= end {
+                // The cleaner had put its records into the one before.
+                continue;
+            }
+            if segment.base != end || segment.batches.first().is_some_and(|batch| Some(batch.epoch) < epoch) {
+                break;
+            }
+            (end, epoch) = (segment.end(), segment.batches.last().map(|batch| batch.epoch).or(epoch));
+            if !segment.is_whole {
+                break;
+            }
+        }
+        Some(end)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use broker_core::protocol::BatchBuilder;
+    use broker_core::types::{LeaderEpoch, Timestamp};
+
+    use super::*;
+
+    #[test]
+    fn a_log_is_intact_up_to_its_first_gap() {
+        let log = TopicPartition::CLUSTER_METADATA;
+        let file = |base: i64, batches: i64, epoch: i32, torn: usize| {
+            let mut batch = BatchBuilder::new();
+            batch.push(Timestamp(1), None, None, &[]);
+            let batch = batch.build();
+            let bytes: Bytes = (base..base + batches)
+                .flat_map(|offset| batch.stamped(Offset(offset), LeaderEpoch(epoch)).bytes().to_vec())
+                .collect();
+            (log, Offset(base), bytes.slice(..bytes.len() - torn))
+        };
+        for (what, files, end) in [
+            ("whole", vec![file(0, 2, 0, 0), file(2, 2, 1, 0)], 4),
+            ("torn", vec![file(0, 2, 0, 1), file(1, 2, 1, 0)], 1),
+            ("a gap", vec![file(0, 2, 0, 0), file(3, 2, 1, 0)], 2),
+            ("an older epoch", vec![file(0, 2, 1, 0), file(2, 2, 0, 0)], 2),
+            ("merged", vec![file(0, 3, 0, 0), file(1, 2, 0, 0), file(3, 1, 0, 0)], 4),
+            ("without its first", vec![file(2, 2, 0, 0)], 0),
+        ] {
+            let mut disks = Disks::default();
+            disks.read(NodeId(1), &files);
+            assert_eq!(disks.intact_end(NodeId(1), log, Offset(0)), Some(Offset(end)), "{what}");
+        }
+    }
+}

@@ -1,0 +1,561 @@
+//! The outline of one replica's log, kept from the facts that its node states.
+
+use core::ops::Range;
+use std::collections::VecDeque;
+
+use broker_core::protocol::RecordBatch;
+use broker_core::sorted::{SortedMap, partition_point_near_end};
+use broker_core::trace::LogRecovered;
+use broker_core::types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp};
+
+use crate::history::SimTime;
+use crate::log::format;
+
+/// A batch without its records.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Batch {
+    /// The offset of its first record.
+    pub base: Offset,
+    /// The offset after its last record.
+    pub next: Offset,
+    /// The epoch of the leader that appended it.
+    pub epoch: LeaderEpoch,
+    /// Names its content: computed here, whatever its header says.
+    pub crc: u32,
+    /// How its idempotent producer numbered it.
+    pub numbered: Option<Numbered>,
+    /// The largest timestamp of its records.
+    pub timestamp: Timestamp,
+    /// In bytes.
+    pub size: u32,
+    /// Names it together with all batches before it: two logs with the same chain at the same index have the same
+    /// batches up to there. So whole prefixes are compared in one step.
+    pub chain: u64,
+}
+
+impl Batch {
+    /// `batch` behind a batch with the chain `before`.
+    pub fn behind(before: u64, batch: &RecordBatch) -> Batch {
+        let outline = Batch {
+            base: batch.base_offset(),
+            next: batch.next_offset(),
+            epoch: batch.leader_epoch(),
+            crc: format::content(batch.bytes()),
+            numbered: Numbered::of(batch),
+            timestamp: batch.max_timestamp(),
+            size: batch.size() as u32,
+            chain: 0,
+        };
+        outline.moved_behind(before)
+    }
+
+    /// The same batch behind another.
+    fn moved_behind(self, before: u64) -> Batch {
+        let mut chain = before;
+        let content = (self.epoch.0 as u64) << 32 | u64::from(self.crc);
+        for part in [self.base.0 as u64, self.next.0 as u64, content] {
+            chain = mix(chain, part);
+        }
+        Batch { chain, ..self }
+    }
+
+    /// The same offsets, epoch and content, whatever came before.
+    pub fn same(&self, other: &Batch) -> bool {
+        (self.base, self.next, self.epoch, self.crc) == (other.base, other.next, other.epoch, other.crc)
+    }
+}
+
+/// A batch that a restart found.
+#[derive(Clone)]
+pub(crate) enum Found<'a> {
+    /// It was read.
+    Read(&'a RecordBatch),
+    /// An index speaks of it. So it is the one that was written, with its records if they are still kept.
+    Known(Batch, Option<RecordBatch>),
+}
+
+impl Found<'_> {
+    /// The offset of its first record.
+    pub fn base_offset(&self) -> Offset {
+        match self {
+            Found::Read(batch) => batch.base_offset(),
+            Found::Known(batch, _) => batch.base,
+        }
+    }
+
+    /// The offset after its last record.
+    pub fn next_offset(&self) -> Offset {
+        match self {
+            Found::Read(batch) => batch.next_offset(),
+            Found::Known(batch, _) => batch.next,
+        }
+    }
+}
+
+/// A batch as its idempotent producer numbered it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Numbered {
+    /// Who.
+    pub producer: ProducerId,
+    /// In which epoch.
+    pub epoch: ProducerEpoch,
+    /// The number of its first record.
+    pub first: Sequence,
+    /// How many it has.
+    pub records: i32,
+}
+
+impl Numbered {
+    /// The numbers of a batch; none of a producer without idempotence, and of what no producer sent.
+    pub fn of(batch: &RecordBatch) -> Option<Numbered> {
+        let is_numbered = batch.producer_id() >= ProducerId(0) && !batch.is_control();
+        is_numbered.then(|| Numbered {
+            producer: batch.producer_id(),
+            epoch: batch.producer_epoch(),
+            first: batch.base_sequence(),
+            records: batch.count(),
+        })
+    }
+}
+
+/// A batch for people: its offsets and its epoch.
+pub(crate) fn span(batch: &RecordBatch) -> String {
+    let (first, last, epoch) = (batch.base_offset(), batch.last_offset(), batch.leader_epoch());
+    format!("offsets {first}..={last} of epoch {epoch}")
+}
+
+/// The round of a multiplicative hash, with the high half folded back so that every bit counts.
+fn mix(state: u64, part: u64) -> u64 {
+    let product = (state.rotate_left(23) ^ part).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    product ^ product >> 32
+}
+
+/// The chain at the end of `batches`.
+pub(crate) fn chain(batches: &[Batch]) -> u64 {
+    batches.last().map_or(0, |batch| batch.chain)
+}
+
+/// The batches of `written` that the cleaner made this one of; none if it is as it was written.
+pub(crate) fn originals<'a>(written: &'a [Batch], cleaned: &RecordBatch) -> Option<&'a [Batch]> {
+    let first = count_below(written, cleaned.base_offset());
+    let next = count_below(written, cleaned.next_offset());
+    let originals = written.get(first..next)?;
+    let covers = originals.first()?.base == cleaned.base_offset() && originals.last()?.next == cleaned.next_offset();
+    let is_as_written = originals.len() == 1 && originals[0].same(&Batch::behind(0, cleaned));
+    (covers && !is_as_written).then_some(originals)
+}
+
+/// How many of `batches` lie wholly below `offset`.
+pub(crate) fn count_below(batches: &[Batch], offset: Offset) -> usize {
+    partition_point_near_end(batches, |batch| batch.next <= offset)
+}
+
+/// One replica's log.
+#[derive(Default)]
+pub(crate) struct Mirror {
+    /// With those that retention has deleted.
+    batches: Vec<Batch>,
+    /// The first offset that it still has.
+    pub start: Offset,
+    /// When retention last moved it.
+    pub start_raised: SimTime,
+    /// Where its segments begin; also some that retention has deleted.
+    segments: Vec<Offset>,
+    /// The newest batches with their records, as far as they are not settled elsewhere.
+    recent: VecDeque<RecordBatch>,
+    outline_only: bool,
+    /// The cleaner has replaced a segment, in this log or in one that this was copied from.
+    pub is_cleaned: bool,
+    /// The cleaner has gone over everything below, since the log was opened.
+    pub cleaned_end: Offset,
+    /// Until when the tombstones of cleaned batches stay, by the batches' first offsets.
+    pub horizons: SortedMap<Offset, Timestamp>,
+    /// The log before each of its cuts, the oldest first. A cut is durable only with the next sync, so a power loss may undo it.
+    uncut: Vec<Uncut>,
+    /// What had been written behind a cut that was undone, until the recovery is judged.
+    pub undone: Option<Range<Offset>>,
+    /// The node said that everything below is durable.
+    pub flushed: Offset,
+    /// The damaged batches in its files, by their first offsets.
+    pub damaged: Vec<Offset>,
+    /// Where a restart cut it for that reason.
+    pub cut_by_damage: Option<Offset>,
+    /// The run of its node that last said anything about this log.
+    pub life: usize,
+    /// A disk operation failed: the log takes no part until it is recovered.
+    pub offline: bool,
+    /// What power losses and new disks took from this log and no leader has given back yet.
+    pub lost: Option<Range<Offset>>,
+}
+
+/// A log as it was before a cut.
+struct Uncut {
+    batches: Vec<Batch>,
+    recent: VecDeque<RecordBatch>,
+    start: Offset,
+    /// Where it was cut.
+    to: Offset,
+}
+
+impl Uncut {
+    /// Whether a log that was reset, and so starts at `start`, was found with its old beginning.
+    fn is_back(&self, start: Offset, found: &LogRecovered) -> bool {
+        start >= self.to && self.start < self.to && found.log_end_offset < self.to
+    }
+}
+
+impl Mirror {
+    /// An empty log whose records nobody will ask for.
+    pub fn outline(life: usize) -> Mirror {
+        Mirror {
+            outline_only: true,
+            life,
+            ..Mirror::default()
+        }
+    }
+
+    /// Its batches, oldest first, with those that retention has deleted: what is gone was what it was.
+    pub fn batches(&self) -> &[Batch] {
+        &self.batches
+    }
+
+    /// Those that retention has left.
+    pub fn kept(&self) -> &[Batch] {
+        &self.batches[count_below(&self.batches, self.start)..]
+    }
+
+    /// The next batches are in a segment of their own.
+    pub fn segment_begun(&mut self, base: Offset) {
+        self.segments.push(base);
+    }
+
+    /// One segment has taken the place of all between `base` and `end`.
+    pub fn segments_joined(&mut self, base: Offset, end: Offset) {
+        self.segments.retain(|segment| *segment <= base || end <= *segment);
+    }
+
+    /// Where the newest segment begins that was there when the log ended at `known`.
+    pub fn closed_end(&self, known: Offset) -> Offset {
+        let older = self.segments.iter().filter(|base| **base < known);
+        older.max().copied().unwrap_or(self.start)
+    }
+
+    /// A restart found these segments.
+    pub fn segments_found(&mut self, bases: Vec<Offset>) {
+        self.segments = bases;
+    }
+
+    /// Whether a segment begins there.
+    pub fn begins_segment(&self, offset: Offset) -> bool {
+        self.segments.contains(&offset)
+    }
+
+    /// The batches of the oldest segment that it still has, with those before the log's start.
+    pub fn oldest_segment(&self) -> &[Batch] {
+        let base = self.segments.iter().filter(|base| **base <= self.start).max();
+        let [first, next] =
+            [base.copied().unwrap_or(Offset::ZERO), self.oldest_end()].map(|offset| count_below(&self.batches, offset));
+        &self.batches[first..next]
+    }
+
+    /// Where the oldest segment ends that it still has.
+    pub fn oldest_end(&self) -> Offset {
+        let later = self.segments.iter().filter(|base| **base > self.start);
+        later.min().copied().unwrap_or(self.end())
+    }
+
+    /// The offset after its last record.
+    pub fn end(&self) -> Offset {
+        // A log may be reset in the middle of a batch that it does not have yet.
+        self.batches
+            .last()
+            .map_or(self.start, |batch| batch.next.max(self.start))
+    }
+
+    /// Adds a batch. Returns false if it does not begin at the end; the log is then cut to make room.
+    pub fn append(&mut self, batch: &RecordBatch) -> bool {
+        self.append_as(batch, None)
+    }
+
+    /// The same for a batch whose outline is known from another log.
+    pub fn append_as(&mut self, batch: &RecordBatch, outline: Option<Batch>) -> bool {
+        let contiguous = batch.base_offset() == self.end();
+        if batch.base_offset() < self.end() {
+            self.truncate(batch.base_offset());
+        }
+        let before = chain(&self.batches);
+        let known = outline.map(|outline| outline.moved_behind(before));
+        self.batches.push(known.unwrap_or_else(|| Batch::behind(before, batch)));
+        if !self.outline_only {
+            self.recent.push_back(batch.clone());
+        }
+        contiguous
+    }
+
+    /// Adds batches that the cleaner has made into one. Returns false if they do not begin at the end.
+    pub fn append_originals(&mut self, originals: &[Batch]) -> bool {
+        let contiguous = originals.first().is_none_or(|first| first.base == self.end());
+        for original in originals {
+            self.batches.push(original.moved_behind(chain(&self.batches)));
+        }
+        self.recent.clear();
+        contiguous
+    }
+
+    /// Cuts every batch that reaches beyond `to`; returns how many batches stay.
+    pub fn truncate(&mut self, to: Offset) -> usize {
+        let stay = count_below(&self.batches, to);
+        let cut = self.batches.len() - stay;
+        self.batches.truncate(stay);
+        self.recent.truncate(self.recent.len().saturating_sub(cut));
+        self.flushed = self.flushed.min(to);
+        self.damaged.retain(|damaged| *damaged < to);
+        // The next batch goes on in the segment before, unless its node says otherwise.
+        self.segments.retain(|base| *base < to);
+        self.horizons.retain(|base, _| *base < to);
+        stay
+    }
+
+    /// Replaces the log by what a restart found: it starts at `start`, and its first batch begins at `first`.
+    pub fn replace(&mut self, start: Offset, first: Offset, found: &[Found<'_>]) {
+        let kept = count_below(&self.batches, first);
+        let written = self.batches.split_off(kept);
+        self.recent.clear();
+        if self.undone.take().is_some() {
+            self.uncut.clear();
+        }
+        self.horizons.clear();
+        self.cleaned_end = start;
+        self.start = start;
+        for batch in found {
+            match batch {
+                Found::Read(batch) => match self.is_cleaned.then(|| originals(&written, batch)).flatten() {
+                    Some(originals) => _ = self.append_originals(originals),
+                    None => _ = self.append(batch),
+                },
+                Found::Known(batch, Some(records)) => _ = self.append_as(records, Some(*batch)),
+                Found::Known(batch, None) => _ = self.append_originals(&[*batch]),
+            }
+        }
+    }
+
+    /// The batches from `start` to `end`, as they were written.
+    pub fn between<'a>(&self, start: Offset, end: Offset) -> impl Iterator<Item = Found<'a>> {
+        let indexes = count_below(&self.batches, start)..count_below(&self.batches, end);
+        indexes.map(|index| Found::Known(self.batches[index], self.records(index).cloned()))
+    }
+
+    /// What a restart found, as it was written.
+    pub fn recognise(&self, first: Offset, found: &[Found<'_>]) -> Vec<Batch> {
+        let mut before = chain(&self.batches[..count_below(&self.batches, first)]);
+        let mut recognised = Vec::with_capacity(found.len());
+        for batch in found {
+            let (originals, one) = match batch {
+                Found::Known(batch, _) => (None, [*batch]),
+                Found::Read(batch) => (
+                    self.is_cleaned.then(|| originals(&self.batches, batch)).flatten(),
+                    [Batch::behind(before, batch)],
+                ),
+            };
+            for batch in originals.unwrap_or(&one) {
+                let batch = batch.moved_behind(before);
+                before = batch.chain;
+                recognised.push(batch);
+            }
+        }
+        recognised
+    }
+
+    /// The log goes on at `next`, where its leader's starts: what lies below is deleted there, and counts as what was
+    /// committed.
+    pub fn go_on_at(&mut self, next: Offset, committed: &[Batch]) {
+        let count = count_below(committed, next);
+        if !self.shares(committed, count) && committed[..count].last().is_some_and(|last| last.next == next) {
+            self.batches = committed[..count].to_vec();
+            self.recent.clear();
+        }
+    }
+
+    /// The log is reset to `start`, where its leader's starts: what lay below was what was committed there.
+    pub fn start_over(&mut self, start: Offset, committed: &[Batch]) {
+        self.batches = committed[..count_below(committed, start)].to_vec();
+        self.recent.clear();
+        self.start = start;
+        self.flushed = start;
+        self.segments.push(start);
+    }
+
+    /// The log from before it was reset is back.
+    pub fn go_back(&mut self, start: Offset, end: Offset) {
+        self.truncate(end);
+        self.start = start;
+    }
+
+    /// Its node is about to cut it there, or to reset it.
+    pub fn remember_uncut(&mut self, to: Offset) {
+        self.forget_durable_cuts();
+        self.uncut.push(Uncut {
+            batches: self.batches.clone(),
+            recent: self.recent.clone(),
+            start: self.start,
+            to,
+        });
+    }
+
+    /// Whether nothing behind its last cut is known to be durable.
+    pub fn has_unsynced_cut(&self) -> bool {
+        self.uncut.last().is_some_and(|last| last.to >= self.flushed)
+    }
+
+    /// Whether its last segment has grown beyond so many bytes, and stays open for a cut that is not durable.
+    pub fn is_overgrown(&self, most: u64) -> bool {
+        if !self.has_unsynced_cut() || self.is_cleaned {
+            return false;
+        }
+        let active = &self.batches[count_below(
+            &self.batches,
+            self.segments.last().map_or(self.start, |base| self.start.max(*base)),
+        )..];
+        let behind_cut = |cut: &Uncut| active.iter().filter(|batch| batch.base >= cut.to).count();
+        self.uncut.last().map(behind_cut) > Some(1)
+            && active.iter().map(|batch| u64::from(batch.size)).sum::<u64>() > most
+    }
+
+    fn forget_durable_cuts(&mut self) {
+        if !self.has_unsynced_cut() {
+            self.uncut.clear();
+        }
+    }
+
+    /// Goes back to the log before a cut, if that is the one whose files a restart after a power loss has found.
+    pub fn undo_cuts(&mut self, found: &LogRecovered) {
+        self.forget_durable_cuts();
+        let is_cleaned = self.is_cleaned;
+        let has = |log: &[Batch], batch: &RecordBatch| match originals(log, batch) {
+            Some(originals) => is_cleaned && originals[0].epoch == batch.leader_epoch(),
+            None => log
+                .get(count_below(log, batch.base_offset()))
+                .is_some_and(|written| written.same(&Batch::behind(0, batch))),
+        };
+        let fits = |log: &[Batch], start: Offset| {
+            found.log_end_offset <= log.last().map_or(start, |last| last.next.max(start))
+                && found.batches.iter().all(|batch| has(log, batch))
+        };
+        // Only what is durable has an index, or is deleted.
+        let indexed = found
+            .files
+            .iter()
+            .filter(|file| file.known_bytes > 0 && file.known_end <= found.log_end_offset)
+            .map(|file| file.known_end);
+        let durable = indexed.fold(found.log_start_offset, Offset::max);
+        if self.uncut.last().is_none_or(|last| {
+            !last.is_back(self.start, found) && durable <= last.to.max(self.start) && fits(&self.batches, self.start)
+        }) {
+            return;
+        }
+        let Some(place) = self.uncut.iter().rposition(|uncut| fits(&uncut.batches, uncut.start)) else {
+            return;
+        };
+        let uncut = self.uncut.swap_remove(place);
+        let shared = uncut.batches[..self.common(&uncut.batches)]
+            .last()
+            .map_or(Offset::ZERO, |last| last.next);
+        // A log that is reset has its files removed, however durable they were.
+        let shared = if self.start >= uncut.to {
+            shared.min(found.log_end_offset)
+        } else {
+            shared
+        };
+        self.undone = Some(shared..self.end());
+        (self.batches, self.recent, self.start) = (
+            uncut.batches,
+            uncut.recent,
+            uncut.start.max(self.start).min(found.log_start_offset),
+        );
+        self.flushed = self.flushed.min(shared);
+    }
+
+    /// Whether its first `count` batches are those of `others`.
+    pub fn shares(&self, others: &[Batch], count: usize) -> bool {
+        let Some(last) = count.checked_sub(1) else { return true };
+        match (self.batches.get(last), others.get(last)) {
+            (Some(mine), Some(theirs)) => mine.chain == theirs.chain,
+            _ => false,
+        }
+    }
+
+    /// How many first batches it has in common with `others`.
+    pub fn common(&self, others: &[Batch]) -> usize {
+        let most = self.batches.len().min(others.len());
+        if self.shares(others, most) {
+            return most;
+        }
+        let (mut equal, mut different) = (0, most);
+        while different - equal > 1 {
+            let middle = equal + (different - equal) / 2;
+            if self.shares(others, middle) {
+                equal = middle;
+            } else {
+                different = middle;
+            }
+        }
+        equal
+    }
+
+    /// The batch at `index` with its records, if they are still kept.
+    pub fn records(&self, index: usize) -> Option<&RecordBatch> {
+        let first = self.batches.len() - self.recent.len();
+        self.recent.get(index.checked_sub(first)?)
+    }
+
+    /// The outline of the batch at `index`, if that is this very piece of memory.
+    pub fn outline_of(&self, index: usize, batch: &RecordBatch) -> Option<Batch> {
+        let (mine, theirs) = (self.records(index)?.bytes(), batch.bytes());
+        (mine.as_ptr() == theirs.as_ptr() && mine.len() == theirs.len()).then(|| self.batches[index])
+    }
+
+    /// Forgets the records of the first batches, as far as they are those of `settled`.
+    pub fn forget_records(&mut self, settled: &[Batch]) {
+        loop {
+            let index = self.batches.len() - self.recent.len();
+            let pair = self.batches.get(index).zip(settled.get(index));
+            if pair.is_none_or(|(mine, settled)| mine.chain != settled.chain) {
+                return;
+            }
+            self.recent.pop_front();
+        }
+    }
+
+    /// Takes back from [`Mirror::lost`] what the log has again, judged by `committed`.
+    pub fn regain(&mut self, committed: &[Batch]) {
+        let Some(lost) = &self.lost else { return };
+        let held = self.common(committed);
+        let from = committed[..held]
+            .last()
+            .map_or(Offset::ZERO, |batch| batch.next)
+            .max(lost.start);
+        self.lost = (from < lost.end).then_some(from..lost.end);
+    }
+
+    /// Its node has another disk since the run before `life`, and nothing of the log is left.
+    pub fn lose_all(&mut self, life: usize) {
+        let earlier = self.lost.as_ref().map_or(Offset::ZERO, |lost| lost.end);
+        let lost = Offset::ZERO..self.end().max(earlier);
+        *self = Mirror {
+            outline_only: self.outline_only,
+            life,
+            lost: (!lost.is_empty()).then_some(lost),
+            ..Mirror::default()
+        };
+    }
+
+    /// Whether a restart cut the record at `offset` off behind damage, and nobody has given it back.
+    pub fn has_lost_to_damage(&self, offset: Offset) -> bool {
+        self.has_lost(offset) && self.cut_by_damage.is_some_and(|damaged| damaged <= offset)
+    }
+
+    /// Whether a power loss took the record at `offset`, and nobody has given it back.
+    pub fn has_lost(&self, offset: Offset) -> bool {
+        self.lost.as_ref().is_some_and(|lost| lost.contains(&offset))
+    }
+}

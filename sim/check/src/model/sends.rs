@@ -1,0 +1,532 @@
+//! Every send and how it ended. What became of it is judged at the end ([`crate::durability::judge`]), when every unknown outcome
+//! has shown itself.
+
+use core::time::Duration;
+use std::collections::VecDeque;
+
+use broker_core::protocol::{Acks, ErrorCode};
+use broker_core::sorted::{SortedMap, SortedSet};
+use broker_core::trace::BatchSent;
+use broker_core::types::{NodeId, Offset, TopicName, TopicPartition};
+
+use crate::history::{At, Entry, SendFailed, SendPromise, SendUnknown, SendsOk, SentRecord, Uid};
+use crate::model::nodes::{Named, Nodes};
+use crate::model::send_counts::SendCounts;
+use crate::model::sent_keys::SentKeys;
+use crate::scenario::{ProducerGroup, Scenario};
+use crate::words;
+
+/// Every send.
+pub(crate) struct Sends {
+    /// By uid: one more than the place in [`Sends::sends`], or 0.
+    by_uid: Vec<u32>,
+    /// In the order of invocation.
+    pub sends: Vec<Send>,
+    /// An ack for each batch that took effect, with the offset of its first record.
+    acks: Vec<Ack>,
+    /// When each producer that has sent batches sent one again, and for which partition.
+    retries: SortedMap<NodeId, Vec<(At, TopicPartition)>>,
+    /// Runs of producers' programs.
+    pub programs: SortedMap<(NodeId, u32), u32>,
+    /// The node of each of them, by [`Send::program`].
+    pub nodes: Vec<NodeId>,
+    /// What the newest producer of each node promises; a new one has a new node or a new run.
+    promises: SortedMap<NodeId, SendPromise>,
+    last_program: Option<((NodeId, u32), u32)>,
+    /// Their keys.
+    pub keys: SentKeys,
+    /// How the payloads of applications begin, where that is text.
+    texts: SortedMap<Uid, Box<str>>,
+    /// The scenario's topics, then others that something was sent to.
+    topics: Vec<Topic>,
+    healed: Option<At>,
+    pending: u64,
+    /// For each run of a program the sends that may not have ended, the oldest first.
+    open: Vec<VecDeque<u32>>,
+    /// How the sends of each run of a program ended, by [`Send::program`]: all, and those since the heal.
+    counts: Vec<(SendCounts, SendCounts)>,
+    /// The nodes that send until every partition has taken a record after the heal: loads and the probe. With each, how far its
+    /// timestamps may be behind its clock.
+    loads: SortedMap<NodeId, Duration>,
+    /// The partitions of each topic that each of them has reached since the heal.
+    reached: SortedMap<(NodeId, u32), SortedSet<usize>>,
+    /// A send since the heal that did not end well, if some partition of its topic was not reached since either.
+    unreached: SortedMap<(NodeId, u32), usize>,
+}
+
+struct Topic {
+    name: TopicName,
+    /// How many partitions the scenario gives it.
+    partitions: usize,
+}
+
+/// One send.
+pub(crate) struct Send {
+    /// Its record.
+    pub uid: Uid,
+    /// The run of the program that sent it.
+    pub program: u32,
+    /// Where to, by its place in [`Sends::topics`].
+    pub topic: u32,
+    /// Of key, value and headers.
+    pub fingerprint: u32,
+    /// Of the value behind its uid.
+    pub payload: u32,
+    /// Whether it has a key, which [`Sends::keys`] holds.
+    pub has_key: bool,
+    /// It only shows that its sender reaches the partition.
+    pub is_probe: bool,
+    /// When it began.
+    pub invoked: At,
+    /// How it ended.
+    pub outcome: Outcome,
+    /// The partition and the offset where it is committed at the end.
+    pub place: Option<(usize, Offset)>,
+    /// Where it was committed before a loss: the partition, the version, the offset.
+    pub lost: Option<Box<(usize, usize, Offset)>>,
+}
+
+/// How a send ended.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Outcome {
+    /// It has not.
+    Pending,
+    /// It took effect: which ack says so ([`Sends::ack`]), and which of the records in that it is.
+    Ok(u32, u32),
+    /// It never takes effect.
+    Failed(ErrorCode),
+    /// It may have taken effect, or may still.
+    Unknown,
+}
+
+/// What a program got for a send that took effect.
+#[derive(Clone, Copy)]
+pub(crate) struct Ack {
+    /// When it got the ack.
+    pub at: At,
+    /// The partition's place in the model.
+    pub partition: usize,
+    /// The offset in the ack.
+    pub offset: Option<Offset>,
+    /// Under which promise.
+    pub acks: Acks,
+}
+
+impl Sends {
+    /// No sends yet, from nodes that people call so.
+    pub fn new(scenario: &Scenario, names: &SortedMap<NodeId, String>) -> Sends {
+        let topics = scenario.topics.iter().map(|topic| Topic {
+            name: topic.name.as_str().into(),
+            partitions: topic.partitions as usize,
+        });
+        Sends {
+            by_uid: Vec::new(),
+            sends: Vec::with_capacity(expected(scenario)),
+            acks: Vec::new(),
+            retries: SortedMap::new(),
+            programs: SortedMap::new(),
+            nodes: Vec::new(),
+            promises: SortedMap::new(),
+            last_program: None,
+            keys: SentKeys::default(),
+            texts: SortedMap::new(),
+            topics: topics.collect(),
+            healed: None,
+            pending: 0,
+            open: Vec::new(),
+            counts: Vec::new(),
+            loads: loads(scenario, names),
+            reached: SortedMap::new(),
+            unreached: SortedMap::new(),
+        }
+    }
+
+    /// A node has a new producer.
+    pub fn opened(&mut self, node: NodeId, promise: SendPromise) {
+        self.promises.insert(node, promise);
+    }
+
+    /// What the producer of a node promises.
+    pub fn promise_of(&self, node: NodeId) -> Option<SendPromise> {
+        self.promises.get(&node).copied()
+    }
+
+    /// A program sent a record.
+    pub fn invoked(&mut self, entry: &Entry, record: &SentRecord) {
+        let uid = record.uid.0 as usize;
+        if uid >= self.by_uid.len() {
+            self.by_uid.resize(uid + 1, 0);
+        }
+        if self.by_uid[uid] != 0 {
+            return;
+        }
+        self.by_uid[uid] = self.sends.len() as u32 + 1;
+        let program = self.program(entry);
+        let topic = topic_place(&mut self.topics, &record.topic) as u32;
+        self.keys.push(record.key.as_deref().unwrap_or_default());
+        if let Some(text) = record.value.as_deref().and_then(beginning) {
+            self.texts.insert(record.uid, text);
+        }
+        self.pending += 1;
+        self.open[program as usize].push_back(self.sends.len() as u32);
+        self.sends.push(Send {
+            uid: record.uid,
+            program,
+            topic,
+            fingerprint: record.fingerprint,
+            payload: record.payload,
+            has_key: record.key.is_some(),
+            is_probe: record.is_probe,
+            invoked: entry.at,
+            outcome: Outcome::Pending,
+            place: None,
+            lost: None,
+        });
+    }
+
+    fn program(&mut self, entry: &Entry) -> u32 {
+        let key = (entry.process, entry.incarnation);
+        if let Some((last, program)) = self.last_program
+            && last == key
+        {
+            return program;
+        }
+        let program = *self.programs.entry(key).or_insert_with(|| {
+            self.nodes.push(entry.process);
+            self.counts.push(Default::default());
+            self.open.push(VecDeque::new());
+            self.nodes.len() as u32 - 1
+        });
+        self.last_program = Some((key, program));
+        program
+    }
+
+    /// A producer sent a batch.
+    pub fn batch_sent(&mut self, at: At, node: NodeId, fact: &BatchSent) {
+        self.retries
+            .entry(node)
+            .or_default()
+            .extend((fact.attempt > 1).then_some((at, fact.partition)));
+    }
+
+    /// When the producer of a send last sent a batch for this partition again, between the send and `until`. The outer `None`: the
+    /// history does not have its batches.
+    pub fn retry(&self, send: &Send, partition: TopicPartition, until: At) -> Option<Option<At>> {
+        let retries = self.retries.get(&self.nodes[send.program as usize])?;
+        let before = retries[..retries.partition_point(|(at, _)| *at <= until)].iter().rev();
+        Some(
+            before
+                .take_while(|(at, _)| *at >= send.invoked)
+                .find(|(_, of)| *of == partition)
+                .map(|(at, _)| *at),
+        )
+    }
+
+    /// The sends of a batch took effect.
+    pub fn ok(&mut self, at: At, partition: usize, ok: &SendsOk) {
+        let ack = self.acks.len() as u32;
+        self.acks.push(Ack {
+            at,
+            partition,
+            offset: ok.base_offset,
+            acks: ok.acks,
+        });
+        for (nth, uid) in (0..).zip(&ok.uids) {
+            self.end(*uid, Outcome::Ok(ack, nth), |counts, _| counts.ok += 1);
+        }
+    }
+
+    /// What the program got for a send, if that took effect.
+    pub fn ack(&self, send: &Send) -> Option<Ack> {
+        let Outcome::Ok(ack, nth) = send.outcome else {
+            return None;
+        };
+        let ack = self.acks[ack as usize];
+        let offset = ack.offset.map(|base| base.plus(nth.into()));
+        Some(Ack { offset, ..ack })
+    }
+
+    /// A send failed for certain.
+    pub fn failed(&mut self, at: At, &SendFailed { uid, error, .. }: &SendFailed) {
+        self.end(uid, Outcome::Failed(error), |counts, topic| {
+            counts.failed += 1;
+            counts.ended_badly(at, error, topic);
+        });
+    }
+
+    /// A send ended with an unknown outcome.
+    pub fn unknown(&mut self, at: At, &SendUnknown { uid, error, .. }: &SendUnknown) {
+        self.end(uid, Outcome::Unknown, |counts, topic| {
+            // The process died, which says nothing of its sends.
+            if error != ErrorCode::UnknownServerError {
+                counts.unknown += 1;
+                counts.ended_badly(at, error, topic);
+            }
+        });
+    }
+
+    /// Each client's sends, without those that close a trial: all, and those since the heal.
+    pub fn counts(&self) -> SortedMap<NodeId, (SendCounts, SendCounts)> {
+        let mut of_clients: SortedMap<NodeId, (SendCounts, SendCounts)> = SortedMap::new();
+        for (node, (all, since_heal)) in self.nodes.iter().zip(&self.counts) {
+            let counts = of_clients.entry(*node).or_default();
+            counts.0.add(all);
+            counts.1.add(since_heal);
+        }
+        of_clients
+    }
+
+    /// A send ended; `add` counts it for its client.
+    #[inline]
+    fn end(&mut self, uid: Uid, outcome: Outcome, add: impl Fn(&mut SendCounts, u32)) {
+        let Some(place) = self.place_of(uid) else { return };
+        let send = &mut self.sends[place];
+        if !matches!(send.outcome, Outcome::Pending) {
+            return;
+        }
+        self.pending -= 1;
+        send.outcome = outcome;
+        let is_healed = self.healed.is_some_and(|healed| send.invoked >= healed);
+        if !send.is_probe {
+            let (all, since_heal) = &mut self.counts[send.program as usize];
+            add(all, send.topic);
+            if is_healed {
+                add(since_heal, send.topic);
+            }
+        }
+        if is_healed {
+            self.ended_after_heal(place);
+        }
+    }
+
+    /// A send ended that began after the heal.
+    #[cold]
+    fn ended_after_heal(&mut self, place: usize) {
+        let send = &self.sends[place];
+        let node = self.nodes[send.program as usize];
+        if self.loads.contains_key(&node) {
+            // Where a failed send went to is not known: each partition must be reached then.
+            let at = (node, send.topic);
+            if let Outcome::Ok(ack, _) = send.outcome {
+                let reached = self.reached.entry(at).or_default();
+                reached.insert(self.acks[ack as usize].partition);
+                if reached.len() >= self.topics[send.topic as usize].partitions {
+                    self.unreached.remove(&at);
+                }
+            } else {
+                self.unreached.insert(at, place);
+            }
+        }
+    }
+
+    /// The place in [`Sends::sends`] of the send of this name.
+    pub fn place_of(&self, uid: Uid) -> Option<usize> {
+        let place = self.by_uid.get(usize::try_from(uid.0).ok()?)?;
+        (*place as usize).checked_sub(1)
+    }
+
+    /// The send of this name.
+    pub fn find(&self, uid: Uid) -> Option<&Send> {
+        Some(&self.sends[self.place_of(uid)?])
+    }
+
+    /// Every send to these topics, with the node that sent it.
+    pub fn in_topics(&self, topics: &[&str]) -> impl Iterator<Item = (NodeId, &Send)> {
+        let is_wanted: Vec<bool> = self
+            .topics
+            .iter()
+            .map(|topic| topics.contains(&&*topic.name.0))
+            .collect();
+        let wanted = self.sends.iter().filter(move |send| is_wanted[send.topic as usize]);
+        wanted.map(move |send| (self.nodes[send.program as usize], send))
+    }
+
+    /// The name of a topic that something was sent to.
+    pub fn topic(&self, send: &Send) -> &TopicName {
+        self.topic_at(send.topic)
+    }
+
+    /// How many topics there are, by [`Send::topic`].
+    pub fn topic_count(&self) -> usize {
+        self.topics.len()
+    }
+
+    /// The name of a topic, by [`Send::topic`].
+    pub fn topic_at(&self, place: u32) -> &TopicName {
+        &self.topics[place as usize].name
+    }
+
+    /// The record of a send, for people: its uid, its key if it has one, how its payload begins if that is text.
+    pub fn record(&self, send: &Send) -> String {
+        let uid = send.uid.0;
+        let key = self
+            .place_of(send.uid)
+            .filter(|_| send.has_key)
+            .map(|place| self.keys.get(place));
+        let key = key.map(|key| format!("key {}", words::key(key)));
+        let text = self.texts.get(&send.uid).map(|text| format!("payload {text:?}"));
+        let more: Vec<String> = key.into_iter().chain(text).collect();
+        match &more[..] {
+            [] => format!("uid {uid}"),
+            more => format!("uid {uid} ({})", more.join(", ")),
+        }
+    }
+
+    /// Who made a send, for people.
+    pub fn sender<'a>(&self, send: &Send, nodes: &'a Nodes) -> Named<'a> {
+        nodes.named(self.nodes[send.program as usize])
+    }
+
+    /// The place of the oldest send that has not ended.
+    pub fn oldest_pending(&self) -> Option<usize> {
+        if self.pending == 0 {
+            return None;
+        }
+        self.sends.iter().position(|send| send.outcome == Outcome::Pending)
+    }
+
+    /// The same for each producer that has one.
+    pub fn oldest_of_each(&mut self) -> SortedMap<NodeId, usize> {
+        let oldest = self.nodes.iter().zip(&mut self.open).filter_map(|(node, open)| {
+            while self.sends[*open.front()? as usize].outcome != Outcome::Pending {
+                open.pop_front();
+            }
+            Some((*node, open[0] as usize))
+        });
+        oldest.collect()
+    }
+
+    /// Whether its program does nothing but send, and leaves partitions to its producer.
+    pub fn is_of_load(&self, send: &Send) -> bool {
+        self.loads.contains_key(&self.nodes[send.program as usize])
+    }
+
+    /// How far its timestamp may be behind its sender's clock, if that is a load.
+    pub fn behind(&self, send: &Send) -> Option<Duration> {
+        self.loads.get(&self.nodes[send.program as usize]).copied()
+    }
+
+    /// Whether a load still sends what was due before the heal: what has not ended was sent so long after it.
+    pub fn is_behind(&self, by: Duration) -> bool {
+        let Some((healed, oldest)) = self.healed.zip(self.oldest_pending()) else {
+            return false;
+        };
+        let send = &self.sends[oldest];
+        let since = send.invoked.time.0.saturating_sub(healed.time.0);
+        since > by.as_nanos() as u64 && self.is_of_load(send)
+    }
+
+    /// What the configuration of its producer promises of a send.
+    pub fn promise(&self, send: &Send) -> Option<SendPromise> {
+        self.promise_of(self.nodes[send.program as usize])
+    }
+
+    /// Everything is healed.
+    pub fn healed(&mut self, at: At) {
+        self.healed = Some(at);
+    }
+
+    /// Whether everything was healed.
+    pub fn are_healed(&self) -> bool {
+        self.healed.is_some()
+    }
+
+    /// How many sends have not ended.
+    pub fn pending(&self) -> u64 {
+        self.pending
+    }
+
+    /// The loads that cannot send although everything is healed, for people.
+    pub fn unreached<'a>(&'a self, nodes: &'a Nodes) -> impl Iterator<Item = (String, usize)> + 'a {
+        self.unreached.iter().map(move |((node, _), place)| {
+            let send = &self.sends[*place];
+            let how = match send.outcome {
+                Outcome::Failed(error) => format!("failed with {error:?}"),
+                _ => "ended with an unknown outcome".to_owned(),
+            };
+            let (node, record, topic) = (nodes.named(*node), self.record(send), self.topic(send));
+            (
+                format!("{node} cannot send: {record}, sent to {topic} after the heal, {how}"),
+                *place,
+            )
+        })
+    }
+}
+
+/// How the payload of a value begins, if that is text. Loads send one byte over and over, which says nothing.
+fn beginning(value: &[u8]) -> Option<Box<str>> {
+    const SHOWN: usize = 40;
+    let payload = value.get(8..)?;
+    let (first, second, last) = (payload.first()?, payload.get(1), payload.last()?);
+    if payload.len() > 2 && first == last && second == Some(first) {
+        return None;
+    }
+    let head = &payload[..payload.len().min(SHOWN)];
+    let text = match core::str::from_utf8(head) {
+        Ok(text) => text,
+        // A character may be cut in two.
+        Err(error) if error.error_len().is_none() => core::str::from_utf8(&head[..error.valid_up_to()]).ok()?,
+        Err(_) => return None,
+    };
+    let more = if payload.len() > text.len() { "…" } else { "" };
+    let is_text = text.chars().all(|c| !c.is_control());
+    is_text.then(|| format!("{text}{more}").into())
+}
+
+/// The programs that do nothing but send.
+fn loads(scenario: &Scenario, names: &SortedMap<NodeId, String>) -> SortedMap<NodeId, Duration> {
+    let behind = |name: &str| {
+        let group = name.split('/').next();
+        let load = scenario.producers.iter().find(|producer| group == Some(&producer.name));
+        load.map(ProducerGroup::behind)
+            .or((name == "probe").then_some(Duration::ZERO))
+    };
+    names
+        .iter()
+        .filter_map(|(node, name)| Some((*node, behind(name)?)))
+        .collect()
+}
+
+/// About how many records the producers will send, so that the list of them need not be moved as it grows.
+fn expected(scenario: &Scenario) -> usize {
+    let of_group = |group: &ProducerGroup| {
+        let stop = group.stop.unwrap_or(scenario.duration).min(scenario.duration);
+        f64::from(group.count) * group.rate * stop.saturating_sub(group.start).as_secs_f64()
+    };
+    let records: f64 = scenario.producers.iter().map(of_group).sum();
+    (records * 1.1).min(1e6) as usize
+}
+
+fn topic_place(topics: &mut Vec<Topic>, name: &TopicName) -> usize {
+    topics.iter().position(|known| known.name == *name).unwrap_or_else(|| {
+        topics.push(Topic {
+            name: name.clone(),
+            partitions: 1,
+        });
+        topics.len() - 1
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::beginning;
+
+    #[test]
+    fn payloads_are_shown_where_they_are_text() {
+        let long = "a long order, and then some more of it that nobody needs";
+        for (payload, shown) in [
+            ("order 3", Some("order 3")),
+            (long, Some("a long order, and then some more of it t…")),
+            ("ööööööööööööööööööööööö", Some("öööööööööööööööööööö…")),
+            ("xöööööööööööööööööööööö", Some("xööööööööööööööööööö…")),
+            ("aaaaaaaa", None),
+            ("", None),
+            ("two\nlines", None),
+        ] {
+            let value = [&[0; 8], payload.as_bytes()].concat();
+            assert_eq!(beginning(&value).as_deref(), shown, "{payload}");
+        }
+        assert_eq!(beginning(&[0, 0, 0, 0, 0, 0, 0, 1, 0xff, 0xfe]), None);
+        assert_eq!(beginning(&[1, 2, 3]), None);
+    }
+}
