@@ -9,27 +9,36 @@
 //! neither.
 #![forbid(unsafe_code)]
 
-pub mod capacity;
 #[cfg(feature = "command")]
 pub mod command;
-pub mod journey;
+mod harness;
 mod load;
-pub mod metrics;
-pub mod outcome;
-pub mod reached;
+mod observers;
+mod runner;
 pub mod sweep;
-pub mod trial;
 
+pub use observers::{journey, metrics, reached};
+pub use runner::outcome;
 pub use sim_check as check;
 pub use sim_history::{history, units, verdict};
 use sim_history::{mark, words};
 pub use sim_scenario::{faults, nearest, nemesis, toml_file};
 pub use sim_world::{gauge, panics, program, world};
 use sim_world::{running, traced};
+pub use sweep::capacity;
 
 /// Scenarios, and the files that they are read from.
 pub mod scenario {
     pub use sim_scenario::scenario::*;
 
     pub use crate::load::{files, shipped};
+}
+
+/// One trial: a scenario and a seed in, a verdict and a record out.
+pub mod trial {
+    pub use crate::harness::{Keep, Run, Sweep, Trial};
+    pub use crate::runner::{
+        Happened, History, HistoryEvent, Judgement, Outcome, Partition, Read, Sent, Verdict, View, Wanted, Word,
+        Worked, follow, run, run_with_leak,
+    };
 }

@@ -15,13 +15,13 @@ use super::plan::threads;
 use super::trial::{Runner, run_trial};
 use super::vary::{Varied, Vary};
 use super::voice::Voice;
-use crate::capacity::{offered, point, scaled, search};
 use crate::load::files::load_one;
+use crate::runner::Wanted;
 use crate::scenario::Scenario;
 use crate::scenario::parse::parse;
 use crate::scenario::write::to_toml;
+use crate::sweep::capacity::{offered, point, scaled, search};
 use crate::sweep::pool::in_order;
-use crate::trial::Wanted;
 use crate::units::{show_count, show_duration, show_small};
 
 /// A design, and how it is called beside others.

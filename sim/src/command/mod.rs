@@ -64,10 +64,10 @@ struct Host {
 /// The whole command, with the process's arguments.
 #[must_use]
 pub fn main() -> ExitCode {
-    main_with(crate::trial::run)
+    main_with(crate::runner::run)
 }
 
-/// The command with another runner in the place of [`crate::trial::run`].
+/// The command with another runner in the place of [`crate::runner::run`].
 #[must_use]
 pub fn main_with(runner: Runner) -> ExitCode {
     let seed_variable = std::env::var_os("TRIAL_SEED").map(|seed| seed.to_string_lossy().into_owned());

@@ -12,9 +12,9 @@ use super::trial::{Runner, run_trial};
 use super::voice::Voice;
 use crate::load::files::load_one;
 use crate::load::shipped;
+use crate::runner::Wanted;
 use crate::scenario::Scenario;
 use crate::sweep::pool::in_order;
-use crate::trial::Wanted;
 use crate::verdict::{CAUGHT, Caught, Check};
 
 /// The most trials of one round.

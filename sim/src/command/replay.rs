@@ -16,14 +16,14 @@ use super::verify::Again;
 use super::voice::Voice;
 use super::watchdog::Watchdog;
 use crate::gauge::Gauge;
-use crate::journey::RecordSelector;
 use crate::load::files::{Loaded, load_one};
+use crate::observers::journey::RecordSelector;
 use crate::panics;
+use crate::runner::{Outcome, Wanted, follow};
 use crate::scenario::{Expectation, Scenario};
 use crate::sweep::keep::Store;
 use crate::sweep::story::{faults_text, findings_text, latencies_text, measures_text, untested_text};
 use crate::sweep::{Came, Ruled, judge};
-use crate::trial::{Outcome, Wanted, follow};
 use crate::units::show_count;
 use crate::verdict::{Word, readable};
 

@@ -25,14 +25,14 @@ use super::wall;
 use super::watchdog::Watchdog;
 use super::{Host, TABLE_WIDTH};
 use crate::load::files::Loaded;
-use crate::reached::{Reach, Reached};
+use crate::observers::reached::{Reach, Reached};
+use crate::runner::{Outcome, Wanted};
 use crate::sweep::failures::counted;
 use crate::sweep::keep::{KeepError, Store};
 use crate::sweep::pool::in_order;
 use crate::sweep::tally::{self, Tally};
 use crate::sweep::untested::untested;
 use crate::sweep::{Came, Ruled, judge};
-use crate::trial::{Outcome, Wanted};
 use crate::units::{show_count, show_duration};
 
 /// Runs what the command line asks for.

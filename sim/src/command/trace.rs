@@ -9,8 +9,8 @@ use tracing::{Event, Metadata, Subscriber};
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 
 use super::moment::Moment;
-use crate::journey::RecordSelector;
 use crate::nearest::nearest;
+use crate::observers::journey::RecordSelector;
 use crate::scenario::Scenario;
 use crate::traced::{self, Line};
 use crate::world;

@@ -4,10 +4,10 @@ use core::time::Duration;
 
 use super::wall::Stopwatch;
 use crate::panics::{self, Panic};
+use crate::runner::{Outcome, Wanted, on_fresh_thread};
 use crate::scenario::Scenario;
-use crate::trial::{Outcome, Wanted, on_fresh_thread};
 
-/// Whatever runs a trial: [`crate::trial::run`], or a stand-in in tests of the command.
+/// Whatever runs a trial: [`crate::runner::run`], or a stand-in in tests of the command.
 pub type Runner = fn(&Scenario, u64, Wanted<'_>) -> Outcome;
 
 /// Runs the trial of one seed.

@@ -5,8 +5,8 @@ use core::time::Duration;
 use reports::latency::Latencies;
 use reports::record::{GroupTotals, Measured};
 
-use crate::outcome::{Judgement, Outcome};
 use crate::panics::Panic;
+use crate::runner::outcome::{Judgement, Outcome};
 use crate::verdict::{Check, Ruling, Word};
 
 /// How a trial came out, seen from what its scenario expects.

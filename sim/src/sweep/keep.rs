@@ -11,7 +11,7 @@ use reports::plot;
 use reports::record::{SaveError, save};
 use reports::whole;
 
-use crate::outcome::Outcome;
+use crate::runner::outcome::Outcome;
 use crate::scenario::Scenario;
 use crate::scenario::write::to_toml;
 

@@ -6,6 +6,7 @@
 // A library without the command uses a part of it.
 #![cfg_attr(not(feature = "command"), allow(dead_code))]
 
+pub mod capacity;
 pub(crate) mod failures;
 mod judge;
 pub(crate) mod keep;

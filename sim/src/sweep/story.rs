@@ -6,8 +6,8 @@ use reports::latency;
 use reports::numbers::decimal;
 use reports::record::Measured;
 
-use crate::capacity::busiest;
-use crate::outcome::{NO_CONTRACT, OVER_BUDGET, Outcome};
+use crate::runner::outcome::{NO_CONTRACT, OVER_BUDGET, Outcome};
+use crate::sweep::capacity::busiest;
 use crate::units::show_count;
 use crate::verdict::{Finding, Ruling, readable};
 

@@ -11,7 +11,7 @@ use reports::summary::MeasuredRange;
 use serde::{Deserialize, Serialize};
 
 use super::judge::{Came, Ruled};
-use crate::outcome::NO_CONTRACT;
+use crate::runner::outcome::NO_CONTRACT;
 use crate::verdict::Word;
 
 /// The trials of one scenario.

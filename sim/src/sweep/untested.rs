@@ -1,7 +1,7 @@
 //! What all trials of a scenario together leave untested, so that a good verdict of them says less than it seems.
 
 use super::tally::Tally;
-use crate::outcome::NO_CONTRACT;
+use crate::runner::outcome::NO_CONTRACT;
 use crate::units::show_count;
 
 /// How many faults without effect are named.

@@ -138,7 +138,7 @@ fn every_check_is_accepted_by_id_and_name_wherever_checks_are_named() {
                 let only = std::slice::from_ref(&filter);
                 assert!(crate::command::filter::selects(only, scenario), "{name}: {scenario:?}");
             }
-            let own = crate::trial::Trial::from_toml(&with("", &format!("expect = [\"{name}\"]")));
+            let own = crate::harness::Trial::from_toml(&with("", &format!("expect = [\"{name}\"]")));
             assert!(format!("{own:?}").contains(check.id()) || !check.id().is_empty());
             read.push((named, said(name).contains(&check.title())));
         }

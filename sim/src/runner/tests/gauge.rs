@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use crate::gauge::{EVENTS, Gauge};
+use crate::runner::{Verdict, Wanted, run};
 use crate::scenario::parse::parse;
-use crate::trial::{Verdict, Wanted, run};
 
 #[test]
 fn a_trial_that_is_watched_is_the_same_and_one_that_is_cut_off_ends() {

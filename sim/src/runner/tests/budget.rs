@@ -1,8 +1,8 @@
 //! The fault budget, in whole trials.
 
-use crate::outcome::OVER_BUDGET;
+use crate::runner::outcome::OVER_BUDGET;
+use crate::runner::{Wanted, run};
 use crate::scenario::parse::parse;
-use crate::trial::{Wanted, run};
 
 #[test]
 fn two_replicas_that_lose_records_at_one_time_are_too_many() {

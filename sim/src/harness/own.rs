@@ -4,9 +4,9 @@ use std::future::Future;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use super::account::History;
-use super::own_checks::{OwnChecks, View};
 use crate::program::{Env, Instances, OwnProgram};
+use crate::runner::account::History;
+use crate::runner::own_checks::{OwnChecks, View};
 use crate::scenario::parse::quirk_hint;
 use crate::scenario::{Scenario, parse};
 use crate::toml_file::error::ScenarioError;

@@ -4,7 +4,7 @@ use reports::latency::Latencies;
 use reports::record::{GroupTotals, Measured, RunRecord};
 
 use crate::faults::FaultPlan;
-use crate::reached::Reached;
+use crate::observers::reached::Reached;
 use crate::verdict::{Finding, Findings, Ruling, readable};
 
 mod judgement;

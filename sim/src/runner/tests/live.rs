@@ -4,8 +4,8 @@ use core::time::Duration;
 
 use broker_core::config::{AutoOffsetReset, ConsumerConfig, GroupProtocol};
 
+use crate::harness::Trial;
 use crate::program::{Env, Instances};
-use crate::trial::Trial;
 
 const STAGE: &str = r#"
 duration = "40s"

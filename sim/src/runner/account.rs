@@ -16,7 +16,7 @@ use crate::history::{
 use crate::words;
 
 /// What happened in a trial, in the order in which it happened: who sent, polled, processed and committed what, and what
-/// the faults did. Checks of a user's own read it ([`super::Trial::check`], [`super::Trial::invariant`]).
+/// the faults did. Checks of a user's own read it ([`crate::harness::Trial::check`], [`crate::harness::Trial::invariant`]).
 #[derive(Clone, Default, Debug)]
 pub struct History {
     events: Vec<Event>,
@@ -196,7 +196,7 @@ pub enum Happened {
 
 impl History {
     /// Of nothing yet, in a trial whose nodes people call so.
-    pub(super) fn new(names: &SortedMap<NodeId, String>) -> History {
+    pub(crate) fn new(names: &SortedMap<NodeId, String>) -> History {
         let names = names.iter().map(|(id, name)| (*id, name.as_str().into()));
         History {
             names: names.collect(),
@@ -279,12 +279,12 @@ impl History {
     // ---- making
 
     /// A topic exists.
-    pub(super) fn name_topic(&mut self, topic: TopicId, name: &str) {
+    pub(crate) fn name_topic(&mut self, topic: TopicId, name: &str) {
         self.topics.insert(topic, name.into());
     }
 
     /// Whether the line is about nothing but records that close a trial.
-    pub(super) fn leaves_out(&mut self, entry: &Entry) -> bool {
+    pub(crate) fn leaves_out(&mut self, entry: &Entry) -> bool {
         match &entry.what {
             What::SendInvoked(sent) if sent.is_probe => self.probes.insert(sent.uid),
             What::SendsOk(SendsOk { uids, .. }) => self.probes.contains(&uids[0]),
@@ -297,7 +297,7 @@ impl History {
     }
 
     /// Adds a line, and returns the event that it became.
-    pub(super) fn add(&mut self, entry: &Entry) -> &Event {
+    pub(crate) fn add(&mut self, entry: &Entry) -> &Event {
         let who = self.name_of(entry.process);
         if let What::SendInvoked(sent) = &entry.what {
             let payload = sent.value.as_ref().filter(|value| value.len() >= 8);

@@ -5,7 +5,7 @@ use core::time::Duration;
 use reports::capacity::Point;
 use reports::record::{NodeUsage, RunRecord};
 
-use crate::outcome::Outcome;
+use crate::runner::outcome::Outcome;
 use crate::scenario::{ProducerGroup, Scenario};
 use crate::units::show_count;
 use crate::verdict::readable;

@@ -3,7 +3,7 @@ use broker_core::sorted::SortedMap;
 use reports::record::{LagSeries, OwnerBand, PartitionLag, Throughput};
 
 use super::*;
-use crate::metrics::times::tests::times;
+use crate::observers::metrics::times::tests::times;
 use crate::scenario::parse::parse;
 
 /// Ten buckets of half a second.

@@ -7,8 +7,8 @@ use broker_core::types::{LeaderEpoch, Offset};
 
 use super::*;
 use crate::history::{At, Observer, Processing};
-use crate::metrics::tests::sent_record;
 use crate::nemesis;
+use crate::observers::metrics::tests::sent_record;
 use crate::scenario::parse::parse;
 use crate::world::{self, Setup};
 
@@ -88,7 +88,7 @@ fn at(ms: u64) -> SimTime {
 }
 
 /// Of five records, of which the last is sent a second before it is acknowledged.
-pub(in crate::metrics) fn times() -> Times {
+pub(in crate::observers::metrics) fn times() -> Times {
     let mut feed = Feed::new(0);
     for uid in 1..=4 {
         feed.send(100, uid, false);

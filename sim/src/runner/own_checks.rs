@@ -37,12 +37,12 @@ pub struct View<'a> {
 
 impl OwnChecks {
     /// One more, asked at the end.
-    pub(super) fn check(&mut self, name: &str, check: impl Fn(&History) -> Result<(), String> + Send + Sync + 'static) {
+    pub(crate) fn check(&mut self, name: &str, check: impl Fn(&History) -> Result<(), String> + Send + Sync + 'static) {
         self.checks.push((name.to_owned(), Arc::new(check)));
     }
 
     /// One more, asked at each event.
-    pub(super) fn invariant(
+    pub(crate) fn invariant(
         &mut self,
         name: &str,
         invariant: impl Fn(&View<'_>) -> Result<(), String> + Send + Sync + 'static,
@@ -73,7 +73,7 @@ pub(crate) struct OwnWatch {
 }
 
 impl OwnWatch {
-    pub(super) fn new(own: &OwnChecks, names: &SortedMap<NodeId, String>) -> OwnWatch {
+    pub(crate) fn new(own: &OwnChecks, names: &SortedMap<NodeId, String>) -> OwnWatch {
         let is_read = !own.checks.is_empty() || !own.invariants.is_empty();
         OwnWatch {
             checks: own.checks.clone(),
@@ -85,7 +85,7 @@ impl OwnWatch {
         }
     }
 
-    pub(super) fn fact(&mut self, event: &trace::Event) {
+    pub(crate) fn fact(&mut self, event: &trace::Event) {
         if let (Some(history), trace::Event::TopicCreated(trace::TopicCreated { name, topic, .. })) =
             (&mut self.history, event)
         {
@@ -93,7 +93,7 @@ impl OwnWatch {
         }
     }
 
-    pub(super) fn entry(&mut self, entry: &Entry) {
+    pub(crate) fn entry(&mut self, entry: &Entry) {
         self.last = entry.at;
         if let What::Environment(Environment::Panicked { place, message }) = &entry.what {
             self.panicked(entry, place, message);
@@ -134,7 +134,7 @@ impl OwnWatch {
     }
 
     /// Asks the checks, now that the trial has ended, and hands out all findings.
-    pub(super) fn finish(mut self, findings: &mut Findings) {
+    pub(crate) fn finish(mut self, findings: &mut Findings) {
         if let Some(history) = &self.history {
             for (name, check) in &self.checks {
                 let asked = panics::catch(|| check(history));

@@ -10,9 +10,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use super::Trial;
 use super::trace_file::traced;
-use super::{Outcome, Trial, Wanted};
 use crate::panics::Panic;
+use crate::runner::{Outcome, Wanted};
 
 /// Set in the second process: which call of `verify` of its thread it is about, and the file for the events.
 const SECOND: &str = "TRIAL_VERIFY_SECOND";

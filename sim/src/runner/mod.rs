@@ -15,36 +15,31 @@ use crate::check::{Checks, Finish, Judged};
 use crate::faults::FaultPlan;
 use crate::gauge::Gauge;
 use crate::history::{At, Entry, Link, Neglect, Observer, SimTime, Traffic};
-use crate::journey::{Journey, NoSuchRecord, RecordSelector, Station};
-use crate::metrics::{Length, Metrics, Series, Timer};
 use crate::nemesis;
-use crate::outcome::OVER_BUDGET;
+use crate::observers::journey::{Journey, NoSuchRecord, RecordSelector, Station};
+use crate::observers::metrics::{Length, Metrics, Series, Timer};
+use crate::observers::reached::Reached;
 use crate::program::OwnProgram;
-use crate::reached::Reached;
+use crate::runner::outcome::OVER_BUDGET;
 use crate::scenario::Scenario;
 use crate::units::show_duration;
 use crate::verdict::{Findings, Ruling, title};
 use crate::world::{self, End, Report, Setup, Usage};
 
-mod account;
+pub(crate) mod account;
 mod fresh;
-mod own;
-mod own_checks;
-mod run;
+pub mod outcome;
+pub(crate) mod own_checks;
 #[cfg(test)]
 mod tests;
-mod trace_file;
-mod verify;
 
-pub(crate) use crate::outcome::NO_CONTRACT;
-pub use crate::outcome::{Judgement, Outcome, Verdict};
+pub(crate) use crate::runner::outcome::NO_CONTRACT;
+pub use crate::runner::outcome::{Judgement, Outcome, Verdict};
 pub use crate::verdict::Word;
 pub use account::{Event as HistoryEvent, Happened, History, Partition, Read, Sent, Worked};
 pub(crate) use fresh::on_fresh_thread;
-pub use own::{Keep, Trial};
 pub use own_checks::View;
 use own_checks::{OwnChecks, OwnWatch};
-pub use run::{Run, Sweep};
 
 /// What is wanted besides the verdict.
 #[derive(Clone, Copy, Default, Debug)]
@@ -145,10 +140,10 @@ pub fn run_with_leak(scenario: &Scenario, seed: u64, leak: fn() -> u64) -> Outco
 
 /// The programs and checks of a user.
 #[derive(Clone, Copy)]
-struct Own<'a> {
-    programs: &'a [OwnProgram],
+pub(crate) struct Own<'a> {
+    pub(crate) programs: &'a [OwnProgram],
     /// None without code of a user.
-    checks: Option<&'a OwnChecks>,
+    pub(crate) checks: Option<&'a OwnChecks>,
 }
 
 impl Own<'_> {
@@ -158,7 +153,13 @@ impl Own<'_> {
     };
 }
 
-fn run_planned(scenario: &Scenario, own: Own<'_>, seed: u64, plan: FaultPlan, wanted: Wanted<'_>) -> Outcome {
+pub(crate) fn run_planned(
+    scenario: &Scenario,
+    own: Own<'_>,
+    seed: u64,
+    plan: FaultPlan,
+    wanted: Wanted<'_>,
+) -> Outcome {
     let Own { programs, checks } = own;
     let names = world::names_with(scenario, programs);
     let clients = clients(&names);
@@ -374,7 +375,7 @@ fn clients(names: &SortedMap<NodeId, String>) -> SortedMap<NodeId, String> {
 }
 
 /// A violation outweighs a limit: what was seen before the cut was seen.
-fn verdict(findings: &Findings, end: &End) -> Verdict {
+pub(crate) fn verdict(findings: &Findings, end: &End) -> Verdict {
     if let Some(worst) = findings.worst() {
         return Verdict::Violation {
             signature: worst.signature(),

@@ -1,0 +1,9 @@
+//! [`Trial`]: runs a user's programs and checks from a Rust test.
+
+mod own;
+mod run;
+mod trace_file;
+mod verify;
+
+pub use own::{Keep, Trial};
+pub use run::{Run, Sweep};
