@@ -7,6 +7,7 @@
 //! | --- | --- |
 //! | [`record`] | the schema, its checks, and the file `record.json` |
 //! | [`capacity`] | what a search for the capacity of a design finds |
+//! | [`escape`] | users' text, made safe for each output format |
 //! | [`latency`] | how long records take: distributions that add up |
 //! | [`numbers`] | numbers as people read them |
 //! | `plot` | throughput, lag and groups over time, as SVG and PNG (feature `plots`) |
@@ -20,6 +21,7 @@
 #![forbid(unsafe_code)]
 
 pub mod capacity;
+pub mod escape;
 pub mod latency;
 pub mod numbers;
 #[cfg(feature = "plots")]

@@ -28,7 +28,7 @@ use std::{fs, io};
 
 use crate::capacity::Point;
 use crate::record::{Invalid, RunRecord};
-use crate::whole;
+use crate::{escape, whole};
 
 pub use table::{Table, Unit};
 
@@ -124,7 +124,7 @@ fn write(scenes: Vec<(String, scene::Scene)>, dir: &Path) -> Result<Vec<PathBuf>
             ("png", raster::draw(&scene)),
         ];
         for (ending, drawn) in files {
-            let path = dir.join(format!("{name}.{ending}"));
+            let path = dir.join(format!("{}.{ending}", escape::file_name(&name)));
             let bytes = drawn.map_err(|why| PlotError::Drawing {
                 path: path.clone(),
                 why,

@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use crate::numbers;
 use crate::summary::SummaryRow;
 use crate::verdict::Word;
 use crate::whole;
+use crate::{escape, numbers};
 
 #[cfg(feature = "junit")]
 mod junit;
@@ -198,7 +198,7 @@ impl RunSummary {
             ),
         };
         let trials = numbers::counted(trials, "trial");
-        let _ = writeln!(text, "{trials}, build `{}`\n", self.build);
+        let _ = writeln!(text, "{trials}, build {}\n", escape::markdown_code(&self.build));
         text.push_str("| scenario | verdict | trials | records | sim time | |\n|---|---|---:|---:|---:|---|\n");
         for ScenarioSummary { row, .. } in &self.scenarios {
             let (mark, unmark) = if row.verdict.is_as_expected() {
@@ -209,18 +209,18 @@ impl RunSummary {
             let _ = writeln!(
                 text,
                 "| {} | {mark}{}{unmark} | {} | {} | {:.0} s | {} |",
-                cell(&row.scenario),
+                escape::markdown(&row.scenario),
                 row.verdict,
                 row.trials,
                 numbers::short(row.records),
                 row.sim_seconds,
-                cell(&row.detail)
+                escape::markdown(&row.detail)
             );
         }
         for scenario in self.failed() {
-            let _ = writeln!(text, "\n### {}\n", cell(&scenario.row.scenario));
+            let _ = writeln!(text, "\n### {}\n", escape::markdown(&scenario.row.scenario));
             if scenario.failures.is_empty() {
-                let _ = writeln!(text, "{}", cell(&scenario.row.detail));
+                let _ = writeln!(text, "{}", escape::markdown(&scenario.row.detail));
             }
             for failure in &scenario.failures {
                 let FailureSummary {
@@ -234,12 +234,12 @@ impl RunSummary {
                 let _ = writeln!(
                     text,
                     "- **{}**: {count} of {of} trials, first seed {seed}",
-                    cell(failure.title())
+                    escape::markdown(failure.title())
                 );
                 for line in evidence.lines() {
-                    let _ = writeln!(text, "  {}  ", cell(line));
+                    let _ = writeln!(text, "  {}  ", escape::markdown(line));
                 }
-                let _ = writeln!(text, "  `{replay}`");
+                let _ = writeln!(text, "  {}", escape::markdown_code(replay));
             }
         }
         text
@@ -260,8 +260,15 @@ impl RunSummary {
             if let Some(failure) = scenario.failures.first() {
                 let _ = write!(message, "\n{}\n{}", failure.evidence, failure.replay);
             }
-            let (file, title) = (property(&scenario.file), property(&row.scenario));
-            let _ = writeln!(text, "::{kind} file={file},line=1,title={title}::{}", data(&message));
+            let (file, title) = (
+                escape::github_property(&scenario.file),
+                escape::github_property(&row.scenario),
+            );
+            let _ = writeln!(
+                text,
+                "::{kind} file={file},line=1,title={title}::{}",
+                escape::github_data(&message)
+            );
         }
         text
     }
@@ -312,24 +319,6 @@ impl FailureSummary {
     pub fn title(&self) -> &str {
         self.title.as_deref().unwrap_or(&self.signature)
     }
-}
-
-/// Text in a cell of a table.
-fn cell(text: &str) -> String {
-    text.replace('\\', "\\\\")
-        .replace('|', "\\|")
-        .replace('<', "&lt;")
-        .replace(['\n', '\r'], " ")
-}
-
-/// The text of a workflow command.
-fn data(text: &str) -> String {
-    text.replace('%', "%25").replace('\r', "%0D").replace('\n', "%0A")
-}
-
-/// A property of a workflow command.
-fn property(text: &str) -> String {
-    data(text).replace(':', "%3A").replace(',', "%2C")
 }
 
 #[cfg(test)]

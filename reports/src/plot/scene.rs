@@ -4,6 +4,7 @@
 //! Units are pixels of a sheet that is [`WIDTH`] by [`HEIGHT`], unless it says another height, from the upper left corner.
 
 use super::text;
+use crate::escape;
 
 /// The sheet's width.
 pub const WIDTH: f64 = 1200.0;
@@ -74,7 +75,7 @@ impl Text {
             size,
             bold: false,
             colour,
-            text: text.into(),
+            text: escape::printable(&text.into()),
         }
     }
 

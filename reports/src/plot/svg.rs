@@ -1,5 +1,7 @@
 //! A scene as SVG.
 
+use base64::display::Base64Display;
+use base64::engine::general_purpose::STANDARD;
 use plotters::backend::SVGBackend;
 use plotters::element::PathElement;
 use plotters::prelude::{DrawingBackend, IntoDrawingArea, IntoFont};
@@ -9,6 +11,7 @@ use plotters::style::{Color, FontStyle, TextStyle};
 use super::paint::{Painted, Sheet, rgba};
 use super::scene::{Anchor, Mark, Scene, Text, WIDTH};
 use super::text;
+use crate::escape;
 
 /// Points are exact to a tenth of a pixel.
 const SCALE: f64 = 10.0;
@@ -75,54 +78,13 @@ fn head(body: &str, scene: &Scene) -> String {
     let sized = format!("width=\"{WIDTH}\" height=\"{height}\" role=\"img\" stroke-linejoin=\"round\"");
     assert!(opening.contains(&large), "plotters begins with the size: {opening}");
     let opening = opening.replacen(&large, &sized, 1);
-    let title = escape(&scene.title);
+    let title = escape::xml(&scene.title);
     let faces = text::EMBEDDED.map(|(weight, bytes)| {
-        let bytes = base64(bytes);
+        let bytes = Base64Display::new(bytes, &STANDARD);
         format!("@font-face{{font-family:Inter;font-weight:{weight};src:url(data:font/woff2;base64,{bytes})}}")
     });
     format!(
         "{opening}>\n<title>{title}</title>\n<style>{}</style>\n{rest}",
         faces.concat()
     )
-}
-
-fn escape(text: &str) -> String {
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
-}
-
-/// RFC 4648, section 4.
-fn base64(bytes: &[u8]) -> String {
-    const DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    let mut text = String::with_capacity(bytes.len().div_ceil(3) * 4);
-    for chunk in bytes.chunks(3) {
-        let bits = (0..3).fold(0, |bits, place| {
-            bits << 8 | u32::from(chunk.get(place).copied().unwrap_or(0))
-        });
-        for place in 0..4 {
-            let digit = DIGITS[(bits >> (18 - 6 * place) & 63) as usize];
-            text.push(if place > chunk.len() { '=' } else { char::from(digit) });
-        }
-    }
-    text
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// The examples of RFC 4648, section 10.
-    #[test]
-    fn base64_as_the_rfc_has_it() {
-        for (bytes, text) in [
-            ("", ""),
-            ("f", "Zg=="),
-            ("fo", "Zm8="),
-            ("foo", "Zm9v"),
-            ("foob", "Zm9vYg=="),
-            ("fooba", "Zm9vYmE="),
-            ("foobar", "Zm9vYmFy"),
-        ] {
-            assert_eq!(base64(bytes.as_bytes()), text);
-        }
-    }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
 
 use super::{FailureSummary, RunSummary, ScenarioSummary};
+use crate::escape::{printable, terminal_lines};
 use crate::verdict::Word;
 
 /// The XML.
@@ -21,7 +22,7 @@ pub fn junit(run: &RunSummary) -> Result<String, quick_junit::SerializeError> {
             .scenario
             .rsplit_once('/')
             .unwrap_or(("scenarios", &scenario.row.scenario));
-        let suite = suites.entry(suite).or_insert_with(|| TestSuite::new(suite));
+        let suite = suites.entry(suite).or_insert_with(|| TestSuite::new(printable(suite)));
         suite.add_test_case(case(name, scenario));
     }
     report.add_test_suites(suites.into_values());
@@ -38,7 +39,9 @@ fn case(name: &str, scenario: &ScenarioSummary) -> TestCase {
             _ => NonSuccessKind::Failure,
         };
         let mut status = TestCaseStatus::non_success(kind);
-        status.set_message(row.detail.clone()).set_type(row.verdict.as_str());
+        status
+            .set_message(printable(&row.detail))
+            .set_type(row.verdict.as_str());
         let mut lines = Vec::new();
         for failure in &scenario.failures {
             let FailureSummary {
@@ -54,11 +57,11 @@ fn case(name: &str, scenario: &ScenarioSummary) -> TestCase {
                 row.trials
             ));
         }
-        status.set_description(lines.join("\n\n"));
+        status.set_description(terminal_lines(&lines.join("\n\n")));
         status
     };
-    let mut case = TestCase::new(name, status);
-    case.set_classname(scenario.file.clone());
+    let mut case = TestCase::new(printable(name), status);
+    case.set_classname(printable(&scenario.file));
     case.set_time(Duration::from_secs_f64(row.wall_seconds.max(0.0)));
     case
 }

@@ -76,7 +76,7 @@ impl Publish {
         }
         let annotations = summary.annotations();
         if self.annotations && !annotations.is_empty() {
-            voice.say(annotations);
+            voice.workflow_commands(&annotations);
         }
         Ok(())
     }

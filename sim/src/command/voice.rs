@@ -2,6 +2,8 @@
 
 use std::io::{self, BufWriter, IsTerminal, Write};
 
+use reports::escape;
+
 use super::exit::Exit;
 
 /// The two streams, and what may be said on them.
@@ -33,7 +35,7 @@ impl Voice {
         if self.json {
             self.report(text)
         } else {
-            self.print(text.as_ref())
+            self.print(&self.escaped(text.as_ref()))
         }
     }
 
@@ -49,7 +51,8 @@ impl Voice {
         if !self.json {
             return true;
         }
-        self.print(&serde_json::to_string(line).expect("numbers and texts are JSON"));
+        let line = serde_json::to_string(line).expect("numbers and texts are JSON");
+        self.print(&escape::json_line(&line));
         self.flush();
         self.failed.is_none()
     }
@@ -58,7 +61,17 @@ impl Voice {
     pub fn report(&mut self, text: impl AsRef<str>) {
         self.flush();
         // When standard error is gone there is nobody left to report to.
-        let _ = writeln!(io::stderr(), "{}", text.as_ref().trim_end_matches('\n'));
+        let _ = writeln!(io::stderr(), "{}", self.escaped(text.as_ref()).trim_end_matches('\n'));
+    }
+
+    /// GitHub workflow commands, already escaped. No other method lets one through.
+    pub fn workflow_commands(&mut self, commands: &str) {
+        if self.json {
+            self.flush();
+            let _ = writeln!(io::stderr(), "{}", commands.trim_end_matches('\n'));
+        } else {
+            self.print(commands);
+        }
     }
 
     /// True when nothing but the result is wanted.
@@ -95,6 +108,15 @@ impl Voice {
     pub fn flush(&mut self) {
         let flushed = self.out.flush();
         self.note(flushed);
+    }
+
+    /// Keeps users' text from steering a terminal or a CI runner, even if the caller did not escape it.
+    fn escaped(&self, text: &str) -> String {
+        if self.terminal || self.colour() {
+            escape::terminal_styled(text)
+        } else {
+            escape::terminal_lines(text)
+        }
     }
 
     fn print(&mut self, text: &str) {
