@@ -15,20 +15,20 @@ impl Checks {
     /// Hands a fact to the check that owns it. One that concerns several checks has a method below.
     #[inline]
     pub(crate) fn route(&mut self, at: At, node: NodeId, event: &Event) {
-        let (model, quorum, groups) = (&mut self.model, &mut self.quorum, &mut self.groups);
+        let (model, groups) = (&mut self.model, &mut self.groups);
         let scene = &mut scene!(self, at, node);
         match event {
-            Event::LogRecovered(fact) if fact.partition == METADATA => quorum.recovered(scene, fact),
+            Event::LogRecovered(fact) if fact.partition == METADATA => model.quorum.recovered(scene, fact),
             Event::LogRecovered(fact) => model.partition(fact.partition).recovered(scene, fact),
-            Event::Appended(fact) if fact.partition == METADATA => quorum.appended(scene, fact),
+            Event::Appended(fact) if fact.partition == METADATA => model.quorum.appended(scene, fact),
             Event::Appended(fact) => self.appended(at, node, fact),
             Event::RecordsDeleted(fact) => model.partition(fact.partition).records_deleted(scene, fact),
             Event::LogStartRaised(fact) => model.partition(fact.partition).start_raised(scene, fact),
-            Event::Truncated(fact) if fact.partition == METADATA => quorum.truncated(scene, fact),
+            Event::Truncated(fact) if fact.partition == METADATA => model.quorum.truncated(scene, fact),
             Event::Truncated(fact) => model.partition(fact.partition).truncated(scene, fact),
             Event::LogStateRebuilt(fact) if fact.partition == METADATA => {}
             Event::LogStateRebuilt(fact) => model.partition(fact.partition).state_rebuilt(scene, &fact.log),
-            Event::Flushed(fact) if fact.partition == METADATA => quorum.flushed(scene, fact),
+            Event::Flushed(fact) if fact.partition == METADATA => model.quorum.flushed(scene, fact),
             Event::Flushed(fact) => model.partition(fact.partition).flushed(scene, fact),
             Event::SegmentBegun(fact) if fact.partition == METADATA => {}
             Event::SegmentBegun(fact) => model.partition(fact.partition).segment_begun(scene, fact),
@@ -36,7 +36,7 @@ impl Checks {
             Event::LogCleaned(fact) => model.partition(fact.partition).log_cleaned(scene, fact),
             Event::LogWentOffline(fact) => model.partition(fact.partition).went_offline(scene),
 
-            Event::BecameLeader(fact) => self.became_leader(at, node, fact),
+            Event::BecameLeader(fact) => model.partition(fact.partition).became_leader(scene, fact),
             Event::BecameFollower(fact) => model.partition(fact.partition).became_follower(scene, fact),
             Event::HighWatermarkChanged(fact) if fact.partition == METADATA => self.metadata_committed(at, node, fact),
             Event::HighWatermarkChanged(fact) => model.partition(fact.partition).high_watermark_changed(scene, fact),
@@ -49,19 +49,19 @@ impl Checks {
             Event::FetchServed(fact) => reads::served(scene, model.partition(fact.partition), fact),
             Event::OffsetListed(fact) => reads::listed(scene, model.partition(fact.partition), fact),
 
-            Event::QuorumRoleChanged(fact) => quorum.role_changed(scene, fact),
-            Event::VoteRecovered(fact) => quorum.vote_recovered(scene, fact),
-            Event::VoteStored(fact) => quorum.vote_stored(scene, fact),
-            Event::VoteGranted(fact) => quorum.vote_granted(scene, fact),
+            Event::QuorumRoleChanged(fact) => model.quorum.role_changed(scene, fact),
+            Event::VoteRecovered(fact) => model.quorum.vote_recovered(scene, fact),
+            Event::VoteStored(fact) => model.quorum.vote_stored(scene, fact),
+            Event::VoteGranted(fact) => model.quorum.vote_granted(scene, fact),
             Event::MetadataApplied(fact) => self.metadata_applied(at, node, fact),
 
             // Every node states these; they count once.
-            Event::TopicCreated(fact) if quorum.is_stated(scene, fact.offset, fact) => {}
+            Event::TopicCreated(fact) if model.quorum.is_stated(scene, fact.offset, fact) => {}
             Event::TopicCreated(fact) => model.topic_created(fact),
             Event::TopicDeleted(fact) => self.topic_deleted(at, node, fact),
-            Event::PartitionChanged(fact) if quorum.is_stated(scene, fact.offset, fact) => {}
+            Event::PartitionChanged(fact) if model.quorum.is_stated(scene, fact.offset, fact) => {}
             Event::PartitionChanged(fact) => model.partition_changed(scene, fact),
-            Event::BrokerChanged(fact) if quorum.is_stated(scene, fact.offset, fact) => {}
+            Event::BrokerChanged(fact) if model.quorum.is_stated(scene, fact.offset, fact) => {}
             Event::BrokerChanged(fact) => self.broker_changed(at, node, fact),
 
             Event::CoordinatorLoading(fact) => groups.coordinator_loading(scene, fact),
@@ -82,10 +82,9 @@ impl Checks {
             Event::PartitionsRevoked(fact) => self.partitions_revoked(at, node, fact),
             Event::PartitionsLost(fact) => self.partitions_lost(at, node, fact),
             Event::PositionReset(fact) => self.position_reset(at, node, fact),
-            Event::ProducerIdAssigned(fact) => self.producer_ids.assigned(scene, fact),
             Event::BatchSent(fact) => self.batch_sent(at, node, fact),
             Event::BatchCompleted(fact) => self.batch_completed(at, node, fact),
-            Event::Branch(_) => {}
+            Event::ProducerIdAssigned(_) | Event::Branch(_) => {}
         }
     }
 
@@ -98,18 +97,13 @@ impl Checks {
         }
     }
 
-    fn became_leader(&mut self, at: At, node: NodeId, fact: &trace::BecameLeader) {
-        let scene = &mut scene!(self, at, node);
-        let place = self.model.place(fact.partition);
-        self.model.partitions[place].became_leader(scene, fact);
-        self.model.ever_led.entry(node).or_default().insert(place);
-    }
-
     fn metadata_committed(&mut self, at: At, node: NodeId, fact: &trace::HighWatermarkChanged) {
         let scene = &mut scene!(self, at, node);
         let model = &mut self.model;
-        self.quorum.high_watermark_changed(scene, fact);
-        self.quorum.look_at_others(scene, model, &self.wire.heartbeats.heard);
+        model.quorum.high_watermark_changed(scene, fact);
+        model
+            .quorum
+            .look_at_others(scene, &model.brokers, &self.wire.heartbeats.heard);
         model.look_at_leaders(scene);
     }
 
@@ -123,14 +117,14 @@ impl Checks {
 
     fn metadata_applied(&mut self, at: At, node: NodeId, fact: &trace::MetadataApplied) {
         let scene = &mut scene!(self, at, node);
-        self.quorum.applied(scene, fact);
+        self.model.quorum.applied(scene, fact);
         self.model.metadata_applied(scene);
     }
 
     fn topic_deleted(&mut self, at: At, node: NodeId, fact: &trace::TopicDeleted) {
         let scene = &mut scene!(self, at, node);
         self.groups.topic_deleted(scene, fact.topic);
-        if !self.quorum.is_stated(scene, fact.offset, fact) {
+        if !self.model.quorum.is_stated(scene, fact.offset, fact) {
             self.model.topic_deleted(at, fact);
         }
     }
@@ -185,7 +179,7 @@ impl Checks {
         let promise = self.sends.promise_of(node);
         let within = promise.map(|promise| promise.within);
         self.resends
-            .completed(scene, model, fact, within, self.quorum.led_since());
+            .completed(scene, model, fact, within, model.quorum.led_since());
         if let Some(promise) = promise {
             self.answers.taken(scene, model, fact, promise);
         }

@@ -23,6 +23,7 @@ macro_rules! scene {
 }
 
 mod client;
+mod contract;
 mod durability;
 mod facts;
 mod groups;
@@ -31,6 +32,8 @@ mod log;
 mod model;
 mod quorum;
 mod replication;
+mod rule;
+mod rules;
 #[cfg(test)]
 mod tests;
 mod wire;
@@ -57,13 +60,16 @@ use client::resends::Resends;
 use durability::judge::Quiescence;
 use groups::Groups;
 use liveness::stalls::Stalls;
-use log::producers::ProducerIds;
 use model::Model;
 use model::nodes::Nodes;
 use model::sends::Sends;
 use model::witness::Noted;
-use quorum::Quorum;
+use rules::Rules;
 use wire::Wire;
+
+pub use contract::{Contract, TopicContract};
+pub use rule::Tier;
+pub use rules::{RULES, RuleInfo};
 
 /// All checks of one trial.
 ///
@@ -72,8 +78,7 @@ use wire::Wire;
 pub struct Checks {
     model: Model,
     nodes: Nodes,
-    quorum: Quorum,
-    producer_ids: ProducerIds,
+    rules: Rules,
     sends: Sends,
     resends: Resends,
     answers: Answers,
@@ -132,16 +137,22 @@ impl Checks {
     /// only what affects somebody counts.
     #[must_use]
     pub fn new(scenario: &Scenario, names: &SortedMap<NodeId, String>) -> Checks {
-        let readers = scenario
+        Checks::of(&Contract::of(scenario, names))
+    }
+
+    /// The checks of a trial under `contract`, with every rule switched on.
+    #[must_use]
+    pub fn of(contract: &Contract) -> Checks {
+        let names = &contract.names;
+        let readers = contract
             .consumers
             .iter()
-            .filter(|group| group.start < scenario.duration);
+            .filter(|group| group.start < contract.duration);
         Checks {
-            model: Model::new(scenario),
+            model: Model::new(contract),
             nodes: Nodes::new(names),
-            quorum: Quorum::new(scenario),
-            producer_ids: ProducerIds::default(),
-            sends: Sends::new(scenario, names),
+            rules: Rules::new(contract),
+            sends: Sends::new(contract, names),
             resends: Resends::default(),
             answers: Answers::default(),
             reads: Reads::default(),
@@ -153,7 +164,7 @@ impl Checks {
                     resets: group.config.auto_offset_reset,
                 })
                 .collect(),
-            groups: Groups::new(scenario, names),
+            groups: Groups::new(contract, names),
             clients: Clients::default(),
             wire: Wire::default(),
             stalls: Stalls::default(),
@@ -167,7 +178,16 @@ impl Checks {
     /// The same for a trial in which programs of a user may take part, which use their clients as they like.
     #[must_use]
     pub fn with_own_programs(mut self, has_any: bool) -> Checks {
-        self.wire.has_own_programs = has_any;
+        self.model.contract.has_user_programs = has_any;
+        self
+    }
+
+    /// Switches off the [`RULES`] for which `keep` returns false. Call it before the first event.
+    ///
+    /// For a trial with external clients, keep those with `rule.evidence <= Tier::Brokers`.
+    #[must_use]
+    pub fn with_rules(mut self, keep: impl Fn(RuleInfo) -> bool) -> Checks {
+        self.rules.retain(keep);
         self
     }
 
@@ -211,6 +231,7 @@ impl Checks {
         let (totals, promised) = self.sends.judge(&mut self.model, &quiescence, &mut self.findings);
         let scene = &mut scene!(self, self.now, NodeId::default());
         self.model.check_upkeep(scene);
+        self.rules.finish(scene, &self.model, &end);
         self.groups.finish(scene, &self.model, &self.sends);
         if end.cut_off.is_none() {
             self.groups.check_idle(scene, &self.model, self.quiet_since);
@@ -240,11 +261,8 @@ impl Checks {
         }
         if *event == Environment::Ended {
             let scene = &mut scene!(self, at, node);
-            self.quorum.check_shutdown(scene);
+            self.model.quorum.check_shutdown(scene);
             self.model.check_shutdown(scene, self.wire.heartbeats.is_starting(node));
-        }
-        if let Environment::BatchDamaged { partition, offset } = event {
-            self.model.partition(*partition).damaged(node, *offset);
         }
         if let Environment::DiskFull { disk_size, .. } = event {
             self.findings
@@ -262,7 +280,7 @@ impl Checks {
             Environment::DiskFailed { .. } | Environment::DiskFull { .. } => Noted::WentOffline,
             _ => Noted::Crashed(loss),
         };
-        self.quorum.note(at, node, crashed.clone());
+        self.model.quorum.note(at, node, crashed.clone());
         for partition in self.model.partitions.iter_mut() {
             if partition.replicas.iter().any(|replica| replica.node == node) {
                 partition.notes.add(at, node, crashed.clone());
@@ -278,12 +296,18 @@ impl Observer for Checks {
         self.now = at;
         let scene = &mut scene!(self, at, node);
         self.wire
-            .fact(scene, (&self.model, &self.quorum), &mut self.sends, event);
+            .fact(scene, (&self.model, &self.model.quorum), &mut self.sends, event);
+        self.rules.before_fact(scene, &self.model, event);
+        self.model.apply(scene, event);
         self.route(at, node, event);
+        self.rules.fact(&mut scene!(self, at, node), &self.model, event);
     }
 
     fn entry(&mut self, entry: &Entry) {
         self.now = entry.at;
+        let scene = &mut scene!(self, entry.at, entry.process);
+        self.rules.before_entry(scene, &self.model, entry);
+        self.model.apply_entry(entry);
         let (model, sends, groups) = (&mut self.model, &mut self.sends, &mut self.groups);
         let scene = &mut scene!(self, entry.at, entry.process);
         self.wire.entry(scene, model, sends, &entry.what);
@@ -336,20 +360,29 @@ impl Observer for Checks {
             }
             What::Environment(event) => self.environment_changed(entry.at, entry.process, event),
         }
+        self.rules
+            .entry(&mut scene!(self, entry.at, entry.process), &self.model, entry);
     }
 
     fn traffic(&mut self, at: At, link: Link, traffic: Traffic<'_>) {
         let scene = &mut scene!(self, at, link.client);
-        self.wire
-            .traffic(scene, (&self.model, &self.quorum), &mut self.groups, link, traffic);
+        self.wire.traffic(
+            scene,
+            (&self.model, &self.model.quorum),
+            &mut self.groups,
+            link,
+            traffic,
+        );
+        self.rules.traffic(scene, &self.model, link, traffic);
     }
 
     fn look(&mut self, at: At, awaited: &[NodeId], hindered: &[NodeId]) {
         self.model.partitions.mark_idle(model::Partition::is_idle);
         let scene = &mut scene!(self, at, NodeId::default());
-        self.wire.look(scene, &self.model, &self.quorum);
+        self.wire.look(scene, &self.model, &self.model.quorum);
         self.model.check_upkeep(scene);
         self.groups.look(scene, &self.model);
+        self.rules.tick(scene, &self.model, awaited, hindered);
         self.look_for_stalls(at, awaited, hindered);
     }
 
@@ -358,6 +391,7 @@ impl Observer for Checks {
     }
 
     fn spins(&mut self, at: At, node: NodeId, wakes: u32) {
+        self.rules.spins(&mut scene!(self, at, node), &self.model, wakes);
         let config = &self.model.config;
         let periods = [
             config.log_flush_scheduler_interval_ms,
@@ -384,8 +418,9 @@ impl Observer for Checks {
 
     fn not_durable(&mut self, at: At, node: NodeId, partition: TopicPartition, offsets: Range<Offset>) {
         let scene = &mut scene!(self, at, node);
+        self.rules.not_durable(scene, &self.model, partition, &offsets);
         let (label, notes) = if partition == TopicPartition::CLUSTER_METADATA {
-            (quorum::LABEL, &self.quorum.notes)
+            (quorum::LABEL, &self.model.quorum.notes)
         } else {
             let partition = self.model.partition(partition);
             (&*partition.label, &partition.notes)
@@ -395,6 +430,7 @@ impl Observer for Checks {
 
     fn neglected(&mut self, at: At, node: NodeId, client: NodeId, how: Neglect) {
         let scene = &mut scene!(self, at, node);
+        self.rules.neglected(scene, &self.model, client, how);
         client::answers::neglected(scene, client, how);
     }
 

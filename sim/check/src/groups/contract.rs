@@ -6,7 +6,8 @@ use broker_core::config::Partitioner;
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{GroupId, NodeId};
 
-use crate::scenario::{CommitMode, Scenario, WorkerGroup, WorkerProgram};
+use crate::contract::Contract;
+use crate::scenario::{CommitMode, WorkerGroup, WorkerProgram};
 
 /// The workers of a scenario, by node and by group.
 #[derive(Default)]
@@ -24,16 +25,16 @@ pub(crate) struct Contracts {
 }
 
 impl Contracts {
-    /// The workers of `scenario`; `names` has its name of each node: `<workers>/<number>`, and after a space which part of that
+    /// The workers of `contract`; `names` has its name of each node: `<workers>/<number>`, and after a space which part of that
     /// program the node is.
-    pub fn new(scenario: &Scenario, names: &SortedMap<NodeId, String>) -> Contracts {
-        let workers: Vec<WorkerGroup> = scenario.workers.clone();
+    pub fn new(contract: &Contract, names: &SortedMap<NodeId, String>) -> Contracts {
+        let workers: Vec<WorkerGroup> = contract.workers.clone();
         let place = |name: &str| {
             let (workers_name, _) = program(name).rsplit_once('/')?;
             workers.iter().position(|workers| workers.name == workers_name)
         };
         let of_node = names.iter().filter_map(|(node, name)| Some((*node, place(name)?)));
-        let producers = scenario.producers.iter().map(|group| (&group.name, &group.config));
+        let producers = contract.producers.iter().map(|group| (&group.name, &group.config));
         let of_workers = workers.iter().map(|workers| (&workers.name, &workers.producer));
         let by_key = producers
             .chain(of_workers)
@@ -46,7 +47,7 @@ impl Contracts {
                 let first = names.iter().filter(|(_, name)| program(name) == name.as_str());
                 first.map(|(node, _)| *node).collect()
             },
-            duration: scenario.duration,
+            duration: contract.duration,
             programs: names
                 .iter()
                 .map(|(node, name)| (*node, program(name).to_owned()))

@@ -50,12 +50,12 @@ use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{GroupEpoch, GroupId, MemberId, NodeId, Offset, TopicId, TopicPartition};
 use reports::record::GroupTotals;
 
+use crate::contract::Contract;
 use crate::history::SimTime;
 use crate::model::nodes::Nodes;
 use crate::model::sends::Sends;
 use crate::model::witness::{Noted, Notes, OfGroup};
 use crate::model::{Model, Partition, Scene};
-use crate::scenario::Scenario;
 use busy::Busy;
 use commits::Positions;
 use contract::Contracts;
@@ -124,10 +124,10 @@ pub(super) struct Group {
 
 impl Groups {
     /// No group yet; `names` has the scenario's name of each node.
-    pub fn new(scenario: &Scenario, names: &SortedMap<NodeId, String>) -> Groups {
+    pub fn new(contract: &Contract, names: &SortedMap<NodeId, String>) -> Groups {
         Groups {
-            contracts: Contracts::new(scenario, names),
-            coordinators: Coordinators::new(&scenario.cluster.config),
+            contracts: Contracts::new(contract, names),
+            coordinators: Coordinators::new(&contract.config),
             list: Vec::new(),
             index: SortedMap::new(),
             last: 0,

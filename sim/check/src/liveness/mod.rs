@@ -21,7 +21,7 @@ use crate::verdict::Check;
 impl Checks {
     /// What is still waited for, and by which check. Empty when the cluster has recovered and drained.
     pub(crate) fn waits(&self) -> Vec<Wait> {
-        let of_quorum = self.quorum.waits_for(&self.nodes);
+        let of_quorum = self.model.quorum.waits_for(&self.nodes);
         let mut waits: Vec<Wait> = of_quorum
             .map(|text| Wait::new(Check::L1, On::Quorum, text))
             .into_iter()
@@ -181,7 +181,7 @@ impl Checks {
         let (at, nodes) = (self.now, &self.nodes);
         let of = |notes: &Notes, mut evidence: Evidence| notes.witness(wait.check, at, &mut evidence, nodes);
         match &wait.on {
-            On::Quorum => of(self.quorum.notes(), Evidence::default()),
+            On::Quorum => of(self.model.quorum.notes(), Evidence::default()),
             On::Node(node) => {
                 let since = nodes.down_since(*node).unwrap_or(at);
                 let ended = format!("the process of {} ended", nodes.named(*node));

@@ -74,7 +74,7 @@ impl Checks {
             self.check_deadline(scene, *node, *send);
         }
         let steady = self.nodes.unchanged_for(now);
-        if self.quorum.works(&self.nodes, hindered) {
+        if self.model.quorum.works(&self.nodes, hindered) {
             let mut look = Look {
                 checks: self,
                 scene,
@@ -201,14 +201,12 @@ impl Look<'_, '_> {
     }
 
     fn at_cluster(&mut self) {
-        let Checks {
-            model, quorum, wire, ..
-        } = self.checks;
-        for (node, voter) in &quorum.nodes {
+        let Checks { model, wire, .. } = self.checks;
+        for (node, voter) in &model.quorum.nodes {
             if self.is_free(*node) && !wire.applied.is_current(self.scene, *node) {
                 self.list.push((
                     Stall::Image(*node, voter.mirror.end()),
-                    quorum.electorate.check_quorum * 2,
+                    model.quorum.electorate.check_quorum * 2,
                 ));
             }
         }

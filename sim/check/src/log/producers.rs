@@ -1,12 +1,13 @@
 //! What logs remember of idempotent producers: S3; and who those are: S4.
 
 use broker_core::sorted::SortedMap;
-use broker_core::trace::{LogState, ProducerIdAssigned, ProducerState};
+use broker_core::trace::{Event, LogState, ProducerState};
 use broker_core::types::{LeaderEpoch, NodeId, Offset, ProducerEpoch, ProducerId};
 
-use crate::model::Scene;
 use crate::model::mirror::Batch;
 use crate::model::witness::Notes;
+use crate::model::{Model, Scene};
+use crate::rule::{Rule, Tier};
 use crate::verdict::Check;
 
 /// How many batches of a producer a log remembers (KIP-98).
@@ -96,9 +97,11 @@ struct Holder {
     epoch: ProducerEpoch,
 }
 
-impl ProducerIds {
-    /// A producer numbers its records under this id and epoch from now on. S4.
-    pub fn assigned(&mut self, scene: &mut Scene<'_>, fact: &ProducerIdAssigned) {
+impl Rule for ProducerIds {
+    const EVIDENCE: Tier = Tier::Clients;
+
+    fn fact(&mut self, scene: &mut Scene<'_>, _: &Model, event: &Event) {
+        let Event::ProducerIdAssigned(fact) = event else { return };
         let holder = Holder {
             node: scene.node,
             life: scene.nodes.life(scene.node),

@@ -1,6 +1,7 @@
 //! What the checks know about the cluster: nodes, partitions, replicas, and the controller's committed state.
 
 pub(crate) mod activity;
+mod apply;
 pub(crate) mod disks;
 pub(crate) mod found;
 pub(crate) mod keys;
@@ -26,6 +27,7 @@ use broker_core::types::{
     BrokerEpoch, LeaderEpoch, NodeId, Offset, PartitionEpoch, Timestamp, TopicId, TopicName, TopicPartition,
 };
 
+use crate::contract::Contract;
 use crate::history::{At, SimTime};
 use crate::model::activity::Activity;
 use crate::model::ledger::Ledger;
@@ -34,7 +36,7 @@ use crate::model::nodes::{Named, Nodes};
 use crate::model::promise::Promise;
 use crate::model::replica_set::ReplicaSet;
 use crate::model::witness::{Evidence, Notes};
-use crate::scenario::Scenario;
+use crate::quorum::Quorum;
 use crate::verdict::{Check, Finding, Findings, Ruling};
 
 /// What most checks of one fact need besides the partition.
@@ -541,6 +543,10 @@ pub(crate) struct Model {
     pub newly_changed: Vec<NodeId>,
     /// The id of the offsets topic, once it is there.
     pub offsets_topic: Option<TopicId>,
+    /// The metadata quorum.
+    pub quorum: Quorum,
+    /// What is configured.
+    pub contract: Contract,
     /// The brokers' settings.
     pub config: BrokerConfig,
     /// What a few requests and answers in a row take at most.
@@ -567,11 +573,11 @@ impl Model {
             .map_or_else(|| partition.to_string(), |partition| partition.label.clone())
     }
 
-    /// What `scenario` says before anything has happened.
-    pub fn new(scenario: &Scenario) -> Model {
-        let topics = scenario.topics.iter().map(|topic| Topic {
+    /// The model before anything has happened.
+    pub fn new(contract: &Contract) -> Model {
+        let topics = contract.topics.iter().map(|topic| Topic {
             name: topic.name.clone(),
-            promise: Promise::of(&topic.config, &scenario.cluster.config),
+            promise: Promise::of(&topic.config, &contract.config),
             partitions: Some(topic.partitions),
         });
         Model {
@@ -584,9 +590,10 @@ impl Model {
             brokers: SortedMap::new(),
             newly_changed: Vec::new(),
             offsets_topic: None,
-            config: scenario.cluster.config.clone(),
-            // A commit takes a follower some round trips and syncs, and the slowest of many messages is a multiple of the mean.
-            round_trips: scenario.cluster.network.latency_mean * 40 + scenario.cluster.hardware.fsync * 10,
+            config: contract.config.clone(),
+            round_trips: contract.round_trips,
+            quorum: Quorum::new(contract),
+            contract: contract.clone(),
         }
     }
 

@@ -9,11 +9,12 @@ use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::BatchSent;
 use broker_core::types::{NodeId, Offset, TopicName, TopicPartition};
 
+use crate::contract::Contract;
 use crate::history::{At, Entry, SendFailed, SendPromise, SendUnknown, SendsOk, SentRecord, Uid};
 use crate::model::nodes::{Named, Nodes};
 use crate::model::send_counts::SendCounts;
 use crate::model::sent_keys::SentKeys;
-use crate::scenario::{ProducerGroup, Scenario};
+use crate::scenario::ProducerGroup;
 use crate::words;
 
 /// Every send.
@@ -114,14 +115,14 @@ pub(crate) struct Ack {
 
 impl Sends {
     /// No sends yet, from nodes that people call so.
-    pub fn new(scenario: &Scenario, names: &SortedMap<NodeId, String>) -> Sends {
-        let topics = scenario.topics.iter().map(|topic| Topic {
+    pub fn new(contract: &Contract, names: &SortedMap<NodeId, String>) -> Sends {
+        let topics = contract.topics.iter().map(|topic| Topic {
             name: topic.name.as_str().into(),
             partitions: topic.partitions as usize,
         });
         Sends {
             by_uid: Vec::new(),
-            sends: Vec::with_capacity(expected(scenario)),
+            sends: Vec::with_capacity(expected(contract)),
             acks: Vec::new(),
             retries: SortedMap::new(),
             programs: SortedMap::new(),
@@ -135,7 +136,7 @@ impl Sends {
             pending: 0,
             open: Vec::new(),
             counts: Vec::new(),
-            loads: loads(scenario, names),
+            loads: loads(contract, names),
             reached: SortedMap::new(),
             unreached: SortedMap::new(),
         }
@@ -474,10 +475,10 @@ fn beginning(value: &[u8]) -> Option<Box<str>> {
 }
 
 /// The programs that do nothing but send.
-fn loads(scenario: &Scenario, names: &SortedMap<NodeId, String>) -> SortedMap<NodeId, Duration> {
+fn loads(contract: &Contract, names: &SortedMap<NodeId, String>) -> SortedMap<NodeId, Duration> {
     let behind = |name: &str| {
         let group = name.split('/').next();
-        let load = scenario.producers.iter().find(|producer| group == Some(&producer.name));
+        let load = contract.producers.iter().find(|producer| group == Some(&producer.name));
         load.map(ProducerGroup::behind)
             .or((name == "probe").then_some(Duration::ZERO))
     };
@@ -488,12 +489,12 @@ fn loads(scenario: &Scenario, names: &SortedMap<NodeId, String>) -> SortedMap<No
 }
 
 /// About how many records the producers will send, so that the list of them need not be moved as it grows.
-fn expected(scenario: &Scenario) -> usize {
+fn expected(contract: &Contract) -> usize {
     let of_group = |group: &ProducerGroup| {
-        let stop = group.stop.unwrap_or(scenario.duration).min(scenario.duration);
+        let stop = group.stop.unwrap_or(contract.duration).min(contract.duration);
         f64::from(group.count) * group.rate * stop.saturating_sub(group.start).as_secs_f64()
     };
-    let records: f64 = scenario.producers.iter().map(of_group).sum();
+    let records: f64 = contract.producers.iter().map(of_group).sum();
     (records * 1.1).min(1e6) as usize
 }
 

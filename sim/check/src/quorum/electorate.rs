@@ -2,8 +2,8 @@
 
 use core::time::Duration;
 
+use crate::contract::Contract;
 use crate::history::SimTime;
-use crate::scenario::Scenario;
 
 /// What is known of the voters besides what they say.
 #[derive(Default)]
@@ -24,16 +24,11 @@ pub(crate) struct Electorate {
 
 impl Electorate {
     /// That of a scenario's cluster.
-    pub fn new(scenario: &Scenario) -> Electorate {
-        let cluster = &scenario.cluster;
-        let voters = match cluster.dedicated_controllers {
-            0 => cluster.combined_controllers.min(cluster.brokers),
-            dedicated => dedicated,
-        };
+    pub fn new(contract: &Contract) -> Electorate {
         Electorate {
-            voters: voters as usize,
-            check_quorum: Duration::from_millis(cluster.config.controller_quorum_fetch_timeout_ms) * 3 / 2,
-            session: Duration::from_millis(cluster.config.broker_session_timeout_ms),
+            voters: contract.voters,
+            check_quorum: Duration::from_millis(contract.config.controller_quorum_fetch_timeout_ms) * 3 / 2,
+            session: Duration::from_millis(contract.config.broker_session_timeout_ms),
             ..Electorate::default()
         }
     }

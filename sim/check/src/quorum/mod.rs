@@ -14,6 +14,7 @@ use broker_core::trace::{
 };
 use broker_core::types::{LeaderEpoch, NodeId, Offset};
 
+use crate::contract::Contract;
 use crate::history::{At, SimTime};
 use crate::log::format;
 use crate::log::storage::{self, Recovery};
@@ -21,7 +22,6 @@ use crate::model::Scene;
 use crate::model::mirror::{Batch, Mirror, count_below, span};
 use crate::model::witness::{Noted, Notes};
 use crate::quorum::electorate::Electorate;
-use crate::scenario::Scenario;
 use crate::verdict::Check;
 
 /// The metadata log's name for people.
@@ -67,9 +67,9 @@ pub(crate) struct Voter {
 
 impl Quorum {
     /// The quorum of a scenario's cluster.
-    pub fn new(scenario: &Scenario) -> Quorum {
+    pub fn new(contract: &Contract) -> Quorum {
         Quorum {
-            electorate: Electorate::new(scenario),
+            electorate: Electorate::new(contract),
             notes: Notes::about(LABEL),
             ..Quorum::default()
         }

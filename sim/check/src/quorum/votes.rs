@@ -11,7 +11,7 @@ use crate::history::{At, SimTime};
 use crate::model::mirror::{Batch, count_below, span};
 use crate::model::nodes::Nodes;
 use crate::model::witness::Notes;
-use crate::model::{Model, Scene};
+use crate::model::{Model, Registration, Scene};
 use crate::quorum::{LABEL, Quorum, Voter};
 use crate::verdict::Check;
 
@@ -171,7 +171,12 @@ impl Quorum {
     /// The quorum's leader gets on. By now a leader that it has replaced must have resigned (L1), and a broker that is gone
     /// must be fenced, and one that works must not (L3). `heard` is when each broker's last heartbeat arrived, which may
     /// be after its death.
-    pub fn look_at_others(&mut self, scene: &mut Scene<'_>, model: &Model, heard: &SortedMap<NodeId, SimTime>) {
+    pub fn look_at_others(
+        &mut self,
+        scene: &mut Scene<'_>,
+        brokers: &SortedMap<NodeId, Registration>,
+        heard: &SortedMap<NodeId, SimTime>,
+    ) {
         if scene.at.time < self.electorate.next_look {
             return;
         }
@@ -204,7 +209,7 @@ impl Quorum {
         );
         let was_awake = scene.nodes.was_awake(scene.node, session_ago, scene.at.time);
         let silent = down.find(|node| {
-            let is_unfenced = model.brokers.get(node).is_some_and(|broker| !broker.fenced);
+            let is_unfenced = brokers.get(node).is_some_and(|broker| !broker.fenced);
             is_unfenced
                 && was_awake
                 && scene
@@ -219,7 +224,7 @@ impl Quorum {
             .nodes
             .steady_for(scene.at.time, false)
             .is_some_and(|steady| steady > self.electorate.session * 2);
-        let mut fenced = model.brokers.iter().filter(|(_, broker)| is_steady && broker.fenced);
+        let mut fenced = brokers.iter().filter(|(_, broker)| is_steady && broker.fenced);
         let shut_out = fenced.find(|(broker, _)| scene.nodes.is_awake(**broker));
         let electorate = &mut self.electorate;
         electorate.shut_out = if shut_out.is_some() { electorate.shut_out + 1 } else { 0 };

@@ -104,7 +104,7 @@ impl Wire {
             What::CommitInvoked(commit) => {
                 if let Some(consumer) = libraries.consumers.get_mut(&node) {
                     consumer.commits.invoked(scene.at.time);
-                    if consumer.config.enable_auto_commit && !self.has_own_programs {
+                    if consumer.config.enable_auto_commit && !model.contract.has_user_programs {
                         positions.commits(scene, model, &commit.offsets);
                     }
                 }

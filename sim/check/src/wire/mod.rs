@@ -80,8 +80,6 @@ pub(super) struct Wire {
     connections: Connections,
     fetches: Fetches,
     spinning: Spinning,
-    /// Programs of a user may commit what they like, also beside `enable.auto.commit`.
-    pub has_own_programs: bool,
 }
 
 impl Wire {
@@ -171,7 +169,7 @@ impl Wire {
                     self.positions.asked(scene, model, &consumer.config, request);
                     if let Request::OffsetCommit(commit) = request
                         && consumer.config.enable_auto_commit
-                        && !self.has_own_programs
+                        && !model.contract.has_user_programs
                     {
                         self.positions.sends_commit(scene, model, commit);
                     }
