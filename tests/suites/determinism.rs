@@ -12,12 +12,12 @@
 use std::collections::{HashMap, hash_map::RandomState};
 use std::hash::BuildHasher;
 use std::path::Path;
-use std::process::{Command, ExitCode};
+use std::process::Command;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 use std::time::SystemTime;
 
-use libtest_mimic::{Arguments, Failed, Trial};
+use libtest_mimic::{Failed, Trial};
 use sim::scenario::Scenario;
 use sim::scenario::files;
 use sim::trial::{Wanted, run, run_with_leak};
@@ -58,23 +58,28 @@ const LEAKS: [(&str, Leak); 5] = [
     }),
 ];
 
-fn main() -> ExitCode {
-    if let Ok(leak) = std::env::var(CHILD) {
-        let leak = LEAKS.iter().find(|(name, _)| *name == leak).map(|(_, leak)| *leak);
-        println!("{}", all_digests(leak).join(" "));
-        return ExitCode::SUCCESS;
-    }
+/// Prints the digests if this is the second process, and returns whether it is.
+pub fn run_if_child() -> bool {
+    let Ok(leak) = std::env::var(CHILD) else {
+        return false;
+    };
+    let leak = LEAKS.iter().find(|(name, _)| *name == leak).map(|(_, leak)| *leak);
+    println!("{}", all_digests(leak).join(" "));
+    true
+}
+
+pub fn trials() -> Vec<Trial> {
     let mut trials = vec![
-        Trial::test("the same in another process", the_same_in_another_process),
-        Trial::test("the same on two threads at once", the_same_on_two_threads),
-        Trial::test("the order of seeds does not matter", the_order_does_not_matter),
-        Trial::test("another seed is another trial", another_seed_is_another_trial),
-        Trial::test("the same in every build profile", the_same_in_every_profile),
+        Trial::test("determinism::the same in another process", the_same_in_another_process),
+        Trial::test("determinism::the same on two threads at once", the_same_on_two_threads),
+        Trial::test("determinism::the order of seeds does not matter", the_order_does_not_matter),
+        Trial::test("determinism::another seed is another trial", another_seed_is_another_trial),
+        Trial::test("determinism::the same in every build profile", the_same_in_every_profile),
     ];
     for (name, leak) in LEAKS {
-        trials.push(Trial::test(format!("caught: {name}"), move || is_caught(name, leak)));
+        trials.push(Trial::test(format!("determinism::caught: {name}"), move || is_caught(name, leak)));
     }
-    libtest_mimic::run(&Arguments::from_args(), trials).exit_code()
+    trials
 }
 
 fn load(name: &str) -> Scenario {

@@ -138,7 +138,7 @@ fn a_broken_own_check_is_a_finding_like_any_other() {
         "{failure}"
     );
     assert!(failure.contains("s: 10 orders were bought\n"), "{failure}");
-    let last = "\nTRIAL_SEED=3 cargo test a_broken_own_check_is_a_finding_like_any_other";
+    let last = "\nTRIAL_SEED=3 cargo test own_trials::a_broken_own_check_is_a_finding_like_any_other";
     assert!(failure.ends_with(last), "{failure}");
     std::fs::remove_dir_all(folder).expect("is removed");
 }
@@ -188,7 +188,7 @@ fn a_panic_of_a_program_is_a_finding_and_the_others_go_on() {
     let failure = message(|| _ = run.assert_pass());
     assert!(failure.starts_with("seed 0: violation: panic: "), "{failure}");
     assert!(
-        failure.ends_with("TRIAL_SEED=0 cargo test a_panic_of_a_program_is_a_finding_and_the_others_go_on"),
+        failure.ends_with("TRIAL_SEED=0 cargo test own_trials::a_panic_of_a_program_is_a_finding_and_the_others_go_on"),
         "{failure}"
     );
     assert!(run.records_acked >= 10, "the shop went on");
@@ -263,7 +263,7 @@ fn a_sweep_groups_its_failures_and_keeps_the_first() {
         "{failure}"
     );
     assert!(
-        failure.ends_with("\nTRIAL_SEED=0 cargo test a_sweep_groups_its_failures_and_keeps_the_first"),
+        failure.ends_with("\nTRIAL_SEED=0 cargo test own_trials::a_sweep_groups_its_failures_and_keeps_the_first"),
         "{failure}"
     );
     for (seed, is_kept) in [(0, true), (2, true), (3, false)] {
@@ -346,7 +346,7 @@ fn trial_seed_runs_one_seed_and_prints_its_story() {
         let mut command = Command::new(std::env::current_exe().expect("a program"));
         command.args([
             "--exact",
-            "stand_in_for_a_users_test",
+            "own_trials::stand_in_for_a_users_test",
             "--nocapture",
             "--test-threads=2",
         ]);
@@ -363,10 +363,10 @@ fn trial_seed_runs_one_seed_and_prints_its_story() {
         "{output}"
     );
     assert!(
-        output.contains("TRIAL_SEED=2 cargo test stand_in_for_a_users_test"),
+        output.contains("TRIAL_SEED=2 cargo test own_trials::stand_in_for_a_users_test"),
         "{output}"
     );
-    let kept = folder.join("stand_in_for_a_users_test/2");
+    let kept = folder.join("own_trials/stand_in_for_a_users_test/2");
     let trace = std::fs::read_to_string(kept.join("trace.txt")).expect("is there");
     assert!(
         trace.lines().count() > 1_000 && trace.contains("broker 2: "),

@@ -1,8 +1,6 @@
 //! Planted defects: each is caught by its named check within 200 seeds of its story, and the story without it is clean.
 
-use std::process::ExitCode;
-
-use libtest_mimic::{Arguments, Failed, Trial};
+use libtest_mimic::{Failed, Trial};
 use rayon::prelude::*;
 use sim::scenario::files::load_one;
 use sim::scenario::{Scenario, shipped};
@@ -12,14 +10,14 @@ use sim::verdict::{CAUGHT, Caught};
 const SEEDS_WITH: u64 = 200;
 const SEEDS_WITHOUT: u64 = 10;
 
-fn main() -> ExitCode {
+pub fn trials() -> Vec<Trial> {
     let trials = CAUGHT.into_iter().flat_map(|caught| {
         [
-            Trial::test(format!("{}: caught", caught.quirk), move || is_caught(caught)),
-            Trial::test(format!("{}: clean without it", caught.quirk), move || is_clean(caught)),
+            Trial::test(format!("quirks::{}: caught", caught.quirk), move || is_caught(caught)),
+            Trial::test(format!("quirks::{}: clean without it", caught.quirk), move || is_clean(caught)),
         ]
     });
-    libtest_mimic::run(&Arguments::from_args(), trials.collect()).exit_code()
+    trials.collect()
 }
 
 fn story(caught: Caught) -> Scenario {

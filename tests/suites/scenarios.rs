@@ -4,10 +4,10 @@
 use core::time::Duration;
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::process::ExitCode;
 use std::sync::Mutex;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
-use libtest_mimic::{Arguments, Failed, Trial};
+use libtest_mimic::{Failed, Trial};
 use sim::reached::Mark;
 use sim::scenario::Expectation;
 use sim::scenario::cost::estimate;
@@ -19,22 +19,30 @@ use sim::trial::{Wanted, run};
 const WANTED: &str = include_str!("scenarios.reached");
 /// What they have come to.
 static REACHED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+/// How many of the listed scenarios have not passed yet.
+static OUTSTANDING: AtomicUsize = AtomicUsize::new(0);
 
-fn main() -> ExitCode {
-    let arguments = Arguments::from_args();
+pub fn trials() -> Vec<Trial> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios");
     let found = files::find(&[root]).expect("the scenarios are there");
     assert!(found.len() >= 10, "only {} scenarios are shipped", found.len());
     // Each benchmark sends a million records in a second: `trial run scenarios` is enough for them.
     let found = found.into_iter().filter(|found| !found.name.starts_with("benchmarks/"));
     let trials = found.map(|found| {
-        let name = found.name.clone();
-        Trial::test(name, move || comes_out_as_expected(&found))
+        OUTSTANDING.fetch_add(1, Ordering::Relaxed);
+        Trial::test(format!("scenarios::{}", found.name), move || {
+            comes_out_as_expected(&found)?;
+            OUTSTANDING.fetch_sub(1, Ordering::Relaxed);
+            Ok(())
+        })
     });
-    let conclusion = libtest_mimic::run(&arguments, trials.collect());
-    let is_whole = !arguments.list && conclusion.num_filtered_out == 0;
-    if conclusion.has_failed() || !is_whole {
-        return conclusion.exit_code();
+    trials.collect()
+}
+
+/// What the scenarios must reach and did not. Empty unless all of them have run and passed.
+pub fn not_reached() -> Vec<String> {
+    if OUTSTANDING.load(Ordering::Relaxed) > 0 {
+        return Vec::new();
     }
     let reached = REACHED.lock().expect("no test panics with it");
     let (excused, answers): (Vec<&str>, Vec<&str>) = WANTED
@@ -44,18 +52,10 @@ fn main() -> ExitCode {
     let facts = Mark::facts()
         .map(|mark| mark.to_string())
         .filter(|mark| !excused.iter().any(|line| line.starts_with(&format!("- {mark}:"))));
-    let missing: Vec<String> = facts
+    facts
         .chain(answers.into_iter().map(str::to_owned))
         .filter(|mark| !reached.contains(mark))
-        .collect();
-    if missing.is_empty() {
-        return ExitCode::SUCCESS;
-    }
-    eprintln!(
-        "no shipped scenario comes to this any more:\n  {}",
-        missing.join("\n  ")
-    );
-    ExitCode::FAILURE
+        .collect()
 }
 
 fn comes_out_as_expected(found: &Found) -> Result<(), Failed> {

@@ -59,10 +59,10 @@ fn a_line_has_program_and_simulated_time() {
     assert!((0.25..5.0).contains(&retrying) && retrying == beside, "{lines}");
     assert!((later - beside - 0.001_5).abs() < 0.000_002, "{lines}");
     let expected = format!(
-        " INFO program{{node=\"checkout/1\" time={retrying:.6}s}}: traces: retrying order=7\n \
-         WARN program{{node=\"checkout/1\" time={beside:.6}s}}: traces: beside\n \
-         INFO program{{node=\"checkout/1\" time={later:.6}s}}: traces: later\n \
-         INFO traces: alone\n"
+        " INFO program{{node=\"checkout/1\" time={retrying:.6}s}}: library::traces: retrying order=7\n \
+         WARN program{{node=\"checkout/1\" time={beside:.6}s}}: library::traces: beside\n \
+         INFO program{{node=\"checkout/1\" time={later:.6}s}}: library::traces: later\n \
+         INFO library::traces: alone\n"
     );
     assert_eq!(lines, expected);
     assert_eq!(trial().run(1).digest, traced.digest, "who listens changes nothing");

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use tests::data_folder::DataFolder;
 use tests::replica::{PARTITION, Replica};
 
-use crate::Folder;
+use super::Folder;
 
 /// Names the Python interpreter that has the package. With it, a missing package is a failure.
 const VARIABLE: &str = "KAFKA_PYTHON";
@@ -38,7 +38,7 @@ pub fn trials() -> Vec<Trial> {
             true => kafka_python_reads_what_a_log_writes(&python, codec),
             false => Err(format!("{VARIABLE} is {python}, which does not have {PACKAGE}").into()),
         };
-        let trial = Trial::test(format!("kafka-python reads segments: {codec:?}"), test);
+        let trial = Trial::test(format!("disk::kafka-python reads segments: {codec:?}"), test);
         trial.with_ignored_flag(!has_package && named.is_none())
     };
     (0..5).map(trial).collect()

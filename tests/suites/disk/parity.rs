@@ -16,7 +16,7 @@ use sim::world::Disk;
 use tests::data_folder::DataFolder;
 use tests::replica::{PARTITION, Replica, Storage};
 
-use crate::Folder;
+use super::Folder;
 
 /// Both disks have the same files with the same content, and nothing else.
 fn are_alike(simulated: &mut Disk, real: &mut DataFolder, folder: &Path) -> Result<(), TestCaseError> {

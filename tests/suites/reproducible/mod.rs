@@ -11,10 +11,10 @@
 
 mod chance;
 
-use std::process::{Command, ExitCode};
+use std::process::Command;
 use std::thread;
 
-use libtest_mimic::{Arguments, Failed, Trial};
+use libtest_mimic::{Failed, Trial};
 
 use chance::{SOURCES, Source, digest};
 
@@ -24,26 +24,31 @@ const CHILD: &str = "TRIAL_REPRODUCIBLE_CHILD";
 const SEED: u64 = 2;
 const ORDERS: [&[u64]; 3] = [&[0, 1, 2], &[5, 2], &[2, 2]];
 
-fn main() -> ExitCode {
-    if std::env::var_os(CHILD).is_some() {
-        // Backwards: what the whole process keeps would be met in another order.
+/// Prints the digests if this is the second process, and returns whether it is.
+pub fn run_if_child() -> bool {
+    let is_child = std::env::var_os(CHILD).is_some();
+    if is_child {
+        // In reverse, so that state kept by the process is met in another order.
         for (name, source) in SOURCES.iter().rev() {
             println!("{name}: {:016x}", digest(*source, SEED));
         }
-        return ExitCode::SUCCESS;
     }
+    is_child
+}
+
+pub fn trials() -> Vec<Trial> {
     let in_order = |(name, source): (&'static str, Source)| {
-        Trial::test(format!("any order of seeds: {name}"), move || {
+        Trial::test(format!("reproducible::any order of seeds: {name}"), move || {
             any_order_of_seeds(source)
         })
     };
     let mut trials: Vec<Trial> = SOURCES.into_iter().map(in_order).collect();
-    trials.push(Trial::test("another process", another_process));
+    trials.push(Trial::test("reproducible::another process", another_process));
     trials.push(Trial::test(
-        "what a program draws decides the trial",
+        "reproducible::what a program draws decides the trial",
         what_is_drawn_matters,
     ));
-    libtest_mimic::run(&Arguments::from_args(), trials).exit_code()
+    trials
 }
 
 fn any_order_of_seeds(source: Source) -> Result<(), Failed> {

@@ -1,5 +1,4 @@
 //! What a log writes is the same on the simulated disk and in real files, other programs can read it, and it is whole after a crash.
-#![cfg(unix)]
 
 mod crashes;
 mod kafka_python;
@@ -8,20 +7,19 @@ mod parity;
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::PathBuf;
-use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use broker_core::disk::DiskError;
 use broker_core::log::LogConfig;
 use broker_core::protocol::{BatchBuilder, ErrorCode};
 use broker_core::types::{LeaderEpoch, Offset, Timestamp};
-use libtest_mimic::{Arguments, Trial};
+use libtest_mimic::Trial;
 use tests::data_folder::DataFolder;
 use tests::replica::{PARTITION, Replica};
 
-fn main() -> ExitCode {
+pub fn trials() -> Vec<Trial> {
     let test = |name: &str, test: fn()| {
-        Trial::test(name, move || {
+        Trial::test(format!("disk::{name}"), move || {
             test();
             Ok(())
         })
@@ -38,7 +36,7 @@ fn main() -> ExitCode {
         trials.push(test("a log on a full device goes offline", a_full_device));
     }
     trials.extend(kafka_python::trials());
-    libtest_mimic::run(&Arguments::from_args(), trials).exit_code()
+    trials
 }
 
 /// A folder that goes away again.

@@ -4,9 +4,8 @@
 use std::fmt::Write as _;
 use std::fs;
 use std::path::Path;
-use std::process::ExitCode;
 
-use libtest_mimic::{Arguments, Trial};
+use libtest_mimic::Trial;
 use sim::scenario::lint::warnings;
 use sim::scenario::parse::{Parsed, parse};
 use sim::toml_file::error::{Severity, render_problems};
@@ -14,15 +13,14 @@ use sim::toml_file::sources::Sources;
 use sim::trial::{Outcome, Wanted, run};
 use sim::verdict::Ruling;
 
-fn main() -> ExitCode {
-    let arguments = Arguments::from_args();
+pub fn trials() -> Vec<Trial> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("suites/situations/files");
     let files = fs::read_dir(folder).expect("the situations are there");
     let paths = files.map(|file| file.expect("is listed").path());
     let trials = paths.map(|path| {
         let name = path.file_stem().expect("a name").to_string_lossy().into_owned();
         let text = fs::read_to_string(&path).expect("is text");
-        Trial::test(name.clone(), move || {
+        Trial::test(format!("situations::{name}"), move || {
             reads_as_before(&name, &text);
             Ok(())
         })
@@ -30,7 +28,7 @@ fn main() -> ExitCode {
     let mut trials: Vec<Trial> = trials.collect();
     trials.sort_by(|one, other| one.name().cmp(other.name()));
     assert!(trials.len() >= 28, "only {} situations", trials.len());
-    libtest_mimic::run(&arguments, trials).exit_code()
+    trials
 }
 
 fn reads_as_before(name: &str, text: &str) {

@@ -1,0 +1,20 @@
+//! The suites that are written as ordinary `#[test]` functions, in one executable.
+//!
+//! `cargo test -p tests --test library own_program::` runs one of them.
+
+mod damage;
+mod dependencies;
+mod guarded;
+mod modules;
+mod own_crate;
+mod own_findings;
+mod own_program;
+mod own_trials;
+mod record_format;
+mod records;
+mod schema;
+mod timers;
+mod tokio;
+mod traces;
+mod triggers;
+mod verify;
