@@ -19,6 +19,8 @@ use broker_core::types::{GroupId, LeaderEpoch, NodeId, Offset, TopicName, TopicP
 use bytes::Bytes;
 use twox_hash::XxHash3_64;
 
+use crate::units::show_seconds;
+
 /// Simulated time: nanoseconds since the trial began, on no node's clock.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct SimTime(pub u64);
@@ -41,6 +43,12 @@ impl SimTime {
     pub fn seconds(self) -> f64 {
         self.0 as f64 / 1e9
     }
+
+    /// The time to the microsecond, as traces print it and `--since` reads it: `35.065504s`.
+    #[must_use]
+    pub fn precise(self) -> impl fmt::Display {
+        Precise(self)
+    }
 }
 
 impl ops::Add<Duration> for SimTime {
@@ -54,15 +62,25 @@ impl ops::Add<Duration> for SimTime {
     }
 }
 
+/// Rounded to the millisecond, for use in a sentence: `35.066 s`.
 impl fmt::Display for SimTime {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}.{:06}s", self.0 / 1_000_000_000, self.0 % 1_000_000_000 / 1_000)
+        f.pad(&show_seconds(Duration::from_nanos(self.0)))
+    }
+}
+
+struct Precise(SimTime);
+
+impl fmt::Display for Precise {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let micros = self.0.0 / 1_000;
+        write!(f, "{}.{:06}s", micros / 1_000_000, micros % 1_000_000)
     }
 }
 
 impl fmt::Debug for SimTime {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
+        write!(f, "{}", self.precise())
     }
 }
 
@@ -666,6 +684,13 @@ pub trait Observer {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_time_is_rounded_in_sentences_and_precise_in_traces() {
+        let time = SimTime(35_065_504_992);
+        assert_eq!(time.to_string(), "35.066 s");
+        assert_eq!(time.precise().to_string(), "35.065504s");
+    }
 
     /// `ExponentialBackoffTest`: each pause is twice the one before, up to the longest, and a fifth less or more by chance.
     #[test]

@@ -206,6 +206,13 @@ pub fn show_duration(duration: Duration) -> String {
     text
 }
 
+/// A duration for use in a sentence, rounded to the millisecond: `35.066 s`. [`duration`] reads it.
+#[must_use]
+pub fn show_seconds(duration: Duration) -> String {
+    let millis = (duration.as_nanos() + 500_000) / 1_000_000;
+    format!("{}.{:03} s", millis / 1_000, millis % 1_000)
+}
+
 /// A number with its sign, as people write it: `-5,000`.
 #[must_use]
 pub fn show_signed(number: i64) -> String {
@@ -223,15 +230,7 @@ pub fn show_signed_duration(nanos: i64) -> String {
 /// A whole number with commas between thousands.
 #[must_use]
 pub fn show_count(count: u64) -> String {
-    let digits = count.to_string();
-    let mut text = String::new();
-    for (index, digit) in digits.chars().enumerate() {
-        if index > 0 && (digits.len() - index).is_multiple_of(3) {
-            text.push(',');
-        }
-        text.push(digit);
-    }
-    text
+    reports::numbers::thousands(count)
 }
 
 /// A number below ten with so many digits behind its leading zeros: `9.6`, `0.028`.
@@ -378,6 +377,13 @@ mod tests {
         fn shown_durations_read_back(nanos in any::<u64>()) {
             let before = Duration::from_nanos(nanos);
             prop_assert_eq!(duration(&show_duration(before)), Ok(before));
+        }
+
+        #[test]
+        fn shown_seconds_read_back_to_the_nearest_millisecond(nanos in 0..u64::MAX / 2) {
+            let before = Duration::from_nanos(nanos);
+            let after = duration(&show_seconds(before)).expect("it is a duration");
+            prop_assert!(after.abs_diff(before) <= Duration::from_micros(500));
         }
 
         #[test]

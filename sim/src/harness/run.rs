@@ -564,7 +564,7 @@ mod tests {
         });
         let listed = violations(&findings, "panic: a.rs:1:1");
         assert_eq!(listed.len(), 7);
-        assert_eq!(listed[4], "at 0.000000s: billing/4 panicked: no");
+        assert_eq!(listed[4], "at 0.000 s: billing/4 panicked: no");
         assert_eq!(listed[5..], ["and 15 more", "also violated: L8 never-caught-up (1)"]);
     }
 

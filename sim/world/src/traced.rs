@@ -45,7 +45,9 @@ impl Line {
 impl fmt::Display for Line {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Line { step, time, node, text } = self;
-        write!(f, "{step:>8} {time:>12} {node}: {text}")
+        // Names, keys and panic messages come from users.
+        let line = format!("{step:>8} {time:>12} {node}: {text}");
+        f.write_str(&reports::escape::terminal(&line))
     }
 }
 

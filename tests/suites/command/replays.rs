@@ -55,7 +55,7 @@ fn replay_says_whether_the_failure_came_again(place: &Place) {
         (
             "bad.toml --seed 2",
             1,
-            "violation reproduced: lost-write: the only copy died\n  uid 2 is gone (at 1.500000s, step 17)",
+            "violation reproduced: lost-write: the only copy died\n  uid 2 is gone (at 1.500 s, step 17)",
         ),
         ("bad.toml --seed 3", 0, "no failure reproduced: pass"),
         (

@@ -18,7 +18,7 @@ fn first(script: &str, contract: Contract, check: Check) -> String {
     };
     let mut text = format!("step {}: {}\n", finding.at.step, finding.evidence);
     for line in &finding.witness {
-        let (_, line) = line.split_once(' ').expect("a time");
+        let (_, line) = line.split_once(" s ").expect("a time");
         let _ = writeln!(text, "  {line}");
     }
     text

@@ -1,164 +1,199 @@
-//! What clients and the environment did.
+//! Describes the history: what programs did, and what faults did to the nodes.
 
-use broker_core::protocol::Acks;
-use reports::numbers::size;
+use broker_core::client::consumer::Rebalance;
+use broker_core::types::{Offset, TopicPartition};
+use reports::numbers::{counted, size};
 
-use super::{Words, edge, listed, span_of};
+use super::{Words, acks, edge, error_name, key, listed, offsets};
 use crate::history::{
-    CommitEnded, CommitInvoked, ConsumerFailure, Environment, Paused, PolledRecord, ProcessEnded, ProcessOutcome,
-    Processing, SendFailed, SendPromise, SendUnknown, SendsOk, SentRecord, ServiceCalled, Sought, SoughtTo, What,
+    CommitEnded, ConsumerFailure, Environment, PolledRecord, ProcessEnded, ProcessOutcome, Processing, SendPromise,
+    SendsOk, SentRecord, ServiceCalled, What,
 };
 
 impl Words<'_> {
-    /// A line of the history.
+    /// Describes an entry of the history.
+    #[must_use]
     pub fn what(&self, what: &What) -> String {
         match what {
+            What::ProducerOpened(config) => format!("opened a producer (acks={})", acks(SendPromise::of(config).acks)),
             What::SendInvoked(record) => sent(record),
             What::SendsOk(ok) => self.acked(ok),
-            What::SendFailed(SendFailed { uid, error, .. }) => {
-                format!("got the error {error:?}: uid {} is not stored", uid.0)
-            }
-            What::SendUnknown(SendUnknown { uid, error, .. }) => {
-                format!("does not know whether uid {} is stored: {error:?}", uid.0)
-            }
-            What::ProducerOpened(config) => format!(
-                "opened a producer with acks={}",
-                acks_name(SendPromise::of(config).acks)
+            What::SendFailed(send) => format!("failed to send uid {}: {}", send.uid.0, error_name(send.error)),
+            What::SendUnknown(send) => format!(
+                "does not know whether uid {} was written: {}",
+                send.uid.0,
+                error_name(send.error)
+            ),
+            What::BufferHeld(bytes) => format!(
+                "has no sends in flight but still uses {} of buffer.memory",
+                counted(*bytes, "byte")
             ),
             What::ConsumerOpened(_) => "opened a consumer".to_owned(),
-            What::BufferHeld(bytes) => format!("has no open sends, and holds {bytes} bytes of its buffer"),
             What::ConsumerClosed(_) => "closed its consumer".to_owned(),
-            What::Notified(_) => "was notified of a rebalance".to_owned(),
+            What::Notified(rebalance) => {
+                let (callback, partitions) = match rebalance {
+                    Rebalance::Assigned(partitions) => ("onPartitionsAssigned", partitions),
+                    Rebalance::Revoked(partitions) => ("onPartitionsRevoked", partitions),
+                    Rebalance::Lost(partitions) => ("onPartitionsLost", partitions),
+                };
+                format!("was notified: {callback} for {}", self.partitions(partitions))
+            }
             What::ConsumerFailed(failure) => self.consumer_failure(failure),
             What::Polled(records) => self.polled(records),
-            What::Sought(Sought { partition, to }) => {
-                format!("moved its position in {} to {to}", self.0.partition(*partition))
+            What::Sought(seek) => format!(
+                "called seek on {} to offset {}",
+                self.0.partition(seek.partition),
+                seek.to
+            ),
+            What::SoughtTo(seek) => format!(
+                "called seek on {} {}",
+                self.0.partition(seek.partition),
+                edge(seek.spec)
+            ),
+            What::Paused(paused) => {
+                let verb = if paused.is_paused { "paused" } else { "resumed" };
+                format!("{verb} {}", self.0.partition(paused.partition))
             }
-            What::SoughtTo(SoughtTo { partition, spec }) => {
-                format!("moved its position in {} {}", self.0.partition(*partition), edge(*spec))
-            }
-            What::Paused(Paused { partition, is_paused }) => {
-                let verb = if *is_paused { "paused" } else { "resumed" };
-                format!("{verb} {}", self.0.partition(*partition))
-            }
-            What::ProcessBegun(processing) => {
-                format!("began attempt {} at {}", processing.attempt, self.record(processing))
-            }
-            What::ProcessEnded(ProcessEnded { processing, outcome }) => {
-                let record = self.record(processing);
-                match outcome {
-                    ProcessOutcome::Processed => format!("processed {record}"),
-                    ProcessOutcome::WillRetry => format!("failed at {record}, and will try again"),
-                    ProcessOutcome::Retried(copy) => {
-                        format!("failed at {record}; its copy in the retry topic is uid {}", copy.0)
-                    }
-                    ProcessOutcome::DeadLettered(copy) => {
-                        format!(
-                            "failed at {record}; its copy in the dead-letter topic is uid {}",
-                            copy.0
-                        )
-                    }
-                    ProcessOutcome::Skipped => format!("failed at {record}, and went on without it"),
-                }
-            }
-            What::CommitInvoked(CommitInvoked { group, offsets }) => {
-                format!("asked to commit for group {group}: {}", self.positions(offsets))
-            }
+            What::ProcessBegun(processing) => format!(
+                "started processing {} (attempt {})",
+                self.record(processing),
+                processing.attempt
+            ),
+            What::ProcessEnded(ended) => self.processed(ended),
+            What::CommitInvoked(commit) => format!(
+                "requested a commit for group {}: {}",
+                commit.group,
+                self.commit(&commit.offsets)
+            ),
             What::CommitEnded(CommitEnded { group, offsets, error }) => {
-                let positions = self.positions(offsets);
-                match error.is_ok() {
-                    true => format!("got the ack: the positions of group {group} are stored: {positions}"),
-                    false => {
-                        format!("got the error {error:?}: the commit for group {group} was not taken: {positions}")
-                    }
-                }
-            }
-            What::ServiceCalled(ServiceCalled {
-                service,
-                uid,
-                effect,
-                ok,
-            }) => {
-                let record = uid.map(|uid| format!(" for uid {}", uid.0)).unwrap_or_default();
-                let how = match (effect, ok) {
-                    (true, true) => "and it worked",
-                    (true, false) => "and it worked, but the answer was an error",
-                    (false, true) => "and it did nothing, but said that it had",
-                    (false, false) => "and it failed",
+                // A retriable error does not say that the commit had no effect.
+                let result = match error.is_ok() {
+                    true => "the ack".to_owned(),
+                    false => error_name(*error),
                 };
-                format!("called {service}{record}, {how}")
+                format!(
+                    "received {result} for its commit for group {group}: {}",
+                    self.commit(offsets)
+                )
             }
-            What::Environment(Environment::BatchDamaged { partition, offset }) => {
-                let label = self.0.partition(*partition);
-                format!("has a damaged batch on its disk from now on, at offset {offset} of {label}")
-            }
-            What::Environment(environment) => environment_words(environment),
+            What::ServiceCalled(call) => called(call),
+            What::Environment(event) => self.environment(event),
         }
     }
 
-    /// Why a consumer cannot go on.
+    /// Describes why a consumer's next poll fails.
+    #[must_use]
     pub fn consumer_failure(&self, failure: &ConsumerFailure) -> String {
         match failure {
             ConsumerFailure::NoPosition(partition) => format!(
-                "has no position in {}, and auto.offset.reset=none names none",
+                "has no valid offset for {}, and auto.offset.reset is none",
                 self.0.partition(*partition)
             ),
             ConsumerFailure::LogCut(partition, position) => format!(
-                "stood at {position} of {}, whose log was cut below that, and auto.offset.reset=none names no other",
+                "detected that {} was truncated below its position {position}, and auto.offset.reset is none",
                 self.0.partition(*partition)
             ),
-            ConsumerFailure::NoPlace(group, error) => format!("has no place in group {group}: {error:?}"),
+            ConsumerFailure::NoPlace(group, error) => {
+                format!("cannot be a member of group {group}: {}", error_name(*error))
+            }
         }
     }
 
     fn acked(&self, ok: &SendsOk) -> String {
+        let noun = if ok.uids.len() == 1 { "uid" } else { "uids" };
         let uids = listed(ok.uids.iter().map(|uid| uid.0.to_string()));
-        let (uids, verb) = match ok.uids.len() {
-            1 => (format!("uid {uids}"), "is"),
-            _ => (format!("uids {uids}"), "are"),
-        };
-        let ends = ok.base_offset.zip(ok.offset(ok.uids.len() - 1));
-        let at = ends.map_or_else(String::new, |(first, last)| format!(" at {}", span_of(first, last)));
-        let label = self.0.partition(ok.partition);
-        format!(
-            "got the ack: {uids} {verb} stored{at} of {label} (acks={})",
-            acks_name(ok.acks)
-        )
+        let (partition, acks) = (self.0.partition(ok.partition), acks(ok.acks));
+        match ok.base_offset.zip(ok.offset(ok.uids.len().saturating_sub(1))) {
+            Some((first, last)) => format!(
+                "received the ack for {noun} {uids} at {} of {partition} (acks={acks})",
+                offsets(first, last)
+            ),
+            None => format!("completed the send of {noun} {uids} to {partition} without an offset (acks={acks})"),
+        }
     }
 
     fn polled(&self, records: &[PolledRecord]) -> String {
         if records.is_empty() {
-            return "polled nothing".to_owned();
+            return "polled no records".to_owned();
         }
-        let of_one = records.chunk_by(|one, next| one.partition == next.partition);
-        let spans = of_one.filter_map(|records| {
+        let by_partition = records.chunk_by(|one, next| one.partition == next.partition);
+        let ranges = by_partition.filter_map(|records| {
             let (first, last) = (records.first()?, records.last()?);
-            let label = self.0.partition(first.partition);
-            Some(format!("{} of {label}", span_of(first.offset, last.offset)))
+            let partition = self.0.partition(first.partition);
+            Some(format!("{} of {partition}", offsets(first.offset, last.offset)))
         });
-        format!("polled {}", listed(spans))
+        format!("polled {}: {}", counted(records.len() as u64, "record"), listed(ranges))
+    }
+
+    fn processed(&self, ended: &ProcessEnded) -> String {
+        let record = self.record(&ended.processing);
+        let consequence = match ended.outcome {
+            ProcessOutcome::Processed => return format!("processed {record}"),
+            ProcessOutcome::WillRetry => "will retry".to_owned(),
+            ProcessOutcome::Retried(copy) => format!("copied it to the retry topic as uid {}", copy.0),
+            ProcessOutcome::DeadLettered(copy) => format!("copied it to the dead-letter topic as uid {}", copy.0),
+            ProcessOutcome::Skipped => "skipped it".to_owned(),
+        };
+        format!("failed to process {record} and {consequence}")
     }
 
     fn record(&self, processing: &Processing) -> String {
-        let (label, offset) = (self.0.partition(processing.partition), processing.offset);
+        let (partition, offset) = (self.0.partition(processing.partition), processing.offset);
         match processing.uid {
-            Some(uid) => format!("uid {}, offset {offset} of {label}", uid.0),
-            None => format!("offset {offset} of {label}"),
+            Some(uid) => format!("uid {} at offset {offset} of {partition}", uid.0),
+            None => format!("offset {offset} of {partition}"),
+        }
+    }
+
+    fn commit(&self, offsets: &[(TopicPartition, Offset)]) -> String {
+        self.group_offsets(offsets.iter().map(|(partition, offset)| (*partition, Some(*offset))))
+    }
+
+    fn environment(&self, event: &Environment) -> String {
+        let bytes = |bytes: &u64| counted(*bytes, "byte");
+        match event {
+            Environment::Killed => "was killed".to_owned(),
+            Environment::PowerLost { lost_bytes } => {
+                format!("lost power and {}", counted(*lost_bytes, "unflushed byte"))
+            }
+            Environment::DiskReplaced { lost_bytes } => {
+                format!("had its disk replaced by an empty one, losing {}", bytes(lost_bytes))
+            }
+            Environment::BatchDamaged { partition, offset } => format!(
+                "now has a corrupt batch on disk at offset {offset} of {}",
+                self.0.partition(*partition)
+            ),
+            Environment::DamageFound => "halted after reading a corrupt batch".to_owned(),
+            Environment::Started => "started".to_owned(),
+            Environment::Paused => "was paused".to_owned(),
+            Environment::Resumed => "resumed".to_owned(),
+            Environment::Halted => "halted".to_owned(),
+            Environment::DiskFailed { lost_bytes } => {
+                format!("halted because its disk failed, losing {}", bytes(lost_bytes))
+            }
+            Environment::DiskFull { disk_size, lost_bytes } => format!(
+                "halted because its disk of {} is full, losing {}",
+                size(*disk_size),
+                bytes(lost_bytes)
+            ),
+            Environment::Ended => "exited".to_owned(),
+            Environment::Panicked { place, message } => format!("panicked at {place}: {message}"),
+            Environment::FaultBegan(fault, _) => format!("fault started: {fault}"),
+            Environment::FaultEnded(fault) => format!("fault ended: {fault}"),
+            Environment::Healed => "the scenario's duration is over: no fault is active from now on".to_owned(),
         }
     }
 }
 
 fn sent(record: &SentRecord) -> String {
-    let key = record
-        .key
-        .as_ref()
-        .map(|key| format!(" (key {})", crate::words::key(key)));
+    let key = record.key.as_ref().map(|bytes| format!(" (key {})", key(bytes)));
     let copy = record.hop.as_ref().map(|hop| {
-        let kind = if hop.dead_letter { "dead letter" } else { "copy" };
-        format!(", a {kind} of uid {} after {} attempts", hop.origin.0, hop.attempts)
+        let kind = if hop.dead_letter { "dead letter" } else { "retry" };
+        let attempts = counted(hop.attempts.into(), "attempt");
+        format!(" as a {kind} of uid {} after {attempts}", hop.origin.0)
     });
     format!(
-        "sent uid {}{} to {}{}",
+        "sent uid {}{} to topic {}{}",
         record.uid.0,
         key.unwrap_or_default(),
         record.topic,
@@ -166,40 +201,17 @@ fn sent(record: &SentRecord) -> String {
     )
 }
 
-fn acks_name(acks: Acks) -> &'static str {
-    match acks {
-        Acks::None => "0",
-        Acks::Leader => "1",
-        Acks::All => "all",
-    }
-}
-
-fn environment_words(environment: &Environment) -> String {
-    match environment {
-        Environment::Killed => "was killed".to_owned(),
-        Environment::PowerLost { lost_bytes } => {
-            format!("lost power, and with it {lost_bytes} bytes that were not flushed")
-        }
-        Environment::DiskReplaced { lost_bytes } => {
-            format!("ended and got an empty disk: the {lost_bytes} bytes of the old one are gone")
-        }
-        Environment::BatchDamaged { offset, .. } => format!("has a damaged batch on its disk, at offset {offset}"),
-        Environment::DamageFound => "stopped itself, since it had read a damaged batch".to_owned(),
-        Environment::Started => "started".to_owned(),
-        Environment::Paused => "was paused".to_owned(),
-        Environment::Resumed => "went on after a pause".to_owned(),
-        Environment::Halted => "stopped itself".to_owned(),
-        Environment::DiskFailed { lost_bytes } => {
-            format!("stopped itself, since its disk failed: {lost_bytes} bytes were not written any more")
-        }
-        Environment::DiskFull { disk_size, lost_bytes } => {
-            let size = size(*disk_size);
-            format!("stopped itself, since its disk of {size} is full: {lost_bytes} bytes were not written any more")
-        }
-        Environment::Ended => "came to its end".to_owned(),
-        Environment::Panicked { place, message } => format!("panicked at {place}: {message}"),
-        Environment::FaultBegan(fault, _) => format!("a fault began: {fault}"),
-        Environment::FaultEnded(fault) => format!("a fault ended: {fault}"),
-        Environment::Healed => "all faults are over: everything is healed and running".to_owned(),
-    }
+fn called(call: &ServiceCalled) -> String {
+    let record = call.uid.map(|uid| format!(" for uid {}", uid.0));
+    let result = match (call.effect, call.ok) {
+        (true, true) => "it succeeded",
+        (true, false) => "it took effect but returned an error",
+        (false, true) => "it returned success but had no effect",
+        (false, false) => "it failed",
+    };
+    format!(
+        "called service {}{}: {result}",
+        call.service,
+        record.unwrap_or_default()
+    )
 }

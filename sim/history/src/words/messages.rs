@@ -1,34 +1,36 @@
-//! What machines say to each other, and what disks answer.
+//! Describes requests, responses, and the other inputs of a node.
 
 use broker_core::disk::{DiskReply, FileName};
-use broker_core::machine::{CloseReason, ConnectionId, HaltReason, Input};
-use broker_core::protocol::{ErrorCode, Request, Response};
-use broker_core::types::{Listener, NodeId, Offset, TopicPartition};
+use broker_core::machine::{CloseReason, ConnectionId, HaltReason, Input, RequestId};
+use broker_core::protocol::{
+    ErrorCode, FetchPartitionResponse, FetchRequest, OffsetSpec, Request, Response, TopicReference,
+};
+use broker_core::types::{Listener, NodeId, TopicPartition};
+use reports::numbers::counted;
 
-use super::{Words, epoch_of, listed, span};
+use super::{Words, acks, error_name, listed, offsets};
 
 impl Words<'_> {
-    /// What reaches the machine of node `at`.
+    /// Describes an input of the node `at`.
+    #[must_use]
     pub fn input(&self, at: NodeId, input: &Input) -> String {
         match input {
-            Input::Request { reply_to, body } => {
-                format!(
-                    "got request {} of {}: {}",
-                    reply_to.id.0,
-                    self.0.node(reply_to.node),
-                    self.request(body)
-                )
-            }
-            Input::Response { connection, id, body } => {
-                format!(
-                    "got the answer of {} to request {}: {}",
-                    self.peer(at, *connection),
-                    id.0,
-                    self.response(body)
-                )
-            }
+            Input::Request { reply_to, body } => format!(
+                "received {:?} request {} from {}{}",
+                body.api_key(),
+                reply_to.id.0,
+                self.0.node(reply_to.node),
+                details(&self.request(body))
+            ),
+            Input::Response { connection, id, body } => format!(
+                "received {:?} response {} from {}{}",
+                body.api_key(),
+                id.0,
+                self.peer(at, *connection),
+                details(&self.response(body))
+            ),
             Input::Sent { connection, id } => {
-                format!("request {} to {} is on its way", id.0, self.peer(at, *connection))
+                format!("finished writing request {} to {}", id.0, self.peer(at, *connection))
             }
             Input::Opened {
                 connection, listener, ..
@@ -37,215 +39,317 @@ impl Words<'_> {
                     Listener::Broker => "broker",
                     Listener::Controller => "controller",
                 };
-                format!("{} opened a connection to the {listener}", self.peer(at, *connection))
+                let peer = self.peer(at, *connection);
+                format!("accepted a connection from {peer} on its {listener} listener")
             }
-            Input::Connected { connection } => {
-                format!("the connection to {} is established", self.peer(at, *connection))
-            }
+            Input::Connected { connection } => format!("connected to {}", self.peer(at, *connection)),
             Input::Closed { connection, reason } => {
                 let peer = self.peer(at, *connection);
                 match (connection, reason) {
-                    (ConnectionId::Inbound(_), _) => format!("the connection from {peer} is gone"),
-                    (_, CloseReason::Peer) => format!("{peer} closed the connection"),
-                    (_, CloseReason::Refused) => format!("{peer} refuses the connection"),
-                    (_, CloseReason::Lost) => format!("the connection to {peer} is lost"),
+                    (ConnectionId::Inbound(_), _) => format!("connection from {peer} closed"),
+                    (_, CloseReason::Peer) => format!("connection to {peer} closed by peer"),
+                    (_, CloseReason::Refused) => format!("connection to {peer} refused"),
+                    (_, CloseReason::Lost) => format!("connection to {peer} lost"),
                 }
             }
             Input::Disk { op, file, result } => {
                 let file = file.map_or(String::new(), |file| format!(" on {}", self.file(&file)));
                 let result = match result {
-                    Ok(DiskReply::Data(bytes)) => format!("read {} bytes", bytes.len()),
-                    Ok(DiskReply::Files(files)) => format!("listed {} files", files.len()),
-                    Ok(DiskReply::Done) => "is done".to_owned(),
+                    Ok(DiskReply::Data(bytes)) => format!("read {}", counted(bytes.len() as u64, "byte")),
+                    Ok(DiskReply::Files(files)) => format!("listed {}", counted(files.len() as u64, "file")),
+                    Ok(DiskReply::Done) => "completed".to_owned(),
                     Err(error) => format!("failed: {error}"),
                 };
                 format!("disk operation {}{file} {result}", op.0)
             }
-            Input::Wake => "woke up".to_owned(),
-            Input::Stop => "was asked to stop in good order".to_owned(),
+            Input::Wake => "timer fired".to_owned(),
+            Input::Stop => "was asked to shut down".to_owned(),
         }
     }
 
-    /// Who is at the other end of a connection.
-    fn peer(&self, at: NodeId, connection: ConnectionId) -> String {
-        let peer = self.0.peer(at, connection).map(|peer| self.0.node(peer));
-        peer.unwrap_or_else(|| "somebody".to_owned())
+    /// Describes a request that the node `at` sends.
+    #[must_use]
+    pub fn sent_request(&self, at: NodeId, connection: ConnectionId, id: RequestId, request: &Request) -> String {
+        format!(
+            "sent {:?} request {} to {}{}",
+            request.api_key(),
+            id.0,
+            self.peer(at, connection),
+            details(&self.request(request))
+        )
     }
 
-    /// A file of a node: `orders/0/00000000000000000000.log`.
-    fn file(&self, file: &FileName) -> String {
-        match file {
-            FileName::Segment { partition, base_offset } if *partition != TopicPartition::CLUSTER_METADATA => {
-                format!("{}/{:020}.log", self.0.partition(*partition), base_offset.0)
-            }
-            _ => file.to_string(),
-        }
-    }
-
-    /// Why a machine halts.
+    /// Describes why a node halts.
+    #[must_use]
     pub fn halt(&self, reason: &HaltReason) -> String {
         match reason {
-            HaltReason::LogDirOffline(error) => format!("halts: its log directory failed: {error}"),
+            HaltReason::LogDirOffline(error) => format!("is halting: its log directory failed: {error}"),
             HaltReason::DamagedLog(partition) => {
                 format!(
-                    "halts: its disk gave back damaged batches of {}",
+                    "is halting: it read a corrupt batch of {}",
                     self.0.partition(*partition)
                 )
             }
-            HaltReason::CorruptState(what) => format!("halts: {what} is damaged"),
-            HaltReason::DuplicateBrokerId => "halts: another process registered under its id".to_owned(),
-            HaltReason::Stopped => "halts in good order, as it was asked to".to_owned(),
+            HaltReason::CorruptState(what) => format!("is halting: {what} is corrupt"),
+            HaltReason::DuplicateBrokerId => "is halting: another process registered with its id".to_owned(),
+            HaltReason::Stopped => "completed its shutdown".to_owned(),
         }
     }
 
+    fn peer(&self, at: NodeId, connection: ConnectionId) -> String {
+        let peer = self.0.peer(at, connection).map(|peer| self.0.node(peer));
+        peer.unwrap_or_else(|| "an unknown node".to_owned())
+    }
+
+    /// A file, with its topic's name in place of the id: `orders/0/00000000000000000000.log`.
+    fn file(&self, file: &FileName) -> String {
+        let path = file.to_string();
+        match *file {
+            FileName::Segment { partition, .. }
+            | FileName::SegmentIndex { partition, .. }
+            | FileName::LogBeginning { partition } => {
+                path.replacen(&partition.to_string(), &self.0.partition(partition), 1)
+            }
+            FileName::QuorumState | FileName::HighWatermarkCheckpoint => path,
+        }
+    }
+
+    /// The fields of a request that matter to a reader; may be empty.
     fn request(&self, request: &Request) -> String {
+        let partition = |partition: &TopicPartition| self.0.partition(*partition);
         match request {
-            Request::Produce(produce) => {
-                let of = |(partition, batch): &(TopicPartition, broker_core::protocol::RecordBatch)| {
-                    let records = batch.count();
-                    format!("{records} for {}", self.0.partition(*partition))
-                };
-                format!("store records: {}", listed(produce.partitions.iter().map(of)))
+            Request::Produce(body) => {
+                let batches = body.partitions.iter().map(|(to, batch)| {
+                    let records = counted(batch.count().unsigned_abs().into(), "record");
+                    format!("{records} for {}", partition(to))
+                });
+                format!("{} (acks={})", listed(batches), acks(body.acks))
             }
-            Request::Fetch(fetch) => {
-                let of = |wanted: &broker_core::protocol::FetchPartition| {
-                    let label = self.0.partition(wanted.partition);
-                    format!(
-                        "{label} from {}{}",
-                        wanted.fetch_offset,
-                        epoch_of(wanted.current_leader_epoch)
-                    )
-                };
-                let forgotten = fetch.forgotten.iter();
-                let forgotten = forgotten.map(|id| format!("{} no more", self.0.partition(*id)));
-                let named = listed(fetch.partitions.iter().map(of).chain(forgotten));
-                match (fetch.metadata.is_full(), named.is_empty()) {
-                    (true, _) => format!("give records: {named}"),
-                    (false, true) => "give records: as before".to_owned(),
-                    (false, false) => format!("give records: as before, but {named}"),
-                }
+            Request::Fetch(body) => self.fetch(body),
+            Request::ListOffsets(body) => {
+                let wanted = body.partitions.iter();
+                listed(wanted.map(|(of, _, spec)| format!("{} ({})", partition(of), offset_spec(*spec))))
             }
-            Request::OffsetCommit(commit) => {
-                let of = |(partition, position): &(TopicPartition, broker_core::protocol::OffsetAndMetadata)| {
-                    format!("{} {}", self.0.partition(*partition), position.offset)
-                };
-                let positions = listed(commit.partitions.iter().map(of));
-                format!("commit positions of group {}: {positions}", commit.group)
+            Request::OffsetForLeaderEpoch(body) => {
+                let wanted = body.partitions.iter();
+                listed(wanted.map(|(of, _, epoch)| format!("{} (leader epoch {epoch})", partition(of))))
             }
-            other => api(&format!("{:?}", other.api_key())),
+            Request::Metadata(body) => match body.topics.as_deref() {
+                None => "all topics".to_owned(),
+                Some([]) => "no topics".to_owned(),
+                Some(topics) => listed(topics.iter().map(|name| format!("topic {name}"))),
+            },
+            Request::CreateTopics(body) => listed(body.topics.iter().map(|topic| format!("topic {}", topic.name))),
+            Request::CreatePartitions(body) => {
+                format!("topic {} to {}", body.topic, counted(body.count.into(), "partition"))
+            }
+            Request::DeleteTopics(body) => listed(body.topics.iter().map(|topic| self.topic_reference(topic))),
+            Request::DeleteRecords(body) => listed(body.partitions.iter().map(|(of, before)| match before {
+                Some(offset) => format!("{} below offset {offset}", partition(of)),
+                None => format!("{} below the high watermark", partition(of)),
+            })),
+            Request::AlterPartition(body) => listed(body.partitions.iter().map(|change| {
+                let isr: Vec<NodeId> = change.new_isr.iter().map(|(node, _)| *node).collect();
+                format!("{} to ISR {}", partition(&change.partition), Words::replicas(&isr))
+            })),
+            Request::Vote(body) => format!("epoch {}{}", body.epoch, if body.pre_vote { " (pre-vote)" } else { "" }),
+            Request::BeginQuorumEpoch(body) => format!("epoch {}", body.epoch),
+            Request::EndQuorumEpoch(body) => format!("epoch {}", body.epoch),
+            Request::FindCoordinator(body) => format!("group {}", body.group),
+            Request::JoinGroup(body) => format!("group {}", body.group),
+            Request::SyncGroup(body) => format!("group {} (generation {})", body.group, body.generation),
+            Request::Heartbeat(body) => format!("group {} (generation {})", body.group, body.generation),
+            Request::LeaveGroup(body) => format!("group {}", body.group),
+            Request::ConsumerGroupHeartbeat(body) => {
+                let owned = body.owned.as_ref();
+                let owned = owned.map(|owned| format!(", owns {}", self.partitions(owned)));
+                let (group, epoch) = (&body.group, body.member_epoch);
+                format!("group {group} (member epoch {epoch}){}", owned.unwrap_or_default())
+            }
+            Request::OffsetCommit(body) => {
+                let committed = body.partitions.iter().map(|(of, commit)| (*of, Some(commit.offset)));
+                format!("group {}, {}", body.group, self.group_offsets(committed))
+            }
+            Request::OffsetFetch(body) => match &body.partitions {
+                Some(partitions) => format!("group {}, {}", body.group, self.partitions(partitions)),
+                None => format!("group {}, all partitions", body.group),
+            },
+            Request::InitProducerId(_)
+            | Request::AllocateProducerIds(_)
+            | Request::BrokerRegistration(_)
+            | Request::BrokerHeartbeat(_)
+            | Request::ApiVersions(_) => String::new(),
         }
     }
 
+    fn fetch(&self, fetch: &FetchRequest) -> String {
+        let wanted = fetch.partitions.iter().map(|wanted| {
+            let partition = self.0.partition(wanted.partition);
+            format!("{partition} from offset {}", wanted.fetch_offset)
+        });
+        let forgotten = fetch.forgotten.iter();
+        let forgotten = forgotten.map(|partition| format!("forget {}", self.0.partition(*partition)));
+        let partitions = listed(wanted.chain(forgotten));
+        match (fetch.metadata.is_full(), partitions.is_empty()) {
+            (true, _) => partitions,
+            (false, true) => "no changes (incremental)".to_owned(),
+            (false, false) => format!("{partitions} (incremental)"),
+        }
+    }
+
+    /// The error of a response, or else the fields that matter to a reader; may be empty.
     fn response(&self, response: &Response) -> String {
-        let outcome = |partition: &TopicPartition, error: &ErrorCode, ok: String| {
-            let label = self.0.partition(*partition);
-            match error.is_ok() {
-                true => format!("{label} {ok}"),
-                false => format!("{label} {error:?}"),
-            }
+        let per_partition = |partition: TopicPartition, error: ErrorCode, success: String| {
+            format!("{} {}", self.0.partition(partition), or_error(error, success))
         };
+        let per_topic = |topic: String, error: ErrorCode| format!("{topic} {}", or_error(error, "ok".to_owned()));
         match response {
-            Response::Produce(produce) => listed(produce.partitions.iter().map(|of| {
-                let at = of.base_offset.map(|offset| format!(" from offset {offset} on"));
-                outcome(&of.partition, &of.error, format!("stored{}", at.unwrap_or_default()))
+            Response::Produce(body) => listed(body.partitions.iter().map(|of| {
+                let offset = of.base_offset.map(|offset| format!("at offset {offset}"));
+                per_partition(of.partition, of.error, offset.unwrap_or_else(|| "ok".to_owned()))
             })),
-            Response::Fetch(fetch) if !fetch.error.is_ok() => format!("{:?}", fetch.error),
-            Response::Fetch(fetch) if fetch.partitions.is_empty() => "nothing new".to_owned(),
-            Response::Fetch(fetch) => listed(fetch.partitions.iter().map(|of| {
-                let records = match of.records.as_slice() {
-                    [] => "nothing new".to_owned(),
-                    [batch] => span(batch),
-                    [first, .., last] => super::span_of(first.base_offset(), last.last_offset()),
-                };
-                outcome(
-                    &of.partition,
-                    &of.error,
-                    format!("{records}, high watermark {}", of.high_watermark),
+            Response::Fetch(body) if body.partitions.is_empty() => or_error(body.error, "no records".to_owned()),
+            Response::Fetch(body) => {
+                let partitions = body.partitions.iter();
+                let partitions = partitions.map(|of| per_partition(of.partition, of.error, fetched(of)));
+                or_error(body.error, listed(partitions))
+            }
+            Response::ListOffsets(body) => listed(body.partitions.iter().map(|of| {
+                let offset = of.offset.map(|offset| format!("at offset {offset}"));
+                per_partition(
+                    of.partition,
+                    of.error,
+                    offset.unwrap_or_else(|| "has no such offset".to_owned()),
                 )
             })),
-            Response::OffsetCommit(commit) => {
-                let of =
-                    |(partition, error): &(TopicPartition, ErrorCode)| outcome(partition, error, "taken".to_owned());
-                listed(commit.partitions.iter().map(of))
+            Response::OffsetForLeaderEpoch(body) => listed(body.partitions.iter().map(|(partition, error, end)| {
+                let end = end.map(|end| format!("leader epoch {} ends at {}", end.leader_epoch, end.end_offset));
+                per_partition(
+                    *partition,
+                    *error,
+                    end.unwrap_or_else(|| "has no such leader epoch".to_owned()),
+                )
+            })),
+            Response::Metadata(body) => listed(body.topics.iter().map(|topic| {
+                let partitions = counted(topic.partitions.len() as u64, "partition");
+                format!(
+                    "topic {} {}",
+                    topic.name,
+                    or_error(topic.error, format!("has {partitions}"))
+                )
+            })),
+            Response::CreateTopics(body) => {
+                let topics = body.topics.iter();
+                listed(topics.map(|(name, error, _)| per_topic(format!("topic {name}"), *error)))
             }
-            other => format!("to {}", api(&format!("{:?}", other.api_key()))),
+            Response::DeleteTopics(body) => {
+                let topics = body.topics.iter();
+                listed(topics.map(|(topic, error)| per_topic(self.topic_reference(topic), *error)))
+            }
+            Response::DeleteRecords(body) => listed(body.partitions.iter().map(|(partition, result)| match result {
+                Ok(offset) => per_partition(*partition, ErrorCode::None, format!("has low watermark {offset}")),
+                Err(error) => per_partition(*partition, *error, String::new()),
+            })),
+            Response::AlterPartition(body) => {
+                let results = body.partitions.iter().map(|of| {
+                    let isr = format!("has ISR {}", Words::replicas(&of.isr));
+                    per_partition(of.partition, of.error, isr)
+                });
+                or_error(body.error, listed(results))
+            }
+            Response::InitProducerId(body) => or_error(
+                body.error,
+                format!(
+                    "producer id {} (producer epoch {})",
+                    body.producer_id, body.producer_epoch
+                ),
+            ),
+            Response::BrokerRegistration(body) => or_error(body.error, format!("broker epoch {}", body.broker_epoch)),
+            Response::BrokerHeartbeat(body) => or_error(
+                body.error,
+                if body.is_fenced { "fenced" } else { "unfenced" }.to_owned(),
+            ),
+            Response::Vote(body) => {
+                let vote = if body.granted { "granted" } else { "rejected" };
+                or_error(body.error, format!("{vote} (epoch {})", body.epoch))
+            }
+            Response::FindCoordinator(body) => {
+                let coordinator = body.coordinator.as_ref();
+                let coordinator = coordinator.map(|(node, _)| format!("the coordinator is {}", self.0.node(*node)));
+                or_error(body.error, coordinator.unwrap_or_default())
+            }
+            Response::JoinGroup(body) => or_error(body.error, format!("generation {}", body.generation)),
+            Response::ConsumerGroupHeartbeat(body) => {
+                let assignment = body.assignment.as_ref();
+                let assignment = assignment.map(|partitions| format!(", assigned {}", self.partitions(partitions)));
+                let epoch = body.member_epoch;
+                or_error(
+                    body.error,
+                    format!("member epoch {epoch}{}", assignment.unwrap_or_default()),
+                )
+            }
+            Response::OffsetCommit(body) => {
+                let results = body.partitions.iter();
+                listed(results.map(|(partition, error)| per_partition(*partition, *error, "ok".to_owned())))
+            }
+            Response::OffsetFetch(body) => {
+                let committed = body.partitions.iter();
+                let committed = committed.map(|(of, commit)| (*of, commit.as_ref().map(|commit| commit.offset)));
+                or_error(body.error, self.group_offsets(committed))
+            }
+            Response::AllocateProducerIds(body) => or_error(body.error, String::new()),
+            Response::BeginQuorumEpoch(body) => or_error(body.error, String::new()),
+            Response::EndQuorumEpoch(body) => or_error(body.error, String::new()),
+            Response::CreatePartitions(body) => or_error(body.error, String::new()),
+            Response::SyncGroup(body) => or_error(body.error, String::new()),
+            Response::Heartbeat(body) => or_error(body.error, String::new()),
+            Response::LeaveGroup(body) => or_error(body.error, String::new()),
+            Response::ApiVersions(body) => or_error(body.error, String::new()),
         }
     }
 
-    pub(super) fn positions(&self, positions: &[(TopicPartition, Offset)]) -> String {
-        match positions {
-            [] => "none".to_owned(),
-            positions => listed(
-                positions
-                    .iter()
-                    .map(|(partition, position)| format!("{} {position}", self.0.partition(*partition))),
-            ),
+    fn topic_reference(&self, topic: &TopicReference) -> String {
+        match topic {
+            TopicReference::Name(name) => format!("topic {name}"),
+            TopicReference::Id(id) => format!("topic {}", self.topic(*id)),
         }
     }
 }
 
-/// The name of an API in words: `FindCoordinator` is `find coordinator`.
-fn api(name: &str) -> String {
-    let mut words = String::new();
-    for c in name.chars() {
-        if c.is_uppercase() && !words.is_empty() {
-            words.push(' ');
-        }
-        words.extend(c.to_lowercase());
+fn fetched(response: &FetchPartitionResponse) -> String {
+    if let Some(diverging) = response.diverging_epoch {
+        return format!(
+            "diverges: leader epoch {} ends at {}",
+            diverging.leader_epoch, diverging.end_offset
+        );
     }
-    words
+    let ends = response.records.first().zip(response.records.last());
+    let records = ends.map(|(first, last)| offsets(first.base_offset(), last.last_offset()));
+    format!(
+        "{} (high watermark {})",
+        records.as_deref().unwrap_or("no records"),
+        response.high_watermark
+    )
 }
 
-#[cfg(test)]
-mod tests {
-    use broker_core::disk::OpId;
-    use broker_core::types::{MemberId, NodeId, TopicId, TopicName};
-
-    use super::*;
-    use crate::words::Names;
-
-    struct OneTopic;
-
-    impl Names for OneTopic {
-        fn node(&self, node: NodeId) -> String {
-            format!("broker {node}")
-        }
-
-        fn topic(&self, topic: TopicId) -> Option<TopicName> {
-            (topic == TopicId(100)).then(|| "orders".into())
-        }
-
-        fn member(&self, _: &MemberId) -> Option<NodeId> {
-            None
-        }
+/// What a ListOffsets request asks for.
+pub(super) fn offset_spec(spec: OffsetSpec) -> String {
+    match spec {
+        OffsetSpec::Earliest => "earliest".to_owned(),
+        OffsetSpec::Latest => "latest".to_owned(),
+        OffsetSpec::AtTimestamp(time) => format!("timestamp {}", time.0),
+        OffsetSpec::MaxTimestamp => "max timestamp".to_owned(),
     }
+}
 
-    #[test]
-    fn files_are_called_by_their_topics() {
-        let segment = |partition| FileName::Segment {
-            partition,
-            base_offset: Offset(7),
-        };
-        for (file, name) in [
-            (
-                segment(TopicPartition::new(TopicId(100), 2)),
-                "orders/2/00000000000000000007.log",
-            ),
-            (
-                segment(TopicPartition::CLUSTER_METADATA),
-                "__cluster_metadata-0/00000000000000000007.log",
-            ),
-            (FileName::QuorumState, "quorum-state"),
-        ] {
-            let read = Input::Disk {
-                op: OpId(5),
-                file: Some(file),
-                result: Ok(DiskReply::Done),
-            };
-            assert_eq!(
-                Words(&OneTopic).input(NodeId(1), &read),
-                format!("disk operation 5 on {name} is done")
-            );
-        }
+fn or_error(error: ErrorCode, success: String) -> String {
+    if error.is_ok() { success } else { error_name(error) }
+}
+
+fn details(text: &str) -> String {
+    if text.is_empty() {
+        String::new()
+    } else {
+        format!(": {text}")
     }
 }

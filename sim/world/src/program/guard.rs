@@ -38,7 +38,8 @@ impl<F: Future> Future for Guarded<F> {
         if self.has_panicked {
             return Poll::Pending;
         }
-        let span = tracing::info_span!(target: PROGRAM, "program", node = &*self.name, time = %self.shared.time());
+        let span =
+            tracing::info_span!(target: PROGRAM, "program", node = &*self.name, time = %self.shared.time().precise());
         let _running = span.entered();
         let task = self.task.as_mut();
         panics::catch(|| task.poll(context)).unwrap_or_else(|panic| {

@@ -9,6 +9,7 @@ use broker_core::digest::DigestHasher;
 use broker_core::random::Random;
 use broker_core::sorted::SortedMap;
 use broker_core::types::{Endpoint, Listener, NodeId};
+use reports::numbers::counted;
 
 use super::backlog::Backlog;
 use super::cluster::Cluster;
@@ -36,8 +37,8 @@ use crate::scenario::Scenario;
 
 /// How often the observer is asked whether the healed cluster has settled.
 const SETTLE_INTERVAL: Duration = Duration::from_millis(100);
-/// How often it looks for what should have happened, and has not.
-const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+/// How often the observer checks its deadlines.
+const TICK_INTERVAL: Duration = Duration::from_secs(1);
 /// So many deadlines may fall on one instant, besides one for each node.
 const MOST_WAKES: usize = 10_000;
 
@@ -99,10 +100,10 @@ pub(super) struct World<'a> {
     /// The limit of simulated time.
     last_moment: u64,
     gauge: Option<&'a Gauge>,
-    /// The event at which it is looked at next.
-    next_look: u64,
-    /// When the observer looks around next.
-    next_observation: u64,
+    /// The step at which the gauge is updated next.
+    next_gauge_update: u64,
+    /// The time of the observer's next tick.
+    next_tick: u64,
     /// The instant at which a machine was last woken, and how often any was then.
     wakes: (u64, usize),
     end: Option<End>,
@@ -184,8 +185,8 @@ impl<'a> World<'a> {
             records_sent: 0,
             last_moment: SimTime::after(scenario.limits.sim_time).0,
             gauge: setup.gauge,
-            next_look: 0,
-            next_observation: 0,
+            next_gauge_update: 0,
+            next_tick: 0,
             wakes: (0, 0),
             end: None,
         }
@@ -199,8 +200,8 @@ impl<'a> World<'a> {
             if let Some(end) = self.end.take().or_else(|| self.exceeded_limit()) {
                 return end;
             }
-            if self.step >= self.next_look
-                && let Some(end) = self.look_at_gauge()
+            if self.step >= self.next_gauge_update
+                && let Some(end) = self.update_gauge()
             {
                 return end;
             }
@@ -208,11 +209,11 @@ impl<'a> World<'a> {
                 self.run_timers().await;
             }
             let Some((time, event)) = self.queue.pop() else {
-                return End::NotSettled(vec!["nothing is left that could happen".to_owned()]);
+                return End::NotSettled(vec!["no events are left".to_owned()]);
             };
             self.now = time;
-            if time >= self.next_observation {
-                self.let_observer_look();
+            if time >= self.next_tick {
+                self.tick_observer();
             }
             self.dispatch(event);
             self.run_drivers();
@@ -328,7 +329,7 @@ impl<'a> World<'a> {
     pub(super) fn count_wake(&mut self, index: usize) {
         let (at, node) = (self.at(), self.nodes[index].id);
         let (idle, since) = &mut self.nodes[index].idle_wakes;
-        if *idle == 0 || at.time >= SimTime(*since) + LOOK_INTERVAL {
+        if *idle == 0 || at.time >= SimTime(*since) + TICK_INTERVAL {
             (*idle, *since) = (0, self.now);
         }
         *idle += 1;
@@ -410,9 +411,13 @@ impl<'a> World<'a> {
         let named = self.cast.endpoints.iter().zip(&station.clients);
         named
             .filter_map(|(endpoint, client)| match client.open_sends() {
-                0 if client.is_probing => Some(format!("client {} cannot send everywhere", endpoint.name)),
+                0 if client.is_probing => Some(format!("client {} cannot write to every partition", endpoint.name)),
                 0 => None,
-                open => Some(format!("client {}: {open} sends have not ended", endpoint.name)),
+                open => Some(format!(
+                    "client {} has {} in flight",
+                    endpoint.name,
+                    counted(open as u64, "send")
+                )),
             })
             .collect()
     }
@@ -433,8 +438,8 @@ impl<'a> World<'a> {
         Some(End::Limit(words))
     }
 
-    fn let_observer_look(&mut self) {
-        self.next_observation = (SimTime(self.now) + LOOK_INTERVAL).0;
+    fn tick_observer(&mut self) {
+        self.next_tick = (SimTime(self.now) + TICK_INTERVAL).0;
         let awaited = self.station.awaited(SimTime(self.now));
         let lasting = self.faults.courses.iter().filter(|course| course.lasting.is_some());
         let hindered: Vec<NodeId> = lasting
@@ -445,8 +450,8 @@ impl<'a> World<'a> {
         self.observer.caught_up().look(at, &awaited, &hindered);
     }
 
-    fn look_at_gauge(&mut self) -> Option<End> {
-        self.next_look = self.step + gauge::EVENTS;
+    fn update_gauge(&mut self) -> Option<End> {
+        self.next_gauge_update = self.step + gauge::EVENTS;
         let reason = self.gauge?.note(self.step, self.now)?;
         Some(End::Limit(reason.to_owned()))
     }

@@ -90,12 +90,12 @@ pub(super) enum Kind {
 impl Kind {
     pub(super) fn words(self) -> &'static str {
         match self {
-            Kind::Input => "an input is handled",
-            Kind::Ring => "a program's alarm rings",
-            Kind::FaultBegins => "a planned fault begins",
-            Kind::FaultEnds => "a planned fault ends",
-            Kind::Heal => "the heal begins",
-            Kind::Timer => "a program's own timer rings",
+            Kind::Input => "handled an input",
+            Kind::Ring => "a program woke from sleep",
+            Kind::FaultBegins => "a planned fault is due",
+            Kind::FaultEnds => "a planned fault is over",
+            Kind::Heal => "ended all faults",
+            Kind::Timer => "a program's timer fired",
         }
     }
 }

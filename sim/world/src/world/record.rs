@@ -3,7 +3,8 @@
 use std::hash::Hasher;
 
 use broker_core::digest::DigestHasher;
-use broker_core::machine::{ConnectionId, Input};
+use broker_core::machine::{ConnectionId, Input, RequestId};
+use broker_core::protocol::Request;
 use broker_core::trace::{self, Event};
 use broker_core::types::{MemberId, NodeId, TopicId, TopicName};
 
@@ -12,13 +13,13 @@ use super::event::{Kind, NOWHERE};
 use crate::history::{At, Entry, Environment, SimTime, What};
 use crate::words::{Names, Words};
 
-/// States a line, if somebody replays the trial. Free of charge if not.
+/// Emits a trace line if the trial is traced. Costs one branch if not.
 macro_rules! say {
     ($world:expr, $level:ident, $node:expr, $($text:tt)+) => {
         if $world.trace {
             rarely(|| {
                 let text = format!($($text)+);
-                let (step, time, node) = ($world.step, SimTime($world.now), $world.name_of($node));
+                let (step, time, node) = ($world.step, SimTime($world.now).precise(), $world.name_of($node));
                 tracing::$level!(target: $crate::traced::WORLD, step, %time, node = %node, message = %text);
             });
         }
@@ -51,12 +52,25 @@ impl World<'_> {
         }
     }
 
-    /// States an input that is about to be handled.
+    /// Traces an input that is about to be handled.
     pub(super) fn say_input(&self, node: NodeId, input: &Input) {
         say!(self, trace, node, "{}", Words(self).input(node, input));
     }
 
-    /// Why a machine halts.
+    /// Traces a request that a node sends.
+    #[inline(always)]
+    pub(super) fn say_request(&self, from: usize, connection: ConnectionId, id: RequestId, body: &Request) {
+        let node = || self.nodes[from].id;
+        say!(
+            self,
+            trace,
+            node(),
+            "{}",
+            Words(self).sent_request(node(), connection, id, body)
+        );
+    }
+
+    /// Traces why a node halts.
     pub(super) fn say_halt(&self, node: NodeId, reason: &broker_core::machine::HaltReason) {
         say!(self, debug, node, "{}", Words(self).halt(reason));
     }
@@ -143,7 +157,7 @@ impl World<'_> {
 
     fn name_of(&self, node: NodeId) -> String {
         match node {
-            NOWHERE => "everywhere".to_owned(),
+            NOWHERE => "simulator".to_owned(),
             _ => self.nodes[self.place(node)].name.clone(),
         }
     }

@@ -100,6 +100,7 @@ impl World<'_> {
 
     #[inline(always)]
     pub(super) fn send_request(&mut self, from: usize, connection: ConnectionId, id: RequestId, body: Request) {
+        self.say_request(from, connection, id, &body);
         let connection = self.connection_of(from, connection);
         self.show(connection, Traffic::Asked(id, &body));
         self.depart(connection, id, Body::Request(body));

@@ -97,7 +97,7 @@ fn groups_have_settled_when_nothing_is_waited_for() {
         ("w1 gives 0", "orders/0 has 0 owners in group g"),
         (
             "group Reconciling 2 2",
-            "orders/0 has 0 owners in group g; group g is not stable (on its way to its assignment)",
+            "orders/0 has 0 owners in group g; group g is not stable (Reconciling)",
         ),
         ("w1 owns 0\ngroup Stable 2 2", ""),
         ("group Stable 3 1", "group g has 1 members, and 2 workers run"),

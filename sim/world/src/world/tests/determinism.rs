@@ -92,15 +92,16 @@ fn a_trace_has_every_event_with_the_scenarios_names() {
         .collect();
     assert_eq!(steps, (0..=play.report.events).collect(), "every step has a line");
     for words in [
-        "node=broker 1 got request",
-        "node=broker 1 began to lead orders/0",
-        "node=client load/1 got the answer of broker 1 to request",
-        "node=client load/1 got the ack: uid",
-        "node=everywhere all faults are over",
+        "node=broker 1 received Produce request",
+        "node=broker 1 became leader of orders/0",
+        "node=client load/1 sent Produce request",
+        "node=client load/1 received Produce response",
+        "node=client load/1 received the ack for uid",
+        "node=simulator ended all faults",
     ] {
         assert!(lines.iter().any(|line| line.contains(words)), "{words}");
     }
-    // A story is for people: no structs, no options, no ids where there are names.
+    // A trace is for people: no structs, no options, no ids where there are names.
     let strange = [" { ", "Some(", "None", "NodeId", "TopicPartition"];
     let is_id = |word: &str| word.get(..22).is_some_and(|start| start.parse::<TopicId>().is_ok());
     let is_strange =
@@ -221,7 +222,7 @@ fn the_end_waits_for_every_send() {
         panic!("{report:?}")
     };
     assert!(
-        lines[0].starts_with("client load/1: ") && lines[0].ends_with(" sends have not ended"),
+        lines[0].starts_with("client load/1 has ") && lines[0].ends_with(" sends in flight"),
         "{lines:?}"
     );
     assert_eq!(report.sim_time, SimTime::after(S * 3));
