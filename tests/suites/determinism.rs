@@ -72,12 +72,23 @@ pub fn trials() -> Vec<Trial> {
     let mut trials = vec![
         Trial::test("determinism::the same in another process", the_same_in_another_process),
         Trial::test("determinism::the same on two threads at once", the_same_on_two_threads),
-        Trial::test("determinism::the order of seeds does not matter", the_order_does_not_matter),
-        Trial::test("determinism::another seed is another trial", another_seed_is_another_trial),
-        Trial::test("determinism::the same in every build profile", the_same_in_every_profile),
+        Trial::test(
+            "determinism::the order of seeds does not matter",
+            the_order_does_not_matter,
+        ),
+        Trial::test(
+            "determinism::another seed is another trial",
+            another_seed_is_another_trial,
+        ),
+        Trial::test(
+            "determinism::the same in every build profile",
+            the_same_in_every_profile,
+        ),
     ];
     for (name, leak) in LEAKS {
-        trials.push(Trial::test(format!("determinism::caught: {name}"), move || is_caught(name, leak)));
+        trials.push(Trial::test(format!("determinism::caught: {name}"), move || {
+            is_caught(name, leak)
+        }));
     }
     trials
 }

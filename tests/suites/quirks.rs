@@ -14,7 +14,9 @@ pub fn trials() -> Vec<Trial> {
     let trials = CAUGHT.into_iter().flat_map(|caught| {
         [
             Trial::test(format!("quirks::{}: caught", caught.quirk), move || is_caught(caught)),
-            Trial::test(format!("quirks::{}: clean without it", caught.quirk), move || is_clean(caught)),
+            Trial::test(format!("quirks::{}: clean without it", caught.quirk), move || {
+                is_clean(caught)
+            }),
         ]
     });
     trials.collect()

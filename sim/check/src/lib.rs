@@ -24,6 +24,7 @@ macro_rules! scene {
 
 mod client;
 mod contract;
+mod deadline;
 mod durability;
 mod facts;
 mod groups;
@@ -150,7 +151,7 @@ impl Checks {
             .filter(|group| group.start < contract.duration);
         Checks {
             model: Model::new(contract),
-            nodes: Nodes::new(names),
+            nodes: Nodes::new(names, contract.round_trips),
             rules: Rules::new(contract),
             sends: Sends::new(contract, names),
             resends: Resends::default(),
@@ -413,7 +414,7 @@ impl Observer for Checks {
     }
 
     fn congested(&mut self, at: At) {
-        self.nodes.congested(at);
+        self.nodes.disturbances.congested(at.time);
     }
 
     fn not_durable(&mut self, at: At, node: NodeId, partition: TopicPartition, offsets: Range<Offset>) {

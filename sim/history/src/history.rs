@@ -502,6 +502,29 @@ pub enum Environment {
     FaultEnded(String),
     /// The faults are over, everything is healed and running: from here on the cluster must recover.
     Healed,
+    /// The fault that has just begun affects only these nodes. Without this line it may affect all of them.
+    FaultTargets(Vec<NodeId>),
+    /// A fault changes a clock of the node.
+    ClockChanged(ClockChange),
+}
+
+impl Environment {
+    /// Whether it only gives the checks the details of a fault. Traces and the histories of users leave it out.
+    #[must_use]
+    pub fn is_detail(&self) -> bool {
+        matches!(self, Environment::FaultTargets(_) | Environment::ClockChanged(_))
+    }
+}
+
+/// What a fault does to a clock.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
+pub enum ClockChange {
+    /// The wall clock jumps by this many nanoseconds.
+    Jump(i64),
+    /// From now on the wall clock gains this many microseconds a second.
+    WallDrift(i64),
+    /// The same for the monotonic clock.
+    MonotonicDrift(i64),
 }
 
 /// What a fault does, as far as it matters for what is legal meanwhile.

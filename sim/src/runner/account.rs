@@ -544,6 +544,7 @@ impl fmt::Display for Happened {
                 Environment::Panicked { place, message } => write!(f, "panics at {place}: {message}"),
                 Environment::FaultBegan(fault, _) => write!(f, "begins: {fault}"),
                 Environment::FaultEnded(fault) => write!(f, "ends: {fault}"),
+                Environment::FaultTargets(_) | Environment::ClockChanged(_) => write!(f, "is affected by a fault"),
                 Environment::Healed => write!(f, "all faults are over"),
             },
         }

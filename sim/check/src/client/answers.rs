@@ -8,6 +8,7 @@ use broker_core::sorted::SortedMap;
 use broker_core::trace::{BatchCompleted, ProduceAnswered};
 use broker_core::types::{NodeId, Offset, TopicPartition};
 
+use crate::deadline::{Excuses, Who};
 use crate::history::{Neglect, SendPromise};
 use crate::model::witness::Notes;
 use crate::model::{Model, Scene};
@@ -86,8 +87,7 @@ fn unanswered(scene: &mut Scene<'_>, client: NodeId, api: ApiKey, waited: Durati
         ApiKey::JoinGroup | ApiKey::SyncGroup | ApiKey::Produce | ApiKey::Fetch
     );
     let is_calm = scene
-        .nodes
-        .calm_for(scene.at.time)
+        .undisturbed_for(Who::ServersAnd(client), Excuses::AnyFault)
         .is_some_and(|calm| calm > waited + AFTER_EFFECTS);
     if may_wait || waited < PATIENCE || !is_calm {
         return;

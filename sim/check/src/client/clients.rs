@@ -138,8 +138,9 @@ impl Clients {
             findings.add(finding);
         }
         // All of them timed out while a node was away.
-        let is_outage =
-            |bad: Bad| bad.error == ErrorCode::RequestTimedOut && nodes.was_one_away(bad.first.time, bad.last.time);
+        let is_outage = |bad: Bad| {
+            bad.error == ErrorCode::RequestTimedOut && nodes.disturbances.was_outage(bad.first.time, bad.last.time)
+        };
         for (node, (ever, since_heal)) in sends.counts() {
             let (counts, when) = match (ever, since_heal) {
                 (ever, _)

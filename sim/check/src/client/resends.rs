@@ -7,16 +7,11 @@ use broker_core::sorted::SortedMap;
 use broker_core::trace::{BatchCompleted, BatchSent};
 use broker_core::types::{NodeId, Sequence, TopicPartition};
 
+use crate::deadline::{Excuses, Who, slack};
 use crate::history::{SendPromise, SimTime};
 use crate::model::witness::Notes;
 use crate::model::{Model, Partition, Scene};
 use crate::verdict::Check;
-
-/// A producer that was paused, or whose processor is busy, notices the end of the time late.
-const LATE: Duration = Duration::from_secs(2);
-
-/// By then every client has found its brokers again, if those are there.
-const CALM: Duration = Duration::from_secs(10);
 
 /// One attempt without a pause may have had a reason: the same node leads again, in another epoch.
 const HASTY: u32 = 4;
@@ -63,12 +58,12 @@ impl Resends {
             return;
         };
         batch.attempts = fact.attempt;
-        let tried = Duration::from_nanos(scene.at.time.0 - batch.since.0);
+        let elapsed = |since| scene.nodes.clocks.elapsed(scene.node, since, scene.at.time);
+        let tried = elapsed(batch.since);
         let (last, to) = core::mem::replace(&mut batch.last, (scene.at.time, fact.to));
-        let pause = Duration::from_nanos(scene.at.time.0 - last.0);
+        let pause = elapsed(last);
         let Some(promise) = promise else { return };
-        let is_hasty =
-            to == fact.to && pause < promise.least_pause(fact.attempt - 1) && !scene.nodes.had_wrong_clocks();
+        let is_hasty = to == fact.to && pause < promise.least_pause(fact.attempt - 1);
         batch.hasty = if is_hasty { batch.hasty + 1 } else { 0 };
         if batch.hasty == HASTY {
             let (node, to) = (scene.name(), scene.nodes.named(to));
@@ -78,11 +73,11 @@ impl Resends {
                 format!("{node} sent a batch to {to} once more after {pause:?}, in attempt {attempt}")
             });
         }
-        let slowest_clock = if scene.nodes.had_wrong_clocks() { 2 } else { 1 };
+
         let timeout = promise.within;
         // A producer that was paused sends what is ready before it looks at its timers, as Kafka's sender does.
-        let has_just_woken = !scene.nodes.was_awake(scene.node, scene.at.time, scene.at.time);
-        if tried <= timeout * slowest_clock + LATE || has_just_woken {
+        let has_just_woken = scene.undisturbed_for(Who::Node(scene.node), Excuses::Downtime) <= Some(Duration::ZERO);
+        if tried <= timeout + slack::PROGRESS || has_just_woken {
             return;
         }
         let node = scene.name();
@@ -99,7 +94,7 @@ impl Resends {
     /// got to.
     fn is_idle(&self, scene: &Scene<'_>) -> bool {
         let last = self.sent.get(&scene.node).copied().unwrap_or_default();
-        Duration::from_nanos(scene.at.time.0 - last.0) > CALM
+        Duration::from_nanos(scene.at.time.0 - last.0) > slack::RECOVERY
     }
 
     /// A batch ended, which its producer could try for so long. The quorum has had its leader since `led_since`: after that
@@ -138,9 +133,9 @@ fn given_up(scene: &mut Scene<'_>, model: &Model, fact: &BatchCompleted, timeout
     // A broker that has started again waits for the end of its old session, and asks for that once in each interval.
     let config = &model.config;
     let returns = Duration::from_millis(config.broker_session_timeout_ms + 2 * config.broker_heartbeat_interval_ms);
-    let after = CALM.max(returns + LATE);
+    let after = slack::RECOVERY.max(returns + slack::PROGRESS);
     let led_for = Duration::from_nanos(scene.at.time.0.saturating_sub(led_since.0));
-    if let Some(calm) = scene.nodes.calm_for(scene.at.time) {
+    if let Some(calm) = scene.undisturbed_for(Who::ServersAnd(scene.node), Excuses::AnyFault) {
         if calm.min(led_for) > after.max(timeout / 2) {
             let shape = "a producer gave up on a batch although nothing disturbed it";
             scene.violation(Check::L5, shape, &Notes::default(), || {
@@ -152,7 +147,8 @@ fn given_up(scene: &mut Scene<'_>, model: &Model, fact: &BatchCompleted, timeout
     }
     // Some are down, and it has had time to find out who leads instead of them, also by asking others that are down.
     let partition = model.find(fact.partition);
-    let Some((partition, works)) = partition.and_then(|found| Some((found, found.works_for(scene)?))) else {
+    let Some((partition, works)) = partition.and_then(|found| Some((found, found.works_for(scene, scene.node)?)))
+    else {
         return;
     };
     // Requests wait behind those for other partitions of the same leader.
@@ -162,7 +158,7 @@ fn given_up(scene: &mut Scene<'_>, model: &Model, fact: &BatchCompleted, timeout
         .iter()
         .filter(|other| other.deleted.is_none() && leader(other) == leader(partition));
     if beside
-        .map(|other| other.works_for(scene))
+        .map(|other| other.works_for(scene, scene.node))
         .all(|works| works > Some(timeout * 2 + after))
     {
         let shape = "a producer does not find the leader of a partition";

@@ -7,6 +7,7 @@ use core::fmt;
 use broker_core::protocol::Acks;
 use broker_core::types::{LeaderEpoch, Offset};
 
+use crate::deadline::{Excuses, Who};
 use crate::history::{At, SimTime};
 use crate::model::Partition;
 use crate::model::ledger::Commit;
@@ -173,7 +174,12 @@ impl Partition {
         let failed_at = first.map_or(nodes.ended_at(node).time, |loss| loss.failed_at);
         // Behind a cut it has copied the record again.
         let due = commit.at.time.max(self.replicas[slot].cut) + within;
-        failed_at > due && nodes.could_work(node, commit.at.time, due)
+        let had_time = nodes.clocks.elapsed(node, commit.at.time, due) >= within;
+        failed_at > due
+            && had_time
+            && !nodes
+                .disturbances
+                .was_disturbed(Who::Node(node), Excuses::Io, commit.at.time, due)
     }
 
     /// What follows from a loss between the two moments, if there was one that the contract allows: with the records

@@ -41,8 +41,11 @@ impl Lost<'_> {
         let at = at.max(self.acked);
         let mut lines = self.beginning();
         lines.extend(ends);
-        let fault = self.nodes.newest_fault(self.send.invoked, at);
-        lines.extend(fault.map(|(began, name)| line(began, format!("a fault began: {name}"))));
+        let faults = self.nodes.disturbances.faults(self.send.invoked.time, at.time);
+        let fault = faults
+            .filter(|(began, ..)| *began <= at)
+            .max_by_key(|(began, ..)| *began);
+        lines.extend(fault.map(|(began, name, _)| line(began, format!("a fault began: {name}"))));
         (at, lines)
     }
 

@@ -54,7 +54,8 @@ impl Sends {
                 if offset.next() == batch.next
                     && let Some(send) = record.uid.and_then(|uid| self.find(uid))
                 {
-                    check_timestamp(self, send, batch.timestamp, &finds, findings);
+                    let first = records[0].uid.and_then(|uid| self.find(uid)).unwrap_or(send);
+                    check_timestamp(self, (first, send), batch.timestamp, &finds, findings);
                 }
             }
         }
@@ -346,10 +347,23 @@ fn check_partition(
 }
 
 /// corruption: the largest timestamp of a batch lies between the send of its last record and its commit.
-fn check_timestamp(sends: &Sends, last: &Send, largest: Timestamp, finds: &Found<'_>, findings: &mut Findings) {
+fn check_timestamp(
+    sends: &Sends,
+    (first, last): (&Send, &Send),
+    largest: Timestamp,
+    finds: &Found<'_>,
+    findings: &mut Findings,
+) {
     let Some(behind) = sends.behind(last) else { return };
     let possible = wall(last.invoked.time).0 - behind.as_millis() as i64 - CLOCKS..=wall(finds.at.time).0 + CLOCKS;
-    if !possible.contains(&largest.0) && !finds.nodes.had_wrong_clocks() {
+    if possible.contains(&largest.0) {
+        return;
+    }
+    // The producer's clock stamps a record, or the leader's.
+    let replicas = finds.partition.replicas.iter().map(|replica| replica.node);
+    let stampers = replicas.chain([sends.nodes[last.program as usize]]);
+    let error = finds.nodes.clocks.error(stampers, first.invoked.time, finds.at.time);
+    if !(possible.start() - error.behind..=possible.end() + error.ahead).contains(&largest.0) {
         finds.violation(
             findings,
             Check::Corruption,

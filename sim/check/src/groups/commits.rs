@@ -319,7 +319,18 @@ pub(super) fn expired(
     let age = since.map(|since| Duration::from_nanos(scene.at.time.0.saturating_sub(since.time.0)));
     let id = &group.id;
     let lines = group.positions.line(model, partition, scene.at);
-    if let Some(age) = age.filter(|age| *age + CLOCKS < retention) {
+    // One coordinator stamps a commit, and another one may expire it.
+    let replicas = group
+        .log(model)
+        .into_iter()
+        .flat_map(|log| &log.replicas)
+        .map(|replica| replica.node);
+    let error = scene
+        .nodes
+        .clocks
+        .error(replicas, since.unwrap_or_default().time, scene.at.time);
+    let clocks = CLOCKS + Duration::from_millis(error.spread().cast_unsigned());
+    if let Some(age) = age.filter(|age| *age + clocks < retention) {
         // An older position is the one that expired if the newest is lost.
         let ruling = group.log.forgotten(model, since.unwrap_or(scene.at), scene.at);
         let shape = "a position expired too early";

@@ -13,6 +13,7 @@ use broker_core::types::{GroupId, NodeId, TopicId, TopicPartition};
 
 use super::contract::Contracts;
 use super::{Group, Groups, commits, labels, members, ownership, positions, processing};
+use crate::deadline::{Excuses, Who};
 use crate::model::witness::OfGroup;
 use crate::model::{Model, Scene};
 use crate::units::show_duration;
@@ -356,8 +357,8 @@ fn check_patience(scene: &mut Scene<'_>, contracts: &Contracts, group: &Group, f
 fn check_silence(scene: &mut Scene<'_>, model: &Model, group: &Group, node: NodeId, session: Duration) {
     let log = group.log(model).filter(|log| log.state.is_some());
     let steady = log.map_or_else(
-        || scene.nodes.steady_for(scene.at.time, false),
-        |log| log.works_for(scene),
+        || scene.undisturbed_for(Who::ServersAnd(node), Excuses::Impairment),
+        |log| log.works_for(scene, node),
     );
     if steady.is_none_or(|steady| steady <= session + LATE) {
         return;

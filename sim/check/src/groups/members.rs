@@ -15,6 +15,8 @@ use broker_core::types::{GroupEpoch, GroupInstanceId, MemberId, NodeId, TopicId,
 use super::Group;
 use super::assignments::Share;
 use super::coordinator::Session;
+use crate::deadline::{Excuses, Who};
+use crate::history::Effect;
 use crate::history::{At, SimTime};
 use crate::model::witness::Evidence;
 use crate::model::{Model, Scene};
@@ -510,8 +512,7 @@ fn check_needless(scene: &mut Scene<'_>, group: &mut Group, since: SimTime, epoc
     let undisturbed = scene.at.time.since(since) + group.longest_session();
     group.members.rested = None;
     let is_calm = scene
-        .nodes
-        .calm_for(scene.at.time)
+        .undisturbed_for(Who::Everyone, Excuses::AnyFault)
         .is_some_and(|calm| calm >= undisturbed.min(scene.at.time.since(SimTime(0))));
     if is_calm && !group.sessions.0.is_empty() {
         scene.violation(Check::L11, "a group rebalanced without a reason", &group.notes, || {
@@ -563,7 +564,14 @@ fn check_forgotten(
 ) {
     let (before, known) = &group.members.shared;
     // A classic leader assigns what its metadata has.
-    if !members.is_subset(before) || group.members.is_classic && scene.nodes.had_wrong_metadata() {
+    if !members.is_subset(before)
+        || group.members.is_classic
+            && scene
+                .nodes
+                .disturbances
+                .faults(SimTime(0), scene.at.time)
+                .any(|(.., effect)| *effect == Effect::WrongMetadata)
+    {
         return;
     }
     for topic in known.iter().filter(|topic| !topics.contains(topic)) {

@@ -9,6 +9,7 @@ use super::again::{Again, Cause};
 use super::contract::{copies_late, may_skip};
 use super::{Group, losses};
 use crate::client::reads::name;
+use crate::deadline::{Excuses, Who};
 use crate::history::{At, PolledRecord, ProcessOutcome, Processing, Uid};
 use crate::model::nodes::Nodes;
 use crate::model::witness::{Evidence, Line};
@@ -398,7 +399,10 @@ pub(super) fn begun(
     }
     // A program that commits what it has done, or whose consumer does, has committed all of it when it gives a partition
     // up, if nothing kept it from that.
-    let calm = names.calm_for(now.time).map_or(0, |calm| calm.as_nanos() as u64);
+    let calm = names
+        .disturbances
+        .undisturbed_for(Who::Everyone, Excuses::AnyFault, now.time)
+        .map_or(0, |calm| calm.as_nanos() as u64);
     let is_calm = ended.time.0.saturating_add(calm) >= now.time.0.saturating_add(CALM);
     let is_committed = match contract.map(|contract| contract.commit) {
         Some(CommitMode::Before) => offset < acked.0 && again.cause != Cause::Expired,

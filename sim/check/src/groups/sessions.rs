@@ -257,14 +257,14 @@ impl Group {
             && !self.waits_for_joins()
             || member.topics.is_some() && self.members.has_released(&fact.member);
         let shape = match fact.cause {
-            RemovalCause::SessionTimeout if scene.is_before(renewed, member.timeout) => {
+            RemovalCause::SessionTimeout if scene.is_early(scene.node, renewed, member.timeout) => {
                 "a member was removed before its session had ended"
             }
             RemovalCause::RebalanceTimeout
                 if self
                     .members
                     .revokes_since(&fact.member)
-                    .is_some_and(|since| scene.is_before(since, member.rebalance_timeout)) =>
+                    .is_some_and(|since| scene.is_early(scene.node, since, member.rebalance_timeout)) =>
             {
                 "a member was removed as late although it had time left"
             }

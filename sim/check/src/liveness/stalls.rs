@@ -12,17 +12,14 @@ use broker_core::types::{GroupEpoch, MemberId, NodeId, Offset};
 
 use crate::Checks;
 use crate::client::reads::Stream;
+use crate::deadline::{Deadline, Excuses, Obligations, Who, slack};
 use crate::history::{At, SimTime};
 use crate::model::witness::Notes;
 use crate::model::{Partition, Scene};
 use crate::verdict::Check;
 
-/// What everything gets besides its timers.
-const GRACE: Duration = Duration::from_secs(2);
-
-/// Since when each has been on the list; none once it is reported.
 #[derive(Default)]
-pub(crate) struct Stalls(SortedMap<Stall, Option<SimTime>>);
+pub(crate) struct Stalls(Obligations<Stall>);
 
 /// What could get on, and where it stands. Partitions, replicas, sends and groups go by their places.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -56,7 +53,7 @@ struct Look<'a, 'b> {
 impl Checks {
     /// Lists what does not get on, and reports what has not for too long.
     pub(crate) fn look_for_stalls(&mut self, at: At, awaited: &[NodeId], hindered: &[NodeId]) {
-        let (before, now) = (core::mem::take(&mut self.stalls), at.time);
+        let (mut stalls, now) = (core::mem::take(&mut self.stalls), at.time);
         let mut held_up = self.wire.held_up(now, &self.nodes, &self.model.config);
         for node in &held_up {
             self.groups.held_up.insert(*node, now);
@@ -73,7 +70,7 @@ impl Checks {
         for (node, send) in &oldest_sends {
             self.check_deadline(scene, *node, *send);
         }
-        let steady = self.nodes.unchanged_for(now);
+        let mut owed = Vec::new();
         if self.model.quorum.works(&self.nodes, hindered) {
             let mut look = Look {
                 checks: self,
@@ -85,15 +82,24 @@ impl Checks {
             look.at_cluster();
             look.at_clients(&oldest_sends);
             look.at_groups();
-            for (stall, explained) in look.list {
-                let mut since = before.0.get(&stall).copied().unwrap_or(Some(now));
-                let patience = explained + GRACE + self.model.round_trips;
-                if let Some(since) = since.take_if(|since| now.since(*since).min(steady) > patience) {
-                    self.report(scene, &stall, since);
-                }
-                self.stalls.0.insert(stall, since);
+            for (stall, budget) in look.list {
+                let who = match stall {
+                    Stall::Send(send) => Who::ServersAnd(self.sends.nodes[self.sends.sends[send].program as usize]),
+                    Stall::Metadata(node, _)
+                    | Stall::Reader(_, node, _)
+                    | Stall::Uncommitted(_, node, _)
+                    | Stall::Heartbeat(node, _) => Who::ServersAnd(node),
+                    Stall::Rebalance(..) | Stall::Silent(..) => Who::Everyone,
+                    _ => Who::Servers,
+                };
+                owed.push((stall, Deadline::new(who, Excuses::OnlyChanges, now, budget)));
             }
         }
+        stalls.0.renew(owed);
+        for (stall, deadline) in stalls.0.overdue(scene) {
+            self.report(scene, &stall, deadline.since);
+        }
+        self.stalls = stalls;
         self.findings = findings;
     }
 
@@ -102,11 +108,11 @@ impl Checks {
         let (Some(config), send) = (self.wire.libraries.producers.get(&node), &self.sends.sends[send]) else {
             return;
         };
-        if scene.is_overdue(
+        if scene.is_overdue(Deadline::timer(
             node,
             send.invoked.time,
-            millis(config.max_block_ms) + millis(config.delivery_timeout_ms) + GRACE,
-        ) {
+            millis(config.max_block_ms) + millis(config.delivery_timeout_ms) + slack::PROGRESS,
+        )) {
             let (record, sender) = (self.sends.record(send), self.nodes.named(node));
             scene.finds(Check::L5, "a producer does not expire a batch in time", || {
                 format!("{record}, which {sender} sent at {}, has not ended", send.invoked.time)
@@ -292,7 +298,7 @@ impl Look<'_, '_> {
                 continue;
             };
             let send = &sends.sends[*place];
-            if self.scene.at.time.since(send.invoked.time) < millis(config.linger_ms) + GRACE / 2 {
+            if self.scene.at.time.since(send.invoked.time) < millis(config.linger_ms) + slack::TICK {
                 continue;
             }
             let mut partitions = model

@@ -9,6 +9,7 @@ use broker_core::types::{Offset, ProducerId};
 use codecs::CODECS;
 use twox_hash::XxHash3_64;
 
+use crate::deadline::{Excuses, Who};
 use crate::history::{SimTime, fingerprint};
 use crate::log::retention::{CLOCKS, wall};
 use crate::model::mirror::{Batch, count_below, originals, span};
@@ -82,8 +83,8 @@ impl Partition {
         let began = SimTime(scene.at.time.0.saturating_sub(PASSES.as_nanos() as u64));
         let is_due = batch
             .delete_horizon()
-            .is_some_and(|horizon| horizon.0 + CLOCKS < wall(began).0)
-            && scene.is_steady_since(began);
+            .is_some_and(|horizon| horizon.0 + CLOCKS + scene.clock_error(scene.node).behind < wall(began).0)
+            && scene.undisturbed_for(Who::Servers, Excuses::Impairment) > Some(PASSES);
         let plain = batch.decompressed(CODECS);
         for record in plain.iter().flat_map(RecordBatch::views).map_while(Result::ok) {
             let shape = match record.key {
@@ -162,10 +163,8 @@ impl Partition {
         let oldest = wall(scene.at.time)
             .0
             .saturating_sub_unsigned(self.promise.max_compaction_lag_ms / 2);
-        let may_wait = !scene.nodes.had_wrong_clocks()
-            && new
-                .iter()
-                .all(|batch| batch.timestamp.0 > oldest.saturating_add(CLOCKS));
+        let oldest = oldest.saturating_add(CLOCKS + scene.clock_error(scene.node).ahead);
+        let may_wait = new.iter().all(|batch| batch.timestamp.0 > oldest);
         // What a follower copies may have grown by the time that its tombstones were given.
         if is_as_left && may_wait && (dirty as f64) < 0.8 * self.promise.min_dirty_ratio * (clean + dirty) as f64 {
             let name = scene.name();
@@ -181,7 +180,9 @@ impl Partition {
     /// L10: the cleaner reaches every log, if nothing disturbs it.
     pub fn check_uncleaned(&self, scene: &mut Scene<'_>, backoff: Duration) {
         let patience = backoff * 2 + PASSES;
-        let is_calm = scene.nodes.calm_for(scene.at.time).is_some_and(|calm| calm > patience);
+        let is_calm = scene
+            .undisturbed_for(Who::Servers, Excuses::AnyFault)
+            .is_some_and(|calm| calm > patience);
         if !is_calm || self.deleted.is_some() {
             return;
         }
@@ -206,7 +207,9 @@ impl Partition {
                 .get(self.ledger.count_below(cleaned))
                 .filter(|dirty| dirty.base < closed);
             let may_wait = cleaned > start
-                && (dirty.is_none_or(|dirty| dirty.timestamp.0 >= oldest) || scene.nodes.had_wrong_clocks());
+                && dirty.is_none_or(|dirty| {
+                    dirty.timestamp.0 >= oldest.saturating_sub(scene.clock_error(replica.node).behind)
+                });
             let start = start.max(cleaned);
             if !is_due || may_wait || !self.is_live(slot, scene.nodes) {
                 continue;
@@ -328,14 +331,17 @@ impl Partition {
         let place = self.ledger.count_below(offset);
         let lag = self.promise.min_compaction_lag_ms.cast_signed();
         let due = self.ledger.batches[place].timestamp.0.saturating_add(lag);
-        if lag > 0 && due > wall(scene.at.time).0 + CLOCKS && !scene.nodes.had_wrong_clocks() {
+        if lag > 0 && due > wall(scene.at.time).0 + CLOCKS + scene.clock_error(scene.node).ahead {
             return Some((Check::C2, "compaction removed a record within min.compaction.lag.ms"));
         }
         let committed_at = self.ledger.commits[place].at.time;
-        let age = wall(scene.at.time).0 - wall(committed_at).0 + CLOCKS;
+        // Another replica's cleaner may have set the delete horizon.
+        let replicas = self.replicas.iter().map(|replica| replica.node);
+        let error = scene.nodes.clocks.error(replicas, committed_at, scene.at.time);
+        let age = wall(scene.at.time).0 - wall(committed_at).0 + CLOCKS + error.spread();
         // A record that was lost and has come back is older than its commit.
         let is_back = self.ledger.was_committed(place, &self.ledger.batches[place]);
-        let is_old = is_back || age >= self.promise.delete_retention_ms.cast_signed() || scene.nodes.had_wrong_clocks();
+        let is_old = is_back || age >= self.promise.delete_retention_ms.cast_signed();
         keys.needs(offset, is_old)
     }
 }

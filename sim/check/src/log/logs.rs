@@ -7,6 +7,7 @@ use broker_core::protocol::RecordBatch;
 use broker_core::trace::{Appended, Flushed, LogRecovered, ReplicaRole, SegmentBegun, Truncated, TruncationCause};
 use broker_core::types::{LeaderEpoch, NodeId, Offset, PartitionEpoch};
 
+use crate::deadline::{Excuses, Who};
 use crate::history::SimTime;
 use crate::log::format;
 use crate::log::retention::{CLOCKS, wall};
@@ -40,15 +41,18 @@ impl Partition {
         let lost = storage::recovered(scene, &self.label, &mut self.notes, &mut replica.mirror, found);
         // The last checkpoint is written a moment before the process ends, unless its disk is slow.
         let before = SimTime(ended.0.saturating_sub(1_000_000_000));
-        replica.checkpointed = match was_stopped && !has_new_folder && !scene.nodes.was_congested(before) {
+        replica.checkpointed = match was_stopped && !has_new_folder && !scene.nodes.disturbances.was_congested(before) {
             true => replica.high_watermark_at(before).min(replica.high_watermark),
             false => Offset::ZERO,
         };
         let corrected = replica.lowered + Duration::from_millis(300);
         let had_time = corrected < ended
             && replica.epoch != LeaderEpoch::NONE
-            && scene.nodes.could_work(scene.node, replica.lowered, corrected)
-            && !scene.nodes.was_congested(replica.lowered);
+            && !scene
+                .nodes
+                .disturbances
+                .was_disturbed(Who::Node(scene.node), Excuses::Io, replica.lowered, corrected)
+            && !scene.nodes.disturbances.was_congested(replica.lowered);
         replica.most_checkpointed = had_time.then_some(
             replica
                 .high_watermark
@@ -205,8 +209,8 @@ impl Partition {
             }
             (ReplicaRole::Leader, _)
                 if time.0 > 0
-                    && time.0.saturating_add_unsigned(promise.oldest_ms) < wall(scene.at.time).0 - CLOCKS
-                    && !scene.nodes.had_wrong_clocks() =>
+                    && time.0.saturating_add_unsigned(promise.oldest_ms)
+                        < wall(scene.at.time).0 - CLOCKS - scene.clock_error(scene.node).behind =>
             {
                 "message.timestamp.before.max.ms"
             }

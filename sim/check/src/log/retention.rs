@@ -9,6 +9,7 @@ use broker_core::trace::{LogStartRaised, PositionReset, RecordsDeleted, ResetCau
 use broker_core::types::{NodeId, Offset, ProducerId, Timestamp, TopicPartition};
 
 use crate::clocks;
+use crate::deadline::{Excuses, Who};
 use crate::history::{At, SimTime};
 use crate::model::ledger::Committed;
 use crate::model::mirror::{Batch, count_below};
@@ -52,7 +53,8 @@ impl Partition {
         let oldest = wall(scene.at.time)
             .0
             .saturating_sub_unsigned(keeps_ms.unwrap_or(u64::MAX))
-            + CLOCKS;
+            + CLOCKS
+            + scene.clock_error(scene.node).ahead;
         // What compaction has left of a batch may be older than the whole.
         let is_committed = mirror.shares(&self.ledger.batches, next);
         let is_whole = |batch: &Batch| !mirror.is_cleaned || is_committed && self.ledger.is_whole(batch);
@@ -70,9 +72,7 @@ impl Partition {
                 StartCause::Leader => (!is_theirs).then_some("a follower's log starts later than its leader's"),
                 StartCause::Request => None,
                 _ if !mirror.begins_segment(to) => Some("retention deleted a part of a segment"),
-                StartCause::Age if deleted.iter().any(is_young) && !scene.nodes.had_wrong_clocks() => {
-                    Some("retention deleted records too early")
-                }
+                StartCause::Age if deleted.iter().any(is_young) => Some("retention deleted records too early"),
                 StartCause::Size if keeps_bytes.is_none_or(|keeps| bytes(mirror.kept()) + cleaned * GROWTH < keeps) => {
                     Some("retention deleted records for which there was room")
                 }
@@ -95,7 +95,10 @@ impl Partition {
     /// A client was answered that records are deleted. L10: every replica that is alive has let them go by then.
     pub fn records_deleted(&self, scene: &mut Scene<'_>, fact: &RecordsDeleted) {
         let to = fact.low_watermark;
-        if scene.nodes.calm_for(scene.at.time).is_none_or(|calm| calm < SETTLED) {
+        if scene
+            .undisturbed_for(Who::Servers, Excuses::AnyFault)
+            .is_none_or(|calm| calm < SETTLED)
+        {
             return;
         }
         let has_them = |slot: &usize| {
@@ -134,7 +137,9 @@ impl Partition {
         let is_theirs = |batch: &&Batch| batch.numbered.is_some_and(|numbered| numbered.producer == id);
         let newest = log.iter().rev().find(is_theirs).map_or(0, |batch| batch.timestamp.0);
         let oldest = wall(scene.at.time).0.saturating_sub_unsigned(self.producers_expire_ms) + CLOCKS;
-        newest <= oldest || scene.nodes.had_wrong_clocks()
+        // A replica whose clock was ahead for a moment has forgotten it for good.
+        let replicas = self.replicas.iter().map(|replica| replica.node);
+        newest <= oldest + scene.nodes.clocks.error(replicas, SimTime(0), scene.at.time).ahead
     }
 
     /// L10: the logs of a deleted topic go, also from brokers that were away.
@@ -192,6 +197,7 @@ impl Partition {
                 true => &mirror.batches()[..count_below(mirror.batches(), end)],
                 false => mirror.oldest_segment(),
             };
+            let oldest = oldest - scene.clock_error(replica.node).behind;
             let is_old = |keeps: u64| {
                 deciding
                     .iter()
@@ -225,12 +231,12 @@ impl Partition {
 impl Model {
     /// L10: retention and the cleaner have done what is due.
     pub fn check_upkeep(&self, scene: &mut Scene<'_>) {
-        let Some(calm) = scene.nodes.calm_for(scene.at.time) else {
+        let Some(calm) = scene.undisturbed_for(Who::Servers, Excuses::AnyFault) else {
             return;
         };
         let periods =
             millis(self.config.log_initial_task_delay_ms) + millis(self.config.log_retention_check_interval_ms) * 2;
-        let may_be_overdue = calm >= periods && !scene.nodes.had_wrong_clocks();
+        let may_be_overdue = calm >= periods;
         if !may_be_overdue && !self.topics.iter().any(|topic| topic.promise.cleans_at_once) {
             return;
         }

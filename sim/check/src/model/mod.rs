@@ -724,25 +724,6 @@ impl<'a> Scene<'a> {
         self.nodes.named(self.node)
     }
 
-    /// Whether so much time cannot have passed since then on any node's clock.
-    pub fn is_before(&self, since: SimTime, time: Duration) -> bool {
-        self.at.time.since(since) < time - time / 50 && !self.nodes.had_wrong_clocks()
-    }
-
-    /// Whether so much time has passed since then on a node's clock, and the node was free to notice it.
-    pub fn is_overdue(&self, node: NodeId, since: SimTime, time: Duration) -> bool {
-        let (now, nodes) = (self.at.time, self.nodes);
-        now.since(since) > time + time / 50
-            && nodes.was_awake(node, since, now)
-            && !nodes.was_congested(since)
-            && !nodes.had_wrong_clocks()
-    }
-
-    /// Whether nothing has changed for anybody since then, and nothing is wrong with the network, a disk or a clock.
-    pub fn is_steady_since(&self, since: SimTime) -> bool {
-        self.nodes.steady_for(self.at.time, false) > Some(self.at.time.since(since))
-    }
-
     /// Adds a violation that no earlier event explains.
     #[cold]
     pub fn finds(&mut self, check: Check, shape: &str, evidence: impl FnOnce() -> String) {

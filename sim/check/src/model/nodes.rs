@@ -6,7 +6,8 @@ use core::time::Duration;
 use broker_core::sorted::SortedMap;
 use broker_core::types::NodeId;
 
-use crate::history::{At, Effect, Environment, SimTime};
+use crate::deadline::{Clocks, Disturbances};
+use crate::history::{At, Environment, SimTime};
 use crate::model::disks::Disks;
 
 /// What is gone from the disk of a node whose process ended.
@@ -27,11 +28,12 @@ pub(crate) enum DiskLoss {
 pub(crate) struct Nodes {
     names: SortedMap<NodeId, String>,
     affected: SortedMap<NodeId, Node>,
-    /// The faults that affect no single process, in the order of their beginnings.
-    faults: Vec<Fault>,
-    /// When anything of this last happened.
-    disturbed_at: SimTime,
-    congested_at: Option<SimTime>,
+    /// Who was disturbed by what, and when.
+    pub disturbances: Disturbances,
+    /// What faults did to their clocks.
+    pub clocks: Clocks,
+    /// The most that a few requests and responses in a row take.
+    pub round_trips: Duration,
     /// Whether a fault has ever damaged a batch on a disk.
     pub had_damage: bool,
     /// What is on their disks.
@@ -54,21 +56,11 @@ impl fmt::Display for Named<'_> {
     }
 }
 
-/// A fault that lasts, or did.
-struct Fault {
-    name: String,
-    effect: Effect,
-    began: At,
-    ended: Option<At>,
-}
-
 #[derive(Default)]
 struct Node {
     crashes: Vec<DiskLoss>,
     /// When each of them was.
     crashed_at: Vec<SimTime>,
-    /// From when until when it was down or paused.
-    away: Vec<(SimTime, Option<SimTime>)>,
     down: bool,
     ended_at: At,
     started_at: At,
@@ -79,29 +71,15 @@ struct Node {
 }
 
 impl Nodes {
-    /// Nodes that people call so.
-    pub fn new(names: &SortedMap<NodeId, String>) -> Nodes {
+    /// Nodes with these names. The name of a client is that of its program and a number: `billing/1`.
+    pub fn new(names: &SortedMap<NodeId, String>, round_trips: Duration) -> Nodes {
+        let clients = names.iter().filter(|(_, name)| name.contains('/'));
         Nodes {
             names: names.clone(),
+            disturbances: Disturbances::new(clients.map(|(node, _)| *node)),
+            round_trips,
             ..Nodes::default()
         }
-    }
-
-    /// The newest fault that began by `until` and had not ended by `from`.
-    pub fn newest_fault(&self, from: At, until: At) -> Option<(At, &str)> {
-        let mut faults = self.faults.iter().rev();
-        let found = faults.find(|fault| fault.began <= until && fault.ended.is_none_or(|ended| ended >= from))?;
-        Some((found.began, &found.name))
-    }
-
-    /// Those that have not ended.
-    fn open_faults(&self) -> impl Iterator<Item = &Fault> {
-        self.faults.iter().filter(|fault| fault.ended.is_none())
-    }
-
-    /// When the oldest fault began that has not ended.
-    pub fn oldest_fault(&self) -> Option<At> {
-        self.open_faults().next().map(|fault| fault.began)
     }
 
     /// When the node's process last started.
@@ -119,23 +97,10 @@ impl Nodes {
         self.affected.get(&node)?.crashed_at.get(life).copied()
     }
 
-    /// Whether the node's process ran all that time, while nothing was wrong with any disk, link or clock.
-    pub fn could_work(&self, node: NodeId, from: SimTime, until: SimTime) -> bool {
-        let overlaps = |fault: &Fault| fault.began.time <= until && fault.ended.is_none_or(|ended| ended.time >= from);
-        let hinders = |fault: &Fault| matches!(fault.effect, Effect::Disturbance | Effect::WrongClock);
-        self.was_awake(node, from, until) && !self.faults.iter().any(|fault| hinders(fault) && overlaps(fault))
-    }
-
-    /// Whether the node's process was neither down nor paused at any moment of that time.
-    pub fn was_awake(&self, node: NodeId, from: SimTime, until: SimTime) -> bool {
-        let mut away = self.affected.get(&node).into_iter().flat_map(|node| &node.away);
-        !away.any(|(began, ended)| *began <= until && ended.is_none_or(|ended| ended >= from))
-    }
-
-    /// Whether some node was down or paused for all of that time, and came back.
-    pub fn was_one_away(&self, from: SimTime, until: SimTime) -> bool {
-        let mut away = self.affected.values().flat_map(|node| &node.away);
-        away.any(|(began, ended)| *began <= from && ended.is_some_and(|ended| ended >= until))
+    /// Whether a process of the node has ended at that time or later, or none has run since before it.
+    pub fn has_ended_since(&self, node: NodeId, since: SimTime) -> bool {
+        let node = self.affected.get(&node).filter(|node| !node.crashes.is_empty());
+        node.is_some_and(|node| node.down || node.started_at.time >= since)
     }
 
     /// Whether the node's process last ended because it was asked to.
@@ -163,42 +128,9 @@ impl Nodes {
             .is_some_and(|rest| rest.starts_with('/'))
     }
 
-    /// Whether some hardware has had more to do than it can, since then.
-    pub fn was_congested(&self, since: SimTime) -> bool {
-        self.congested_at.is_some_and(|at| at >= since)
-    }
-
-    /// Something holds everybody up that is no fault: some hardware has more to do than it can.
-    pub fn congested(&mut self, at: At) {
-        self.congested_at = self.congested_at.max(Some(at.time));
-        self.disturbed_at = self.disturbed_at.max(at.time);
-    }
-
-    /// Takes a line of the environment; returns how a process ended, if one did.
+    /// Applies an event of the environment. Returns how a process ended, if one did.
     pub fn environment_changed(&mut self, at: At, node: NodeId, what: &Environment) -> Option<DiskLoss> {
-        let was_awake = self.is_awake(node);
-        let loss = self.apply(at, node, what);
-        if was_awake != self.is_awake(node) {
-            let away = &mut self.affected.entry(node).or_default().away;
-            match away.last_mut() {
-                Some((_, end @ None)) => *end = Some(at.time),
-                _ => away.push((at.time, None)),
-            }
-        }
-        loss
-    }
-
-    fn apply(&mut self, at: At, node: NodeId, what: &Environment) -> Option<DiskLoss> {
-        let disturbs = match what {
-            // One more client, or a node that was down.
-            Environment::Started => !self.is_up(node),
-            // What was wrong has ended by now, each with a line of its own.
-            Environment::Healed => false,
-            _ => true,
-        };
-        if disturbs {
-            self.disturbed_at = self.disturbed_at.max(at.time);
-        }
+        self.disturbances.apply(at, node, what);
         let loss = match what {
             Environment::DamageFound => DiskLoss::Damaged,
             Environment::Killed | Environment::Halted | Environment::Ended | Environment::Panicked { .. } => {
@@ -213,20 +145,8 @@ impl Nodes {
                 (node.down, node.started_at) = (false, at);
                 return None;
             }
-            Environment::FaultBegan(name, effect) => {
-                self.faults.push(Fault {
-                    name: name.clone(),
-                    effect: effect.clone(),
-                    began: at,
-                    ended: None,
-                });
-                return None;
-            }
-            Environment::FaultEnded(name) => {
-                let mut faults = self.faults.iter_mut().rev();
-                if let Some(fault) = faults.find(|fault| fault.name == *name && fault.ended.is_none()) {
-                    fault.ended = Some(at);
-                }
+            Environment::ClockChanged(change) => {
+                self.clocks.changed(at.time, node, *change);
                 return None;
             }
             Environment::Paused | Environment::Resumed => {
@@ -237,7 +157,10 @@ impl Nodes {
                 self.had_damage = true;
                 return None;
             }
-            Environment::Healed => return None,
+            Environment::FaultBegan(..)
+            | Environment::FaultTargets(_)
+            | Environment::FaultEnded(_)
+            | Environment::Healed => return None,
         };
         let node = self.affected.entry(node).or_default();
         node.crashes.push(loss);
@@ -269,44 +192,6 @@ impl Nodes {
     /// Whether its process runs and is not paused.
     pub fn is_awake(&self, node: NodeId) -> bool {
         self.is_up(node) && self.affected.get(&node).is_none_or(|node| !node.paused)
-    }
-
-    /// For how long no fault has begun or ended.
-    pub fn unchanged_for(&self, now: SimTime) -> Duration {
-        now.since(self.disturbed_at)
-    }
-
-    /// For how long nothing has disturbed anybody; none while something does.
-    pub fn calm_for(&self, now: SimTime) -> Option<Duration> {
-        let is_disturbed = self
-            .affected
-            .values()
-            .any(|node| node.paused || node.down && !node.ended)
-            || self.open_faults().next().is_some();
-        (!is_disturbed).then(|| self.unchanged_for(now))
-    }
-
-    /// For how long nothing has changed for anybody, whoever is down or paused; none while something is wrong with
-    /// the network, a disk or a clock. Nodes may be cut off all the time if `cut_off` says so. A program that does not poll
-    /// disturbs nobody else, and not its consumer.
-    pub fn steady_for(&self, now: SimTime, cut_off: bool) -> Option<Duration> {
-        let is_harmless = |fault: &Fault| match fault.effect {
-            Effect::IdleProgram => true,
-            Effect::Isolation => cut_off,
-            Effect::Disturbance | Effect::WrongClock | Effect::WrongMetadata => false,
-        };
-        let is_steady = self.open_faults().all(is_harmless) && !self.had_wrong_clocks();
-        is_steady.then(|| self.unchanged_for(now))
-    }
-
-    /// Whether a fault ever hid a topic from clients.
-    pub fn had_wrong_metadata(&self) -> bool {
-        self.faults.iter().any(|fault| fault.effect == Effect::WrongMetadata)
-    }
-
-    /// Whether a fault ever set a clock wrong.
-    pub fn had_wrong_clocks(&self) -> bool {
-        self.faults.iter().any(|fault| fault.effect == Effect::WrongClock)
     }
 
     /// How each of its runs since number `life` ended.

@@ -15,6 +15,7 @@ use broker_core::trace::{
 use broker_core::types::{LeaderEpoch, NodeId, Offset};
 
 use crate::contract::Contract;
+use crate::deadline::{Excuses, Who};
 use crate::history::{At, SimTime};
 use crate::log::format;
 use crate::log::storage::{self, Recovery};
@@ -273,7 +274,7 @@ impl Quorum {
     /// L11: a leader whom a majority can hear stays, whoever else is down or cut off (KIP-996).
     fn check_needed(&self, scene: &mut Scene<'_>, epoch: LeaderEpoch) {
         let is_first = self.leaders.len() == 1;
-        let steady = scene.nodes.steady_for(scene.at.time, true);
+        let steady = scene.undisturbed_for(Who::Servers, Excuses::ImpairmentExceptPartitions);
         let Some(steady) = steady.filter(|steady| *steady > STEADY && !is_first) else {
             return;
         };
@@ -291,7 +292,7 @@ impl Quorum {
     fn check_undecided(&mut self, scene: &mut Scene<'_>) {
         let since = *self.undecided.get_or_insert(scene.at.time);
         let lasts = Duration::from_nanos(scene.at.time.0 - since.0);
-        let steady = scene.nodes.steady_for(scene.at.time, false);
+        let steady = scene.undisturbed_for(Who::Servers, Excuses::Impairment);
         if steady.is_none_or(|steady| steady.min(lasts) <= STEADY) {
             return;
         }

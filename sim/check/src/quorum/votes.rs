@@ -7,6 +7,7 @@ use broker_core::sorted::SortedMap;
 use broker_core::trace::{QuorumRole, ReplicaRole, VoteGranted};
 use broker_core::types::{LeaderEpoch, NodeId, Offset};
 
+use crate::deadline::{Excuses, Who};
 use crate::history::{At, SimTime};
 use crate::model::mirror::{Batch, count_below, span};
 use crate::model::nodes::Nodes;
@@ -185,29 +186,20 @@ impl Quorum {
         if leader.role != QuorumRole::Leader {
             return;
         }
-        let slowest = if scene.nodes.had_wrong_clocks() { 2 } else { 1 };
-        let is_over = |since: SimTime, patience: Duration| {
-            let began = since.max(leader.since).0;
-            Duration::from_nanos(scene.at.time.0.saturating_sub(began)) > patience * slowest + LOOK
+        let is_over = |node: NodeId, since: SimTime, patience: Duration| {
+            scene.nodes.clocks.elapsed(node, since.max(leader.since), scene.at.time) > patience + LOOK
         };
         let deposed = self.nodes.iter().find(|(node, voter)| {
             voter.role == QuorumRole::Leader
                 && voter.epoch < leader.epoch
                 && voter.mirror.life == scene.nodes.life(**node)
                 && scene.nodes.is_awake(**node)
-                && is_over(voter.since, self.electorate.check_quorum)
+                && is_over(**node, voter.since, self.electorate.check_quorum)
         });
         let deposed = deposed.map(|(node, _)| *node);
         let mut down = scene.nodes.down();
         // A controller that was paused reads heartbeats late.
-        let session_ago = SimTime(
-            scene
-                .at
-                .time
-                .0
-                .saturating_sub(self.electorate.session.as_nanos() as u64),
-        );
-        let was_awake = scene.nodes.was_awake(scene.node, session_ago, scene.at.time);
+        let was_awake = scene.undisturbed_for(Who::Node(scene.node), Excuses::Downtime) > Some(self.electorate.session);
         let silent = down.find(|node| {
             let is_unfenced = brokers.get(node).is_some_and(|broker| !broker.fenced);
             is_unfenced
@@ -215,14 +207,13 @@ impl Quorum {
                 && scene
                     .nodes
                     .down_since(*node)
-                    .is_some_and(|since| is_over(since.time, self.electorate.session))
+                    .is_some_and(|since| is_over(scene.node, since.time, self.electorate.session))
                 && heard
                     .get(node)
-                    .is_none_or(|heard| is_over(*heard, self.electorate.session))
+                    .is_none_or(|heard| is_over(scene.node, *heard, self.electorate.session))
         });
         let is_steady = scene
-            .nodes
-            .steady_for(scene.at.time, false)
+            .undisturbed_for(Who::Servers, Excuses::Impairment)
             .is_some_and(|steady| steady > self.electorate.session * 2);
         let mut fenced = brokers.iter().filter(|(_, broker)| is_steady && broker.fenced);
         let shut_out = fenced.find(|(broker, _)| scene.nodes.is_awake(**broker));
@@ -269,7 +260,11 @@ impl Model {
         let counts =
             registered.is_some_and(|broker| !broker.fenced && broker.since > scene.nodes.started_at(scene.node));
         let has_waited = |since: At| Duration::from_nanos(scene.at.time.0 - since.time.0) > SHUTDOWN;
-        let gave_up = scene.nodes.oldest_fault().is_some_and(has_waited);
+        let gave_up = scene
+            .nodes
+            .disturbances
+            .faults(scene.at.time, scene.at.time)
+            .any(|(began, ..)| has_waited(began));
         if counts && !gave_up && !is_starting && self.config.controlled_shutdown_enable {
             let (node, shape) = (scene.name(), "a broker that shut down cleanly is not fenced");
             scene.violation(Check::L3, shape, &Notes::default(), || {
@@ -299,7 +294,7 @@ impl Model {
 
     /// A broker was fenced in this registration. L3: while nothing disturbs anybody, nobody is silent.
     pub fn check_fenced(&self, scene: &mut Scene<'_>, broker: NodeId) {
-        let calm = scene.nodes.calm_for(scene.at.time);
+        let calm = scene.undisturbed_for(Who::Servers, Excuses::AnyFault);
         let session = Duration::from_millis(self.config.broker_session_timeout_ms);
         // A process that takes long to start is silent meanwhile.
         let registration = self.brokers.get(&broker);

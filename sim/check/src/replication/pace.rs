@@ -6,8 +6,9 @@
 
 use core::time::Duration;
 
-use broker_core::types::Offset;
+use broker_core::types::{NodeId, Offset};
 
+use crate::deadline::{Excuses, Who, slack};
 use crate::history::SimTime;
 use crate::model::replica_set::ReplicaSet;
 use crate::model::{Leading, Model, Partition, Scene};
@@ -19,8 +20,6 @@ const LOOK: Duration = Duration::from_secs(1);
 const LATE_LOOKS: u32 = 3;
 /// How many looks in a row may find a proposal without a decision. Each proves that the leader hears of a controller.
 const UNDECIDED_LOOKS: u32 = 5;
-/// After so long without a disturbance nobody has anything to make up for.
-const CALM: Duration = Duration::from_secs(10);
 
 impl Model {
     /// A node shows that it is awake: the partitions that it leads are looked at.
@@ -71,7 +70,7 @@ impl Partition {
             false => replica.mirror.end(),
         };
         let (mut of_all, mut of_isr) = (own, own);
-        let slowest_clock = if scene.nodes.had_wrong_clocks() { 2 } else { 1 };
+
         for other in state.replicas.iter().filter(|other| *other != slot) {
             match (leading.fetched_by(other), leading.maximal_isr.contains(other)) {
                 (None, true) => return (None, None),
@@ -82,7 +81,7 @@ impl Partition {
                 }
                 (Some(fetched), false) if fetched.end < of_all => {
                     let lag = self.lag(scene, slot, other);
-                    if lag.is_none_or(|lag| lag <= self.lag_time_max * slowest_clock) {
+                    if lag.is_none_or(|lag| lag <= self.lag_time_max) {
                         of_all = fetched.end;
                     }
                 }
@@ -124,9 +123,14 @@ impl Partition {
             .reached(scene, slot)
             .1
             .filter(|reached| *reached > replica.high_watermark);
-        let patience = self.patience(scene);
+        let patience = self.patience();
         // A leader that finds a proposal on its way leaves the ISR alone until it looks the next time.
-        let has_proposed = leading.proposal.is_some() || scene.at.time.since(leading.pace.rejected) < patience / 3;
+        let has_proposed = leading.proposal.is_some()
+            || scene
+                .nodes
+                .clocks
+                .elapsed(replica.node, leading.pace.rejected, scene.at.time)
+                < patience / 3;
         let late = match is_deposed || has_proposed {
             true => None,
             false => self
@@ -134,7 +138,12 @@ impl Partition {
                 .filter(|(_, lag)| *lag > patience),
         };
         let waiting = leading.proposal.filter(|proposal| {
-            let is_cut_off = scene.nodes.newest_fault(proposal.at, scene.at).is_some();
+            let is_cut_off = scene.nodes.disturbances.was_disturbed(
+                Who::Servers,
+                Excuses::Impairment,
+                proposal.at.time,
+                scene.at.time,
+            );
             !is_deposed && !is_cut_off
         });
         let Some(leading) = &mut self.replicas[slot].leading else {
@@ -145,7 +154,9 @@ impl Partition {
         let is_undecided = pace.undecided == UNDECIDED_LOOKS;
         pace.stalled = if reached.is_some() { pace.stalled + 1 } else { 0 };
         pace.late = if late.is_some() { pace.late + 1 } else { 0 };
-        let is_stalled = LOOK * pace.stalled > patience + LOOK * LATE_LOOKS;
+        let stalled_since = SimTime(scene.at.time.0.saturating_sub((LOOK * pace.stalled).as_nanos() as u64));
+        let is_stalled =
+            scene.nodes.clocks.elapsed(scene.node, stalled_since, scene.at.time) > patience + LOOK * LATE_LOOKS;
         let is_late = pace.late >= LATE_LOOKS;
         if is_stalled {
             pace.stalled = 0;
@@ -183,14 +194,8 @@ impl Partition {
     }
 
     /// How long a replica may lag before its leader must have noticed: it looks twice in `replica.lag.time.max.ms`.
-    fn patience(&self, scene: &Scene<'_>) -> Duration {
-        let by_its_clock = self.lag_time_max * 3 / 2 + LOOK;
-        // The slowest clock that a fault sets runs at half the speed.
-        if scene.nodes.had_wrong_clocks() {
-            by_its_clock * 2
-        } else {
-            by_its_clock
-        }
+    fn patience(&self) -> Duration {
+        self.lag_time_max * 3 / 2 + LOOK
     }
 
     /// The member of the ISR that has lacked a record for the longest time, and that time.
@@ -214,15 +219,15 @@ impl Partition {
             Some(fetched) => pace.append_at(fetched.most).unwrap_or(scene.at.time),
             None => pace.since,
         };
-        Some(Duration::from_nanos(scene.at.time.0.saturating_sub(since.0)))
+        Some(scene.nodes.clocks.elapsed(replica.node, since, scene.at.time))
     }
 
     /// For how long it has had its leader and its ISR, all of them awake and enough to commit, while nothing changed for
-    /// anybody.
-    pub fn works_for(&self, scene: &Scene<'_>) -> Option<Duration> {
+    /// the servers and `client`.
+    pub fn works_for(&self, scene: &Scene<'_>, client: NodeId) -> Option<Duration> {
         Some(
             self.is_led_for(scene)?
-                .min(scene.nodes.steady_for(scene.at.time, false)?),
+                .min(scene.undisturbed_for(Who::ServersAnd(client), Excuses::Impairment)?),
         )
     }
 
@@ -256,13 +261,13 @@ impl Partition {
         if let Some((member, since)) = dropped
             .iter()
             .filter_map(caught_up)
-            .find(|(_, since)| scene.is_before(*since, self.lag_time_max))
+            .find(|(_, since)| scene.is_early(scene.node, *since, self.lag_time_max))
         {
             let (leader, member) = (scene.name(), scene.nodes.named(self.replicas[member].node));
             scene.violation(Check::L4, "a leader proposed to remove a lagging replica too early", &self.notes, || format!("{leader} asked to drop {member} from the in-sync replicas of {}, which had all records at {since}", self.label));
         }
-        let calm = scene.nodes.calm_for(scene.at.time);
-        if dropped.len() == 0 || calm.is_none_or(|calm| calm < CALM.max(self.lag_time_max * 2)) {
+        let calm = scene.undisturbed_for(Who::Servers, Excuses::AnyFault);
+        if dropped.len() == 0 || calm.is_none_or(|calm| calm < slack::RECOVERY.max(self.lag_time_max * 2)) {
             return;
         }
         let keeps_up = |member: &usize| {
@@ -302,9 +307,13 @@ impl Partition {
         let led = Duration::from_nanos(scene.at.time.0.saturating_sub(leading.pace.since.0));
         let is_too_long = |calm: Duration| {
             let calm = calm.min(led);
-            calm > CALM + delay && delay > self.fetch_wait_max / 2 || calm.min(delay) > CALM
+            calm > slack::RECOVERY + delay && delay > self.fetch_wait_max / 2 || calm.min(delay) > slack::RECOVERY
         };
-        if !scene.nodes.calm_for(scene.at.time).is_some_and(is_too_long) {
+        if delay <= slack::RECOVERY.min(self.fetch_wait_max / 2)
+            || !scene
+                .undisturbed_for(Who::Servers, Excuses::AnyFault)
+                .is_some_and(is_too_long)
+        {
             return;
         }
         let shape = "records waited for their commit although nothing had disturbed anybody";

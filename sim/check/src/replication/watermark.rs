@@ -7,6 +7,7 @@ use broker_core::protocol::{Acks, ErrorCode};
 use broker_core::trace::{FollowerFetched, HighWatermarkChanged, ProduceAnswered, ReplicaRole};
 use broker_core::types::{LeaderEpoch, NodeId, Offset};
 
+use crate::deadline::{Excuses, Who};
 use crate::history::SimTime;
 use crate::model::ledger::Commit;
 use crate::model::mirror::count_below;
@@ -24,7 +25,9 @@ impl Partition {
     /// stalled-high-watermark: followers learn what is committed, also when nothing new comes.
     pub fn check_followers(&self, scene: &mut Scene<'_>) {
         let patience = FOLLOWS + self.fetch_wait_max;
-        let is_calm = scene.nodes.calm_for(scene.at.time).is_some_and(|calm| calm > patience);
+        let is_calm = scene
+            .undisturbed_for(Who::Servers, Excuses::AnyFault)
+            .is_some_and(|calm| calm > patience);
         let Some(state) = self.state.as_ref().filter(|_| is_calm && self.deleted.is_none()) else {
             return;
         };

@@ -496,6 +496,53 @@ fn a_fault_excuses_only_the_nodes_that_it_is_about() {
 }
 
 #[test]
+fn a_wrong_clock_does_not_hide_a_missed_timer() {
+    // The checks expect a heartbeat every 500 ms, and brokers send one every second.
+    let text = |fault: &str| {
+        format!(
+            r#"duration = "12s"
+            cluster = {{ brokers = 3, config = {{ "broker.heartbeat.interval.ms" = 1002 }} }}
+            faults = [{fault}]"#
+        )
+    };
+    let late = |fault: &str, altered| {
+        let findings = findings(&text(fault), altered);
+        findings.violations(Check::SettingNotKept)
+    };
+    let shorter = Altered::Scenario("1002", "500");
+    let without_fault = late("", shorter);
+    assert!(without_fault > 20, "{without_fault}");
+    for clock in [
+        "jump = \"90s\"",
+        "monotonic_drift = -500000",
+        "monotonic_drift = 1000000",
+    ] {
+        for target in ["broker 1", "broker 1 and broker 2 and broker 3"] {
+            let fault = format!("{{ at = \"1s\", for = \"3s\", clock = {{ target = \"{target}\", {clock} }} }}");
+            assert_eq!(late(&fault, Altered::Nothing), 0, "{fault}");
+            assert!(late(&fault, shorter) > without_fault * 3 / 4, "{fault}");
+        }
+    }
+}
+
+#[test]
+fn a_wrong_wall_clock_excuses_early_deletion_only_on_its_node_while_it_lasts() {
+    // The checks expect records to be kept for a minute, and brokers delete them after 2 s.
+    let text = r#"duration = "20s"
+        cluster = { brokers = 2, config = { "log.retention.check.interval.ms" = 1000, "log.initial.task.delay.ms" = 0 } }
+        topics = [{ name = "orders", replication_factor = 2, config = { "retention.ms" = 2001, "segment.ms" = 1000 } }]
+        producers = [{ name = "checkout", topic = "orders", rate = 10 }]
+        faults = [{ at = "1s", for = "9s", clock = { target = "TARGET", jump = "90s" } }]"#;
+    let first_found = |target: &str| {
+        let findings = findings(&text.replace("TARGET", target), Altered::Scenario("2001", "60000"));
+        let early = findings.kept().iter().find(|finding| finding.check == Check::C1);
+        early.expect("it is found").at.time.seconds()
+    };
+    assert!(first_found("a follower of orders/0") < 10.0);
+    assert!(first_found("broker 1 and broker 2") > 10.0);
+}
+
+#[test]
 fn a_duplicate_needs_a_retry() {
     let text = SCENARIO.replace(
         "\"linger.ms\" = 300",

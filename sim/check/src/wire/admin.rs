@@ -104,7 +104,7 @@ fn of_timeout(scene: &Scene<'_>, model: &Model, partition: &Partition, sent: Sim
             .is_some_and(|broker| broker.fenced && broker.changed.time < sent)
     };
     let follows = |slot: usize| partition.is_in_sync(slot) && partition.is_live(slot, scene.nodes);
-    let had_time = waited > partition.fetch_wait_max && partition.works_for(scene)? > waited + backoff * 2;
+    let had_time = waited > partition.fetch_wait_max && partition.works_for(scene, scene.node)? > waited + backoff * 2;
     (had_time && (0..partition.replicas.len()).all(|slot| follows(slot) || is_fenced(slot)))
         .then_some("a deletion of records timed out although all live replicas are healthy")
 }

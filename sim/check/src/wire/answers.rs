@@ -5,6 +5,7 @@ use broker_core::sorted::SortedMap;
 use broker_core::types::{EpochEndOffset, LeaderEpoch, NodeId, Offset, Timestamp, TopicPartition};
 
 use super::connections::{Asked, Exchange};
+use crate::deadline::{Excuses, Who};
 use crate::history::Link;
 use crate::model::{Leading, Model, Partition, Replica, Scene};
 use crate::verdict::Check;
@@ -59,8 +60,7 @@ pub(super) fn check(
         error == ErrorCode::InvalidFetchSessionEpoch
             && answer
                 .scene
-                .nodes
-                .calm_for(answer.scene.at.time)
+                .undisturbed_for(Who::ServersAnd(link.client), Excuses::AnyFault)
                 .is_some_and(|calm| calm.as_secs() >= 3)
     };
     if let Some(error) = response

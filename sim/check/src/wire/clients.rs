@@ -12,12 +12,11 @@ use broker_core::types::{GroupEpoch, NodeId, ProducerId, TopicPartition};
 
 use super::commits::Commits;
 use super::connections::Connection;
+use crate::deadline::{Deadline, Excuses, Who};
 use crate::history::{SendPromise, SimTime};
 use crate::model::{Model, Scene};
 use crate::verdict::Check;
 
-/// A process that is busy notices the end of a time so much later.
-const LATE: Duration = Duration::from_secs(1);
 /// A JoinGroup is waited for so much longer than `max.poll.interval.ms`.
 const JOIN_LAPSE: Duration = Duration::from_secs(5);
 /// A consumer that is to close waits a little longer than this for its coordinator.
@@ -206,8 +205,11 @@ impl Libraries {
         let joins = api == ApiKey::JoinGroup && connection.exchanges.len() == 1 && connection.used < scene.at.time;
         if joins
             && self.consumers.get(&scene.node).is_some_and(|of| {
-                scene.is_before(oldest.sent, millis(of.config.max_poll_interval_ms).min(timing.max_idle))
-                    && !scene.is_before(oldest.sent, timing.request_timeout)
+                scene.is_early(
+                    scene.node,
+                    oldest.sent,
+                    millis(of.config.max_poll_interval_ms).min(timing.max_idle),
+                ) && !scene.is_early(scene.node, oldest.sent, timing.request_timeout)
             })
         {
             scene.setting_not_kept("max.poll.interval.ms", || {
@@ -215,7 +217,7 @@ impl Libraries {
             });
         }
         if matches!(api, ApiKey::Produce | ApiKey::Fetch)
-            && scene.is_before(oldest.sent, timing.request_timeout.min(timing.max_idle))
+            && scene.is_early(scene.node, oldest.sent, timing.request_timeout.min(timing.max_idle))
         {
             scene.setting_not_kept("request.timeout.ms", || {
                 format!("{client} gave a {api:?} request up after {waited:.1?}")
@@ -240,7 +242,7 @@ impl Libraries {
             ),
             _ => ("request.timeout.ms", timing.request_timeout),
         };
-        if scene.is_overdue(client, since, timeout + LATE) {
+        if scene.is_overdue(Deadline::timer(client, since, timeout)) {
             let (client, server) = (scene.nodes.named(client), scene.nodes.named(connection.link.server));
             scene.setting_not_kept(setting, || {
                 format!("{client} keeps a connection to {server} that has been stalled since {since}")
@@ -270,7 +272,7 @@ impl Libraries {
         };
         if error.is_retriable()
             && attempts <= config.retries
-            && scene.is_before(oldest, millis(config.delivery_timeout_ms))
+            && scene.is_early(scene.node, oldest, millis(config.delivery_timeout_ms))
         {
             let client = scene.name();
             scene.setting_not_kept("delivery.timeout.ms", || format!("{client} gave up on a batch after {attempts} attempts ({error:?}), though its oldest record was only sent at {oldest}"));
@@ -288,7 +290,7 @@ impl Libraries {
         };
         // One that found no room in the buffer was never handed over.
         if since < scene.at.time
-            && (scene.is_before(since, time) || scene.is_overdue(scene.node, since, time + LATE / 2))
+            && (scene.is_early(scene.node, since, time) || scene.is_overdue(Deadline::timer(scene.node, since, time)))
         {
             let (client, waited) = (scene.name(), scene.at.time.since(since));
             scene.setting_not_kept("max.block.ms", || {
@@ -346,17 +348,18 @@ impl Libraries {
             .is_some_and(|of| (of.heartbeat_due.is_some() || of.is_member) && of.config.group_instance_id.is_none());
         let has_time = consumer.is_some_and(|of| {
             commit.is_some_and(|sent| sent >= of.commits.since)
-                && scene.is_before(of.commits.since, millis(of.config.default_api_timeout_ms))
+                && scene.is_early(scene.node, of.commits.since, millis(of.config.default_api_timeout_ms))
         });
         let has_idled = consumer
             .is_some_and(|of| of.heartbeat_due.is_some() && scene.at.time.since(of.commits.ended) > CLOSING / 2)
-            && scene.nodes.steady_for(scene.at.time, false) > Some(CLOSING / 2);
+            && scene.undisturbed_for(Who::ServersAnd(scene.node), Excuses::Impairment) > Some(CLOSING / 2);
         // A process that was paused until now finds all its timers expired at once.
-        let was_awake = scene.nodes.was_awake(scene.node, scene.at.time, scene.at.time);
+        let was_awake = scene.undisturbed_for(Who::Node(scene.node), Excuses::Downtime) > Some(Duration::ZERO);
+        let began = SimTime(scene.at.time.0.saturating_sub(took.as_nanos() as u64));
         self.forget(scene.node);
         let shape = match (has_time, stays && was_awake) {
             _ if took >= CLOSING && has_idled => "a consumer used its whole close timeout with nothing to wait for",
-            _ if took >= CLOSING || scene.nodes.had_wrong_clocks() => return,
+            _ if took >= CLOSING || !scene.is_early(scene.node, began, CLOSING + CLOSING / 50) => return,
             (true, _) => "a consumer was closed while a commit waited for its answer",
             (_, true) => "a consumer was closed without leaving its group",
             _ => return,

@@ -54,7 +54,7 @@ impl Commits {
         if error == ErrorCode::StaleMemberEpoch
             && !config.enable_auto_commit
             && self.released < self.since
-            && scene.is_before(self.since, millis(config.default_api_timeout_ms))
+            && scene.is_early(scene.node, self.since, millis(config.default_api_timeout_ms))
         {
             scene.setting_not_kept("default.api.timeout.ms", || {
                 format!("{name} gave a commit up ({error:?}), and still owns its partitions")

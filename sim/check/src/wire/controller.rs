@@ -1,7 +1,5 @@
 //! What the controller makes of the heartbeats and proposals of brokers (KIP-631, KIP-497): wrong-answer, L3 and L4.
 
-use core::time::Duration;
-
 use broker_core::config::millis;
 use broker_core::protocol::{
     AlterPartitionRequest, AlterPartitionResponse, BrokerHeartbeatRequest, BrokerHeartbeatResponse, Request, Response,
@@ -11,13 +9,11 @@ use broker_core::trace::BrokerChanged;
 use broker_core::types::{BrokerEpoch, NodeId};
 
 use super::connections::Exchange;
+use crate::deadline::{Deadline, slack};
 use crate::history::{Link, SimTime};
 use crate::model::{Model, Registration, Scene};
 use crate::quorum::{Quorum, Voter};
 use crate::verdict::Check;
-
-/// A broker may pause so long before it sends proposals.
-const PAUSE: Duration = Duration::from_millis(200);
 
 /// What controllers have heard of brokers.
 #[derive(Default)]
@@ -81,11 +77,17 @@ impl Heartbeats {
                 };
                 let since = proposal.at.time;
                 let is_heard = self.taken.get(&node).is_some_and(|(.., sent)| {
-                    *sent > since && scene.is_overdue(node, since, sent.since(since) + PAUSE)
+                    *sent > since
+                        && scene.is_overdue(Deadline::timer(
+                            node,
+                            since,
+                            scene.nodes.clocks.elapsed(node, since, *sent),
+                        ))
                 });
                 let last = self.proposed.get(&node).copied().unwrap_or_default();
-                let was_free =
-                    last + millis(model.config.controller_socket_timeout_ms) + PAUSE < since || last == SimTime(0);
+                let was_free = scene.nodes.clocks.elapsed(node, last, since)
+                    > millis(model.config.controller_socket_timeout_ms) + slack::TIMER
+                    || last == SimTime(0);
                 if is_heard && was_free {
                     let leader = scene.nodes.named(node);
                     scene.violation(
@@ -201,7 +203,7 @@ impl Heartbeats {
         };
         if first == controller
             && leads_since < since
-            && scene.is_before(since, millis(model.config.broker_session_timeout_ms))
+            && scene.is_early(controller, since, millis(model.config.broker_session_timeout_ms))
             && let Some((other, _)) = model.brokers.iter().find(is_unaware)
         {
             let (broker, other) = (scene.name(), scene.nodes.named(*other));
@@ -218,7 +220,7 @@ impl Heartbeats {
         let Some((controller, epoch, sent)) = self.taken.remove(&fact.broker) else {
             return;
         };
-        let has_time = scene.is_before(sent, millis(model.config.broker_session_timeout_ms));
+        let has_time = scene.is_early(controller, sent, millis(model.config.broker_session_timeout_ms));
         if fact.fenced && controller == scene.node && has_time && !self.is_leaving(epoch) {
             let (controller, broker) = (scene.name(), scene.nodes.named(fact.broker));
             scene.finds(Check::L3, "a broker was fenced before its session had ended", || {

@@ -5,7 +5,8 @@ use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::NodeId;
 
 use super::connections::Connection;
-use super::voters::LATE;
+use crate::deadline::Deadline;
+
 use crate::history::{Link, SimTime};
 use crate::model::Scene;
 use crate::verdict::Check;
@@ -32,7 +33,9 @@ impl Disconnects {
         let Some(used) = connection.served.filter(|used| !has_refused && *used < now) else {
             return;
         };
-        if scene.is_before(used, millis(config.connections_max_idle_ms)) && scene.nodes.started_at(server).time < used {
+        if scene.is_early(server, used, millis(config.connections_max_idle_ms))
+            && scene.nodes.started_at(server).time < used
+        {
             let (server, client) = (scene.nodes.named(server), scene.name());
             scene.setting_not_kept("connections.max.idle.ms", || {
                 format!("{server} closed a connection that {client} had used at {used}")
@@ -68,11 +71,11 @@ impl Disconnects {
         };
         if let Some(since) = connection.opening
             && is_first()
-            && scene.is_overdue(
+            && scene.is_overdue(Deadline::timer(
                 client,
                 since,
-                millis(config.socket_connection_setup_timeout_ms) * 6 / 5 + LATE,
-            )
+                millis(config.socket_connection_setup_timeout_ms) * 6 / 5,
+            ))
         {
             let (client, server) = (scene.nodes.named(client), scene.nodes.named(server));
             scene.setting_not_kept("socket.connection.setup.timeout.ms", || {
@@ -88,7 +91,11 @@ impl Disconnects {
             return;
         };
         let doubled = millis(config.reconnect_backoff_ms).saturating_mul(1 << count.saturating_sub(1).min(20));
-        if scene.is_before(last, doubled.min(millis(config.reconnect_backoff_max_ms)) / 5 * 4) {
+        if scene.is_early(
+            scene.node,
+            last,
+            doubled.min(millis(config.reconnect_backoff_max_ms)) / 5 * 4,
+        ) {
             let (client, server, pause) = (scene.name(), scene.nodes.named(server), scene.at.time.since(last));
             scene.setting_not_kept("reconnect.backoff.ms", || {
                 format!("{client} connected to {server} again after {pause:.1?} and {count} failures")

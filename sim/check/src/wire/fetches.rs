@@ -3,9 +3,10 @@
 use core::time::Duration;
 
 use broker_core::protocol::{FetchPartitionResponse, FetchResponse, RecordBatch};
-use broker_core::types::{Offset, TopicPartition};
+use broker_core::types::{NodeId, Offset, TopicPartition};
 
 use super::connections::Fetch;
+use crate::deadline::{Excuses, Who};
 use crate::history::{Link, SimTime};
 use crate::log::format;
 use crate::model::{Model, Partition, Scene};
@@ -42,7 +43,7 @@ impl Fetches {
         fetch: &Fetch,
         answer: &FetchResponse,
     ) {
-        if let Some(setting) = broken(scene, asked, fetch, answer) {
+        if let Some(setting) = broken(scene, link.server, asked, fetch, answer) {
             let (client, server, waited) = (scene.name(), scene.nodes.named(link.server), scene.at.time.since(asked));
             let bytes: u64 = answer.partitions.iter().map(size).sum();
             scene.setting_not_kept(setting, || {
@@ -110,7 +111,10 @@ impl Given {
             return;
         };
         let delay = self.answered.since(since.max(self.asked));
-        if delay > MOMENT + model.round_trips && since > self.asked && scene.is_steady_since(self.asked) {
+        if delay > MOMENT + model.round_trips
+            && since > self.asked
+            && scene.undisturbed_for(Who::Servers, Excuses::Impairment) > Some(scene.at.time.since(self.asked))
+        {
             let shape = "a fetch waited until its timeout although records had arrived";
             scene.violation(Check::StalledConsumer, shape, &partition.notes, || {
                 format!("{server} gave {client} records of {label} {delay:.1?} after their commit")
@@ -139,7 +143,13 @@ fn size(answer: &FetchPartitionResponse) -> u64 {
 }
 
 /// The limit of its fetch that an answer does not keep to. A first batch is given whatever its size.
-fn broken(scene: &Scene<'_>, asked: SimTime, fetch: &Fetch, answer: &FetchResponse) -> Option<&'static str> {
+fn broken(
+    scene: &Scene<'_>,
+    server: NodeId,
+    asked: SimTime,
+    fetch: &Fetch,
+    answer: &FetchResponse,
+) -> Option<&'static str> {
     let (mut bytes, mut batches) = (0, 0);
     for of in &answer.partitions {
         let size = size(of);
@@ -168,6 +178,6 @@ fn broken(scene: &Scene<'_>, asked: SimTime, fetch: &Fetch, answer: &FetchRespon
         && (1..u64::from(fetch.min_bytes)).contains(&bytes)
         && fetch.max_bytes.min(fetch.partition_bytes) >= PLENTY.max(fetch.min_bytes.saturating_mul(2))
         && answer.partitions.iter().all(is_all)
-        && scene.is_before(asked, fetch.max_wait);
+        && scene.is_early(server, asked, fetch.max_wait);
     is_early.then_some("fetch.min.bytes")
 }

@@ -5,7 +5,8 @@ use broker_core::config::{BrokerConfig, millis};
 use broker_core::sorted::SortedMap;
 use broker_core::types::NodeId;
 
-use super::voters::LATE;
+use crate::deadline::Deadline;
+
 use crate::history::SimTime;
 use crate::model::Scene;
 
@@ -46,7 +47,7 @@ impl Lifecycles {
         if let Some(since) = broker
             .free
             .take()
-            .filter(|since| scene.is_overdue(scene.node, *since, interval + LATE))
+            .filter(|since| scene.is_overdue(Deadline::timer(scene.node, *since, interval)))
         {
             scene.setting_not_kept("broker.heartbeat.interval.ms", || {
                 format!("{name} has known its controller since {since}, and has sent it nothing")

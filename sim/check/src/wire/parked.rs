@@ -7,13 +7,12 @@ use broker_core::protocol::ApiKey;
 use broker_core::trace::QuorumRole;
 
 use super::connections::{Asked, Connection, Connections};
-use crate::history::Link;
+use crate::deadline::{Deadline, Excuses, Who, slack};
+use crate::history::{Link, SimTime};
 use crate::model::{Model, Partition, Scene};
 use crate::quorum::Quorum;
 use crate::verdict::Check;
 
-/// Any answer may wait so long, for a disk or a processor.
-const MOMENT: Duration = Duration::from_millis(600);
 /// A broker waits so long for a block of producer ids.
 const ALLOCATION: Duration = Duration::from_secs(5);
 
@@ -30,10 +29,14 @@ pub(super) fn check(scene: &mut Scene<'_>, model: &Model, quorum: &Quorum, all: 
         return;
     };
     let (client_name, server_name) = (nodes.named(client), nodes.named(server));
-    let is_over = |since, time| {
-        scene.is_overdue(server, since, time + MOMENT)
-            && now.since(voter.since) > time + MOMENT
-            && nodes.could_work(server, since, now)
+    let is_over = |since: SimTime, time| {
+        scene.is_overdue(Deadline::new(
+            Who::Node(server),
+            Excuses::Io,
+            since.max(voter.since),
+            time,
+        )) && !nodes.has_ended_since(server, since)
+            && !nodes.disturbances.was_congested(since)
     };
     let Some(exchange) = connection.exchanges.iter().find(|of| of.is_received && !of.is_answered) else {
         if is_over(served, millis(model.config.connections_max_idle_ms)) {
@@ -43,7 +46,7 @@ pub(super) fn check(scene: &mut Scene<'_>, model: &Model, quorum: &Quorum, all: 
         }
         return;
     };
-    if now.since(exchange.turn) < MOMENT {
+    if now.since(exchange.turn) < slack::IO {
         return;
     }
     let is_controller = voter.role == QuorumRole::Leader;

@@ -239,7 +239,7 @@ fn is_wanted(scene: &Scene<'_>, stage: Stage, policy: AutoOffsetReset, spec: Off
                 .saturating_sub_unsigned(ago.as_millis() as u64)
                 .max(0);
             let drift = scene.at.time.seconds() as u64 / 10;
-            asked.0.abs_diff(wanted) <= CLOCK + drift || scene.nodes.had_wrong_clocks()
+            asked.0.abs_diff(wanted) <= CLOCK + drift + scene.clock_error(scene.node).spread().cast_unsigned()
         }
         _ => false,
     }

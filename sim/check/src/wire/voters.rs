@@ -1,8 +1,6 @@
 //! setting-not-kept: each role of the metadata quorum lasts as long as its timer says, by what the voter has heard (KIP-595). L11: who
 //! leads promises nobody a vote (KIP-996).
 
-use core::time::Duration;
-
 use broker_core::config::{BrokerConfig, millis};
 use broker_core::protocol::{Request, Response};
 use broker_core::sorted::SortedMap;
@@ -10,13 +8,12 @@ use broker_core::trace::{QuorumRole, QuorumRoleChanged};
 use broker_core::types::NodeId;
 
 use super::connections::{Asked, Connection};
+use crate::deadline::{Deadline, Excuses, Who};
 use crate::history::{Link, SimTime};
 use crate::model::Scene;
 use crate::quorum::{Quorum, Voter};
 use crate::verdict::Check;
 
-/// A process that is busy notices the end of a time so much later.
-pub(super) const LATE: Duration = Duration::from_millis(300);
 const FETCH_TIMEOUT: &str = "controller.quorum.fetch.timeout.ms";
 
 /// What voters have heard of each other.
@@ -109,8 +106,11 @@ impl Voters {
         let since = served.map_or(voter.since, |(_, answered)| *answered);
         if (voter.role, next.role) == (QuorumRole::Follower, QuorumRole::Prospective)
             && self.resignations.get(&node).is_none_or(|(at, _)| *at < voter.since)
-            && scene.is_before(since, millis(config.controller_quorum_fetch_timeout_ms))
-            && scene.nodes.was_awake(node, since, scene.at.time)
+            && scene.is_early(node, since, millis(config.controller_quorum_fetch_timeout_ms))
+            && !scene
+                .nodes
+                .disturbances
+                .was_disturbed(Who::Node(node), Excuses::Downtime, since, scene.at.time)
         {
             let name = scene.name();
             scene.setting_not_kept(FETCH_TIMEOUT, || {
@@ -127,8 +127,7 @@ impl Voters {
             .fold(self.appended, SimTime::max);
         let interval = millis(config.metadata_max_idle_interval_ms);
         let idle = scene
-            .nodes
-            .calm_for(scene.at.time)
+            .undisturbed_for(Who::Servers, Excuses::AnyFault)
             .map(|calm| calm.min(scene.at.time.since(since)));
         if !interval.is_zero()
             && idle > Some(interval * 2 + quorum.electorate.check_quorum * 2)
@@ -179,7 +178,7 @@ impl Voters {
             QuorumRole::Candidate | QuorumRole::Resigned => (None, election, "controller.quorum.election.timeout.ms"),
         };
         let since = since.map_or(voter.since, |since| since.max(voter.since));
-        if scene.is_overdue(node, since, time + LATE) {
+        if scene.is_overdue(Deadline::timer(node, since, time)) {
             let (name, role) = (scene.nodes.named(node), voter.role);
             scene.setting_not_kept(setting, || {
                 format!(
@@ -216,11 +215,11 @@ pub(super) fn check_timeout(
     // Nobody waits for what was asked before the last change of role or leader.
     if let Some(oldest) = connection.exchanges.iter().find(|of| Some(of.sent) > turned)
         && matches!(&oldest.asked, Asked::Fetch(fetch) if fetch.is_of_metadata)
-        && scene.is_overdue(
+        && scene.is_overdue(Deadline::timer(
             client,
             oldest.sent,
-            millis(config.controller_quorum_request_timeout_ms) + LATE,
-        )
+            millis(config.controller_quorum_request_timeout_ms),
+        ))
     {
         let (client, server) = (scene.nodes.named(client), scene.nodes.named(server));
         scene.setting_not_kept("controller.quorum.request.timeout.ms", || {

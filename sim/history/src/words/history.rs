@@ -179,6 +179,8 @@ impl Words<'_> {
             Environment::Ended => "exited".to_owned(),
             Environment::Panicked { place, message } => format!("panicked at {place}: {message}"),
             Environment::FaultBegan(fault, _) => format!("fault started: {fault}"),
+            Environment::FaultTargets(nodes) => format!("the fault affects {} of the nodes", nodes.len()),
+            Environment::ClockChanged(_) => "a fault changed its clock".to_owned(),
             Environment::FaultEnded(fault) => format!("fault ended: {fault}"),
             Environment::Healed => "the scenario's duration is over: no fault is active from now on".to_owned(),
         }

@@ -148,7 +148,9 @@ impl World<'_> {
     fn pass_on(&mut self, entries: &mut Vec<Entry>) {
         for entry in &*entries {
             self.memory += size_of_entry(entry);
-            say!(self, debug, entry.process, "{}", Words(self).what(&entry.what));
+            if !matches!(&entry.what, What::Environment(what) if what.is_detail()) {
+                say!(self, debug, entry.process, "{}", Words(self).what(&entry.what));
+            }
         }
         self.observer.entries(entries);
     }

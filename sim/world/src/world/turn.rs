@@ -11,9 +11,9 @@ use super::drives::DiskTime;
 use super::engine::World;
 use super::event::{self, Delivery, DiskDone, WorldEvent};
 use super::node::{Kind, Node, PerByte, State, Taken};
-use crate::clocks::NodeClocks;
+
 use crate::codec_time;
-use crate::history::{At, Environment, SimTime, Traffic};
+use crate::history::{At, ClockChange, Environment, SimTime, Traffic};
 
 /// A processor or a disk that has work for longer than this holds everybody up.
 const OVERLOAD: u64 = 250_000_000;
@@ -276,7 +276,7 @@ impl World<'_> {
     }
 
     /// A fault changes the clocks of a node, and of all nodes of the same program.
-    pub(super) fn change_clocks(&mut self, index: usize, change: impl Fn(&mut NodeClocks, SimTime)) {
+    pub(super) fn change_clocks(&mut self, index: usize, change: ClockChange) {
         let indices = match self.nodes[index].kind {
             Kind::Server => index..index + 1,
             Kind::Client(place) => {
@@ -285,8 +285,13 @@ impl World<'_> {
             }
         };
         for index in indices {
+            self.note(index, Environment::ClockChanged(change));
             let node = &mut self.nodes[index];
-            change(&mut node.clocks, SimTime(self.now));
+            match change {
+                ClockChange::Jump(nanos) => node.clocks.jump_wall(nanos),
+                ClockChange::WallDrift(ppm) => node.clocks.drift_wall(SimTime(self.now), ppm),
+                ClockChange::MonotonicDrift(ppm) => node.clocks.drift_monotonic(SimTime(self.now), ppm),
+            }
             node.alarms.rate_changed();
             if let Kind::Client(place) = node.kind {
                 self.station.clients[place].clocks = node.clocks;

@@ -98,12 +98,17 @@ impl World<'_> {
                 if fault.is_in_history() {
                     let name = self.faults.courses[number].name.clone();
                     let effect = fault.effect(&self.acting(number));
+                    let affects_all = effect == Effect::WrongMetadata || targets.is_empty();
+                    let ids = targets.iter().map(|node| self.nodes[*node].id).collect();
                     self.faults.courses[number].hindered = match effect {
                         Effect::IdleProgram => Vec::new(),
-                        _ if effect == Effect::WrongMetadata || targets.is_empty() => (0..self.nodes.len()).collect(),
+                        _ if affects_all => (0..self.nodes.len()).collect(),
                         _ => targets,
                     };
                     self.note_everywhere(Environment::FaultBegan(name, effect));
+                    if !affects_all {
+                        self.note_everywhere(Environment::FaultTargets(ids));
+                    }
                 }
             }
         }

@@ -5,6 +5,7 @@ use broker_core::machine::Input;
 use broker_core::types::{NodeId, Offset};
 
 use crate::faults::{Drift, Filter, Node, Primitives, Target, Trouble};
+use crate::history::ClockChange;
 use crate::history::Environment;
 use crate::world::engine::World;
 use crate::world::node::State;
@@ -172,7 +173,7 @@ impl Primitives for Acting<'_, World<'_>> {
 
     fn jump_wall_clock(&mut self, node: Node, nanos: i64) {
         if nanos != 0 && self.has_clocks(node) {
-            self.world.change_clocks(node, |clocks, _| clocks.jump_wall(nanos));
+            self.world.change_clocks(node, ClockChange::Jump(nanos));
         }
     }
 
@@ -186,12 +187,10 @@ impl Primitives for Acting<'_, World<'_>> {
         // Many faults together cannot stop a clock.
         let [wall, monotonic] = [sum.wall, sum.monotonic].map(|ppm| ppm.clamp(-999_999, 1_000_000_000));
         if drift.wall != 0 {
-            self.world
-                .change_clocks(node, |clocks, now| clocks.drift_wall(now, wall));
+            self.world.change_clocks(node, ClockChange::WallDrift(wall));
         }
         if drift.monotonic != 0 {
-            self.world
-                .change_clocks(node, |clocks, now| clocks.drift_monotonic(now, monotonic));
+            self.world.change_clocks(node, ClockChange::MonotonicDrift(monotonic));
         }
     }
 

@@ -1,0 +1,159 @@
+use broker_core::sorted::SortedMap;
+
+use super::*;
+use crate::history::{At, ClockChange, Effect, Environment};
+use crate::model::nodes::Nodes;
+use crate::verdict::Findings;
+
+const BROKER: NodeId = NodeId(1);
+const OTHER_BROKER: NodeId = NodeId(2);
+const CLIENT: NodeId = NodeId(1001);
+const OTHER_CLIENT: NodeId = NodeId(1002);
+
+fn at(second: u64) -> At {
+    At {
+        step: second,
+        time: SimTime::after(Duration::from_secs(second)),
+    }
+}
+
+type Timeline = Vec<(u64, NodeId, Environment)>;
+
+/// A fault that lasts from second 10 to second 20.
+fn fault(effect: Effect, node: NodeId) -> Timeline {
+    vec![
+        (10, NodeId(0), Environment::FaultBegan("it".to_owned(), effect)),
+        (10, NodeId(0), Environment::FaultTargets(vec![node])),
+        (20, NodeId(0), Environment::FaultEnded("it".to_owned())),
+    ]
+}
+
+fn outage(begins: Environment, ends: Environment, node: NodeId) -> Timeline {
+    vec![(10, node, begins), (20, node, ends)]
+}
+
+fn pause(node: NodeId) -> Timeline {
+    outage(Environment::Paused, Environment::Resumed, node)
+}
+
+fn kill(node: NodeId) -> Timeline {
+    outage(Environment::Killed, Environment::Started, node)
+}
+
+fn clock(begins: ClockChange, ends: ClockChange, node: NodeId) -> Timeline {
+    let changes = outage(Environment::ClockChanged(begins), Environment::ClockChanged(ends), node);
+    let mut timeline = [changes, fault(Effect::WrongClock, node)].concat();
+    timeline.sort_by_key(|(second, ..)| *second);
+    timeline
+}
+
+fn drift(ppm: i64, node: NodeId) -> Timeline {
+    clock(ClockChange::MonotonicDrift(ppm), ClockChange::MonotonicDrift(0), node)
+}
+
+fn jump(seconds: i64, node: NodeId) -> Timeline {
+    let nanos = seconds * 1_000_000_000;
+    clock(ClockChange::Jump(nanos), ClockChange::Jump(-nanos), node)
+}
+
+/// Asks a question at `second`, after the events of the timeline until then.
+fn ask<T>(timeline: &Timeline, second: u64, question: impl FnOnce(&Scene<'_>) -> T) -> T {
+    let names = [
+        (BROKER, "broker 1"),
+        (OTHER_BROKER, "broker 2"),
+        (CLIENT, "shop/1"),
+        (OTHER_CLIENT, "shop/2"),
+    ];
+    let names: SortedMap<NodeId, String> = names.into_iter().map(|(node, name)| (node, name.to_owned())).collect();
+    let mut nodes = Nodes::new(&names, Duration::ZERO);
+    for (when, node, event) in timeline.iter().filter(|(when, ..)| *when <= second) {
+        nodes.environment_changed(at(*when), *node, event);
+    }
+    question(&Scene {
+        at: at(second),
+        node: BROKER,
+        nodes: &nodes,
+        findings: &mut Findings::default(),
+    })
+}
+
+#[test]
+fn a_fault_excuses_only_its_nodes_and_its_interval() {
+    // Each deadline starts at second 8 and has a budget of 6 s. The last column is the first second at which it is overdue.
+    let (node, cluster) = (Who::Node(BROKER), Who::ServersAnd(CLIENT));
+    let slow = |node| fault(Effect::Disturbance, node);
+    let cut_off = |node| fault(Effect::Isolation, node);
+    let table = [
+        (node, Excuses::Downtime, Vec::new(), Some(15)),
+        (node, Excuses::Downtime, pause(BROKER), Some(27)),
+        (node, Excuses::Downtime, pause(OTHER_BROKER), Some(15)),
+        (node, Excuses::Downtime, kill(BROKER), None),
+        (node, Excuses::Downtime, slow(BROKER), Some(15)),
+        (node, Excuses::Downtime, jump(90, BROKER), Some(15)),
+        (node, Excuses::Downtime, drift(-500_000, BROKER), Some(19)),
+        (node, Excuses::Downtime, drift(1_000_000, BROKER), Some(13)),
+        (node, Excuses::Downtime, drift(-500_000, OTHER_BROKER), Some(15)),
+        (node, Excuses::Io, slow(BROKER), Some(27)),
+        (node, Excuses::Io, slow(OTHER_BROKER), Some(15)),
+        (cluster, Excuses::AnyFault, Vec::new(), Some(17)),
+        (cluster, Excuses::AnyFault, kill(OTHER_BROKER), Some(29)),
+        (cluster, Excuses::AnyFault, kill(CLIENT), Some(29)),
+        (cluster, Excuses::AnyFault, kill(OTHER_CLIENT), Some(17)),
+        (Who::Servers, Excuses::AnyFault, kill(CLIENT), Some(17)),
+        (Who::Everyone, Excuses::AnyFault, kill(OTHER_CLIENT), Some(29)),
+        (cluster, Excuses::Impairment, kill(BROKER), Some(19)),
+        (cluster, Excuses::Impairment, cut_off(BROKER), Some(29)),
+        (cluster, Excuses::Impairment, drift(-500_000, BROKER), Some(29)),
+        (cluster, Excuses::Impairment, drift(-500_000, OTHER_CLIENT), Some(17)),
+        (cluster, Excuses::ImpairmentExceptPartitions, cut_off(BROKER), Some(19)),
+        (cluster, Excuses::OnlyChanges, slow(BROKER), Some(19)),
+    ];
+    for (who, excuses, timeline, expected) in table {
+        let deadline = Deadline::new(who, excuses, at(8).time, Duration::from_secs(6));
+        let first = (8..60).find(|second| ask(&timeline, *second, |scene| scene.is_overdue(deadline)));
+        assert_eq!(first, expected, "{who:?} {excuses:?} {timeline:?}");
+    }
+}
+
+#[test]
+fn a_timer_is_early_by_the_clock_of_its_node() {
+    let is_early = |timeline: &Timeline, since: u64| {
+        ask(timeline, since + 4, |scene| {
+            scene.is_early(BROKER, at(since).time, Duration::from_secs(6))
+        })
+    };
+    assert!(!is_early(&drift(1_000_000, BROKER), 12));
+    assert!(is_early(&drift(1_000_000, BROKER), 20));
+    assert!(is_early(&drift(1_000_000, OTHER_BROKER), 12));
+    assert!(is_early(&jump(90, BROKER), 8));
+}
+
+#[test]
+fn a_wall_clock_is_right_again_after_a_jump_but_keeps_what_it_gained_by_drift() {
+    let error = |timeline: &Timeline, second| {
+        let error = ask(timeline, second, |scene| scene.clock_error(BROKER));
+        (error.ahead, error.behind)
+    };
+    assert_eq!(error(&jump(90, BROKER), 15), (90_000, 0));
+    assert_eq!(error(&jump(-90, BROKER), 21), (0, 90_000));
+    assert_eq!(error(&jump(90, BROKER), 25), (0, 0));
+    assert_eq!(error(&jump(90, OTHER_BROKER), 15), (0, 0));
+    let fast = clock(ClockChange::WallDrift(100_000), ClockChange::WallDrift(0), BROKER);
+    assert_eq!(error(&fast, 15), (500, 0));
+    assert_eq!(error(&fast, 50), (1_000, 0));
+}
+
+#[test]
+fn an_obligation_keeps_its_start_and_is_reported_once() {
+    let mut obligations = Obligations::default();
+    let mut reported = Vec::new();
+    for second in 0..20 {
+        let deadline = Deadline::timer(BROKER, at(second).time, Duration::from_secs(3));
+        let mut owed = vec![("stuck", deadline), ("interrupted", deadline)];
+        owed.retain(|(key, _)| *key == "stuck" || second != 3);
+        obligations.renew(owed);
+        let overdue = ask(&Vec::new(), second, |scene| obligations.overdue(scene));
+        reported.extend(overdue.into_iter().map(|(key, _)| (key, second)));
+    }
+    assert_eq!(reported, [("stuck", 4), ("interrupted", 8)]);
+}
