@@ -502,6 +502,7 @@ fn a_wrong_clock_does_not_hide_a_missed_timer() {
         format!(
             r#"duration = "12s"
             cluster = {{ brokers = 3, config = {{ "broker.heartbeat.interval.ms" = 1002 }} }}
+            topics = [{{ name = "orders" }}]
             faults = [{fault}]"#
         )
     };
