@@ -13,7 +13,7 @@ use crate::model::send_counts::{Bad, SendCounts};
 use crate::model::sends::Sends;
 use crate::model::witness::{Line, shown};
 use crate::model::{Model, Scene};
-use crate::verdict::{Check, Finding, Findings, Ruling, way_out_of, with_way_out};
+use crate::verdict::{Check, Clause, Finding, Findings, Ruling, way_out_of, with_way_out};
 
 /// So many sends whose end nobody knows, or since the heal, and none that came through, are no chance.
 const MANY: u64 = 5;
@@ -131,9 +131,7 @@ impl Clients {
         {
             let mut finding = gave_up(&nodes.named(*node), *at, failure, model);
             if self.self_fenced.contains(node) {
-                finding.ruling = Ruling::Allowed(
-                    "an earlier join of the same static member came late, and took its place".to_owned(),
-                );
+                finding.ruling = Clause::FencedByEarlierJoin.into();
             }
             findings.add(finding);
         }

@@ -2,8 +2,6 @@
 //!
 //! The blame is exact: it follows every replica that held the record through the power losses and new disks that hit it.
 
-use core::fmt;
-
 use broker_core::protocol::Acks;
 use broker_core::types::{LeaderEpoch, Offset};
 
@@ -13,87 +11,7 @@ use crate::model::Partition;
 use crate::model::ledger::Commit;
 use crate::model::mirror::Batch;
 use crate::model::nodes::{DiskLoss, Nodes};
-use crate::verdict::Ruling;
-
-/// The clauses of the contract.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Clause {
-    /// acks=0.
-    NoAcks,
-    /// acks=1, and the leader changed.
-    LeaderAckLeaderChange,
-    /// acks=1, and the leader lost power.
-    LeaderAckPowerLoss,
-    /// acks=1, and the topic is gone.
-    LeaderAckDeletion,
-    /// The topic takes leaders from outside the ISR.
-    Unclean,
-    /// Nobody had it any more.
-    EveryReplica,
-    /// Nobody had it any more, since some got new disks.
-    EveryDisk,
-    /// The ISR was one replica, and that was damaged.
-    LastDamaged,
-    /// The ISR was one replica, and that lost power.
-    LastStanding,
-    /// More power losses than the topic's setting covers.
-    Budget(u32),
-    /// Nothing detects that the producer sent it twice.
-    RetryWithoutIdempotence,
-    /// Nothing keeps several requests in flight in order.
-    InFlightWithoutIdempotence,
-    /// The first attempt arrived after its producer had given it up, or at acks=0 gone on without an answer: it waited in the
-    /// queue of an earlier connection.
-    LateAttempt,
-    /// Retention had deleted the first copy when the second came, and the leader's log began behind it.
-    BeganBehind,
-}
-
-impl fmt::Display for Clause {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Clause::NoAcks => f.write_str("acks=0 promises nothing"),
-            Clause::LeaderAckLeaderChange => {
-                f.write_str("acks=1 promises the leader's log alone: it was never committed and the leader changed after the ack")
-            }
-            Clause::LeaderAckPowerLoss => {
-                f.write_str("acks=1 promises the leader's log alone: it was never committed and that leader lost power after the ack")
-            }
-            Clause::LeaderAckDeletion => {
-                f.write_str("acks=1 promises the leader's log alone: the topic was deleted before it was committed")
-            }
-            Clause::Unclean => f.write_str("unclean.leader.election.enable=true: a replica outside the ISR was elected"),
-            Clause::EveryReplica => f.write_str("every in-sync replica of the commit lost it to a power loss before a flush"),
-            Clause::EveryDisk => f.write_str(
-                "every in-sync replica of the commit lost it, and not to power losses alone: a disk was replaced by an empty one, or gave back damaged batches",
-            ),
-            Clause::LastDamaged => f.write_str(
-                "last replica standing: the ISR had shrunk to one replica, whose disk gave back damaged batches",
-            ),
-            Clause::LastStanding => f.write_str(
-                "last replica standing: the ISR had shrunk to one replica, which lost power before a flush. Kafka 4.1 would have elected an eligible leader replica (KIP-966, on by default in new clusters), which Trial does not model yet",
-            ),
-            Clause::Budget(min) => write!(
-                f,
-                "min.insync.replicas={min}: as many holders lost it to power losses before a flush as the setting covers"
-            ),
-            Clause::RetryWithoutIdempotence => f.write_str("enable.idempotence=false with retries"),
-            Clause::InFlightWithoutIdempotence => {
-                f.write_str("enable.idempotence=false with retries and several requests in flight")
-            }
-            Clause::BeganBehind => f.write_str(
-                "retention deleted the first copy before it was sent again, and the leader had begun its log behind that",
-            ),
-            Clause::LateAttempt => f.write_str("enable.idempotence=false: an attempt took effect after its producer had gone on without it"),
-        }
-    }
-}
-
-impl From<Clause> for Ruling {
-    fn from(clause: Clause) -> Ruling {
-        Ruling::Allowed(clause.to_string())
-    }
-}
+use crate::verdict::{Clause, Ruling};
 
 /// Whether a committed batch may be missing in the log with which `leader` begins to lead.
 pub(crate) fn committed_loss(
@@ -104,7 +22,7 @@ pub(crate) fn committed_loss(
     commit: &Commit,
 ) -> Ruling {
     if partition.unclean_pending && partition.promise.unclean_election {
-        return Clause::Unclean.into();
+        return Clause::UncleanElection.into();
     }
     let is_in_new_folder = |slot: usize| partition.has_new_folder(slot, nodes);
     let is_damaged = |slot: usize| partition.replicas[slot].mirror.has_lost_to_damage(batch.base);
@@ -134,26 +52,26 @@ pub(crate) fn committed_loss(
     };
     let is_gone = commit.isr.iter().all(has_lost);
     if is_gone && commit.isr.iter().any(|slot| is_in_new_folder(slot) || is_damaged(slot)) {
-        return Clause::EveryDisk.into();
+        return Clause::IsrDiskLoss.into();
     }
     if !has_lost(leader) || is_in_new_folder(leader) {
         return Ruling::Violation;
     }
     if is_gone {
-        return Clause::EveryReplica.into();
+        return Clause::IsrPowerLoss.into();
     }
     let isr = partition.state.as_ref().map(|state| state.isr);
     if isr.is_some_and(|isr| isr.len() == 1 && isr.contains(leader)) {
         return match is_damaged(leader) {
-            true => Clause::LastDamaged.into(),
-            false => Clause::LastStanding.into(),
+            true => Clause::LastReplicaCorrupt.into(),
+            false => Clause::LastReplicaPowerLoss.into(),
         };
     }
     let min = partition.effective_min_isr();
     let hits = (0..partition.replicas.len()).filter(|slot| has_lost(*slot)).count() as u32;
     // One loss is what every setting covers, even min.insync.replicas=1, while others are in sync.
     if hits >= min.max(2) {
-        return Clause::Budget(min).into();
+        return Clause::TooManyPowerLosses.into();
     }
     Ruling::Violation
 }
@@ -191,19 +109,25 @@ impl Partition {
             .iter()
             .filter(|version| from <= version.at.time && version.at.time <= to);
         let mut rulings = losses.map(|version| &version.rulings[0]);
-        rulings
-            .find(|ruling| **ruling != Ruling::Violation)
-            .cloned()
-            .unwrap_or(Ruling::Violation)
+        let allowed = rulings.find(|ruling| **ruling != Ruling::Violation);
+        allowed.map_or(Ruling::Violation, |loss| self.after_loss(loss))
+    }
+
+    /// The ruling on a consequence of a loss in this partition: it is allowed if the loss was.
+    pub fn after_loss(&self, loss: &Ruling) -> Ruling {
+        match loss.clause() {
+            Some(clause) => Clause::AfterLoss.with(format_args!("{} lost records ({})", self.label, clause.name())),
+            None => loss.clone(),
+        }
     }
 }
 
 /// Whether an acknowledged record may never have been committed.
 pub(crate) fn uncommitted_loss(partition: &Partition, acks: Acks, offset: Option<Offset>, acked: At) -> Ruling {
     match acks {
-        Acks::None => return Clause::NoAcks.into(),
+        Acks::None => return Clause::AcksZero.into(),
         Acks::All => return Ruling::Violation,
-        Acks::Leader if partition.deleted.is_some() => return Clause::LeaderAckDeletion.into(),
+        Acks::Leader if partition.deleted.is_some() => return Clause::AcksOneTopicDeleted.into(),
         Acks::Leader => {}
     }
     let newest = partition
@@ -212,7 +136,7 @@ pub(crate) fn uncommitted_loss(partition: &Partition, acks: Acks, offset: Option
         .map_or(LeaderEpoch::NONE, |(epoch, _)| *epoch);
     let Some(offset) = offset else {
         return if partition.leaders.len() > 1 {
-            Clause::LeaderAckLeaderChange.into()
+            Clause::AcksOneLeaderChange.into()
         } else {
             Ruling::Violation
         };
@@ -223,14 +147,14 @@ pub(crate) fn uncommitted_loss(partition: &Partition, acks: Acks, offset: Option
         return Ruling::Violation;
     };
     if ack.epoch < newest {
-        return Clause::LeaderAckLeaderChange.into();
+        return Clause::AcksOneLeaderChange.into();
     }
     let taken = partition
         .losses
         .iter()
         .any(|loss| loss.slot == ack.slot && loss.at >= ack.at && loss.from <= offset);
     if taken && !partition.promise.flushes_each {
-        Clause::LeaderAckPowerLoss.into()
+        Clause::AcksOnePowerLoss.into()
     } else {
         Ruling::Violation
     }

@@ -5,7 +5,7 @@ use broker_core::types::Offset;
 use reports::record::Totals;
 
 use crate::client::reads::{Reads, Strange, name};
-use crate::durability::blame::{self, Clause};
+use crate::durability::blame;
 use crate::durability::causes::{Lost, acks_name};
 use crate::groups::contract::Contracts;
 use crate::history::At;
@@ -15,7 +15,7 @@ use crate::model::nodes::Nodes;
 use crate::model::sends::{Ack, Outcome, Send, Sends};
 use crate::model::witness::shown;
 use crate::model::{Model, Partition};
-use crate::verdict::{Check, Finding, Findings, Ruling};
+use crate::verdict::{Check, Clause, Finding, Findings, Ruling};
 
 /// How the trial ended, as far as it matters here.
 pub(crate) struct Quiescence<'a> {
@@ -192,7 +192,7 @@ fn judge_ok(sends: &Sends, send: &Send, ack: Ack, model: &Model, end: &Quiescenc
         let (ruling, shape) = match lost {
             Some((_, version, at)) => {
                 let ruling = match acks {
-                    Acks::None => Clause::NoAcks.into(),
+                    Acks::None => Clause::AcksZero.into(),
                     _ => partition.ledger.versions[version].ruling(at).clone(),
                 };
                 (ruling, "an acked write was committed and is gone after a leader change")

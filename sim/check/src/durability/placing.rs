@@ -7,7 +7,6 @@ use broker_core::types::{Offset, Timestamp};
 
 use crate::client::partitioners;
 use crate::client::reads::name;
-use crate::durability::blame::Clause;
 use crate::durability::judge::Quiescence;
 use crate::history::At;
 use crate::log::retention::{CLOCKS, wall};
@@ -16,7 +15,7 @@ use crate::model::ledger::{Commit, Committed};
 use crate::model::sends::{Outcome, Send, Sends};
 use crate::model::witness::Line;
 use crate::model::{Model, Partition};
-use crate::verdict::{Check, Findings, Ruling};
+use crate::verdict::{Check, Clause, Findings, Ruling};
 
 impl Sends {
     /// Walks through all that is committed and gives each send its place: phantom, corruption, duplicate,
@@ -144,7 +143,7 @@ impl Sends {
         } else if !commit.idempotent && self.promise(send).is_some_and(|promise| promise.may_double) {
             Clause::RetryWithoutIdempotence.into()
         } else if leader.is_some_and(|append| partition.began_behind(append.slot as usize, first, append.at)) {
-            Clause::BeganBehind.into()
+            Clause::ProducerStateDeleted.into()
         } else {
             let since = renumbered_since(partition, first, finds.offset).unwrap_or(send.invoked);
             partition.ruling_of_loss_between(since.min(send.invoked).time, commit.at.time)
@@ -182,7 +181,7 @@ impl Sends {
             {
                 Clause::InFlightWithoutIdempotence.into()
             }
-            (false, true) => Clause::LateAttempt.into(),
+            (false, true) => Clause::LateRequest.into(),
             _ => finds
                 .partition
                 .ruling_of_loss_between(send.invoked.time, commit.at.time),
@@ -303,12 +302,8 @@ fn judge_home(
     findings: &mut Findings,
 ) {
     let ruling = match model.was_raised(finds.partition.id.topic) {
-        true => {
-            Ruling::Allowed("the number of partitions was raised, and with it the partition of most keys".to_owned())
-        }
-        false if !is_own => Ruling::Allowed(
-            "its producers find the partition of a key in different ways (partitioner.class)".to_owned(),
-        ),
+        true => Clause::PartitionsAdded.into(),
+        false if !is_own => Clause::DifferentPartitioners.into(),
         false => Ruling::Violation,
     };
     let shape = "records of one key are in two partitions";

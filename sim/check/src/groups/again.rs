@@ -5,6 +5,7 @@ use broker_core::types::{NodeId, TopicPartition};
 use crate::history::At;
 use crate::model::nodes::Nodes;
 use crate::model::witness::{Line, Note, Noted, Notes, OfGroup};
+use crate::verdict::Clause;
 
 /// What happened to a record's partition between two ends of work on it.
 pub(super) struct Again {
@@ -40,16 +41,14 @@ pub(super) enum Cause {
 
 impl Cause {
     /// The clause of the contract that allows it.
-    pub fn clause(self) -> &'static str {
+    pub fn clause(self) -> Clause {
         match self {
-            Cause::Expired => {
-                "the group's position had expired: it is kept for offsets.retention.minutes after the group became empty"
-            }
-            Cause::Sought => "the program had moved its own position back",
-            Cause::Refused => "at least once: the commit of the position behind it was not taken",
-            Cause::Died => "at least once: its owner's process ended before the position behind it was committed",
-            Cause::OwnerChanged => "at least once: its owner changed before the position behind it was committed",
-            Cause::Moved => "at least once: its owner's position was reset to before it",
+            Cause::Expired => Clause::OffsetExpired,
+            Cause::Sought => Clause::Seek,
+            Cause::Refused => Clause::CommitFailed,
+            Cause::Died => Clause::ConsumerCrash,
+            Cause::OwnerChanged => Clause::Rebalance,
+            Cause::Moved => Clause::PositionReset,
         }
     }
 

@@ -8,6 +8,7 @@ use broker_core::types::{GroupId, NodeId};
 
 use crate::contract::Contract;
 use crate::scenario::{CommitMode, WorkerGroup, WorkerProgram};
+use crate::verdict::Clause;
 
 /// The workers of a scenario, by node and by group.
 #[derive(Default)]
@@ -120,12 +121,10 @@ fn program(name: &str) -> &str {
 }
 
 /// Why a position may pass a record that nobody has processed, if it may.
-pub(super) fn may_skip(contract: Option<&WorkerGroup>) -> Option<&'static str> {
+pub(super) fn may_skip(contract: Option<&WorkerGroup>) -> Option<Clause> {
     match contract?.commit {
-        CommitMode::Before => Some("at most once: positions are committed before their records are processed"),
-        CommitMode::AsyncPool { .. } => {
-            Some("a pool works on records side by side, and the highest position that was polled is committed")
-        }
+        CommitMode::Before => Some(Clause::CommitBeforeProcessing),
+        CommitMode::AsyncPool { .. } => Some(Clause::WorkerPool),
         CommitMode::After | CommitMode::Async | CommitMode::Auto | CommitMode::None => None,
     }
 }

@@ -15,7 +15,7 @@ use crate::model::sends::{Outcome, Sends};
 use crate::model::witness::{Evidence, Line, Notes};
 use crate::model::{Model, Scene};
 use crate::scenario::{WorkerGroup, WorkerProgram};
-use crate::verdict::{Check, Ruling};
+use crate::verdict::{Check, Clause, Ruling};
 
 /// Every copy that a program sent.
 #[derive(Default)]
@@ -190,10 +190,8 @@ impl Groups {
         }
         let contract = self.contracts.of(scene.node);
         let ruling = match may_skip(contract) {
-            _ if copies_late(contract) => {
-                Ruling::Allowed("the program commits the position before it hands the record on".to_owned())
-            }
-            Some(clause) => Ruling::Allowed(clause.to_owned()),
+            _ if copies_late(contract) => Clause::CommitBeforeForwarding.into(),
+            Some(clause) => clause.into(),
             None => Ruling::Violation,
         };
         let (at, maker, made) = (scene.at, scene.name(), copy.line(scene.nodes));
@@ -343,11 +341,9 @@ impl Groups {
                 .find(before.uid)
                 .is_some_and(|sent| matches!(sent.outcome, Outcome::Ok(..)));
             let ruling = if before.by != copy.by || worked_again {
-                Ruling::Allowed(
-                    "at least once: its program was gone before it had committed, and another did it again".to_owned(),
-                )
+                Clause::Rebalance.into()
             } else if !was_acked {
-                Ruling::Allowed("the first copy's send ended with an unknown outcome".to_owned())
+                Clause::ForwardUnacknowledged.into()
             } else {
                 Ruling::Violation
             };

@@ -10,7 +10,7 @@ use crate::model::sends::Sends;
 use crate::model::witness::{Evidence, Notes};
 use crate::model::{Model, Scene};
 use crate::scenario::{CommitMode, WorkerGroup, WorkerProgram};
-use crate::verdict::{Check, Ruling};
+use crate::verdict::{Check, Clause};
 
 /// The newest record of each key that a group has processed, by topic and key.
 #[derive(Default)]
@@ -71,20 +71,12 @@ impl Keys {
                 if !model.was_raised(root.place.0.topic) {
                     return;
                 }
-                Ruling::Allowed("the number of partitions was raised: a key's records are in two of them".to_owned())
+                Clause::PartitionsAdded.into()
             }
-            Some((WorkerProgram::RetryTopic { .. }, _)) => {
-                Ruling::Allowed("a record that waits in a retry topic is passed by later ones of its key".to_owned())
-            }
-            Some((_, CommitMode::AsyncPool { .. })) => {
-                Ruling::Allowed("a pool works on the records of one key side by side".to_owned())
-            }
-            _ if before.by != scene.node => Ruling::Allowed(
-                "a member that had lost the partition and had not learned of it yet worked on".to_owned(),
-            ),
-            _ if before.stint != stint => {
-                Ruling::Allowed("at least once: its owner had gone back to an earlier position".to_owned())
-            }
+            Some((WorkerProgram::RetryTopic { .. }, _)) => Clause::RetryTopic.into(),
+            Some((_, CommitMode::AsyncPool { .. })) => Clause::WorkerPool.into(),
+            _ if before.by != scene.node => Clause::Rebalance.into(),
+            _ if before.stint != stint => Clause::PositionReset.into(),
             _ => losses::at(model, root.place.0, before.place.1),
         };
         let (later, node, now) = (before.place, scene.name(), scene.at);

@@ -27,18 +27,22 @@ impl OffsetsLog {
             return Ruling::Violation;
         };
         let since = SimTime(since.time.0.saturating_sub(WINDOW.as_nanos() as u64));
-        because("the offsets log", log.ruling_of_loss_between(since, now.time))
+        log.ruling_of_loss_between(since, now.time)
     }
 }
 
 /// The ruling on what affects the record at an offset because another one, or the same, stood there before a loss.
 pub(super) fn at(model: &Model, partition: TopicPartition, offset: Offset) -> Ruling {
-    let versions = model
-        .find(partition)
-        .map_or(&[][..], |partition| &partition.ledger.versions);
-    let lost = versions.iter().find(|version| version.at(offset).is_some());
+    let Some(partition) = model.find(partition) else {
+        return Ruling::Violation;
+    };
+    let lost = partition
+        .ledger
+        .versions
+        .iter()
+        .find(|version| version.at(offset).is_some());
     lost.map_or(Ruling::Violation, |version| {
-        because("the log that it was read from", version.ruling(offset).clone())
+        partition.after_loss(version.ruling(offset))
     })
 }
 
@@ -47,10 +51,10 @@ pub(super) fn of_send(model: &Model, sends: &Sends, uid: Uid) -> Ruling {
     let Some(send) = sends.find(uid).filter(|send| send.place.is_none()) else {
         return Ruling::Violation;
     };
-    let ruling = match (send.lost.as_deref().copied(), sends.ack(send)) {
+    match (send.lost.as_deref().copied(), sends.ack(send)) {
         (Some((partition, version, offset)), _) => {
-            let ledger = &model.partitions[partition].ledger;
-            ledger.versions[version].ruling(offset).clone()
+            let partition = &model.partitions[partition];
+            partition.after_loss(partition.ledger.versions[version].ruling(offset))
         }
         (
             None,
@@ -60,15 +64,10 @@ pub(super) fn of_send(model: &Model, sends: &Sends, uid: Uid) -> Ruling {
                 offset,
                 acks: acks @ (Acks::None | Acks::Leader),
             }),
-        ) => blame::uncommitted_loss(&model.partitions[partition], acks, offset, at),
+        ) => {
+            let partition = &model.partitions[partition];
+            partition.after_loss(&blame::uncommitted_loss(partition, acks, offset, at))
+        }
         _ => Ruling::Violation,
-    };
-    because("the log of its copy", ruling)
-}
-
-fn because(log: &str, loss: Ruling) -> Ruling {
-    match loss {
-        Ruling::Allowed(clause) => Ruling::Allowed(format!("{log} lost committed records, because {clause}")),
-        other => other,
     }
 }

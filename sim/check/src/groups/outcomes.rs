@@ -13,7 +13,7 @@ use crate::model::sends::Sends;
 use crate::model::witness::Evidence;
 use crate::model::{Model, Scene};
 use crate::scenario::WorkerGroup;
-use crate::verdict::{Check, Ruling};
+use crate::verdict::{Check, Clause, Ruling};
 
 /// What is known of one record.
 struct Outcome<'a> {
@@ -96,12 +96,12 @@ fn check_outcome(
     let waits = || copies.iter().any(|copy| is_pending(group, model, sends, copy));
     let (clause, shape, what) = if !has_end && !waits() {
         let clause = match may_skip(Some(workers)) {
-            _ if copies_late(Some(workers)) => Some("the program commits the position before it hands the record on"),
+            _ if copies_late(Some(workers)) => Some(Clause::CommitBeforeForwarding),
             clause => clause,
         };
         (clause, "a record has no outcome", "was neither processed nor handed on")
     } else if is_dead && ends.has(Ends::PROCESSED) {
-        let again = "at least once: it was worked on again after its owner had changed";
+        let again = Clause::Rebalance;
         (
             ends.has(Ends::AGAIN).then_some(again),
             "a record has two outcomes",
@@ -111,7 +111,7 @@ fn check_outcome(
         return;
     };
     let ruling = match clause {
-        Some(clause) => Ruling::Allowed(clause.to_owned()),
+        Some(clause) => clause.into(),
         None => {
             let of_copies = copies.iter().map(|copy| losses::of_send(model, sends, copy.uid));
             let mut losses = of_copies.chain([losses::at(model, partition, offset)]);

@@ -9,8 +9,7 @@ use crate::history::{At, PolledRecord};
 use crate::model::nodes::Nodes;
 use crate::model::witness::Evidence;
 use crate::model::{Model, Scene};
-use crate::verdict::{Check, Ruling};
-use crate::words;
+use crate::verdict::{Check, Clause};
 
 /// The owners of a group's partitions.
 #[derive(Default)]
@@ -108,15 +107,12 @@ pub(super) fn assigned(scene: &mut Scene<'_>, model: &Model, group: &mut Group, 
         owners.retain(|owner| owner.node != scene.node && owner.is_alive(scene.nodes));
         for other in owners.iter() {
             let (ruling, shape) = match members.removal(&other.member).or_else(|| members.removal(member)) {
-                Some(cause) => (
-                    Ruling::Allowed(format!(
-                        "a member that the coordinator removed ({}) owns what it owned until it learns of it",
-                        words::removal(cause)
-                    )),
+                Some(_) => (
+                    Clause::RemovedMember.into(),
                     "a member that was removed has not learned of it yet",
                 ),
                 None if assignments.has_missed(other.node, *epoch) => (
-                    Ruling::Allowed("a static member that misses a rebalance stays, and owns what it owned".to_owned()),
+                    Clause::StaticMemberMissedRebalance.into(),
                     "a static member has not learned of a rebalance yet",
                 ),
                 None => (

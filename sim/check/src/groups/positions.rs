@@ -9,7 +9,7 @@ use super::commits::{Answer, shown};
 use crate::model::mirror::count_below;
 use crate::model::witness::{Evidence, Notes};
 use crate::model::{Model, Partition, Scene};
-use crate::verdict::{Check, Ruling};
+use crate::verdict::{Check, Clause};
 
 /// The positions that coordinators answered each consumer with since it last took one.
 #[derive(Default)]
@@ -143,7 +143,7 @@ fn check_reach(scene: &mut Scene<'_>, model: &Model, group: &mut Group, moved: &
     if missed == 0 {
         return;
     }
-    let ruling = Ruling::Allowed("auto.offset.reset=latest: a group without a position begins at the end".to_owned());
+    let ruling = Clause::ResetToLatest.into();
     let (id, node) = (&group.id, scene.name());
     let shape = "a group without a position skipped records that came after its start";
     scene.rule(Check::PollSkip, ruling, shape, &group.notes, || {

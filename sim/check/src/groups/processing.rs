@@ -420,7 +420,7 @@ pub(super) fn begun(
             ruling => ruling,
         }
     } else {
-        Ruling::Allowed(again.cause.clause().to_owned())
+        again.cause.clause().into()
     };
     scene.rule(Check::Reprocessed, ruling, "a record was processed twice", notes, what);
 }
@@ -454,7 +454,7 @@ pub(super) fn position_passed(
     if copies_late(contract) {
         return;
     }
-    let ruling = may_skip(contract).map_or(Ruling::Violation, |clause| Ruling::Allowed(clause.to_owned()));
+    let ruling = may_skip(contract).map_or(Ruling::Violation, Ruling::from);
     let (now, coordinator) = (scene.at, scene.name());
     let shape = "a committed position passed records that nobody had processed";
     scene.rule(Check::SkippedProcessing, ruling, shape, notes, || {

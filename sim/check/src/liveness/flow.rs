@@ -4,7 +4,7 @@ use crate::history::{At, SimTime};
 use crate::model::Partition;
 use crate::model::witness::{Line, shown};
 use crate::units::show_small;
-use crate::verdict::{Check, Finding, Ruling};
+use crate::verdict::{Check, Clause, Finding};
 
 /// Who works for less of the time is not held up by work.
 pub(crate) const BUSY: f64 = 0.75;
@@ -51,13 +51,11 @@ impl Flow {
     /// `who` processes `work` records a second, without a pause since the heal, and that is too few.
     pub fn overload(&self, who: &str, work: f64, waits_for: &str, now: At) -> Finding {
         let (come, go) = (two_digits(self.rate()), two_digits(work));
-        // The table has room for what stands before the colon.
-        let clause = format!("{come}/s come in and {go}/s are processed: more records than {who} can work off");
         let said = format!("{come} records/s come in for {who} and {go}/s are processed");
         let line = |at, text| Line { at, text };
         Finding {
             check: Check::Overload,
-            ruling: Ruling::Allowed(clause),
+            ruling: Clause::Overload.with(format_args!("{come}/s arrive and {go}/s are processed")),
             shape: "records come in faster than they are processed".to_owned(),
             evidence: format!("{said}; {waits_for}"),
             at: now,

@@ -16,7 +16,7 @@ use crate::model::mirror::{Batch, count_below};
 use crate::model::witness::{Evidence, Noted};
 use crate::model::{Model, Partition, Scene};
 use crate::units::show_duration;
-use crate::verdict::{Check, Ruling};
+use crate::verdict::{Check, Clause};
 
 /// How far a node's clock may be from the right time, in milliseconds, by a wide margin.
 pub(crate) const CLOCKS: i64 = 1_000;
@@ -268,7 +268,7 @@ pub(crate) fn position_gone(scene: &mut Scene<'_>, model: &Model, fact: &Positio
     if count == 0 {
         return;
     }
-    let ruling = Ruling::Allowed("deletion does not wait for readers".to_owned());
+    let ruling = Clause::DeletionIgnoresConsumers.into();
     let (node, label) = (scene.name(), &partition.label);
     let shape = "records were deleted before a consumer had read them";
     scene.rule(Check::DeletedUnread, ruling, shape, &partition.notes, || {

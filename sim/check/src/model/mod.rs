@@ -37,7 +37,7 @@ use crate::model::promise::Promise;
 use crate::model::replica_set::ReplicaSet;
 use crate::model::witness::{Evidence, Notes};
 use crate::quorum::Quorum;
-use crate::verdict::{Check, Finding, Findings, Ruling};
+use crate::verdict::{Check, Count, Finding, Findings, Ruling};
 
 /// What most checks of one fact need besides the partition.
 pub(crate) struct Scene<'a> {
@@ -747,8 +747,33 @@ impl<'a> Scene<'a> {
         notes: &Notes,
         evidence: impl FnOnce() -> E,
     ) {
+        self.rule_counting(check, ruling, shape, notes, Count::ONE, evidence);
+    }
+
+    /// The same scene at the time of something that is judged only now.
+    pub fn earlier(&mut self, at: At) -> Scene<'_> {
+        Scene {
+            at,
+            node: self.node,
+            nodes: self.nodes,
+            findings: self.findings,
+        }
+    }
+
+    /// Adds a finding that counts for several records, or for a record that may be found again.
+    #[cold]
+    #[inline(never)]
+    pub fn rule_counting<E: Into<Evidence>>(
+        &mut self,
+        check: Check,
+        ruling: Ruling,
+        shape: &str,
+        notes: &Notes,
+        count: Count,
+        evidence: impl FnOnce() -> E,
+    ) {
         let (at, nodes) = (self.at, self.nodes);
-        self.findings.add_with(check, ruling, |check, ruling| {
+        self.findings.report(check, ruling, at, count, |check, ruling| {
             let mut evidence = evidence().into();
             Finding {
                 check,

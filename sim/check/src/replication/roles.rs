@@ -136,7 +136,8 @@ impl Partition {
         let held = self.replicas[slot].mirror.common(&self.ledger.batches);
         if held == self.ledger.batches.len() {
             if self.unclean_pending && self.promise.unclean_election {
-                self.ledger.abandon(blame::Clause::Unclean.into(), scene.at, epoch);
+                self.ledger
+                    .abandon(crate::verdict::Clause::UncleanElection.into(), scene.at, epoch);
             }
             return;
         }

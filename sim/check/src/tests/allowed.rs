@@ -3,7 +3,7 @@
 
 use super::script::{Contract, PLAIN, judge};
 use super::{BEGIN, LOOSE, ONE, Story, UNCLEAN, check_stories};
-use crate::verdict::{Check, Ruling};
+use crate::verdict::{Check, Clause};
 
 /// Broker 1 acks `b` alone and is replaced by broker 2.
 const LEADER_CHANGE: &str = "
@@ -378,21 +378,9 @@ fn what_the_contract_allows_is_no_violation() {
 #[test]
 fn the_clause_is_the_right_one() {
     let cases = [
-        (
-            LEADER_CHANGE,
-            PLAIN,
-            "acks=1 promises the leader's log alone: it was never committed and the leader changed after the ack",
-        ),
-        (
-            CORRELATED,
-            PLAIN,
-            "every in-sync replica of the commit lost it to a power loss before a flush",
-        ),
-        (
-            OUTSIDE,
-            UNCLEAN,
-            "unclean.leader.election.enable=true: a replica outside the ISR was elected",
-        ),
+        (LEADER_CHANGE, PLAIN, Clause::AcksOneLeaderChange),
+        (CORRELATED, PLAIN, Clause::IsrPowerLoss),
+        (OUTSIDE, UNCLEAN, Clause::UncleanElection),
     ];
     for (script, contract, clause) in cases {
         let judged = judge(&format!("{BEGIN}{script}"), contract);
@@ -402,7 +390,7 @@ fn the_clause_is_the_right_one() {
             .iter()
             .find(|finding| finding.check == Check::LostWrite);
         let lost = lost.expect("the story loses a write");
-        assert_eq!(lost.ruling, Ruling::Allowed(clause.to_owned()));
+        assert_eq!(lost.ruling.clause(), Some(clause));
         assert!(
             lost.evidence.contains("uid 98") && lost.evidence.contains("orders/0"),
             "{}",

@@ -22,6 +22,7 @@ mod stage_retention;
 mod witness;
 
 use crate::Judged;
+use crate::verdict::Ruling;
 use script::{Contract, PLAIN, found, judge};
 
 /// Three replicas in sync, broker 1 leading.
@@ -72,13 +73,34 @@ fn unfit_witnesses(judged: &Judged) -> impl Iterator<Item = String> {
     })
 }
 
+/// Every allowed finding names a clause that lists its check.
+fn unlisted_clauses(judged: &Judged) -> impl Iterator<Item = String> {
+    let allowed = judged
+        .findings
+        .kept()
+        .iter()
+        .filter(|finding| matches!(finding.ruling, Ruling::Allowed(_)));
+    allowed
+        .filter(|finding| {
+            !finding
+                .check
+                .clauses()
+                .any(|clause| finding.ruling.clause() == Some(clause))
+        })
+        .map(|finding| format!("{:?} is no clause of {}", finding.ruling, finding.check.id()))
+}
+
 /// Runs every story, then reports which of them came out wrong.
 fn check_stories(stories: &[Story<'_>]) {
     let mut wrong = Vec::new();
     for story in stories {
         let judged = judge(&format!("{BEGIN}{}", story.script), story.contract);
         let found = found(&judged);
-        wrong.extend(unfit_witnesses(&judged).map(|why| format!("{}: {why}", story.name)));
+        wrong.extend(
+            unfit_witnesses(&judged)
+                .chain(unlisted_clauses(&judged))
+                .map(|why| format!("{}: {why}", story.name)),
+        );
         if found != story.finds {
             let evidence = judged
                 .findings

@@ -1,71 +1,113 @@
-//! Advice for findings caused by the user's own configuration or code.
+//! Causes of errors, and advice for findings that follow from the user's own configuration or code.
 
 use broker_core::protocol::ErrorCode;
 
 use super::Check;
 
 impl Check {
-    /// The way out, if it is the same whenever this check finds something.
+    /// What to do about a finding of this check, if the advice is always the same.
     #[must_use]
     pub fn way_out(self) -> Option<&'static str> {
         Some(match self {
             Check::FailedSends => {
-                "the error says what the brokers refuse or why none answers: compare the producer's settings with those \
-                 of the topic, and its timeouts with how long faults last"
+                "the error says why: compare the producer's settings with the topic's, and its timeouts with how long \
+                 the faults last"
             }
             Check::ThrownOut => {
-                "seek when a poll ends with an error, or let auto.offset.reset name a position (earliest, latest, \
-                 by_duration)"
+                "seek when poll returns an error, or set auto.offset.reset to earliest, latest or by_duration"
             }
             Check::DeadWorker => {
-                "the error says why: each static member needs a group.instance.id of its own, group.max.size room for \
-                 all, and all members an assignor in common"
+                "the error says why: each static member needs its own group.instance.id, group.max.size must fit all \
+                 members, and they need an assignor in common"
             }
-            Check::SlowPoll => "a smaller max.poll.records, a longer max.poll.interval.ms, or less work on each record",
+            Check::SlowPoll => "lower max.poll.records, raise max.poll.interval.ms, or do less work per record",
             Check::IdleGroup => {
-                "see whether its members are given partitions, and poll records (`trial replay FILE --seed N --follow \
+                "see whether its members are assigned partitions and poll records (`trial replay FILE --seed N --follow \
                  GROUP`)"
             }
             Check::Overload => {
-                "more workers (and partitions for them), less work on each record, or `backpressure` of the producers; \
+                "add workers (and partitions for them), do less work per record, or give the producers `backpressure`; \
                  it is allowed unless the scenario says forbid = [\"overload\"]"
             }
             Check::FullDisk => {
-                "a larger disk_size, or topics that keep less: a lower retention.ms or retention.bytes, and a smaller \
-                 segment.bytes, since segments are deleted whole"
+                "raise disk_size, or lower retention.ms or retention.bytes, and segment.bytes too, since only whole \
+                 segments are deleted"
             }
             _ => return None,
         })
     }
 }
 
-/// What to do about a client that is refused for good with this error.
+/// What to do about a client that keeps getting this error.
 pub fn way_out_of(error: ErrorCode) -> Option<&'static str> {
     Some(match error {
-        ErrorCode::FencedInstanceId | ErrorCode::UnreleasedInstanceId => {
-            "give each member a group.instance.id of its own"
-        }
+        ErrorCode::FencedInstanceId | ErrorCode::UnreleasedInstanceId => "give each member its own group.instance.id",
         ErrorCode::GroupMaxSizeReached => "raise group.max.size, or run fewer members",
         ErrorCode::InconsistentGroupProtocol => {
-            "let all members know one assignor: change it in two rollouts, with both in between"
+            "give all members an assignor in common: change it in two rollouts, listing both in between"
         }
         ErrorCode::UnsupportedAssignor => "name an assignor that the brokers have (group.consumer.assignors)",
         ErrorCode::InvalidSessionTimeout => {
             "keep session.timeout.ms within group.min.session.timeout.ms and group.max.session.timeout.ms"
         }
-        ErrorCode::MessageTooLarge => "raise the topic's max.message.bytes, or send smaller records",
-        ErrorCode::NotEnoughReplicas | ErrorCode::NotEnoughReplicasAfterAppend => {
-            "lower the topic's min.insync.replicas, or see to it that as many replicas are in sync"
+        ErrorCode::MessageTooLarge => {
+            "raise max.request.size and the topic's max.message.bytes, or send smaller records"
         }
+        ErrorCode::NotEnoughReplicas | ErrorCode::NotEnoughReplicasAfterAppend => {
+            "lower the topic's min.insync.replicas, or keep that many replicas in sync"
+        }
+        ErrorCode::InvalidTimestamp => "correct the producer's clock, or widen the topic's timestamp limits",
         ErrorCode::UnknownTopicOrPartition => "create the topic, or send to one that exists",
         _ => return None,
     })
 }
 
-/// A sentence of evidence, and behind it the way out.
-pub fn with_way_out(said: String, way_out: Option<&str>) -> String {
+/// Why a send, an offset commit or a join ends with this error.
+pub fn cause_of(error: ErrorCode) -> Option<&'static str> {
+    use ErrorCode as E;
+    Some(match error {
+        E::RequestTimedOut => "it did not complete within the client's timeout",
+        E::NetworkException => "the connection was lost before the response arrived",
+        E::InvalidTimestamp => {
+            "the timestamp is further from the broker's clock than message.timestamp.after.max.ms or \
+             message.timestamp.before.max.ms allows"
+        }
+        E::MessageTooLarge => "the record or batch exceeds max.request.size, buffer.memory or max.message.bytes",
+        E::InvalidRecord => "the broker rejected a record, such as one without a key in a compacted topic",
+        E::CorruptMessage => "the batch failed the broker's validation",
+        E::NotEnoughReplicas => "the ISR is smaller than min.insync.replicas",
+        E::NotEnoughReplicasAfterAppend => "the ISR shrank below min.insync.replicas after the append",
+        E::UnknownTopicOrPartition | E::UnknownTopicId => "the broker does not know the topic or partition",
+        E::InvalidTopic => "the topic's name is invalid, or the topic is internal",
+        E::LeaderNotAvailable => "the partition has no leader",
+        E::NotLeaderOrFollower => "the broker is not the partition's leader",
+        E::KafkaStorageError => "the leader's disk failed",
+        E::OutOfOrderSequenceNumber => "the leader lacks an earlier batch of this producer",
+        E::UnknownProducerId => "the leader has no state for this producer id",
+        E::InvalidProducerEpoch | E::ProducerFenced => "a newer epoch of this producer exists",
+        E::CoordinatorNotAvailable => "the group has no coordinator that can write to the offsets topic",
+        E::CoordinatorLoadInProgress => "the coordinator is still loading the group",
+        E::NotCoordinator => "the group's coordinator has moved",
+        E::RebalanceInProgress => "the group is rebalancing",
+        E::IllegalGeneration | E::StaleMemberEpoch | E::FencedMemberEpoch => {
+            "the member's generation or epoch is stale"
+        }
+        E::UnknownMemberId => "the consumer is not a member of the group",
+        E::GroupIdNotFound => "the coordinator does not know the group",
+        E::OffsetMetadataTooLarge => "the metadata exceeds offset.metadata.max.bytes",
+        E::InvalidCommitOffsetSize => "the commit exceeds the offsets topic's batch size limit",
+        E::FencedInstanceId => "another member has taken over its group.instance.id",
+        E::UnreleasedInstanceId => "another member still holds its group.instance.id",
+        E::GroupMaxSizeReached => "the group has reached group.max.size",
+        E::InconsistentGroupProtocol => "it has no assignor in common with the other members",
+        _ => return None,
+    })
+}
+
+/// The evidence, followed by the advice if there is any.
+pub fn with_way_out(evidence: String, way_out: Option<&str>) -> String {
     match way_out {
-        Some(way_out) => format!("{said}; {way_out}"),
-        None => said,
+        Some(way_out) => format!("{evidence}; {way_out}"),
+        None => evidence,
     }
 }

@@ -1,0 +1,179 @@
+//! The contract: everything that looks like a failure but that Kafka allows.
+
+use core::fmt;
+
+use super::{Check, Ruling};
+
+/// `Variant = "name", [checks that it excuses]: "sentence";`
+macro_rules! clauses {
+    ($($variant:ident = $name:literal, [$($check:ident),+]: $sentence:literal;)*) => {
+        /// A condition under which Kafka allows what a check found.
+        #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
+        #[non_exhaustive]
+        pub enum Clause { $(#[doc = $sentence] $variant,)* }
+
+        impl Clause {
+            /// Every clause of the contract.
+            pub const ALL: &'static [Clause] = &[$(Clause::$variant,)*];
+
+            /// The stable name, such as `unclean-election`.
+            #[must_use]
+            pub fn name(self) -> &'static str {
+                match self { $(Clause::$variant => $name,)* }
+            }
+
+            /// The checks whose findings it can allow.
+            #[must_use]
+            pub fn excuses(self) -> &'static [Check] {
+                match self { $(Clause::$variant => &[$(Check::$check),+],)* }
+            }
+
+            /// When it applies, as a sentence without a full stop. The text before the first colon is a label short
+            /// enough for a table.
+            #[must_use]
+            pub fn sentence(self) -> &'static str {
+                match self { $(Clause::$variant => $sentence,)* }
+            }
+        }
+    };
+}
+
+clauses! {
+    AcksZero = "acks-zero", [LostWrite, FalseAckOffset, InconsistentOffset]:
+        "acks=0: the producer does not wait for the broker";
+    AcksOneLeaderChange = "acks-one-leader-change", [LostWrite, FalseAckOffset, InconsistentOffset]:
+        "acks=1: the leader changed before the record was committed";
+    AcksOnePowerLoss = "acks-one-power-loss", [LostWrite, FalseAckOffset, InconsistentOffset]:
+        "acks=1: the leader lost power before the record was committed";
+    AcksOneTopicDeleted = "acks-one-topic-deleted", [LostWrite, FalseAckOffset, InconsistentOffset]:
+        "acks=1: the topic was deleted before the record was committed";
+    UncleanElection = "unclean-election", [LostWrite, InconsistentOffset, R3]:
+        "unclean.leader.election.enable=true: a replica outside the ISR was elected";
+    IsrPowerLoss = "isr-power-loss", [LostWrite, InconsistentOffset, R3]:
+        "power loss on the whole ISR: no in-sync replica had flushed the record";
+    IsrDiskLoss = "isr-disk-loss", [LostWrite, InconsistentOffset, R3]:
+        "data loss on the whole ISR: every in-sync replica lost the record, at least one to a replaced or corrupt disk";
+    LastReplicaCorrupt = "last-replica-corrupt", [LostWrite, InconsistentOffset, R3]:
+        "last replica standing: the ISR had shrunk to one replica, whose disk returned corrupt batches";
+    LastReplicaPowerLoss = "last-replica-power-loss", [LostWrite, InconsistentOffset, R3]:
+        "last replica standing: the ISR had shrunk to one replica, which lost power before a flush. Kafka 4.1 would \
+        have elected an eligible leader replica (KIP-966, on by default in new clusters), which Trial does not model yet";
+    TooManyPowerLosses = "too-many-power-losses", [LostWrite, InconsistentOffset, R3]:
+        "too many power losses: at least min.insync.replicas replicas lost the record before a flush";
+    AfterLoss = "after-allowed-loss", [
+        Duplicate, NonmonotonicSend, StaleOwnerCommit, OverlappingOwners, Reprocessed, UnexplainedReprocess,
+        TerminalOutcome, RetryKeyOrder, G2, G5
+    ]:
+        "after an allowed loss: a log lost records, and with them producer state, group state or committed offsets";
+
+    RetryWithoutIdempotence = "retry-without-idempotence", [Duplicate]:
+        "enable.idempotence=false: the broker cannot recognise a retried batch";
+    ProducerStateDeleted = "producer-state-deleted", [Duplicate]:
+        "producer state deleted: retention removed the first copy before the retry, and the leader's log started after it";
+    InFlightWithoutIdempotence = "in-flight-without-idempotence", [NonmonotonicSend]:
+        "enable.idempotence=false: with several requests in flight, a later batch can overtake a retried one";
+    LateRequest = "late-request", [NonmonotonicSend]:
+        "enable.idempotence=false: a request was appended after the producer had stopped waiting for it";
+    PartitionsAdded = "partitions-added", [KeyMoved, RetryKeyOrder]:
+        "partitions added: most keys map to a different partition afterwards";
+    DifferentPartitioners = "different-partitioners", [KeyMoved]:
+        "different partitioners: the topic's producers do not share one partitioner.class";
+
+    ResetToLatest = "reset-to-latest", [PollSkip]:
+        "auto.offset.reset=latest: a group without a committed offset starts at the end of the log";
+    DeletionIgnoresConsumers = "deletion-ignores-consumers", [DeletedUnread]:
+        "deleted before read: neither retention nor DeleteRecords waits for consumers";
+    Overload = "overload", [Overload]:
+        "the scenario produces more than its consumers can process";
+
+    CommitBeforeProcessing = "commit-before-processing", [SkippedProcessing, TerminalOutcome, HopBeforeCommit]:
+        "at most once: the application commits offsets before it processes the records";
+    WorkerPool = "worker-pool", [SkippedProcessing, TerminalOutcome, HopBeforeCommit, RetryKeyOrder]:
+        "worker pool: records are processed concurrently, and the highest polled offset is committed";
+    CommitBeforeForwarding = "commit-before-forwarding", [TerminalOutcome, HopBeforeCommit]:
+        "commit before forwarding: the application commits the offset before it writes to the retry topic";
+    ConsumerCrash = "consumer-crash", [Reprocessed]:
+        "at least once: the consumer stopped before it committed the offset";
+    Rebalance = "rebalance", [Reprocessed, TerminalOutcome, DuplicateHop, RetryKeyOrder]:
+        "at least once: the partition was reassigned before the offset was committed";
+    CommitFailed = "commit-failed", [Reprocessed]:
+        "at least once: the offset commit failed";
+    PositionReset = "position-reset", [Reprocessed, RetryKeyOrder]:
+        "at least once: the consumer's position was reset to an earlier offset";
+    Seek = "seek", [Reprocessed]:
+        "seek: the application moved its position back";
+    OffsetExpired = "offset-expired", [Reprocessed]:
+        "offset expired: a committed offset is kept for offsets.retention.minutes after the group becomes empty";
+    RetryTopic = "retry-topic", [RetryKeyOrder]:
+        "retry topic: later records of a key overtake one that waits for its retry";
+    ForwardUnacknowledged = "forward-unacknowledged", [DuplicateHop]:
+        "unknown outcome: the first attempt to forward the record was never acknowledged";
+
+    RemovedMember = "removed-member", [OverlappingOwners]:
+        "removed member: it keeps its partitions until it learns that the coordinator removed it";
+    StaticMemberMissedRebalance = "static-member-missed-rebalance", [OverlappingOwners]:
+        "static member: it stays in the group and keeps its partitions when it misses a rebalance";
+    FencedByEarlierJoin = "fenced-by-earlier-join", [DeadWorker]:
+        "static member: its own earlier JoinGroup arrived late and fenced it";
+}
+
+impl Clause {
+    /// Allows a finding by this clause, with what is particular to the finding in front of the sentence.
+    #[must_use]
+    pub fn with(self, detail: impl fmt::Display) -> Ruling {
+        Ruling::Allowed(format!("{detail}: {self}"))
+    }
+}
+
+impl fmt::Display for Clause {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.sentence())
+    }
+}
+
+impl From<Clause> for Ruling {
+    fn from(clause: Clause) -> Ruling {
+        Ruling::Allowed(clause.sentence().to_owned())
+    }
+}
+
+impl Ruling {
+    /// The clause that allows the finding. `None` for other rulings, and for a reason of the user's own.
+    #[must_use]
+    pub fn clause(&self) -> Option<Clause> {
+        let Ruling::Allowed(text) = self else { return None };
+        let mut clauses = Clause::ALL.iter().copied();
+        clauses.find(|clause| text.ends_with(clause.sentence()))
+    }
+}
+
+impl Check {
+    /// The clauses that can allow what this check finds.
+    pub fn clauses(self) -> impl Iterator<Item = Clause> {
+        let clauses = Clause::ALL.iter().copied();
+        clauses.filter(move |clause| clause.excuses().contains(&self))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn a_ruling_names_the_clause_that_made_it() {
+        for &clause in Clause::ALL {
+            assert_eq!(Ruling::from(clause).clause(), Some(clause));
+            assert_eq!(clause.with(Clause::AcksZero).clause(), Some(clause));
+        }
+        assert_eq!(Ruling::Allowed("my own reason".to_owned()).clause(), None);
+        assert_eq!(Ruling::Unknown(Clause::Seek.to_string()).clause(), None);
+    }
+
+    #[test]
+    fn names_are_unique() {
+        let names: BTreeSet<&str> = Clause::ALL.iter().map(|clause| clause.name()).collect();
+        assert_eq!(names.len(), Clause::ALL.len());
+    }
+}
