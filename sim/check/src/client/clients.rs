@@ -6,6 +6,7 @@ use broker_core::protocol::ErrorCode;
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{NodeId, TopicPartition};
 
+use crate::deadline::{Excuses, Who};
 use crate::history::{At, ConsumerFailure, PolledRecord, SimTime};
 use crate::liveness::flow::BUSY;
 use crate::model::nodes::{Named, Nodes};
@@ -135,9 +136,15 @@ impl Clients {
             }
             findings.add(finding);
         }
-        // All of them timed out while a node was away.
+        // From the first to the last, its sends timed out in an outage, which may be several crashes in a row.
+        let was_server_down = |sent: At, ended: At| {
+            let disturbances = &nodes.disturbances;
+            disturbances.was_disturbed(Who::Servers, Excuses::Downtime, sent.time, ended.time)
+        };
         let is_outage = |bad: Bad| {
-            bad.error == ErrorCode::RequestTimedOut && nodes.disturbances.was_outage(bad.first.time, bad.last.time)
+            bad.error == ErrorCode::RequestTimedOut
+                && (nodes.disturbances.was_outage(bad.first.time, bad.last.time)
+                    || was_server_down(bad.first_sent, bad.first) && was_server_down(bad.last_sent, bad.last))
         };
         for (node, (ever, since_heal)) in sends.counts() {
             let (counts, when) = match (ever, since_heal) {

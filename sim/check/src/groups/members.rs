@@ -44,6 +44,9 @@ pub(super) struct Members {
     is_classic: bool,
     /// A member was removed, and no state stated since: the group may have gone back to the classic protocol.
     may_be_downgraded: bool,
+    /// The epoch in which a coordinator last downgraded it to the classic protocol. The downgrade is known to be committed
+    /// only once a member has received a later generation.
+    downgraded_in: Option<GroupEpoch>,
     /// Since when it has had no members, as its coordinators say.
     empty_since: Option<At>,
     /// The largest epoch that a member has received.
@@ -259,6 +262,10 @@ format!("group {} was {was:?} in epoch {earlier} with {had} members, and is {sta
         members.epoch_since = scene.at.time;
     }
     let is_downgraded = state == GroupState::PreparingRebalance && !members.is_classic && members.count() > Some(0);
+    let starts_over = matches!(members.last, None | Some(GroupState::Empty | GroupState::Dead));
+    if state == GroupState::PreparingRebalance && !members.is_classic && !starts_over {
+        members.downgraded_in = Some(epoch);
+    }
     if is_downgraded
         && matches!(
             model.config.group_consumer_migration_policy,
@@ -272,7 +279,6 @@ format!("group {} was {was:?} in epoch {earlier} with {had} members, and is {sta
             )
         });
     }
-    let starts_over = matches!(members.last, None | Some(GroupState::Empty | GroupState::Dead));
     let before = members.state.map(|(_, epoch, _)| epoch);
     let floor = before.unwrap_or(GroupEpoch::NONE).max(members.received);
     match state {
@@ -291,6 +297,9 @@ format!("group {} was {was:?} in epoch {earlier} with {had} members, and is {sta
     };
     if members.state.is_none_or(|(before, ..)| before != state) {
         members.since = scene.at.time;
+    }
+    if matches!(state, GroupState::Empty | GroupState::Dead) {
+        members.downgraded_in = None;
     }
     members.last = Some(state);
     members.orphaned = None;

@@ -166,7 +166,8 @@ pub(crate) fn recovered(
     }
     let earlier = mirror.lost.take();
     mirror.replace(start, found.first(), &found.batches);
-    mirror.flushed = flushed.min(kept_end);
+    // An empty log may start in the middle of a batch, after the end of the last one that the mirror has.
+    mirror.flushed = flushed.min(kept_end.max(found.start));
     mirror.life = scene.nodes.life(scene.node);
     mirror.offline = false;
     let kept_end = undone.map_or(kept_end, |undone| undone.start.min(kept_end));

@@ -200,7 +200,9 @@ struct Uncut {
 impl Uncut {
     /// Whether a log that was reset, and so starts at `start`, was found with its old beginning.
     fn is_back(&self, start: Offset, found: &LogRecovered) -> bool {
-        start >= self.to && self.start < self.to && found.log_end_offset < self.to
+        // The old log may end exactly where the new one starts.
+        let is_below = found.log_start_offset < self.to && found.log_end_offset <= self.to;
+        start >= self.to && self.start < self.to && is_below
     }
 }
 

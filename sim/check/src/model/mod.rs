@@ -251,6 +251,11 @@ pub(crate) struct Fetched {
     pub most: Offset,
     /// When it last fetched with everything that its leader had, in this epoch.
     pub caught_up: Option<SimTime>,
+    /// The leader's log end offset at this fetch.
+    pub leader_end: Offset,
+    /// The latest `leader_end` that it had reached by the same fetch or the next. That is what Kafka counts as catching up
+    /// (`Replica.updateFetchStateOrThrow`); reaching the high watermark, which is enough to join the ISR, is not.
+    pub reached_end: Option<Offset>,
     /// Its registration then.
     pub broker_epoch: Option<BrokerEpoch>,
     /// What the leader took for committed then, and stated in its answer.
@@ -286,7 +291,7 @@ pub(crate) struct Pace {
     pub stalled: u32,
     /// How many looks in a row found a replica in the ISR that should have left it.
     pub late: u32,
-    /// How many looks in a row found a proposal without a decision.
+    /// How many looks in a row found the current proposal without a decision.
     pub undecided: u32,
 }
 

@@ -21,6 +21,10 @@ pub(crate) struct Bad {
     pub first: At,
     /// When the last did.
     pub last: At,
+    /// When the oldest of those that ended at `first` was sent. A batch expires as a whole, by the age of its first record.
+    pub first_sent: At,
+    /// The same for `last`.
+    pub last_sent: At,
     /// How the last did.
     pub error: ErrorCode,
     /// The place of the topic that they went to; none if there are several.
@@ -39,10 +43,12 @@ impl SendCounts {
         };
     }
 
-    pub fn ended_badly(&mut self, at: At, error: ErrorCode, topic: u32) {
+    pub fn ended_badly(&mut self, sent: At, at: At, error: ErrorCode, topic: u32) {
         let one = Bad {
             first: at,
             last: at,
+            first_sent: sent,
+            last_sent: sent,
             error,
             topic: Some(topic),
         };
@@ -53,8 +59,14 @@ impl SendCounts {
 impl Bad {
     fn and(self, other: Bad) -> Bad {
         let last = if other.last >= self.last { other } else { self };
+        let (first, first_sent) = (self.first, self.first_sent).min((other.first, other.first_sent));
         Bad {
-            first: self.first.min(other.first),
+            first,
+            first_sent,
+            last_sent: match self.last == other.last {
+                true => self.last_sent.min(other.last_sent),
+                false => last.last_sent,
+            },
             topic: self.topic.filter(|topic| other.topic == Some(*topic)),
             ..last
         }

@@ -249,19 +249,19 @@ impl Sends {
 
     /// A send failed for certain.
     pub fn failed(&mut self, at: At, &SendFailed { uid, error, .. }: &SendFailed) {
-        self.end(uid, Outcome::Failed(error), |counts, topic| {
+        self.end(uid, Outcome::Failed(error), |counts, send| {
             counts.failed += 1;
-            counts.ended_badly(at, error, topic);
+            counts.ended_badly(send.invoked, at, error, send.topic);
         });
     }
 
     /// A send ended with an unknown outcome.
     pub fn unknown(&mut self, at: At, &SendUnknown { uid, error, .. }: &SendUnknown) {
-        self.end(uid, Outcome::Unknown, |counts, topic| {
+        self.end(uid, Outcome::Unknown, |counts, send| {
             // The process died, which says nothing of its sends.
             if error != ErrorCode::UnknownServerError {
                 counts.unknown += 1;
-                counts.ended_badly(at, error, topic);
+                counts.ended_badly(send.invoked, at, error, send.topic);
             }
         });
     }
@@ -279,7 +279,7 @@ impl Sends {
 
     /// A send ended; `add` counts it for its client.
     #[inline]
-    fn end(&mut self, uid: Uid, outcome: Outcome, add: impl Fn(&mut SendCounts, u32)) {
+    fn end(&mut self, uid: Uid, outcome: Outcome, add: impl Fn(&mut SendCounts, &Send)) {
         let Some(place) = self.place_of(uid) else { return };
         let send = &mut self.sends[place];
         if !matches!(send.outcome, Outcome::Pending) {
@@ -290,9 +290,9 @@ impl Sends {
         let is_healed = self.healed.is_some_and(|healed| send.invoked >= healed);
         if !send.is_probe {
             let (all, since_heal) = &mut self.counts[send.program as usize];
-            add(all, send.topic);
+            add(all, send);
             if is_healed {
-                add(since_heal, send.topic);
+                add(since_heal, send);
             }
         }
         if is_healed {

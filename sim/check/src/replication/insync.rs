@@ -256,6 +256,7 @@ impl Partition {
             });
         }
         leading.maximal_isr = maximal;
+        leading.pace.undecided = 0;
         leading.proposal = Some(Proposal {
             at: scene.at,
             partition_epoch: fact.partition_epoch,

@@ -270,9 +270,13 @@ impl Partition {
         if dropped.len() == 0 || calm.is_none_or(|calm| calm < slack::RECOVERY.max(self.lag_time_max * 2)) {
             return;
         }
+        // A follower that trails by a little, but never reaches the log end, is out of sync in Kafka too.
         let keeps_up = |member: &usize| {
-            self.lag(scene, slot, *member)
-                .is_none_or(|lag| lag < self.lag_time_max / 2)
+            let reached_end = leading.fetched_by(*member).and_then(|fetched| fetched.reached_end);
+            reached_end.is_some_and(|end| {
+                let behind_since = leading.pace.append_at(end);
+                behind_since.is_none_or(|since| scene.at.time.since(since) < self.lag_time_max / 2)
+            })
         };
         if let Some(member) = dropped.iter().find(keeps_up) {
             scene.violation(

@@ -391,9 +391,14 @@ impl Partition {
             leading.fetched.resize(follower + 1, None);
         }
         let most = leading.fetched[follower].map_or(end, |before| before.most.max(end));
+        let (leader_end, previous) = (replica.mirror.end(), leading.fetched[follower]);
+        let ends = [Some(leader_end), previous.map(|previous| previous.leader_end)];
+        let reached_end = ends.into_iter().flatten().find(|leader_end| *leader_end <= end);
         let fetched = Fetched {
             end,
             most,
+            leader_end,
+            reached_end: reached_end.or(previous.and_then(|previous| previous.reached_end)),
             caught_up: (end == replica.mirror.end())
                 .then_some(scene.at.time)
                 .or(leading.fetched[follower].and_then(|before| before.caught_up)),

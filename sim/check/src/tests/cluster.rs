@@ -23,6 +23,68 @@ const fn story(name: &'static str, contract: Contract, script: &'static str, fin
 
 const GOOD: &[Story<'_>] = &[
     story(
+        "each tick finds a different proposal in flight",
+        PLAIN,
+        "
+            meta 1 appends 1
+            meta 2 copies 1
+            send a
+            commit a
+            ok a@0
+            wait 40
+            1 proposes 1,2
+            meta 1 hw 1 1
+            wait 2
+            meta 1 hw 1 1 1
+            wait 2
+            meta 1 hw 1 1 1
+            1 withdraws
+            1 proposes 1,2
+            wait 2
+            meta 1 hw 1 1 1
+            wait 2
+            meta 1 hw 1 1 1
+            wait 2
+            meta 1 hw 1 1 1",
+        "",
+    ),
+    story(
+        "a replica that rejoined at the high watermark is removed before it reaches the log end",
+        PLAIN,
+        "
+            send a b c
+            commit a
+            wait 40
+            1 proposes 1,2
+            isr 1,2
+            1 adopts 1,2
+            commit b
+            ok a@0 b@1
+            wait 100
+            3 copies
+            1 appends c
+            isr 1,2,3
+            1 adopts 1,2,3
+            1 proposes 1,2
+            unknown c",
+        "",
+    ),
+    story(
+        "every send times out while brokers crash in turn",
+        PLAIN,
+        "
+            unfence 2
+            unfence 3
+            send a b c d e
+            kill 2
+            unknown a b
+            start 2
+            kill 3
+            start 3
+            unknown c d e",
+        "",
+    ),
+    story(
         "everything is flushed before it is acknowledged",
         DURABLE,
         "
@@ -721,6 +783,19 @@ pub const BROKEN: &[Story<'_>] = &[
             wait 2
             meta 1 hw 1 1 1",
         "L4",
+    ),
+    story(
+        "sends still time out after the brokers are back",
+        PLAIN,
+        "
+            unfence 2
+            send a b
+            kill 2
+            unknown a b
+            start 2
+            send c d e
+            unknown c d e",
+        "failed-sends",
     ),
     story(
         "a replica that keeps up is dropped",

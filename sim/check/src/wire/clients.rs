@@ -13,7 +13,7 @@ use broker_core::types::{GroupEpoch, NodeId, ProducerId, TopicPartition};
 use super::commits::Commits;
 use super::connections::Connection;
 use crate::deadline::{Deadline, Excuses, Who};
-use crate::history::{SendPromise, SimTime};
+use crate::history::{Effect, SendPromise, SimTime};
 use crate::model::{Model, Scene};
 use crate::verdict::Check;
 
@@ -242,7 +242,12 @@ impl Libraries {
             ),
             _ => ("request.timeout.ms", timing.request_timeout),
         };
-        if scene.is_overdue(Deadline::timer(client, since, timeout)) {
+        // A closed consumer has no timers, and its sockets stay open for as long as its program is stuck in `close`.
+        let may_be_closed = || {
+            let mut faults = scene.nodes.disturbances.faults(scene.at.time, scene.at.time);
+            self.consumers.contains_key(&client) && faults.any(|(.., effect)| *effect == Effect::IdleProgram)
+        };
+        if scene.is_overdue(Deadline::timer(client, since, timeout)) && !may_be_closed() {
             let (client, server) = (scene.nodes.named(client), scene.nodes.named(connection.link.server));
             scene.setting_not_kept(setting, || {
                 format!("{client} keeps a connection to {server} that has been stalled since {since}")

@@ -208,8 +208,9 @@ pub fn check_committer(
     };
     let (ruling, stale) = if known.session != members.session {
         // What an earlier coordinator stated need not have been committed, nor a removal; a generation that some
-        // member received was.
-        if !members.is_classic || epoch >= members.received {
+        // member received was. In the consumer protocol, which a lost downgrade leaves in place, each member has its own epoch.
+        let is_classic = members.is_classic && members.downgraded_in < Some(members.received);
+        if !is_classic || epoch >= members.received {
             return;
         }
         let ruling = log.forgotten(model, members.received_at, scene.at);

@@ -279,6 +279,18 @@ fn good_histories_pass() {
             "",
         ),
         (
+            "a downgrade is lost with its coordinator, and a member commits in its own, earlier epoch",
+            AFTER,
+            "w1 does a@0 b@1
+             group Reconciling 2 2
+             member w2 2 1
+             w2 owns 1 2
+             group PreparingRebalance 2 2
+             2 coordinates
+             w1 commits 0 2 1",
+            "",
+        ),
+        (
             "a member without a place comes back as a new process",
             AFTER,
             "w2 unseated UnreleasedInstanceId
