@@ -1,29 +1,34 @@
-//! The journey of single records through a trial: sent, appended at each replica, replicated, committed, polled,
-//! processed, passed by a committed position; and what took them away again.
+//! Follows single records through a trial: sent, appended by each replica, committed, acknowledged, polled, processed,
+//! covered by a group's offset; or truncated, compacted, deleted.
 //!
-//! A [`Journey`] watches a trial from its beginning and keeps a line for each station of the records that are followed.
-//! If an offset is followed, which record that is becomes known only at the append: the line of its send is added then.
+//! A [`Journey`] observes a whole trial and keeps one [`Station`] for each step of the selected records. A record is
+//! identified by its uid, never by its offset: replicas can hold different records at one offset, and one record can be
+//! written at several.
 
-mod stations;
+mod logs;
 #[cfg(test)]
 mod tests;
+mod tracker;
 
-use broker_core::sorted::{SortedMap, SortedSet};
-use broker_core::trace::{self, Event};
-use broker_core::types::{GroupId, MemberId, NodeId, Offset, TopicId, TopicName, TopicPartition};
+use std::collections::BTreeSet;
 
-use crate::history::{
-    At, Entry, Observer, ProcessEnded, SendFailed, SendUnknown, SendsOk, SentRecord, ServiceCalled, Uid, What,
-};
+use broker_core::sorted::SortedMap;
+use broker_core::trace::{Appended, Event};
+use broker_core::types::{MemberId, NodeId, Offset, TopicId, TopicName, TopicPartition};
+use bytes::Bytes;
+use reports::numbers::counted;
+
+use crate::history::{At, Entry, Observer, Uid, What};
 use crate::nearest::nearest;
-use crate::words::{self, Names, Words};
+use crate::words::{self, Names};
+use tracker::Tracker;
 
-/// Which records are followed.
+/// Which records to follow.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum RecordSelector {
-    /// All of this key.
+    /// Every record with this key.
     Key(String),
-    /// Whatever stands at this offset.
+    /// Every record that was ever written at this offset, also in an earlier topic of the same name.
     Offset {
         /// The topic's name.
         topic: String,
@@ -32,55 +37,220 @@ pub enum RecordSelector {
         /// The offset.
         offset: i64,
     },
-    /// The one of this uid, and its copies in retry and dead-letter topics.
+    /// The record with this uid, and its copies in retry and dead-letter topics.
     Uid(u64),
 }
 
-/// One station.
+/// One step of a journey.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Station {
     /// When.
     pub at: At,
-    /// Who was at work: `broker 3`, `billing/1`.
+    /// The node that acted: `broker 3`, `billing/1`.
     pub node: String,
     /// What it did, as a sentence without its subject.
     pub text: String,
 }
 
-/// No record of the trial is the one that should be followed.
+/// No record matches the selector.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("no record of this trial {what}")]
 pub struct NoSuchRecord {
     what: String,
-    /// The way out, if there is one.
+    /// What would match, if anything.
     pub hint: Option<String>,
 }
 
-/// The stations of the followed records so far.
+/// Collects the journey of the selected records.
 pub struct Journey {
-    selector: RecordSelector,
-    names: Known,
-    /// Every send, needed when an offset is followed.
-    sends: SortedMap<Uid, (At, NodeId, SentRecord)>,
-    followed: SortedSet<Uid>,
-    /// Where followed records stand, or stood.
-    places: SortedMap<(TopicPartition, Offset), SortedSet<Uid>>,
-    /// Where each replica's log ends.
-    ends: SortedMap<(NodeId, TopicPartition), Offset>,
-    /// Which follower has which record, as leaders know.
-    replicated: SortedSet<(NodeId, NodeId, TopicPartition, Offset)>,
-    positions: SortedMap<(GroupId, TopicPartition), Offset>,
-    stations: Vec<Station>,
+    tracker: Tracker,
+    /// With an offset selector, any record may still be written at that offset. The trial is buffered here and tracked when
+    /// it has ended.
+    deferred: Option<Vec<Observed>>,
+    index: Index,
 }
 
-/// What things are called, as far as the trial has said.
-struct Known {
+/// One call of the [`Observer`].
+enum Observed {
+    Fact(At, NodeId, Event),
+    Entry(Entry),
+    Segments(NodeId, Vec<(TopicPartition, Offset, Bytes)>),
+}
+
+/// What a selector can match, as far as the trial has come.
+struct Index {
+    selector: RecordSelector,
+    names: KnownNames,
+    /// The records that were written at the selected offset.
+    at_offset: BTreeSet<Uid>,
+    /// The highest offset that was written in the selected partition.
+    last_offset: Option<Offset>,
+    last_uid: Option<Uid>,
+    /// Collected only for a key selector.
+    keys: BTreeSet<Bytes>,
+}
+
+/// The names of the nodes, and of the topics that were created so far.
+#[derive(Clone)]
+struct KnownNames {
     nodes: SortedMap<NodeId, String>,
     topics: SortedMap<TopicId, TopicName>,
-    members: SortedMap<MemberId, NodeId>,
 }
 
-impl Names for Known {
+impl Journey {
+    /// Follows these records through a trial whose nodes have these names.
+    #[must_use]
+    pub fn new(selector: RecordSelector, names: SortedMap<NodeId, String>) -> Journey {
+        let names = KnownNames {
+            nodes: names,
+            topics: SortedMap::new(),
+        };
+        Journey {
+            tracker: Tracker::new(selector.clone(), names.clone()),
+            deferred: matches!(selector, RecordSelector::Offset { .. }).then(Vec::new),
+            index: Index {
+                selector,
+                names,
+                at_offset: BTreeSet::new(),
+                last_offset: None,
+                last_uid: None,
+                keys: BTreeSet::new(),
+            },
+        }
+    }
+
+    /// The stations, oldest first.
+    ///
+    /// # Errors
+    /// When no record matches the selector.
+    pub fn finish(mut self) -> Result<Vec<Station>, NoSuchRecord> {
+        self.tracker.select(core::mem::take(&mut self.index.at_offset));
+        for observed in self.deferred.into_iter().flatten() {
+            match observed {
+                Observed::Fact(at, node, event) => self.tracker.fact(at, node, &event),
+                Observed::Entry(entry) => self.tracker.entry(&entry),
+                Observed::Segments(node, segments) => self.tracker.segments(node, &segments),
+            }
+        }
+        match self.tracker.finish() {
+            stations if stations.is_empty() => Err(self.index.no_such_record()),
+            stations => Ok(stations),
+        }
+    }
+}
+
+impl Observer for Journey {
+    fn fact(&mut self, at: At, node: NodeId, event: &Event) {
+        self.index.names.observe(event);
+        if let Event::Appended(appended) = event {
+            self.index.appended(appended);
+        }
+        match &mut self.deferred {
+            Some(deferred) => deferred.push(Observed::Fact(at, node, event.clone())),
+            None => self.tracker.fact(at, node, event),
+        }
+    }
+
+    fn entry(&mut self, entry: &Entry) {
+        if let What::SendInvoked(sent) = &entry.what {
+            self.index.last_uid = self.index.last_uid.max(Some(sent.uid));
+            if let RecordSelector::Key(_) = self.index.selector {
+                self.index.keys.extend(sent.key.clone());
+            }
+        }
+        match &mut self.deferred {
+            Some(deferred) => deferred.push(Observed::Entry(entry.clone())),
+            None => self.tracker.entry(entry),
+        }
+    }
+
+    fn segments(&mut self, node: NodeId, segments: &[(TopicPartition, Offset, Bytes)]) {
+        match &mut self.deferred {
+            Some(deferred) => deferred.push(Observed::Segments(node, segments.to_vec())),
+            None => self.tracker.segments(node, segments),
+        }
+    }
+}
+
+impl RecordSelector {
+    /// The selected offset, if this selects one in the partition.
+    fn offset_in(&self, id: TopicPartition, names: &KnownNames) -> Option<Offset> {
+        let RecordSelector::Offset {
+            topic,
+            partition,
+            offset,
+        } = self
+        else {
+            return None;
+        };
+        (names.partition(id) == format!("{topic}/{partition}")).then_some(Offset(*offset))
+    }
+}
+
+impl Index {
+    fn appended(&mut self, Appended { partition, batch, .. }: &Appended) {
+        let Some(wanted) = self.selector.offset_in(*partition, &self.names) else {
+            return;
+        };
+        self.last_offset = self.last_offset.max(Some(batch.last_offset()));
+        if (batch.base_offset()..batch.next_offset()).contains(&wanted) && !self.names.is_internal(*partition) {
+            let found = logs::uids(batch).into_iter().find(|(offset, _)| *offset == wanted);
+            self.at_offset.extend(found.map(|(_, uid)| uid));
+        }
+    }
+
+    fn no_such_record(&self) -> NoSuchRecord {
+        let (what, hint) = match &self.selector {
+            RecordSelector::Key(key) => {
+                let keys: Vec<String> = self.keys.iter().map(|key| words::key(key)).collect();
+                let hint = match (nearest(key, keys.iter().map(String::as_str)), keys.first()) {
+                    (Some(near), _) => format!("did you mean `key:{near}`?"),
+                    (None, Some(first)) => {
+                        format!("it has {}, such as `key:{first}`", counted(keys.len() as u64, "key"))
+                    }
+                    (None, None) => "no record has a key".to_owned(),
+                };
+                (format!("has the key `{key}`"), hint)
+            }
+            RecordSelector::Uid(uid) => (
+                format!("has the uid {uid}"),
+                match self.last_uid {
+                    Some(last) => format!("uids go from 1 to {}", last.0),
+                    None => "no record was sent".to_owned(),
+                },
+            ),
+            RecordSelector::Offset {
+                topic,
+                partition,
+                offset,
+            } => (
+                format!("was written at offset {offset} of {topic}/{partition}"),
+                match self.last_offset {
+                    Some(last) => format!("the highest offset written to {topic}/{partition} is {last}"),
+                    None => format!("nothing was written to {topic}/{partition}"),
+                },
+            ),
+        };
+        NoSuchRecord { what, hint: Some(hint) }
+    }
+}
+
+impl KnownNames {
+    fn observe(&mut self, event: &Event) {
+        if let Event::TopicCreated(created) = event {
+            self.topics.insert(created.topic, created.name.clone());
+        }
+    }
+
+    /// Whether brokers write the partition themselves, so that its records have no uid.
+    fn is_internal(&self, partition: TopicPartition) -> bool {
+        let name = self.topics.get(&partition.topic);
+        partition == TopicPartition::CLUSTER_METADATA
+            || name.is_some_and(|name| *name.0 == *TopicName::CONSUMER_OFFSETS)
+    }
+}
+
+impl Names for KnownNames {
     fn node(&self, node: NodeId) -> String {
         self.nodes.get(&node).cloned().unwrap_or_else(|| format!("node {node}"))
     }
@@ -89,195 +259,7 @@ impl Names for Known {
         self.topics.get(&topic).cloned()
     }
 
-    fn member(&self, member: &MemberId) -> Option<NodeId> {
-        self.members.get(member).copied()
-    }
-}
-
-impl Journey {
-    /// Of these records, through a trial with nodes of these names.
-    #[must_use]
-    pub fn new(selector: RecordSelector, names: SortedMap<NodeId, String>) -> Journey {
-        Journey {
-            selector,
-            names: Known {
-                nodes: names,
-                topics: SortedMap::new(),
-                members: SortedMap::new(),
-            },
-            sends: SortedMap::new(),
-            followed: SortedSet::new(),
-            places: SortedMap::new(),
-            ends: SortedMap::new(),
-            replicated: SortedSet::new(),
-            positions: SortedMap::new(),
-            stations: Vec::new(),
-        }
-    }
-
-    /// The stations, in the order in which they were reached.
-    ///
-    /// # Errors
-    /// When no record is the one that should be followed.
-    pub fn finish(mut self) -> Result<Vec<Station>, NoSuchRecord> {
-        if self.followed.is_empty() {
-            return Err(self.no_such_record());
-        }
-        self.stations.sort_by_key(|station| station.at);
-        Ok(self.stations)
-    }
-
-    fn no_such_record(&self) -> NoSuchRecord {
-        match &self.selector {
-            RecordSelector::Key(key) => {
-                let keys = self.sends.values().filter_map(|(_, _, sent)| sent.key.as_ref());
-                let keys: SortedSet<String> = keys.map(|key| words::key(key)).collect();
-                let near = nearest(key, keys.iter().map(String::as_str));
-                NoSuchRecord {
-                    what: format!("has the key `{key}`"),
-                    hint: match (near, keys.first()) {
-                        (Some(near), _) => Some(format!("did you mean `key:{near}`?")),
-                        (None, Some(first)) => Some(format!("there are {} keys, such as `key:{first}`", keys.len())),
-                        (None, None) => Some("no record of this trial has a key".to_owned()),
-                    },
-                }
-            }
-            RecordSelector::Uid(uid) => {
-                let (first, last) = (self.sends.first_key_value(), self.sends.last_key_value());
-                NoSuchRecord {
-                    what: format!("has the uid {uid}"),
-                    hint: first
-                        .zip(last)
-                        .map(|((first, _), (last, _))| format!("uids go from {} to {}", first.0, last.0)),
-                }
-            }
-            RecordSelector::Offset {
-                topic,
-                partition,
-                offset,
-            } => {
-                let label = format!("{topic}/{partition}");
-                let of_partition = self
-                    .ends
-                    .iter()
-                    .filter(|((_, id), _)| self.names.partition(*id) == label);
-                let end = of_partition.map(|(_, end)| end.0).max();
-                NoSuchRecord {
-                    what: format!("stood at offset {offset} of {label}"),
-                    hint: end.map(|end| format!("{label} ends at offset {end}")),
-                }
-            }
-        }
-    }
-
-    fn station(&mut self, at: At, node: NodeId, text: String) {
-        let node = self.names.node(node);
-        self.stations.push(Station { at, node, text });
-    }
-
-    /// From now on the record is followed; what was before is made up for.
-    fn follow(&mut self, uid: Uid) {
-        if !self.followed.insert(uid) {
-            return;
-        }
-        if let Some((at, node, sent)) = self.sends.get(&uid) {
-            let (at, node, sent) = (*at, *node, What::SendInvoked(sent.clone()));
-            let text = Words(&self.names).what(&sent);
-            self.station(at, node, text);
-        }
-    }
-
-    fn sent(&mut self, entry: &Entry, sent: &SentRecord) {
-        self.sends.insert(sent.uid, (entry.at, entry.process, sent.clone()));
-        let is_copy = sent.hop.as_ref().is_some_and(|hop| self.followed.contains(&hop.origin));
-        let is_it = match &self.selector {
-            RecordSelector::Key(key) => sent.key.as_ref().is_some_and(|of| words::key(of) == *key),
-            RecordSelector::Uid(uid) => sent.uid.0 == *uid,
-            RecordSelector::Offset { .. } => false,
-        };
-        if is_copy || is_it {
-            self.follow(sent.uid);
-        }
-    }
-
-    /// Whether it is the place that is followed.
-    fn is_wanted(&self, place: TopicPartition, at: Offset) -> bool {
-        match &self.selector {
-            RecordSelector::Offset {
-                topic,
-                partition,
-                offset,
-            } => {
-                at.0 == *offset
-                    && i64::from(place.partition.0) == i64::from(*partition)
-                    && self
-                        .names
-                        .topics
-                        .get(&place.topic)
-                        .is_some_and(|name| *name.0 == **topic)
-            }
-            _ => false,
-        }
-    }
-}
-
-impl Observer for Journey {
-    fn fact(&mut self, at: At, node: NodeId, event: &Event) {
-        match event {
-            Event::TopicCreated(trace::TopicCreated { name, topic, .. }) => {
-                self.names.topics.insert(*topic, name.clone());
-            }
-            Event::PartitionsAssigned(trace::PartitionsAssigned { member, .. }) => {
-                self.names.members.insert(member.clone(), node);
-            }
-            _ => {}
-        }
-        self.pass(at, node, event);
-    }
-
-    fn entry(&mut self, entry: &Entry) {
-        for entry in entry.singly() {
-            self.line(&entry);
-        }
-    }
-}
-
-impl Journey {
-    /// A line of the history, about no more than one send.
-    fn line(&mut self, entry: &Entry) {
-        let is_followed = |uid: Option<Uid>| uid.is_some_and(|uid| self.followed.contains(&uid));
-        let is_about = match &entry.what {
-            What::SendInvoked(sent) => return self.sent(entry, sent),
-            What::SendsOk(SendsOk { uids, .. }) => is_followed(uids.first().copied()),
-            What::SendFailed(SendFailed { uid, .. }) | What::SendUnknown(SendUnknown { uid, .. }) => {
-                is_followed(Some(*uid))
-            }
-            What::ProcessBegun(processing) | What::ProcessEnded(ProcessEnded { processing, .. }) => {
-                is_followed(processing.uid)
-            }
-            What::ServiceCalled(ServiceCalled { uid, .. }) => is_followed(*uid),
-            What::Polled(records) => {
-                let followed: Vec<_> = records
-                    .iter()
-                    .filter(|record| is_followed(record.uid))
-                    .copied()
-                    .collect();
-                for record in followed {
-                    let text = format!(
-                        "polled uid {}, offset {} of {}",
-                        record.uid.map_or(0, |uid| uid.0),
-                        record.offset,
-                        self.names.partition(record.partition)
-                    );
-                    self.station(entry.at, entry.process, text);
-                }
-                return;
-            }
-            _ => false,
-        };
-        if is_about {
-            let text = Words(&self.names).what(&entry.what);
-            self.station(entry.at, entry.process, text);
-        }
+    fn member(&self, _: &MemberId) -> Option<NodeId> {
+        None
     }
 }

@@ -1,10 +1,16 @@
+mod oracle;
+mod truth;
+
+use std::path::Path;
+
 use super::{NoSuchRecord, RecordSelector, Station};
 use crate::gauge::Gauge;
 use crate::scenario::Scenario;
+use crate::scenario::files::load_one;
 use crate::scenario::parse::parse;
 use crate::trial;
 
-fn stage() -> Scenario {
+fn healthy() -> Scenario {
     let text = r#"
 duration = "8s"
 
@@ -37,6 +43,17 @@ consumer = { "auto.offset.reset" = "earliest" }
         .scenario
 }
 
+/// A scenario of the repository, perhaps with a planted defect.
+fn shipped(name: &str, quirk: Option<&str>) -> Scenario {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../scenarios/{name}.toml"));
+    let mut scenario = load_one(&path).expect("the scenario is valid").scenario;
+    if let Some(quirk) = quirk {
+        scenario.quirk_set.enable(quirk).expect("the quirk exists");
+        scenario.quirks.push(quirk.to_owned());
+    }
+    scenario
+}
+
 fn offset(offset: i64) -> RecordSelector {
     RecordSelector::Offset {
         topic: "orders".to_owned(),
@@ -49,56 +66,50 @@ fn follow(scenario: &Scenario, seed: u64, selector: RecordSelector) -> Result<Ve
     trial::follow(scenario, seed, selector, &Gauge::default())
 }
 
-/// The stations with who was at work, without what differs from record to record.
+/// The stations without their times.
 fn lines(stations: &[Station]) -> Vec<String> {
     let line = |station: &Station| format!("{}: {}", station.node, station.text);
     stations.iter().map(line).collect()
 }
 
 #[test]
-fn a_record_is_sent_appended_replicated_committed_polled_processed_and_passed() {
-    let stations = follow(&stage(), 1, offset(10)).expect("it has an offset 10");
+fn a_record_is_sent_replicated_committed_processed_and_covered() {
+    let stations = follow(&healthy(), 1, offset(10)).expect("it has an offset 10");
     assert!(stations.is_sorted_by_key(|station| station.at));
-    let lines = lines(&stations);
-    let count = |words: &str| lines.iter().filter(|line| line.contains(words)).count();
-    // In this order; each of them as often as there are replicas or programs to do it.
-    let mut last = 0;
-    for (words, times) in [
-        ("checkout/1: sent uid", 1),
-        ("at offset 10 of orders/0, as the leader of epoch 0", 1),
-        ("at offset 10 of orders/0, copied from the leader of epoch 0", 2),
-        ("it is replicated there", 2),
-        ("its high watermark of orders/0 passed offset 10", 1),
-        ("is stored at offset 10 of orders/0 (acks=all)", 1),
-        ("billing/1: polled uid", 1),
-        ("billing/1: began attempt 1 at uid", 1),
-        ("billing/1: processed uid", 1),
-        ("for group billing: it has passed uid", 1),
-    ] {
-        assert_eq!(count(words), times, "{words}: {lines:#?}");
-        if matches!(
-            words,
-            "its high watermark of orders/0 passed offset 10"
-                | "billing/1: polled uid"
-                | "billing/1: processed uid"
-                | "for group billing: it has passed uid"
-        ) {
-            let place = lines.iter().position(|line| line.contains(words)).expect("it is there");
-            assert!(place > last, "{words}: {lines:#?}");
-            last = place;
-        }
+    insta::assert_snapshot!("healthy", lines(&stations).join("\n"));
+}
+
+#[test]
+fn a_lost_record_is_not_committed_when_another_takes_its_offset() {
+    let scenario = shipped("durability/two-elections", Some("truncate-to-high-watermark"));
+    let stations = follow(&scenario, 0, RecordSelector::Uid(3047)).expect("it was sent");
+    insta::assert_snapshot!("lost", lines(&stations).join("\n"));
+}
+
+#[test]
+fn records_of_internal_topics_are_followed_by_offset() {
+    for topic in ["__consumer_offsets", "__cluster_metadata"] {
+        let selector = RecordSelector::Offset {
+            topic: topic.to_owned(),
+            partition: 0,
+            offset: 1,
+        };
+        let lines = lines(&follow(&healthy(), 1, selector).expect("it has an offset 1"));
+        let count = |verb: &str| lines.iter().filter(|line| line.contains(verb)).count();
+        assert_eq!(count(&format!(" at offset 1 of {topic}/0")), lines.len(), "{lines:#?}");
+        assert_eq!((count(": appended "), count(": committed ")), (3, 1), "{lines:#?}");
     }
 }
 
 #[test]
 fn an_offset_a_uid_and_a_key_lead_to_the_same_record() {
-    let scenario = stage();
+    let scenario = healthy();
     let by_offset = follow(&scenario, 1, offset(10)).expect("it has an offset 10");
     let sent = &by_offset[0].text;
     let uid = sent
         .split_whitespace()
         .nth(2)
-        .expect("sent uid 11 (key key-3) to orders");
+        .expect("sent uid 11 (key key-3) to topic orders");
     let by_uid = follow(&scenario, 1, RecordSelector::Uid(uid.parse().expect("a number"))).expect("it was sent");
     assert_eq!(lines(&by_uid), lines(&by_offset));
     let key = sent
@@ -113,9 +124,9 @@ fn an_offset_a_uid_and_a_key_lead_to_the_same_record() {
 }
 
 #[test]
-fn what_does_not_exist_is_said_with_what_does() {
+fn an_unknown_record_gets_a_hint() {
     let hint = |selector| -> String {
-        let NoSuchRecord { what, hint } = follow(&stage(), 1, selector).expect_err("there is none");
+        let NoSuchRecord { what, hint } = follow(&healthy(), 1, selector).expect_err("there is none");
         format!("{what}; {}", hint.unwrap_or_default())
     };
     assert_eq!(
@@ -123,5 +134,5 @@ fn what_does_not_exist_is_said_with_what_does() {
         "has the key `kye-1`; did you mean `key:key-1`?"
     );
     assert!(hint(RecordSelector::Uid(1 << 40)).contains("uids go from 1 to "));
-    assert!(hint(offset(1 << 40)).contains("orders/0 ends at offset "));
+    assert!(hint(offset(1 << 40)).contains("the highest offset written to orders/0 is "));
 }
