@@ -11,6 +11,7 @@ mod columns;
 mod exit;
 mod explain;
 mod filter;
+mod follow;
 mod identity;
 mod line;
 mod lint;

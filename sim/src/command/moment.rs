@@ -1,41 +1,35 @@
-//! A moment of a trial, as it is typed: a step, or a time.
+//! A point in a trial as `--since` and `--until` take it: a step or a time.
 
+use core::cmp::Ordering;
 use core::fmt;
 use core::str::FromStr;
 use core::time::Duration;
 
+use crate::history::At;
 use crate::units::{duration, show_count, show_duration};
 
-/// A moment of a trial.
+/// A point in a trial.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Moment {
     /// The number of a delivered event.
     Step(u64),
-    /// Simulated time since the beginning.
+    /// Simulated time since the start.
     Time(Duration),
 }
 
-/// A text is no moment.
+/// A text is neither a step nor a time.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("a moment is a step (`5000`) or a simulated time with its unit (`12s`, `500ms`, `2m`)")]
+#[error("expected a step (`5000`) or a simulated time with its unit (`12s`, `500ms`, `2m`)")]
 pub struct NotAMoment;
 
 impl Moment {
-    /// Whether what happened in this step, so many seconds after the beginning, was not before.
+    /// Whether an event is before, at or after this moment. Times are compared as a trace prints them, to the
+    /// microsecond, so that a time copied from a line selects that line.
     #[must_use]
-    pub fn is_by(self, step: u64, seconds: f64) -> bool {
+    pub fn locate(self, event: At) -> Ordering {
         match self {
-            Moment::Step(from) => from <= step,
-            Moment::Time(from) => from.as_secs_f64() <= seconds,
-        }
-    }
-
-    /// Whether it was not after.
-    #[must_use]
-    pub fn is_from(self, step: u64, seconds: f64) -> bool {
-        match self {
-            Moment::Step(to) => step <= to,
-            Moment::Time(to) => seconds <= to.as_secs_f64(),
+            Moment::Step(step) => event.step.cmp(&step),
+            Moment::Time(time) => u128::from(event.time.0 / 1_000).cmp(&time.as_micros()),
         }
     }
 }
@@ -60,19 +54,51 @@ impl FromStr for Moment {
     }
 }
 
+/// The part of a trial that is printed; both ends are inclusive.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+pub struct Window {
+    /// Nothing earlier.
+    pub since: Option<Moment>,
+    /// Nothing later.
+    pub until: Option<Moment>,
+}
+
+impl Window {
+    /// Whether an event is in the window.
+    #[must_use]
+    pub fn contains(self, event: At) -> bool {
+        self.since.is_none_or(|since| since.locate(event).is_ge())
+            && self.until.is_none_or(|until| until.locate(event).is_le())
+    }
+}
+
 #[cfg(test)]
 mod tests {
+    use proptest::prelude::*;
+
     use super::*;
+    use crate::history::SimTime;
 
     #[test]
     fn a_moment_is_a_step_or_a_time() {
         let moment = |text: &str| text.parse::<Moment>();
         assert_eq!(moment("5000"), Ok(Moment::Step(5_000)));
         assert_eq!(moment("12s"), Ok(Moment::Time(Duration::from_secs(12))));
-        assert_eq!(moment("500ms"), Ok(Moment::Time(Duration::from_millis(500))));
+        assert_eq!(moment("35.066 s"), Ok(Moment::Time(Duration::from_millis(35_066))));
         assert_eq!(moment("noon"), Err(NotAMoment));
-        let (step, time) = (Moment::Step(7), Moment::Time(Duration::from_secs(2)));
-        assert!(step.is_by(7, 0.0) && step.is_from(7, 9.0) && !step.is_by(6, 9.0) && !step.is_from(8, 0.0));
-        assert!(time.is_by(0, 2.0) && time.is_from(9, 2.0) && !time.is_by(9, 1.9) && !time.is_from(0, 2.1));
+    }
+
+    proptest! {
+        #[test]
+        fn the_step_or_time_of_a_trace_line_selects_it(step in 1..1_u64 << 40, nanos in 1_000..1_u64 << 50) {
+            let at = |step, nanos| At { step, time: SimTime(nanos) };
+            for typed in [step.to_string(), SimTime(nanos).precise().to_string()] {
+                let moment = typed.parse().ok();
+                let window = Window { since: moment, until: moment };
+                prop_assert!(window.contains(at(step, nanos)));
+                prop_assert!(!window.contains(at(step - 1, nanos - 1_000)));
+                prop_assert!(!window.contains(at(step + 1, nanos + 1_000)));
+            }
+        }
     }
 }

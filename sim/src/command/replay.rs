@@ -1,29 +1,37 @@
 //! `trial replay`: one trial again, and what happened in it.
 
+use core::time::Duration;
 use std::sync::{Mutex, PoisonError};
+
+use reports::escape::terminal;
+use reports::numbers::counted;
 
 use super::Host;
 use super::args::ReplayArgs;
 use super::exit::Exit;
+use super::follow::{Subject, records};
 use super::identity;
 use super::line::TrialLine;
-use super::moment::Moment;
+use super::moment::{Moment, Window};
 use super::plan::{PlanError, one_seed, with_quirks};
 use super::progress::Progress;
-use super::trace::{Follow, Window, followed_records, with_trace};
+use super::trace::with_trace;
 use super::trial::run_trial;
 use super::verify::Again;
 use super::voice::Voice;
 use super::watchdog::Watchdog;
 use crate::gauge::Gauge;
+use crate::history::{At, SimTime};
 use crate::load::files::{Loaded, load_one};
-use crate::observers::journey::RecordSelector;
-use crate::panics;
+use crate::nemesis;
+use crate::observers::journey::{RecordSelector, Station};
+use crate::panics::{self, Panic};
 use crate::runner::{Outcome, Wanted, follow};
 use crate::scenario::{Expectation, Scenario};
 use crate::sweep::keep::Store;
 use crate::sweep::story::{faults_text, findings_text, latencies_text, measures_text, untested_text};
 use crate::sweep::{Came, Ruled, judge};
+use crate::traced::Line;
 use crate::units::show_count;
 use crate::verdict::{Word, readable};
 
@@ -63,8 +71,8 @@ struct Replay<'a> {
 }
 
 impl Replay<'_> {
-    /// Runs one trial; the wall time limits it, and progress is shown unless its events are written meanwhile. The
-    /// flag says whether the limit cut it off.
+    /// Runs `work` under the wall-time limit, and shows progress unless it is traced. The flag says whether the limit cut
+    /// it off.
     fn watched<T>(
         &self,
         scenario: &Scenario,
@@ -84,66 +92,31 @@ impl Replay<'_> {
     }
 
     fn run(&self, voice: &mut Voice) -> Exit {
-        voice.remark(format!(
-            "trial {}: {}, seed {}",
-            identity::build(),
-            self.loaded.scenario.name,
-            self.seed
-        ));
+        let name = terminal(&self.loaded.scenario.name);
+        voice.remark(format!("trial {}: {name}, seed {}", identity::build(), self.seed));
         let mut scenario = self.loaded.scenario.case(self.seed).into_owned();
-        // A trial that has reached its limit ends there.
+        // A trial ends with the first event beyond a limit.
         match self.args.until {
             Some(Moment::Step(step)) => scenario.limits.events = step.min(scenario.limits.events),
-            Some(Moment::Time(time)) => scenario.limits.sim_time = time.min(scenario.limits.sim_time),
+            Some(Moment::Time(time)) => {
+                let end_of_microsecond = time.saturating_add(Duration::from_nanos(999));
+                scenario.limits.sim_time = end_of_microsecond.min(scenario.limits.sim_time);
+            }
             None => {}
         }
-        let window = Window {
-            since: self.args.since,
-            until: self.args.until,
+        let (ran, wall) = match self.run_and_print(&scenario, voice) {
+            Ok(ran) => ran,
+            Err(exit) => return exit,
         };
-        let records = self.args.follow.as_deref().and_then(followed_records);
-        if let Some(selector) = &records
-            && let Err(exit) = self.show_journey(&scenario, selector, window, voice)
+        // The verdict, the totals and the effect of faults are all statements about a whole trial.
+        if let (Some(until), Ok(outcome)) = (self.args.until, &ran)
+            && until.locate(last_event(outcome)).is_gt()
         {
-            return exit;
-        }
-        let of_events = self.args.trace || self.args.until.is_some() || self.args.since.is_some();
-        let traced = records.is_none() && (of_events || self.args.follow.is_some());
-        let once = |gauge: &Gauge| {
-            let wanted = Wanted {
-                record: true,
-                trace: traced,
-                gauge: Some(gauge),
-                ..Wanted::default()
-            };
-            run_trial(self.host.runner, &scenario, self.seed, wanted)
-        };
-        let ((ran, wall), was_cut_off) = if traced {
-            let follow = match Follow::new(&scenario, window, self.args.follow.as_deref()) {
-                Ok(follow) => follow,
-                Err(error) => {
-                    let near = error.near.as_ref().map(|near| format!("did you mean `{near}`?"));
-                    let hint = near.unwrap_or(
-                        "`broker 2`, `checkout/1` for a client, `orders/0` for a partition, `billing` for a group; \
-                         `key:customer-17`, `orders/0@3046` or `uid:3047` for records"
-                            .to_owned(),
-                    );
-                    voice.report(format!("error: {error}\n  hint: {hint}"));
-                    return Exit::Usage;
-                }
-            };
-            voice.flush();
-            let traced = |gauge: &Gauge| with_trace(follow, self.args.json, || once(gauge));
-            self.watched(&scenario, true, voice, traced)
-        } else {
-            self.watched(&scenario, false, voice, once)
-        };
-        let ruled = judge(self.seed, &ran, wall);
-        let has_ended = ruled.came == Came::Inconclusive && !was_cut_off;
-        if let (Some(until), true) = (self.args.until, has_ended) {
-            voice.remark(format!("ended at {until} without a verdict"));
+            let files = if self.args.out.is_some() { " or files" } else { "" };
+            voice.remark(format!("ended at {until} without a verdict{files}"));
             return Exit::AsExpected;
         }
+        let ruled = judge(self.seed, &ran, wall);
         let line = TrialLine::new(&scenario, &ruled);
         voice.json(&line);
         let mut exit = self.report(&scenario, &ruled, ran.as_ref().ok(), voice);
@@ -153,33 +126,67 @@ impl Replay<'_> {
         exit
     }
 
-    /// Prints the journey of records. It is a trial of its own, which is the same as the one that is judged.
-    fn show_journey(
+    /// Runs the trial, and prints the trace or the journey that the flags ask for.
+    fn run_and_print(
         &self,
         scenario: &Scenario,
-        selector: &RecordSelector,
+        voice: &mut Voice,
+    ) -> Result<(Result<Outcome, Panic>, Duration), Exit> {
+        let ReplayArgs { since, until, .. } = *self.args;
+        let window = Window { since, until };
+        let run = |trace: bool, gauge: &Gauge| {
+            let wanted = Wanted {
+                record: true,
+                trace,
+                gauge: Some(gauge),
+                ..Wanted::default()
+            };
+            run_trial(self.host.runner, scenario, self.seed, wanted)
+        };
+        let mut subject = None;
+        if let Some(name) = &self.args.follow {
+            if let Some(selector) = records(name) {
+                self.print_journey(scenario, selector, window, voice)?;
+                return Ok(self.watched(scenario, false, voice, |gauge| run(false, gauge)).0);
+            }
+            let found = Subject::find(scenario, &nemesis::plan(scenario, self.seed), name);
+            subject = Some(found.map_err(|error| usage_error(voice, &error.to_string(), Some(&error.hint)))?);
+        }
+        let trace = self.args.trace || subject.is_some() || window != Window::default();
+        voice.flush();
+        let work = |gauge: &Gauge| match trace {
+            true => with_trace(window, subject, self.args.json, || run(true, gauge)),
+            false => run(false, gauge),
+        };
+        Ok(self.watched(scenario, trace, voice, work).0)
+    }
+
+    /// Prints the journey of records. It comes from a separate run of the same trial.
+    fn print_journey(
+        &self,
+        scenario: &Scenario,
+        selector: RecordSelector,
         window: Window,
         voice: &mut Voice,
     ) -> Result<(), Exit> {
-        let followed = |gauge: &Gauge| panics::catch(|| follow(scenario, self.seed, selector.clone(), gauge));
-        let stations = match self.watched(scenario, false, voice, followed).0 {
-            Ok(Ok(stations)) => stations,
-            Ok(Err(error)) => {
-                let hint = error.hint.as_ref().map(|hint| format!("\n  hint: {hint}"));
-                voice.report(format!("error: {error}{}", hint.unwrap_or_default()));
-                return Err(Exit::Usage);
+        let work = |gauge: &Gauge| panics::catch(|| follow(scenario, self.seed, selector, gauge));
+        let stations = match self.watched(scenario, false, voice, work) {
+            (Ok(Ok(stations)), _) => stations,
+            (Ok(Err(error)), hit_wall_limit) => {
+                let scope = match window.until {
+                    _ if hit_wall_limit => "up to the wall-time limit, ".to_owned(),
+                    Some(until) => format!("up to {until}, "),
+                    None => String::new(),
+                };
+                return Err(usage_error(voice, &format!("{scope}{error}"), error.hint.as_deref()));
             }
-            // The trial that is judged says how it broke.
-            Err(_) => return Ok(()),
+            // The judged run reports the panic.
+            (Err(_), _) => return Ok(()),
         };
-        let shown = stations
-            .iter()
-            .filter(|station| window.has(station.at.step, station.at.time.seconds()));
-        let lines = shown.map(|station| {
-            let (step, time) = (station.at.step, station.at.time.to_string());
-            format!("{step:>8} {time:>12} {}: {}", station.node, station.text)
-        });
-        voice.remark(lines.collect::<Vec<_>>().join("\n"));
+        for Station { at, node, text } in stations.into_iter().filter(|station| window.contains(station.at)) {
+            let (step, time) = (at.step, at.time.precise().to_string());
+            voice.remark(Line { step, time, node, text }.to_string());
+        }
         Ok(())
     }
 
@@ -200,7 +207,7 @@ impl Replay<'_> {
         let mut exit = Exit::AsExpected;
         if let (Some(out), Some(outcome)) = (&self.args.out, outcome) {
             match Store::at(out).keep(&self.loaded.scenario, outcome) {
-                Ok(folder) => voice.remark(format!("files: {}", folder.display())),
+                Ok(folder) => voice.remark(format!("files: {}", terminal(&folder.to_string_lossy()))),
                 Err(error) => {
                     voice.report(format!("error: failed to {error}"));
                     exit = Exit::Internal;
@@ -236,21 +243,35 @@ impl Replay<'_> {
                 Exit::NotDeterministic
             }
             Err(why) => {
-                voice.report(format!("error: the second process could not be asked: {why}"));
+                voice.report(format!("error: failed to run the second process: {why}"));
                 Exit::Internal
             }
         }
     }
 }
 
+fn last_event(outcome: &Outcome) -> At {
+    At {
+        step: outcome.events,
+        time: SimTime((outcome.sim_seconds * 1e9).round() as u64),
+    }
+}
+
+fn usage_error(voice: &mut Voice, message: &str, hint: Option<&str>) -> Exit {
+    let hint = hint.map(|hint| format!("\n  hint: {}", terminal(hint)));
+    voice.report(format!("error: {}{}", terminal(message), hint.unwrap_or_default()));
+    Exit::Usage
+}
+
 fn verdict_text(scenario: &Scenario, ruled: &Ruled) -> String {
-    let signature = readable(ruled.signature.as_deref().unwrap_or_default());
+    let signature = terminal(&readable(ruled.signature.as_deref().unwrap_or_default()));
+    let evidence = terminal(&ruled.evidence);
     let judged = match ruled.came {
-        Came::Violated => format!("{} reproduced: {signature}\n  {}", ruled.verdict, ruled.evidence),
+        Came::Violated => format!("{} reproduced: {signature}\n  {evidence}", ruled.verdict),
         Came::Inconclusive => signature,
-        Came::Broke => format!("{signature}\n  {}", ruled.evidence),
+        Came::Broke => format!("{signature}\n  {evidence}"),
         Came::AsExpected => match (&scenario.expect, ruled.verdict) {
-            (_, Word::Found) => format!("found as expected: {signature}\n  {}", ruled.evidence),
+            (_, Word::Found) => format!("found as expected: {signature}\n  {evidence}"),
             (Expectation::Finds(names), _) => {
                 format!(
                     "no failure reproduced: this seed does not show the expected {}",
@@ -261,17 +282,17 @@ fn verdict_text(scenario: &Scenario, ruled: &Ruled) -> String {
         },
     };
     format!(
-        "{judged}\n{} events, {:.3} simulated s, {} records acknowledged, {}{} consumed, digest {:016x}",
-        show_count(ruled.events),
+        "{judged}\n{}, {:.3} simulated s, {} acknowledged, {}{} consumed, digest {:016x}",
+        counted(ruled.events, "event"),
         ruled.sim_time.as_secs_f64(),
-        show_count(ruled.records_acked),
+        counted(ruled.records_acked, "record"),
         not_acked(ruled),
         show_count(ruled.records_consumed),
         ruled.digest
     )
 }
 
-/// The records that were not acknowledged, with a comma behind; nothing if there were none.
+/// The records that were not acknowledged, with a trailing comma; nothing if there were none.
 fn not_acked(ruled: &Ruled) -> String {
     let counts = [(ruled.records_failed, "failed"), (ruled.records_unknown, "unknown")];
     let counts = counts.into_iter().filter(|(count, _)| *count > 0);

@@ -15,7 +15,7 @@ use broker_core::config::Quirks;
 use super::columns::columns;
 use super::exit::Exit;
 use super::voice::Voice;
-use super::{meanings, trace};
+use super::{follow, meanings};
 use crate::load::shipped::SHIPPED;
 use crate::nearest::nearest;
 use crate::verdict::Check;
@@ -49,7 +49,7 @@ fn explanation(name: &str) -> Result<String, String> {
     texts.extend(meanings::of(name));
     if name == "follow" {
         let title = "follow: what `trial replay FILE --seed N --follow WHAT` prints";
-        texts.push(columns(title, trace::FORMS));
+        texts.push(columns(title, follow::FORMS));
     }
     texts.extend(scenarios::named(name));
     if texts.is_empty() {
