@@ -21,6 +21,7 @@ mod runs;
 mod selection;
 mod stand_in;
 mod sweeps;
+mod traces;
 
 use std::process::ExitCode;
 
@@ -37,6 +38,7 @@ fn main() -> ExitCode {
         runs::TESTS,
         sweeps::TESTS,
         replays::TESTS,
+        traces::TESTS,
         endings::TESTS,
         catalogue::TESTS,
         capacity::TESTS,
