@@ -11,15 +11,16 @@ pub const ENTRY: Entry = Entry {
     key: kind(
         "bit_rot",
         Type::Target,
-        "a bit changes in one batch of every partition's log on the disk. A broker that reads it notices by its checksum, halts \
-         and starts again without it, and copies it from the others",
+        "flips a bit in one batch of every partition log on the node's disk. The broker detects the bad checksum \
+         when it reads the batch, halts, restarts without it, and copies it again from another replica (Kafka \
+         serves the damaged bytes instead)",
     ),
-    allows: "what `kill` allows, once the damage is read; besides, sends of which every replica in sync had a damaged copy, or \
-             the only one (`lost-write`)",
+    allows: "everything that `kill` allows, once the damage is read. Acknowledged records are lost if every in-sync \
+             copy is damaged (`lost-write`)",
     examples: &["\"broker 2\""],
     read: |value| target::read(value).map(|target| BitRot(target).into()),
     drawn: &[Drawn {
-        weight: weight("bit_rot", "0", "damage a batch in each log of a node"),
+        weight: weight("bit_rot", "0", "corrupt one batch in each log of a node"),
         of: Victims::Nodes,
         draw: |draw| draw.node().map(|node| BitRot(node).into()),
     }],

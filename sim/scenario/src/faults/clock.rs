@@ -12,15 +12,16 @@ use crate::units::{show_signed, show_signed_duration};
 /// See [`Clock`].
 pub const ENTRY: Entry = Entry {
     key: kind("clock", Type::Table(&SECTION), SECTION.meaning),
-    allows: "nothing by itself: no guarantee depends on clocks. A node whose timeouts pass too early or too late may \
-             be replaced, as with `pause`",
+    allows: "no anomaly by itself. A node whose timeouts fire early or late may be replaced, as with `pause`. \
+             Brokers reject timestamps beyond `message.timestamp.after.max.ms`, and retention deletes records that \
+             look old (`deleted-unread`)",
     examples: &["{ target = \"broker 2\", jump = \"-90s\", drift = 500, monotonic_drift = -200 }"],
     read,
     drawn: &[Drawn {
         weight: weight(
             "clock",
             "0",
-            "set a node's wall clock wrong by up to a minute, and have it drift by up to 1,000 ppm",
+            "skew a node's wall clock by up to a minute, with a drift of up to 1,000 ppm",
         ),
         of: Victims::Nodes,
         draw,
@@ -29,10 +30,11 @@ pub const ENTRY: Entry = Entry {
 
 const SECTION: Section = Section {
     name: "faults.clock",
-    meaning: "the clocks of a node are wrong: the wall clock for timestamps, the monotonic one for timeouts",
+    meaning: "skews the clocks of a node or client: the wall clock, which sets timestamps, and the monotonic clock, \
+              which drives timeouts",
     rules: &[Rule::AtLeastOne(&["jump", "drift", "monotonic_drift"])],
     keys: &[
-        key("target", Type::Target, Required, "whose clocks"),
+        key("target", Type::Target, Required, "the node or client"),
         key(
             "jump",
             Type::SignedDuration,

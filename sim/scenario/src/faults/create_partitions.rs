@@ -11,9 +11,9 @@ use crate::toml_file::writer::text;
 /// See [`CreatePartitions`].
 pub const ENTRY: Entry = Entry {
     key: kind("create_partitions", Type::Table(&SECTION), SECTION.meaning),
-    allows: "keys move to other partitions (`key-moved`), and their records may be processed in another order \
-             (`retry-key-order`); with `auto.offset.reset` = \"latest\" a group skips what a new partition got \
-             before it looked there (`poll-skip`)",
+    allows: "keys map to other partitions (`key-moved`), so their records may be processed out of order \
+             (`retry-key-order`). With `auto.offset.reset` = \"latest\", a group skips the records that a new \
+             partition received before the group discovered it (`poll-skip`)",
     examples: &["{ topic = \"audit\", partitions = 8 }"],
     read,
     drawn: &[Drawn {
@@ -32,7 +32,7 @@ pub const ENTRY: Entry = Entry {
 
 const SECTION: Section = Section {
     name: "faults.create_partitions",
-    meaning: "gives a topic more partitions; nothing undoes it",
+    meaning: "adds partitions to a topic, for good",
     rules: &[],
     keys: &[
         key("topic", Type::String, Required, "which topic"),
@@ -40,7 +40,7 @@ const SECTION: Section = Section {
             "partitions",
             Type::Whole(1, 10_000),
             Required,
-            "how many it has afterwards",
+            "the new partition count",
         ),
     ],
 };

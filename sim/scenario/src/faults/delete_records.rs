@@ -11,7 +11,7 @@ use crate::toml_file::writer::text;
 /// See [`DeleteRecords`].
 pub const ENTRY: Entry = Entry {
     key: kind("delete_records", Type::Table(&SECTION), SECTION.meaning),
-    allows: "records are gone, read or not: consumers that had not read them skip ahead (`deleted-unread`)",
+    allows: "consumers skip the deleted records that they had not read yet (`deleted-unread`)",
     examples: &["{ topic = \"orders\" }", "{ topic = \"orders\", before = 500 }"],
     read,
     drawn: &[Drawn {
@@ -26,15 +26,15 @@ pub const ENTRY: Entry = Entry {
 
 const SECTION: Section = Section {
     name: "faults.delete_records",
-    meaning: "deletes the oldest records of a topic, as kafka-delete-records.sh does (KIP-107); nothing undoes it",
+    meaning: "deletes the oldest records of a topic for good, as kafka-delete-records.sh does (KIP-107)",
     rules: &[],
     keys: &[
         key("topic", Type::String, Required, "which topic"),
         key(
             "before",
             Type::Whole(0, u32::MAX as u64),
-            Words("everything that is committed by then"),
-            "the first offset of each partition that stays",
+            Words("the high watermark at that time"),
+            "the new log start offset of each partition",
         ),
     ],
 };

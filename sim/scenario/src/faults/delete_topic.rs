@@ -13,12 +13,13 @@ pub const ENTRY: Entry = Entry {
     key: kind(
         "delete_topic",
         Type::String,
-        "deletes a topic with all of its records and positions; at the end a new one gets its name, its partitions \
-         and its settings",
+        "deletes a topic with its records and committed offsets. When the fault ends, the topic is created again \
+         with the same name, partition count and settings",
     ),
-    allows: "what the topic had is gone, processed or not; with `acks` = 1 also what was never committed \
-             (`lost-write`). A send whose ack was lost in the deletion may be in the old topic and in the new one. \
-             Meanwhile sends wait, for `delivery.timeout.ms` or `max.block.ms` at most",
+    allows: "the topic's records are gone, processed or not; with `acks` = 1 that includes acknowledged records that \
+             were never committed (`lost-write`). A send whose acknowledgement was lost in the deletion may be \
+             written to both the old and the new topic. While the topic is missing, sends wait for up to \
+             `delivery.timeout.ms` or `max.block.ms`",
     examples: &["\"orders\""],
     read,
     drawn: &[Drawn {

@@ -14,14 +14,14 @@ pub const ENTRY: Entry = Entry {
     key: kind(
         "disk_error",
         Type::Target,
-        "the disk is broken: every operation fails, and a broker halts, as it has no other log directory; afterwards \
-         it starts again",
+        "every operation on the node's disk fails. The broker has no other log directory, so it halts; it restarts \
+         when the fault ends",
     ),
-    allows: "what `power_loss` allows: what the disk did not take is gone with the process",
+    allows: "everything that `power_loss` allows: writes that did not reach the disk are lost with the process",
     examples: &["\"controller\""],
     read: |value| target::read(value).map(|target| DiskError(target).into()),
     drawn: &[Drawn {
-        weight: weight("disk_error", "0", "break the disk of a node for a while"),
+        weight: weight("disk_error", "0", "make a node's disk fail for a while"),
         of: Victims::Nodes,
         draw: |draw| draw.node().map(|node| DiskError(node).into()),
     }],

@@ -14,9 +14,10 @@ pub const ENTRY: Entry = Entry {
     key: kind(
         "disk_full",
         Type::Target,
-        "the disk has no room: what is written fails, and a broker halts, as it has no other log directory; afterwards it starts again",
+        "every write to the node's disk fails for lack of space. The broker has no other log directory, so it halts; \
+         it restarts when the fault ends",
     ),
-    allows: "what `power_loss` allows: what the disk did not take is gone with the process",
+    allows: "everything that `power_loss` allows: writes that did not reach the disk are lost with the process",
     examples: &["\"broker 1\""],
     read: |value| target::read(value).map(|target| DiskFull(target).into()),
     drawn: &[Drawn {

@@ -9,21 +9,21 @@ use crate::toml_file::keys::{Default::*, Section, Type, key};
 /// See [`Drop`].
 pub const ENTRY: Entry = Entry {
     key: kind("drop", Type::Table(&SECTION), SECTION.meaning),
-    allows: "a send whose request or answer is lost is repeated, with `enable.idempotence` = false twice in the log or \
-             out of order (`duplicate`, `nonmonotonic-send`); a node or member whose heartbeats are lost is replaced, as \
-             with `pause`",
+    allows: "a producer retries a send whose request or response is lost; with `enable.idempotence` = false that can \
+             duplicate or reorder records (`duplicate`, `nonmonotonic-send`). A node or group member whose \
+             heartbeats are lost is replaced, as with `pause`",
     examples: &[
         "{ from = \"client billing/1\", to = \"the coordinator of billing-group\", api = \"ConsumerGroupHeartbeat\", response = true }",
     ],
     read: |value| Messages::read(value).map(|messages| Drop(messages).into()),
     drawn: &[
         Drawn {
-            weight: weight("drop", "0", "lose the messages of one API"),
+            weight: weight("drop", "0", "drop the messages of one API"),
             of: Victims::Nodes,
             draw: |draw| draw.messages().map(|messages| Drop(messages).into()),
         },
         Drawn {
-            weight: weight("drop_any", "0", "as `drop`, of the rare APIs too, and of any client"),
+            weight: weight("drop_any", "0", "like `drop`, but including rare APIs and all clients"),
             of: Victims::Nodes,
             draw: |draw| draw.any_messages().map(|messages| Drop(messages).into()),
         },
@@ -32,7 +32,8 @@ pub const ENTRY: Entry = Entry {
 
 const SECTION: Section = Section {
     name: "faults.drop",
-    meaning: "messages of one API are lost, each with all behind it on its connection, which is reset when the fault ends",
+    meaning: "drops the messages of one API, and all later messages on the same connection. The connection is reset \
+              when the fault ends",
     rules: &[],
     keys: &[
         key("from", Type::Target, Required, "the sender of the messages"),

@@ -9,19 +9,19 @@ use crate::toml_file::keys::{Default::*, Section, Type, key};
 /// See [`Hold`].
 pub const ENTRY: Entry = Entry {
     key: kind("hold", Type::Table(&SECTION), SECTION.meaning),
-    allows: "a send whose request or answer is held for longer than `request.timeout.ms` is repeated, with \
-             `enable.idempotence` = false twice in the log or out of order (`duplicate`, `nonmonotonic-send`); a node or \
-             member whose heartbeats are held is replaced, as with `pause`",
+    allows: "a producer retries a send whose request or response is held for longer than `request.timeout.ms`; with \
+             `enable.idempotence` = false that can duplicate or reorder records (`duplicate`, `nonmonotonic-send`). \
+             A node or group member whose heartbeats are held is replaced, as with `pause`",
     examples: &["{ from = \"broker 1\", to = \"broker 2\", api = \"AlterPartition\", response = true }"],
     read: |value| Messages::read(value).map(|messages| Hold(messages).into()),
     drawn: &[
         Drawn {
-            weight: weight("hold", "0", "hold a message of one API, and all behind it"),
+            weight: weight("hold", "0", "delay a message of one API, and those queued after it"),
             of: Victims::Nodes,
             draw: |draw| draw.messages().map(|messages| Hold(messages).into()),
         },
         Drawn {
-            weight: weight("hold_any", "0", "as `hold`, of the rare APIs too, and of any client"),
+            weight: weight("hold_any", "0", "like `hold`, but including rare APIs and all clients"),
             of: Victims::Nodes,
             draw: |draw| draw.any_messages().map(|messages| Hold(messages).into()),
         },
@@ -30,7 +30,8 @@ pub const ENTRY: Entry = Entry {
 
 const SECTION: Section = Section {
     name: "faults.hold",
-    meaning: "holds the first message of one API, and all behind it on its connection, until the fault ends",
+    meaning: "holds back the next message of one API, and all later messages on the same connection, until the fault \
+              ends",
     rules: &[],
     keys: &[
         key("from", Type::Target, Required, "the sender of the message"),

@@ -10,31 +10,31 @@ pub const ENTRY: Entry = Entry {
     key: kind(
         "kill",
         Type::Target,
-        "ends the process; the page cache stays; afterwards it starts again",
+        "kills the process, as SIGKILL does; the page cache survives. The process restarts when the fault ends",
     ),
-    allows: "a killed leader loses sends that it acknowledged at acks=0 or acks=1 before a follower had copied \
-             them (`lost-write`); at acks=all none is lost unless `unclean.leader.election.enable` is true. What a killed \
-             worker had not committed is processed again (`reprocessed`)",
+    allows: "a killed leader loses the writes at acks=0 or acks=1 that no follower had copied (`lost-write`); none \
+             is lost at acks=all unless `unclean.leader.election.enable` is true. Records that a killed worker had \
+             not committed are processed again (`reprocessed`)",
     examples: &["\"leader of orders/0\""],
     read: |value| target::read(value).map(|target| Kill(target).into()),
     drawn: &[
         Drawn {
-            weight: weight("kill", "3", "end a process for a while"),
+            weight: weight("kill", "3", "kill a node for a while"),
             of: Victims::Nodes,
             draw: |draw| draw.node().map(|node| Kill(node).into()),
         },
         Drawn {
-            weight: weight("kill_worker", "0", "end a worker for a while"),
+            weight: weight("kill_worker", "0", "kill a worker for a while"),
             of: Victims::Workers,
             draw: |draw| draw.worker().map(|worker| Kill(worker).into()),
         },
         Drawn {
-            weight: weight("kill_coordinator", "0", "end a group's coordinator for a while"),
+            weight: weight("kill_coordinator", "0", "kill a group's coordinator for a while"),
             of: Victims::Nodes,
             draw: |draw| Some(Kill(Target::CoordinatorOf(draw.one_of(&draw.scenario.groups)?)).into()),
         },
         Drawn {
-            weight: weight("kill_client", "0", "end a producer, consumer or worker for a while"),
+            weight: weight("kill_client", "0", "kill a producer, consumer or worker for a while"),
             of: Victims::Others,
             draw: |draw| Some(Kill(draw.client()?).into()),
         },

@@ -17,11 +17,11 @@ pub const ENTRY: Entry = Entry {
     key: kind(
         "link",
         Type::Table(&SECTION),
-        "messages between two nodes are lost or late, or wait, both ways",
+        "drops, delays or stalls the messages between two nodes, in both directions",
     ),
-    allows: "sends whose answers are lost or late are repeated, with `enable.idempotence` = false twice in the log or out \
-             of order (`duplicate`, `nonmonotonic-send`); a node or member whose heartbeats come too late is replaced, as \
-             with `pause`",
+    allows: "a producer retries sends whose responses are lost or late; with `enable.idempotence` = false that can \
+             duplicate or reorder records (`duplicate`, `nonmonotonic-send`). A node or group member whose \
+             heartbeats arrive too late is replaced, as with `pause`",
     examples: &[
         "{ from = \"broker 1\", to = \"broker 2\", drop = 0.01, delay = \"5ms\" }",
         "{ from = \"client app/1\", to = \"broker 2\", stall = true }",
@@ -29,7 +29,7 @@ pub const ENTRY: Entry = Entry {
     read,
     drawn: &[
         Drawn {
-            weight: weight("link", "1", "lose and delay messages between two nodes"),
+            weight: weight("link", "1", "drop and delay messages between two nodes"),
             of: Victims::Nodes,
             draw: |draw| Some(between(draw, draw.two_nodes()?)),
         },
@@ -37,7 +37,7 @@ pub const ENTRY: Entry = Entry {
             weight: weight(
                 "link_client",
                 "0",
-                "lose and delay messages between a client and all nodes",
+                "drop and delay messages between a client and all nodes",
             ),
             of: Victims::Others,
             draw: |draw| Some(between(draw, (draw.client()?, Target::All))),
@@ -47,7 +47,7 @@ pub const ENTRY: Entry = Entry {
 
 const SECTION: Section = Section {
     name: "faults.link",
-    meaning: "a degraded link between two nodes, both ways, within what TCP allows",
+    meaning: "a degraded link between two nodes, in both directions, within what TCP allows",
     rules: &[
         Rule::Excludes("stall", &["drop", "delay"]),
         Rule::Refused(&[(
@@ -76,7 +76,7 @@ const SECTION: Section = Section {
             "stall",
             Type::Boolean,
             Value("false"),
-            "nothing arrives until the fault ends, and then everything does, in the order of each connection; nothing is lost",
+            "hold all messages until the fault ends, then deliver them in order",
         ),
     ],
 };

@@ -28,33 +28,33 @@ pub const KEYS: [Key; 5] = [
         "when",
         Type::Form(&super::trigger::FORM),
         Default::Words("nothing"),
-        "what the fault waits for from `at` on: see `trial explain triggers`",
+        "a trigger that the fault waits for, starting at `at`; see `trial explain triggers`",
     ),
     key(
         "delay",
         Type::Duration,
         Default::Value("\"0s\""),
-        "how long after that it begins",
+        "the time between the trigger and the start of the fault",
     ),
     key(
         "every",
         Type::PositiveDuration,
         Default::Words("it comes once"),
-        "it repeats at this interval, until the end of the scenario's duration",
+        "repeat the fault at this interval until the scenario's `duration` is over",
     ),
     key(
         "times",
         Type::Whole(1, MOST),
         Default::Words("once, or with `every` as often as there is time"),
-        "how often it occurs; with `when` the second time is at twice the bound, and so on",
+        "how often it occurs; with `when`, the nth occurrence waits for n times the trigger's threshold",
     ),
     key(
         "recoverable",
         Type::Boolean,
         Default::Value("false"),
-        "leave a fault out if it affects several nodes, while another one lasts, while a server is down, \
-         and while an ISR is not complete; `bit_rot` damages the disk of one broker only. Whatever was once in sync then always has \
-         an intact replica",
+        "skip the fault if it affects several nodes, another fault is active, a server is down or a partition is \
+         under-replicated; `bit_rot` then damages only one broker. Every committed record thus keeps an intact \
+         replica",
     ),
 ];
 

@@ -18,14 +18,14 @@ use crate::toml_file::writer::text;
 /// See [`OmitTopic`].
 pub const ENTRY: Entry = Entry {
     key: kind("omit_topic", Type::Table(&SECTION), SECTION.meaning),
-    allows: "nothing: clients wait until the topic is there again, and a send that waits for too long fails",
+    allows: "no anomaly: clients wait until the topic reappears, and sends that wait too long fail",
     examples: &["{ topic = \"orders\", on = \"broker 1\" }"],
     read,
     drawn: &[Drawn {
         weight: weight(
             "omit_topic",
             "0",
-            "leave a topic out of all metadata answers for a while",
+            "omit a topic from all Metadata responses for a while",
         ),
         of: Victims::Others,
         draw: |draw| {
@@ -37,11 +37,11 @@ pub const ENTRY: Entry = Entry {
 
 const SECTION: Section = Section {
     name: "faults.omit_topic",
-    meaning: "the metadata answers of brokers do not know a topic",
+    meaning: "brokers omit a topic from their Metadata responses",
     rules: &[],
     keys: &[
         key("topic", Type::String, Required, "which topic"),
-        key("on", Type::Target, Value("\"all\""), "whose answers"),
+        key("on", Type::Target, Value("\"all\""), "the brokers that omit it"),
     ],
 };
 

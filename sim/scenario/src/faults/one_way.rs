@@ -10,9 +10,9 @@ pub const ENTRY: Entry = Entry {
     key: kind(
         "one_way",
         Type::Table(&SECTION),
-        "messages of one direction are lost; the other way is open",
+        "drops all messages from one node to another; the opposite direction still works",
     ),
-    allows: "what `partition` allows",
+    allows: "everything that `partition` allows",
     examples: &["{ from = \"broker 1\", to = \"a follower of orders/5\" }"],
     read: |value| Some(OneWay(Ends::read(&value.table()?)?).into()),
     drawn: &[Drawn {
@@ -27,7 +27,7 @@ pub const ENTRY: Entry = Entry {
 
 const SECTION: Section = Section {
     name: "faults.one_way",
-    meaning: "messages of one direction are lost",
+    meaning: "drops all messages from one node to another",
     rules: &[],
     keys: &[
         key("from", Type::Target, Required, "the sender"),

@@ -13,26 +13,23 @@ pub const ENTRY: Entry = Entry {
     key: kind(
         "partition",
         NonEmpty(&NonEmpty(&Type::Target)),
-        "nodes of different groups cannot reach each other; nodes in no group reach everybody; a single group is cut off from all other brokers and controllers",
+        "splits the network: nodes in different groups cannot reach each other, and nodes in no group reach \
+         everyone. A single group is isolated from all other brokers and controllers",
     ),
-    allows: "a leader that is cut off goes on acknowledging at acks=0 and acks=1, and loses that when another is elected \
-             (`lost-write`); sends whose answers are lost are repeated, with `enable.idempotence` = false twice in the \
-             log or out of order (`duplicate`, `nonmonotonic-send`); a member that its coordinator no longer reaches is \
-             dropped (`reprocessed`, `overlapping-owners`)",
+    allows: "an isolated leader keeps accepting writes at acks=0 and acks=1, and loses them once another leader is \
+             elected (`lost-write`). A producer retries sends whose responses are lost; with `enable.idempotence` = \
+             false that can duplicate or reorder records (`duplicate`, `nonmonotonic-send`). A member that cannot \
+             reach its coordinator is removed from its group (`reprocessed`, `overlapping-owners`)",
     examples: &["[[\"broker 1\", \"client app/1\"], [\"broker 2\", \"another follower of orders/5\"]]"],
     read: |value| read(value).map(|groups| Partition(groups).into()),
     drawn: &[
         Drawn {
-            weight: weight("partition", "2", "cut nodes off from the others"),
+            weight: weight("partition", "2", "isolate some nodes from the others"),
             of: Victims::Nodes,
             draw,
         },
         Drawn {
-            weight: weight(
-                "partial_partition",
-                "0",
-                "cut two nodes off from each other, and from nobody else",
-            ),
+            weight: weight("partial_partition", "0", "cut only the link between two nodes"),
             of: Victims::Nodes,
             draw: |draw| {
                 let (free, other) = draw.two_nodes()?;

@@ -9,22 +9,22 @@ pub const ENTRY: Entry = Entry {
     key: kind(
         "pause",
         Type::Target,
-        "the process freezes, as in a long garbage collection",
+        "freezes the process, as a long garbage collection does",
     ),
-    allows: "a leader that is replaced while frozen loses what it alone had acknowledged at acks=0 or acks=1 \
-             (`lost-write`). A worker that is frozen for longer than its session loses its partitions: others work on \
-             its records again (`reprocessed`), and it considers itself their owner until its coordinator answers \
-             (`overlapping-owners`)",
+    allows: "a leader that is replaced while frozen loses the unreplicated writes that it accepted at acks=0 or \
+             acks=1 (`lost-write`). A worker that is frozen for longer than its session timeout loses its \
+             partitions: other members process its records again (`reprocessed`), and it still acts as their owner \
+             until it hears from the coordinator (`overlapping-owners`)",
     examples: &["\"client app/2\""],
     read: |value| target::read(value).map(|target| Pause(target).into()),
     drawn: &[
         Drawn {
-            weight: weight("pause", "1", "stop a process for a while"),
+            weight: weight("pause", "1", "freeze a node for a while"),
             of: Victims::Nodes,
             draw: |draw| draw.node().map(|node| Pause(node).into()),
         },
         Drawn {
-            weight: weight("pause_worker", "0", "stop a worker and its consumer for a while"),
+            weight: weight("pause_worker", "0", "freeze a worker and its consumer for a while"),
             of: Victims::Workers,
             draw: |draw| draw.worker().map(|worker| Pause(worker).into()),
         },

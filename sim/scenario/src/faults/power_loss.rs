@@ -12,11 +12,11 @@ pub const ENTRY: Entry = Entry {
     key: kind(
         "power_loss",
         Type::Target,
-        "cuts the power: what no sync covered may be lost or torn; afterwards it starts again",
+        "cuts the node's power: writes since the last fsync may be lost or torn. The node restarts when the fault \
+         ends",
     ),
-    allows: "what `kill` allows; besides, sends that were acknowledged from the page cache, also at acks=all, when every \
-             replica in sync loses power before its next flush (`lost-write`): with `flush.messages` = 1 that is a \
-             violation",
+    allows: "everything that `kill` allows. Even at acks=all, acknowledged records are lost if every in-sync replica \
+             loses power before flushing them (`lost-write`); with `flush.messages` = 1 that is a violation",
     examples: &["\"broker 2\""],
     read: |value| target::read(value).map(|target| PowerLoss(target).into()),
     // What they take away, Kafka's lazy flush never promised.

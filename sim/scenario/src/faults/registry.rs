@@ -47,7 +47,7 @@ pub const NAMES: [&str; REGISTRY.len()] = {
 /// `[[faults]]`
 pub const FAULT: Section = Section {
     name: "faults",
-    meaning: "a fault: when it begins, how long it lasts, and exactly one of the keys that say what it does",
+    meaning: "a fault: its start, its length, and exactly one key that says what it does",
     rules: &[
         Rule::ExactlyOne(&NAMES),
         Rule::AtLeastOne(&["at", "when", "every"]),

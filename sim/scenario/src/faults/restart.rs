@@ -6,18 +6,18 @@ use crate::toml_file::keys::Type;
 
 /// See [`Restart`].
 pub const ENTRY: Entry = Entry {
-    key: kind("restart", Type::Target, "kill and start at once"),
-    allows: "what `kill` allows",
+    key: kind("restart", Type::Target, "kills the process and restarts it immediately"),
+    allows: "everything that `kill` allows",
     examples: &["\"the controller\""],
     read: |value| target::read(value).map(|target| Restart(target).into()),
     drawn: &[
         Drawn {
-            weight: weight("restart", "1", "kill a process and start it at once"),
+            weight: weight("restart", "1", "kill a node and restart it immediately"),
             of: Victims::Nodes,
             draw: |draw| draw.node().map(|node| Restart(node).into()),
         },
         Drawn {
-            weight: weight("restart_worker", "0", "kill a worker and start it at once"),
+            weight: weight("restart_worker", "0", "kill a worker and restart it immediately"),
             of: Victims::Workers,
             draw: |draw| draw.worker().map(|worker| Restart(worker).into()),
         },

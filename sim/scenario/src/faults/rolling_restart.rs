@@ -14,7 +14,7 @@ use crate::units::show_duration;
 /// See [`RollingRestart`].
 pub const ENTRY: Entry = Entry {
     key: kind("rolling_restart", Type::Table(&SECTION), SECTION.meaning),
-    allows: "what `stop` allows, of each in turn",
+    allows: "everything that `stop` allows, for each process in turn",
     examples: &[
         "{ workers = \"billing\", every = \"8s\", down = \"1s\" }",
         "{ brokers = true, wait_for_isr = false, every = \"8s\", down = \"1s\" }",
@@ -25,7 +25,7 @@ pub const ENTRY: Entry = Entry {
 
 const SECTION: Section = Section {
     name: "faults.rolling_restart",
-    meaning: "stops the workers of a group, or the brokers, one after the other, each for a while",
+    meaning: "stops and restarts the brokers, or the workers of one table, one at a time",
     rules: &[
         Rule::AtLeastOne(&["workers", "brokers"]),
         Rule::Excludes("wait_for_isr", &["workers"]),
@@ -42,19 +42,19 @@ const SECTION: Section = Section {
             "wait_for_isr",
             Type::Boolean,
             Value("true"),
-            "a broker is stopped only when no other is down and every ISR is complete",
+            "stop a broker only when no other is down and no partition is under-replicated",
         ),
         key(
             "every",
             Type::PositiveDuration,
             Value("\"10s\""),
-            "the time between the stops of two of them",
+            "the time from one stop to the next",
         ),
         key(
             "down",
             Type::PositiveDuration,
             Value("\"2s\""),
-            "how long each is down, counted from when it is asked to end",
+            "how long each is down, counted from its shutdown request",
         ),
     ],
 };

@@ -12,10 +12,10 @@ pub const ENTRY: Entry = Entry {
     key: kind(
         "service_down",
         Type::String,
-        "every call of the service of this name fails without effect",
+        "makes every call to the named service fail without effect",
     ),
-    allows: "attempts fail as they do by `failure`: records that wait in a retry topic meanwhile are overtaken by \
-             later ones of their key (`retry-key-order`)",
+    allows: "attempts fail, as with a worker's `failure`. Records that wait in a retry topic are overtaken by later \
+             records with the same key (`retry-key-order`)",
     examples: &["\"ledger\""],
     read: |value| Some(ServiceDown(value.text()?.to_owned()).into()),
     drawn: &[Drawn {

@@ -8,9 +8,13 @@ use crate::toml_file::keys::{Section, Type};
 
 /// See [`SlowDisk`].
 pub const ENTRY: Entry = Entry {
-    key: kind("slow_disk", Type::Table(&SECTION), "the disk is slower by a factor"),
-    allows: "nothing by itself: a slow disk delays, and loses nothing. A leader that is replaced because of it loses what \
-             `pause` allows",
+    key: kind(
+        "slow_disk",
+        Type::Table(&SECTION),
+        "slows a node's disk down by a factor",
+    ),
+    allows: "no anomaly by itself: a slow disk only causes delay. If the leader is replaced as a result, everything \
+             that `pause` allows",
     examples: &["{ target = \"all\", factor = 20 }"],
     read: |value| slowed::read(value).map(|(target, factor)| SlowDisk(target, factor).into()),
     drawn: &[Drawn {
@@ -25,9 +29,9 @@ pub const ENTRY: Entry = Entry {
 
 const SECTION: Section = Section {
     name: "faults.slow_disk",
-    meaning: "a disk is slower by a factor",
+    meaning: "slows a node's disk down by a factor",
     rules: &[],
-    keys: &slowed::keys("whose disk"),
+    keys: &slowed::keys("the node"),
 };
 
 /// The disk takes this many times as long.

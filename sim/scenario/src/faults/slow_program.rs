@@ -9,8 +9,9 @@ use crate::toml_file::keys::{Section, Type};
 /// See [`SlowProgram`].
 pub const ENTRY: Entry = Entry {
     key: kind("slow_program", Type::Table(&SECTION), SECTION.meaning),
-    allows: "a worker that works on a poll for longer than `max.poll.interval.ms` loses its partitions: others work on \
-             its records again (`reprocessed`). Work that cannot keep up with what comes in is an `overload`",
+    allows: "a worker that takes longer than `max.poll.interval.ms` to process a poll loses its partitions, and \
+             other members process its records again (`reprocessed`). A group that falls behind its input is \
+             reported as `overload`",
     examples: &["{ target = \"client billing/1\", factor = 10 }"],
     read: |value| slowed::read(value).map(|(target, factor)| SlowProgram(target, factor).into()),
     drawn: &[Drawn {
@@ -22,7 +23,8 @@ pub const ENTRY: Entry = Entry {
 
 const SECTION: Section = Section {
     name: "faults.slow_program",
-    meaning: "a worker is slower by a factor on each record; if such faults overlap, the largest factor applies",
+    meaning: "slows a worker's processing of each record down by a factor; of overlapping faults, the largest factor \
+              applies",
     rules: &[],
     keys: &slowed::keys("which worker"),
 };

@@ -12,11 +12,11 @@ pub const ENTRY: Entry = Entry {
     key: kind(
         "stop",
         Type::Target,
-        "asks a worker, broker or controller to shut down gracefully, as SIGTERM does; afterwards it starts again",
+        "shuts a worker, broker or controller down gracefully, as SIGTERM does. It restarts when the fault ends",
     ),
-    allows: "sends at acks=0 or acks=1 that no follower had copied when a broker gave its leaderships away \
-             (`lost-write`); at acks=all nothing. A worker finishes what it works on and leaves; what it had not \
-             committed by then is processed again (`reprocessed`)",
+    allows: "writes at acks=0 or acks=1 are lost if no follower had copied them when the broker handed over \
+             leadership (`lost-write`); none is lost at acks=all. A worker finishes the work in progress and leaves \
+             its group; records that it had not committed are processed again (`reprocessed`)",
     examples: &["\"client billing/2\""],
     read: |value| target::read(value).map(|target| Stop(target).into()),
     drawn: &[

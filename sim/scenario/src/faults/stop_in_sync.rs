@@ -12,13 +12,13 @@ pub const ENTRY: Entry = Entry {
     key: kind(
         "stop_in_sync",
         Type::Target,
-        "the same as `stop`, as soon as no broker is down and every ISR is complete",
+        "like `stop`, but waits until no broker is down and no partition is under-replicated",
     ),
-    allows: "what `stop` allows",
+    allows: "everything that `stop` allows",
     examples: &["\"leader of orders/0\""],
     read: |value| target::read(value).map(|target| StopInSync(target).into()),
     drawn: &[Drawn {
-        weight: weight("stop_in_sync", "0", "stop a node once every ISR is complete"),
+        weight: weight("stop_in_sync", "0", "stop a node once no partition is under-replicated"),
         of: Victims::Nodes,
         draw: |draw| Some(StopInSync(draw.node()?).into()),
     }],

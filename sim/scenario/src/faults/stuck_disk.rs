@@ -13,14 +13,14 @@ pub const ENTRY: Entry = Entry {
     key: kind(
         "stuck_disk",
         Type::Target,
-        "the disk hangs, and completes everything when the fault ends. The process goes on with what it has in \
-         memory: a broker may stay leader without being able to flush or to read older records",
+        "makes a node's disk hang until the fault ends, then completes all pending I/O. The process keeps running \
+         from memory, so a broker may stay leader while it can neither flush nor read older records",
     ),
-    allows: "nothing by itself: what is not answered is not acknowledged either",
+    allows: "no anomaly by itself: requests that wait for the disk are not acknowledged",
     examples: &["\"broker 2\""],
     read: |value| target::read(value).map(|target| StuckDisk(target).into()),
     drawn: &[Drawn {
-        weight: weight("stuck_disk", "0", "keep the disk of a node from answering for a while"),
+        weight: weight("stuck_disk", "0", "make a node's disk hang for a while"),
         of: Victims::Nodes,
         draw: |draw| draw.node().map(|node| StuckDisk(node).into()),
     }],

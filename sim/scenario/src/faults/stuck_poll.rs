@@ -14,10 +14,10 @@ pub const ENTRY: Entry = Entry {
     key: kind(
         "stuck_poll",
         Type::Target,
-        "a worker hangs while its consumer stays alive: heartbeats continue, polls stop",
+        "makes a worker hang: its consumer keeps sending heartbeats, but it stops polling",
     ),
-    allows: "a worker that does not poll for `max.poll.interval.ms` loses its partitions: others work on its records \
-             again (`reprocessed`)",
+    allows: "a worker that does not poll within `max.poll.interval.ms` loses its partitions, and other members \
+             process its records again (`reprocessed`)",
     examples: &["\"client billing/1\""],
     read: |value| target::read(value).map(|target| StuckPoll(target).into()),
     drawn: &[Drawn {

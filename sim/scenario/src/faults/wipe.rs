@@ -12,17 +12,18 @@ pub const ENTRY: Entry = Entry {
     key: kind(
         "wipe",
         Type::Target,
-        "the process ends and its disk is replaced by an empty one; afterwards it starts again, under the same id. A \
-         broker is out of sync until it has copied everything, and a voter of the metadata quorum observes from then \
-         on, as nobody adds it again (KIP-853): a voter needed for a majority is spared",
+        "kills the process and replaces its disk with an empty one; it restarts with the same node id when the fault \
+         ends. A broker stays out of the ISR until it has copied everything. A voter of the metadata quorum returns \
+         as an observer, because nobody adds it back (KIP-853), so a voter that the majority needs is spared",
     ),
-    allows: "what `kill` allows; besides, sends whose replicas in sync all got empty disks, or lost power before a \
-             flush (`lost-write`), also at acks=all: with one replica, or while one alone is in sync and \
-             `min.insync.replicas` is 1. `flush.messages` is no help",
+    allows: "everything that `kill` allows. Even at acks=all, acknowledged records are lost if every in-sync replica \
+             is wiped or loses power before flushing them (`lost-write`). One wipe is enough with a replication \
+             factor of 1, or while the ISR has one member and `min.insync.replicas` is 1. `flush.messages` does not \
+             help",
     examples: &["\"broker 2\""],
     read: |value| target::read(value).map(|target| Wipe(target).into()),
     drawn: &[Drawn {
-        weight: weight("wipe", "0", "end a process for a while and give it an empty disk"),
+        weight: weight("wipe", "0", "kill a node for a while and replace its disk"),
         of: Victims::Nodes,
         draw: |draw| draw.node().map(|node| Wipe(node).into()),
     }],
