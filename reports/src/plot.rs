@@ -119,6 +119,7 @@ fn write(scenes: Vec<(String, scene::Scene)>, dir: &Path) -> Result<Vec<PathBuf>
     })?;
     let mut written = Vec::new();
     for (name, scene) in scenes {
+        let scene = scene.fitted();
         let files = [
             ("svg", svg::draw(&scene).map(String::into_bytes)),
             ("png", raster::draw(&scene)),

@@ -8,6 +8,7 @@
 
 mod file;
 mod json;
+mod owners;
 
 pub use file::{LoadError, SaveError, load, save};
 pub use json::to_json;
@@ -63,7 +64,7 @@ pub struct RunRecord {
     pub faults: Vec<FaultBand>,
     /// The width of a bucket of the series below, in seconds.
     pub bucket_seconds: f64,
-    /// When every fault was over and the cluster had to recover, in seconds.
+    /// When every fault was over and the cluster had to recover, in seconds; null without faults.
     #[serde(default)]
     pub healed_at: Option<f64>,
     /// Records a second, per bucket.
@@ -285,7 +286,7 @@ pub struct GroupSeries {
     pub owners: Vec<OwnerBand>,
     /// When the group got another generation or epoch, in seconds.
     pub rebalances: Vec<f64>,
-    /// Bands of owners shorter than this many seconds are left out, since there were too many; 0 if none is.
+    /// The resolution of `owners` in seconds, if there were too many bands to keep; 0 if they are exact.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub owners_from: f64,
     /// How many members had no partition at the end.

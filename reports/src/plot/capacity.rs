@@ -30,13 +30,13 @@ pub fn scene(name: &str, points: &[Point]) -> Scene {
     };
     scene.text(Text::new((MARGIN, 44.0), 22.0, INK, format!("{name} — capacity")).bold());
     let too_high = points.iter().position(|point| point.trouble.is_some());
-    let (mut said, mut colour_of_said) = ("it carries all of these rates".to_owned(), QUIET);
+    let (mut said, mut colour_of_said) = ("sustains all of these rates".to_owned(), QUIET);
     if let Some(place) = too_high {
         let (x, _) = at(points[place].rate, first);
         scene.rect((x, TOP), (RIGHT, BOTTOM), BAD.alpha(0.07));
         let limit = points[place].limit.as_deref().unwrap_or_default();
         said = format!(
-            "at {} records/s it does not keep up: {limit}",
+            "does not keep up at {} records/s: {limit}",
             short(points[place].rate as u64)
         );
         colour_of_said = BAD;

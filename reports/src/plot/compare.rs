@@ -34,7 +34,7 @@ pub fn scene(name: &str, records: &[RunRecord]) -> Scene {
         ..Scene::default()
     };
     scene.text(Text::new((MARGIN, 44.0), 22.0, INK, format!("{name} — lag compared")).bold());
-    let said = "lag of each partition, in records: the worst one in red; all fields have the same scale";
+    let said = "lag of each partition, in records: the highest in red; all panels share one scale";
     scene.text(Text::new((MARGIN, 66.0), 14.0, QUIET, said));
     if fields.is_empty() {
         return scene;
@@ -131,16 +131,18 @@ impl Panel {
         }
         let name = record.scenario.rsplit('/').next().unwrap_or(&record.scenario);
         let room = self.right - self.left;
-        let name = text::cut(name, 15.0, true, room);
-        scene.text(Text::new((self.left, self.top - 24.0), 15.0, INK, name).bold());
+        // A long name gets smaller before it is cut.
+        let size = (15.0 * room / text::width(name, 15.0, true)).floor().clamp(9.0, 15.0);
+        let name = text::cut(name, size, true, room);
+        scene.text(Text::new((self.left, self.top - 24.0), size, INK, name).bold());
         let said = match field.series.first() {
             Some((partition, _)) if field.peak() > 0 => {
-                format!("{partition}: {} behind at most", counted(field.peak(), "record"))
+                format!("{partition}: peak lag {}", counted(field.peak(), "record"))
             }
-            Some(_) => "never behind".to_owned(),
-            None => "nobody read".to_owned(),
+            Some(_) => "no lag".to_owned(),
+            None => "no consumers".to_owned(),
         };
-        let said = text::cut(&said, SMALL, false, room);
+        let said = text::cut_front(&said, SMALL, false, room);
         scene.text(Text::new((self.left, self.top - 8.0), SMALL, QUIET, said));
         for (rank, (_, records)) in field.series.iter().enumerate().rev() {
             let (colour, width) = if rank == 0 { (HOT, 2.6) } else { (OTHER, 1.3) };

@@ -18,8 +18,6 @@ const LANES: usize = 6;
 const SHADES: [f64; 3] = [0.11, 0.18, 0.24];
 /// How many checks that fired are named; the gravest come first.
 const CHECKS: usize = 4;
-/// A label wider than this and than its band is cut.
-const LABEL: f64 = 240.0;
 
 /// The events of a run, each with its lane.
 pub struct Events {
@@ -122,11 +120,8 @@ fn lines(record: &RunRecord, timeline: Timeline) -> Vec<Event> {
             is_fault: false,
         }
     };
-    let mut events: Vec<Event> = record
-        .healed_at
-        .map(|at| line(at, "healed", GOOD))
-        .into_iter()
-        .collect();
+    let healed = record.healed_at.filter(|_| !record.faults.is_empty());
+    let mut events: Vec<Event> = healed.map(|at| line(at, "healed", GOOD)).into_iter().collect();
     let fired = |ruling: &'static str| record.findings.iter().filter(move |finding| finding.ruling == ruling);
     let mut named: Vec<&str> = Vec::new();
     for (finding, colour) in fired("violation")
@@ -162,7 +157,7 @@ fn faults(record: &RunRecord, timeline: Timeline) -> impl Iterator<Item = Event>
     faults.sort_by(|a, b| a.from.total_cmp(&b.from).then(b.to.total_cmp(&a.to)));
     faults.into_iter().map(move |fault| {
         let (from, to) = (timeline.x(fault.from), timeline.x(fault.to));
-        let label = text::cut(&fault.name, SMALL, false, LABEL.max(to - from));
+        let label = text::cut(&fault.name, SMALL, false, RIGHT - LEFT);
         Event {
             from,
             to,

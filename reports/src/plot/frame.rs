@@ -128,8 +128,12 @@ impl Frame {
         let every = (AXIS_TEXT / (lower - upper)).ceil().max(1.0) as usize;
         for (row, name) in rows.iter().enumerate().step_by(every) {
             let (upper, lower) = self.row(row);
-            let name = text::cut_front(name, AXIS_TEXT, false, LEFT - MARGIN - 10.0);
-            let label = Text::new((LEFT - 10.0, (upper + lower) / 2.0 + 4.5), AXIS_TEXT, QUIET, name);
+            let label = Text::new(
+                (LEFT - 10.0, (upper + lower) / 2.0 + 4.5),
+                AXIS_TEXT,
+                QUIET,
+                name.as_str(),
+            );
             scene.text(label.anchored(Anchor::End));
         }
         let unit = Text::new((LEFT - 10.0, self.top - 8.0), AXIS_TEXT, INK, unit);
@@ -188,14 +192,16 @@ fn heading(scene: &mut Scene, record: &RunRecord) -> f64 {
     let verdict = format!(" — {}, seed {}", record.verdict, record.seed);
     let name = text::cut_front(&record.scenario, 22.0, true, room - text::width(&verdict, 22.0, true));
     scene.text(Text::new((left, y), 22.0, INK, name + &verdict).bold());
-    for line in text::wrap(&record.teaches, 15.0, 940.0, 2) {
+    for line in text::wrap(&record.teaches, 15.0, 940.0, 4) {
         y += 22.0;
         scene.text(Text::new((left, y), 15.0, QUIET, line));
     }
     if let Some(signature) = record.title.as_ref().or(record.signature.as_ref()) {
-        y += 22.0;
-        let signature = text::cut(signature, 15.0, true, room);
-        scene.text(Text::new((left, y), 15.0, colour, signature).bold());
+        // Wrapping measures regular text, and bold text is wider.
+        for line in text::wrap(signature, 15.0, 0.94 * room, 2) {
+            y += 22.0;
+            scene.text(Text::new((left, y), 15.0, colour, line).bold());
+        }
     }
     scene.rect((MARGIN, 24.0), (MARGIN + 5.0, y + 5.0), colour);
     y + 24.0
@@ -212,6 +218,5 @@ fn footer(scene: &mut Scene, record: &RunRecord) {
         record.build,
         record.digest,
     );
-    let said = text::cut(&said, SMALL, false, LEGEND_END - MARGIN);
     scene.text(Text::new((MARGIN, HEIGHT - 18.0), SMALL, QUIET, said));
 }

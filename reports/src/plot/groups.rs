@@ -1,9 +1,11 @@
 //! Consumer groups: their lag, who owned what, and what they did.
 
+use std::collections::BTreeMap;
+
 use super::frame::{Frame, Values, title};
 use super::lag::{self, Words};
 use super::scene::{Colour, Point, Scene, Text};
-use super::sheet::{INK, LEGEND, LEGEND_END, QUIET, SMALL};
+use super::sheet::{BOTTOM, INK, LEGEND, QUIET, SMALL};
 use super::throughput::{CUT, mean_while_active};
 use super::ticks;
 use super::{rebalances, text};
@@ -28,8 +30,10 @@ const OWNERS: [Colour; 12] = [
     Colour::hex(0x00_8080),
     Colour::hex(0xff_aabb),
 ];
-/// So many owners are named in the legend.
-const NAMED: usize = 16;
+/// As many owners as colours and stripes can tell apart are named in the legend.
+const NAMED: usize = 5 * OWNERS.len();
+/// The distance between two lines of the legend.
+const LINE: f64 = 21.0;
 
 /// The lag of each group's committed positions.
 pub fn lag_scene(record: &RunRecord) -> Scene {
@@ -45,9 +49,9 @@ pub fn lag_scene(record: &RunRecord) -> Scene {
     let series: Vec<LagSeries> = record.groups.iter().flat_map(of_group).collect();
     let words = Words {
         title: "Group lag",
-        subtitle: "behind the committed position",
-        nobody: "no group committed a position: there is no lag to show",
-        no_lag: "no group was behind at the end of any bucket",
+        subtitle: "records past the committed offset",
+        nobody: "no group committed an offset: there is no lag to show",
+        no_lag: "the lag was 0 at every sample",
     };
     lag::scene_of(record, &series, &words, &rebalances::of(record))
 }
@@ -71,10 +75,10 @@ pub fn assignment_scene(record: &RunRecord) -> Scene {
     let owners = owners(record);
     let values = Values {
         title: "Assignment",
-        subtitle: "which program owned what",
+        subtitle: "owner of each partition",
         unit: "partition",
         max: 0.0,
-        empty: names.is_empty().then_some("no program owned a partition"),
+        empty: names.is_empty().then_some("no member owned a partition"),
         least: None,
         nines: None,
         rows: &names,
@@ -84,37 +88,55 @@ pub fn assignment_scene(record: &RunRecord) -> Scene {
         ..Scene::default()
     };
     let frame = Frame::paint(&mut scene, record, &values);
+    let row_of: BTreeMap<(&str, &str), usize> = rows.iter().copied().zip(0..).collect();
+    let colour_of: BTreeMap<&str, usize> = owners.iter().copied().zip(0..).collect();
+    // Until when the bands so far own each row.
+    let mut owned_until = vec![0.0_f64; rows.len()];
     for group in &record.groups {
         for band in &group.owners {
-            let is_row = |row: &(&str, &str)| *row == (&*group.group, &*band.partition);
-            let Some(row) = rows.iter().position(is_row) else {
-                continue;
-            };
-            let owner = owners.iter().position(|owner| *owner == band.owner).unwrap_or(0);
-            paint_band(&mut scene, &frame, row, band, owner, beside_until(group, band));
+            let row = row_of[&(&*group.group, &*band.partition)];
+            paint_band(&mut scene, &frame, row, band, colour_of[&*band.owner], owned_until[row]);
+            owned_until[row] = owned_until[row].max(band.to);
         }
     }
     let times = rebalances::of(record);
     rebalances::mark(&mut scene, &frame, &times);
-    let mut y = frame.legend_top();
-    for (place, owner) in owners.iter().take(NAMED).enumerate() {
-        swatch(&mut scene, (LEGEND, y - 11.0), (LEGEND + 22.0, y + 2.0), place);
-        let name = text::cut_front(owner, 13.0, false, LEGEND_END - LEGEND - 32.0);
-        scene.text(Text::new((LEGEND + 32.0, y), 13.0, INK, name));
-        y += 21.0;
-    }
+    let mut remarks = remarks(record);
     if owners.len() > NAMED {
-        let more = format!("and {} more", owners.len() - NAMED);
-        scene.text(Text::new((LEGEND, y), 13.0, QUIET, more));
-        y += 21.0;
+        remarks.insert(0, format!("and {} more", thousands((owners.len() - NAMED) as u64)));
     }
-    for said in remarks(record) {
-        let said = text::cut(&said, 13.0, false, LEGEND_END - LEGEND);
+    let below = BOTTOM - LINE * (remarks.len() + 1) as f64;
+    let mut y = owner_legend(
+        &mut scene,
+        frame.legend_top(),
+        below,
+        &owners[..owners.len().min(NAMED)],
+    );
+    for said in remarks {
         scene.text(Text::new((LEGEND, y), 13.0, QUIET, said));
-        y += 21.0;
+        y += LINE;
     }
-    rebalances::explain(&mut scene, y - 21.0, &times);
+    rebalances::explain(&mut scene, y - LINE, &times);
     scene
+}
+
+/// Names the owners between two baselines, in as many columns as that takes. Returns the next free baseline.
+fn owner_legend(scene: &mut Scene, top: f64, bottom: f64, owners: &[&str]) -> f64 {
+    let most_rows = ((bottom - top) / LINE).max(1.0) as usize;
+    let rows = owners.len().div_ceil(owners.len().div_ceil(most_rows).max(1));
+    let mut left = LEGEND;
+    for (column, names) in owners.chunks(rows.max(1)).enumerate() {
+        let mut right = left;
+        for (row, name) in names.iter().enumerate() {
+            let y = top + LINE * row as f64;
+            swatch(scene, (left, y - 11.0), (left + 22.0, y + 2.0), column * rows + row);
+            let name = Text::new((left + 32.0, y), 13.0, INK, *name);
+            right = right.max(name.at.0 + name.width());
+            scene.text(name);
+        }
+        left = right + 14.0;
+    }
+    top + LINE * rows as f64
 }
 
 /// What the groups did with records, a second.
@@ -133,13 +155,13 @@ pub fn processing_scene(record: &RunRecord) -> Scene {
             PROCESSED,
         ),
         (
-            "handed to retry",
+            "sent to a retry topic",
             sum(|group| &group.retried),
             total(|group| group.totals.retried),
             RETRIED,
         ),
         (
-            "given up",
+            "dead letters, skipped",
             sum(|group| &group.dead_lettered),
             total(|group| group.totals.dead_lettered + group.totals.skipped),
             DEAD,
@@ -148,13 +170,16 @@ pub fn processing_scene(record: &RunRecord) -> Scene {
     let peak = |rates: &[f64]| rates.iter().copied().fold(0.0, f64::max);
     let (max, is_cut) = ticks::shown(series.iter().flat_map(|(_, rates, ..)| rates));
     let names: Vec<&str> = record.groups.iter().map(|group| &*group.group).collect();
-    let subtitle = text::cut(&names.join(", "), 13.0, false, LEGEND_END - LEGEND);
+    let subtitle = match names.len() {
+        0..=2 => names.join(", "),
+        groups => format!("{groups} groups together"),
+    };
     let values = Values {
         title: "Processing",
         subtitle: &subtitle,
         unit: "records/s",
         max,
-        empty: (max == 0.0).then_some("no program processed anything"),
+        empty: (max == 0.0).then_some("no record was processed"),
         least: None,
         nines: None,
         rows: &[],
@@ -196,16 +221,13 @@ pub fn processing_scene(record: &RunRecord) -> Scene {
 /// What the bands do not show.
 fn remarks(record: &RunRecord) -> Vec<String> {
     let mut remarks = Vec::new();
-    for group in record.groups.iter().filter(|group| group.idle > 0) {
-        let of = match record.groups.len() {
-            1 => String::new(),
-            _ => format!(" in {}", group.group),
-        };
-        remarks.push(format!("{} without a partition{of}", thousands(group.idle)));
+    let idle = record.groups.iter().map(|group| group.idle).sum();
+    if idle > 0 {
+        remarks.push(format!("{} without a partition", counted(idle, "member")));
     }
     let from = record.groups.iter().map(|group| group.owners_from).fold(0.0, f64::max);
     if from > 0.0 {
-        remarks.push(format!("less than {} s is left out", decimal(from)));
+        remarks.push(format!("changes within {} s not shown", decimal(from)));
     }
     remarks
 }
@@ -249,13 +271,6 @@ fn paint_band(scene: &mut Scene, frame: &Frame, row: usize, band: &OwnerBand, ow
         let name = Text::new((left + 4.0, (upper + lower) / 2.0 + 4.0), SMALL, ink, name);
         scene.text(name.bold());
     }
-}
-
-/// Until when somebody else owned the partition who had it before the band began.
-fn beside_until(group: &GroupSeries, band: &OwnerBand) -> f64 {
-    let earlier = group.owners.iter().take_while(|other| *other != band);
-    let beside = earlier.filter(|other| other.partition == band.partition && other.owner != band.owner);
-    beside.map(|other| other.to).fold(band.from, f64::max)
 }
 
 /// The programs that ever owned anything, by name.

@@ -33,15 +33,15 @@ const REST: Colour = Colour::hex(0x9a_a1ab).alpha(0.45);
 const LINES: usize = OTHERS.len();
 /// So many lines stay when the rest becomes a band.
 const LINES_BESIDE_BAND: usize = 8;
-pub(super) const LEGEND_TEXT: f64 = 13.0;
+const LEGEND_TEXT: f64 = 13.0;
 
 /// The plot of a run's lag.
 pub fn scene(record: &RunRecord) -> Scene {
     let words = Words {
         title: "Lag",
-        subtitle: "committed, not yet consumed",
+        subtitle: "records not yet polled",
         nobody: "no consumer read anything: there is no lag to show",
-        no_lag: "no consumer was behind at the end of any bucket",
+        no_lag: "the lag was 0 at every sample",
     };
     scene_of(record, &record.lag, &words, &[])
 }
@@ -194,7 +194,7 @@ fn point_out(scene: &mut Scene, frame: &Frame, record: &RunRecord, hot: &Line<'_
     let (x, y) = at_end_of(frame, record, bucket, hot.peak);
     let said = format!("{}: {} records behind", hot.series.partition, thousands(hot.peak));
     let half = text::width(&said, 14.0, true) / 2.0;
-    let middle = x.clamp(LEFT + half + 8.0, RIGHT - half - 8.0);
+    let middle = x.min(RIGHT - half - 8.0).max(LEFT + half + 8.0);
     let baseline = y - 12.0;
     let white = Colour::hex(0xff_ffff).alpha(0.9);
     scene.rect(
@@ -220,49 +220,70 @@ fn legend(scene: &mut Scene, frame: &Frame, ranked: &Ranked<'_>) -> f64 {
     if ranked.lines.is_empty() {
         return y;
     }
-    scene.text(Text::new((LEGEND_END, y), 12.0, QUIET, "peak").anchored(Anchor::End));
+    let mut entries = Vec::new();
     for line in &ranked.lines {
         y += 21.0;
-        scene.line(
-            vec![(LEGEND, y - 4.5), (LEGEND + 22.0, y - 4.5)],
-            line.colour,
-            line.width.max(2.5),
-        );
-        let figure = thousands(line.peak);
-        let room = LEGEND_END - LEGEND - 32.0 - text::width(&figure, LEGEND_TEXT, line.is_hot) - 10.0;
-        let name = name(line, ranked.one_consumer, room);
-        entry(scene, y, name, figure, line.is_hot);
+        let sample = vec![(LEGEND, y - 4.5), (LEGEND + 22.0, y - 4.5)];
+        scene.line(sample, line.colour, line.width.max(2.5));
+        let LagSeries {
+            consumer, partition, ..
+        } = line.series;
+        let name = match ranked.one_consumer {
+            true => partition.clone(),
+            false => format!("{consumer} · {partition}"),
+        };
+        entries.push(Entry {
+            y,
+            name,
+            figure: thousands(line.peak),
+            bold: line.is_hot,
+        });
     }
     if !ranked.rest.is_empty() {
         y += 21.0;
         scene.rect((LEGEND, y - 11.0), (LEGEND + 22.0, y + 1.0), REST);
         let peak = ranked.rest.iter().map(|series| peak(series)).max().unwrap_or(0);
-        let name = format!("{} others, their range", ranked.rest.len());
-        entry(scene, y, name, thousands(peak), false);
+        let name = format!("range of {} others", ranked.rest.len());
+        entries.push(Entry {
+            y,
+            name,
+            figure: thousands(peak),
+            bold: false,
+        });
     }
+    list(scene, frame, "peak", entries);
     y
 }
 
-/// A line of a legend: what it is about, and a figure.
-pub(super) fn entry(scene: &mut Scene, y: f64, name: String, figure: String, bold: bool) {
-    let name = Text::new((LEGEND + 32.0, y), LEGEND_TEXT, INK, name);
-    let figure = Text::new((LEGEND_END, y), LEGEND_TEXT, INK, figure).anchored(Anchor::End);
-    scene.text(Text { bold, ..name });
-    scene.text(Text { bold, ..figure });
+/// A line of a legend.
+pub(super) struct Entry {
+    /// Its baseline.
+    pub y: f64,
+    pub name: String,
+    pub figure: String,
+    pub bold: bool,
 }
 
-/// Partition and, if there are several, consumer; of these the consumer is cut first.
-fn name(line: &Line<'_>, one_consumer: bool, room: f64) -> String {
-    let LagSeries {
-        consumer, partition, ..
-    } = line.series;
-    if one_consumer {
-        return text::cut_front(partition, LEGEND_TEXT, line.is_hot, room);
+/// Writes the names of a legend in full, with the figures in a column beside them.
+pub(super) fn list(scene: &mut Scene, frame: &Frame, header: &str, entries: Vec<Entry>) {
+    let texts = |Entry { y, name, figure, bold }| {
+        let text = |text| Text {
+            bold,
+            ..Text::new((LEGEND + 32.0, y), LEGEND_TEXT, INK, text)
+        };
+        (text(name), text(figure))
+    };
+    let texts: Vec<(Text, Text)> = entries.into_iter().map(texts).collect();
+    let ends = texts
+        .iter()
+        .map(|(name, figure)| name.at.0 + name.width() + 10.0 + figure.width());
+    let right = ends.fold(LEGEND_END, f64::max);
+    scene.text(Text::new((right, frame.legend_top()), 12.0, QUIET, header).anchored(Anchor::End));
+    for (name, figure) in texts {
+        let at = (right, name.at.1);
+        scene.text(name);
+        scene.text(Text { at, ..figure }.anchored(Anchor::End));
     }
-    let partition = format!(" · {partition}");
-    let left = room - text::width(&partition, LEGEND_TEXT, line.is_hot);
-    let consumer = text::cut(consumer, LEGEND_TEXT, line.is_hot, left);
-    text::cut_front(&(consumer + &partition), LEGEND_TEXT, line.is_hot, room)
 }
 
 #[cfg(test)]

@@ -3,8 +3,8 @@
 use super::frame::{Frame, Values, title};
 use super::lag::OTHERS;
 use super::scene::{Colour, Mark, Point, Scene, Text};
-use super::sheet::{INK, LEGEND, LEGEND_END, QUIET, SMALL};
-use super::{text, ticks};
+use super::sheet::{INK, LEGEND, QUIET, SMALL};
+use super::ticks;
 use crate::latency::{Distribution, Span};
 use crate::numbers::{counted, time};
 use crate::record::{LatencySeries, RunRecord};
@@ -30,7 +30,7 @@ pub fn scene(record: &RunRecord) -> Scene {
         record.latencies.iter().flat_map(of_span).flatten()
     };
     let (least, max) = ends(values());
-    let subtitle = format!("of records done in {} s", record.bucket_seconds);
+    let subtitle = format!("per {} s interval", record.bucket_seconds);
     let values = Values {
         title: "Latency",
         subtitle: &subtitle,
@@ -120,7 +120,7 @@ pub fn distribution_scene(record: &RunRecord) -> Scene {
     );
     let values = Values {
         title: "Latency",
-        subtitle: "by share of the records",
+        subtitle: "by percentile",
         unit: "ms",
         max,
         least: Some(least),
@@ -129,7 +129,7 @@ pub fn distribution_scene(record: &RunRecord) -> Scene {
         rows: &[],
     };
     let mut scene = Scene {
-        title: format!("Distribution of latencies: {}", title(record)),
+        title: format!("Latency distribution: {}", title(record)),
         ..Scene::default()
     };
     let frame = Frame::paint(&mut scene, record, &values);
@@ -142,8 +142,7 @@ pub fn distribution_scene(record: &RunRecord) -> Scene {
             2.0,
         );
         scene.line(vec![(LEGEND, y - 4.5), (LEGEND + 22.0, y - 4.5)], colour, 2.5);
-        let name = text::cut(name, 13.0, false, LEGEND_END - LEGEND - 32.0);
-        scene.text(Text::new((LEGEND + 32.0, y), 13.0, INK, name));
+        scene.text(Text::new((LEGEND + 32.0, y), 13.0, INK, name.as_str()));
         let said = format!("{}, max {}", counted(part.count(), "record"), time(part.quantile(1.0)));
         scene.text(Text::new((LEGEND + 32.0, y + 15.0), SMALL, QUIET, said));
         y += 36.0;

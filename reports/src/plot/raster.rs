@@ -9,7 +9,7 @@ use plotters::prelude::{DrawingBackend, IntoDrawingArea};
 use plotters::style::Color;
 
 use super::paint::{Painted, Sheet, rgba};
-use super::scene::{Colour, Mark, Point, Scene, Text, WIDTH};
+use super::scene::{Colour, Mark, Point, Scene, Text};
 use super::text;
 
 /// Pixels of the image for one of the sheet: sharp on dense screens too.
@@ -20,7 +20,7 @@ const SCALE: f64 = (DENSITY * SAMPLES) as f64;
 
 /// The scene as the bytes of a PNG file.
 pub fn draw(scene: &Scene) -> Result<Vec<u8>, String> {
-    let (width, height) = ((WIDTH * SCALE) as usize, (scene.height * SCALE) as usize);
+    let (width, height) = ((scene.width * SCALE) as usize, (scene.height * SCALE) as usize);
     let mut pixels = vec![0; width * height * 3];
     {
         let backend = BitMapBackend::with_buffer(&mut pixels, (width as u32, height as u32));

@@ -1,15 +1,18 @@
 //! A plot before it is a file: marks on a white sheet, in the order in which they are painted.
 //!
 //! Layout decides here, in plain numbers that tests can look at; [`super::svg`] and [`super::raster`] only paint.
-//! Units are pixels of a sheet that is [`WIDTH`] by [`HEIGHT`], unless it says another height, from the upper left corner.
+//! Units are pixels of a sheet that is [`WIDTH`] by [`HEIGHT`], unless it says otherwise, from the upper left corner.
 
 use super::text;
 use crate::escape;
 
-/// The sheet's width.
+/// The sheet's usual width.
 pub const WIDTH: f64 = 1200.0;
 /// The sheet's usual height.
 pub const HEIGHT: f64 = 675.0;
+
+/// Bounds the size of an image. The longest topic name that Kafka allows fits.
+const LONGEST_TEXT: f64 = 2.0 * WIDTH;
 
 /// A point on the sheet.
 pub type Point = (f64, f64);
@@ -75,7 +78,7 @@ impl Text {
             size,
             bold: false,
             colour,
-            text: escape::printable(&text.into()),
+            text: text::cut(&escape::printable(&text.into()), size, false, LONGEST_TEXT),
         }
     }
 
@@ -141,6 +144,8 @@ pub enum Mark {
 pub struct Scene {
     /// What the plot is called where it cannot be seen.
     pub title: String,
+    /// The sheet's width.
+    pub width: f64,
     /// The sheet's height.
     pub height: f64,
     /// Painted one over the other, the first one first.
@@ -151,6 +156,7 @@ impl Default for Scene {
     fn default() -> Scene {
         Scene {
             title: String::new(),
+            width: WIDTH,
             height: HEIGHT,
             marks: Vec::new(),
         }
@@ -193,8 +199,23 @@ impl Scene {
         self.marks.push(Mark::Text(text));
     }
 
+    /// Widens the sheet on both sides until every text is on it, so that long names need not be cut.
+    pub fn fitted(mut self) -> Scene {
+        const EDGE: f64 = 8.0;
+        let left = self.texts().map(Text::left).fold(EDGE, f64::min);
+        let right = self.texts().map(|text| text.left() + text.width()).fold(0.0, f64::max);
+        let shift = (EDGE - left).ceil();
+        self.width = self.width.max((right + EDGE).ceil()) + shift;
+        for mark in &mut self.marks {
+            match mark {
+                Mark::Line { points, .. } | Mark::Area { points, .. } => points.iter_mut().for_each(|at| at.0 += shift),
+                Mark::Disc { at, .. } | Mark::Text(Text { at, .. }) => at.0 += shift,
+            }
+        }
+        self
+    }
+
     /// The texts, as painted.
-    #[cfg(test)]
     pub fn texts(&self) -> impl Iterator<Item = &Text> {
         self.marks.iter().filter_map(|mark| match mark {
             Mark::Text(text) => Some(text),

@@ -3,10 +3,9 @@
 use std::cmp::Reverse;
 
 use super::frame::{Frame, Values, title};
-use super::lag::{LEGEND_TEXT, OTHERS, entry};
-use super::scene::{Anchor, Scene, Text};
-use super::sheet::{BAD, LEGEND, LEGEND_END, QUIET, RIGHT, SMALL};
-use super::text;
+use super::lag::{Entry, OTHERS, list};
+use super::scene::{Scene, Text};
+use super::sheet::{BAD, LEGEND, QUIET, RIGHT, SMALL};
 use crate::numbers::{counted, size, thousands};
 use crate::record::{DiskSeries, RunRecord};
 
@@ -29,7 +28,7 @@ pub fn scene(record: &RunRecord) -> Scene {
     let (unit, factor) = unit(max);
     let values = Values {
         title: "Storage",
-        subtitle: "bytes of all files on a disk",
+        subtitle: "disk usage per broker",
         unit,
         max: max / factor,
         empty: (max == 0.0).then_some("nothing was stored"),
@@ -44,8 +43,8 @@ pub fn scene(record: &RunRecord) -> Scene {
     let frame = Frame::paint(&mut scene, record, &values);
     let mut y = frame.legend_top();
     let has_segments = disks.iter().any(|(_, disk)| !disk.segments.is_empty());
-    let header = if has_segments { "most · segments" } else { "most" };
-    scene.text(Text::new((LEGEND_END, y), SMALL, QUIET, header).anchored(Anchor::End));
+    let header = if has_segments { "peak · segments" } else { "peak" };
+    let mut entries = Vec::new();
     if let Some(limit) = limit {
         let (left, height) = frame.at(0.0, limit as f64 / factor);
         // After the heal there is more.
@@ -53,7 +52,12 @@ pub fn scene(record: &RunRecord) -> Scene {
         scene.dashes((left, height), (right, height), BAD, WIDTH);
         y += 21.0;
         scene.dashes((LEGEND, y - 4.5), (LEGEND + 22.0, y - 4.5), BAD, WIDTH);
-        entry(&mut scene, y, "room on a disk".to_owned(), size(limit), false);
+        entries.push(Entry {
+            y,
+            name: "disk size".to_owned(),
+            figure: size(limit),
+            bold: false,
+        });
     }
     let mut floor = 0.0;
     for ((peak, disk), colour) in disks.iter().zip(OTHERS) {
@@ -75,18 +79,21 @@ pub fn scene(record: &RunRecord) -> Scene {
         scene.line(vec![(LEGEND, y - 4.5), (LEGEND + 22.0, y - 4.5)], colour, 2.5);
         let segments = disk.segments.iter().max();
         let segments = segments.map_or_else(String::new, |most| format!(" · {}", thousands(*most)));
-        let most = size(*peak) + &segments;
-        let room = LEGEND_END - LEGEND - 42.0 - text::width(&most, LEGEND_TEXT, false);
-        let name = text::cut(&disk.node, LEGEND_TEXT, false, room);
-        entry(&mut scene, y, name, most, false);
+        entries.push(Entry {
+            y,
+            name: disk.node.clone(),
+            figure: size(*peak) + &segments,
+            bold: false,
+        });
     }
+    list(&mut scene, &frame, header, entries);
     if let Some(more) = disks.len().checked_sub(OTHERS.len()).filter(|more| *more > 0) {
-        let said = format!("and {} with less", counted(more as u64, "disk"));
+        let said = format!("and {} with lower peaks", counted(more as u64, "disk"));
         y += 21.0;
         scene.text(Text::new((LEGEND, y), SMALL, QUIET, said));
     }
     if floor > 0.0 {
-        let said = "marks: retention deletes".to_owned();
+        let said = "ticks: retention deleted segments".to_owned();
         scene.text(Text::new((LEGEND, y + 21.0), SMALL, QUIET, said));
     }
     scene

@@ -9,7 +9,7 @@ use plotters::style::text_anchor::{HPos, Pos, VPos};
 use plotters::style::{Color, FontStyle, TextStyle};
 
 use super::paint::{Painted, Sheet, rgba};
-use super::scene::{Anchor, Mark, Scene, Text, WIDTH};
+use super::scene::{Anchor, Mark, Scene, Text};
 use super::text;
 use crate::escape;
 
@@ -19,7 +19,7 @@ const SCALE: f64 = 10.0;
 /// The scene as an SVG document that needs nothing outside itself. Equal scenes give equal text.
 pub fn draw(scene: &Scene) -> Result<String, String> {
     let mut body = String::new();
-    let size = ((WIDTH * SCALE) as u32, (scene.height * SCALE) as u32);
+    let size = ((scene.width * SCALE) as u32, (scene.height * SCALE) as u32);
     {
         let sheet = Sheet {
             area: SVGBackend::with_string(&mut body, size).into_drawing_area(),
@@ -72,10 +72,10 @@ fn paint_text<DB: DrawingBackend>(sheet: &Sheet<DB>, text: &Text) -> Painted<DB>
 
 /// Gives the document its size on the page, its name for those who cannot see it, round line joins and its fonts.
 fn head(body: &str, scene: &Scene) -> String {
-    let height = scene.height;
+    let Scene { width, height, .. } = scene;
     let (opening, rest) = body.split_once(">\n").expect("plotters begins with the svg element");
-    let large = format!("width=\"{}\" height=\"{}\"", WIDTH * SCALE, height * SCALE);
-    let sized = format!("width=\"{WIDTH}\" height=\"{height}\" role=\"img\" stroke-linejoin=\"round\"");
+    let large = format!("width=\"{}\" height=\"{}\"", width * SCALE, height * SCALE);
+    let sized = format!("width=\"{width}\" height=\"{height}\" role=\"img\" stroke-linejoin=\"round\"");
     assert!(opening.contains(&large), "plotters begins with the size: {opening}");
     let opening = opening.replacen(&large, &sized, 1);
     let title = escape::xml(&scene.title);

@@ -1,4 +1,4 @@
-use super::scene::{Mark, WIDTH};
+use super::scene::Mark;
 use super::*;
 use crate::latency::Span;
 use crate::record::tests::{distribution, sample, scratch};
@@ -439,7 +439,7 @@ fn scenes(record: &RunRecord) -> Vec<scene::Scene> {
         scenes.push(groups::assignment_scene(record));
         scenes.push(groups::processing_scene(record));
     }
-    scenes
+    scenes.into_iter().map(scene::Scene::fitted).collect()
 }
 
 #[test]
@@ -479,17 +479,18 @@ fn the_files_are_what_their_names_say() {
         let names = ["throughput", "lag"].iter().chain(timed).chain(stored).chain(more);
         let files = names.flat_map(|name| ["svg", "png"].map(|ending| dir.join(format!("{name}.{ending}"))));
         assert_eq!(paths, files.collect::<Vec<_>>());
-        for path in paths {
+        let widths = scenes(&record).into_iter().flat_map(|scene| [scene.width; 2]);
+        for (path, width) in paths.into_iter().zip(widths) {
             let bytes = fs::read(&path).expect("reads");
             if path.extension().is_some_and(|ending| ending == "png") {
                 let reader = png::Decoder::new(std::io::Cursor::new(&bytes))
                     .read_info()
                     .expect("is PNG");
-                assert_eq!((reader.info().width, reader.info().height), (2400, 1350));
+                assert_eq!((reader.info().width, reader.info().height), (2 * width as u32, 1350));
             } else {
                 let text = String::from_utf8(bytes).expect("is text");
                 assert!(
-                    text.starts_with("<svg width=\"1200\" height=\"675\""),
+                    text.starts_with(&format!("<svg width=\"{width}\" height=\"675\"")),
                     "{}",
                     &text[..80]
                 );
@@ -600,6 +601,52 @@ fn words_from_outside_cannot_leave_their_place_in_the_svg() {
 }
 
 #[test]
+fn control_characters_leave_the_svg_well_formed() {
+    let mut record = shared();
+    let hostile = "a\u{1b}\0\u{ffff}]]>b";
+    (record.scenario, record.teaches, record.groups[0].group) = (hostile.into(), hostile.into(), hostile.into());
+    record.faults[0].name = hostile.into();
+    for scene in scenes(&record) {
+        let svg = svg::draw(&scene).expect("draws");
+        let document = roxmltree::Document::parse(&svg).expect("is XML");
+        let mut texts = document.descendants().filter_map(|node| node.text());
+        assert!(texts.any(|text| text.trim() == r"a\u{1b}\u{0}\u{ffff}]]>b"));
+    }
+}
+
+#[test]
+fn a_name_cannot_move_a_plot_out_of_its_folder() {
+    let dir = scratch("plots-named").join("out");
+    for path in compare("x/../../escaped", &[], &dir).expect("draws") {
+        assert!(path.is_file() && path.parent() == Some(&dir), "{path:?}");
+    }
+}
+
+#[test]
+fn only_a_run_with_faults_is_marked_as_healed() {
+    let is_marked = |record: &RunRecord| throughput::scene(record).texts().any(|text| text.text == "healed");
+    let mut record = shared();
+    assert!(is_marked(&record));
+    record.faults.clear();
+    assert!(record.healed_at.is_some() && !is_marked(&record));
+}
+
+#[test]
+fn legends_name_everything_in_full() {
+    let record = crowd();
+    let scene = groups::assignment_scene(&record);
+    for band in &record.groups[0].owners {
+        assert!(scene.texts().any(|text| text.text == band.owner), "{}", band.owner);
+    }
+    for (name, record) in all() {
+        for scene in scenes(&record) {
+            let mut labels = scene.texts().filter(|text| text.size < 15.0);
+            assert_eq!(labels.find(|text| text.text.contains('…')), None, "{name}");
+        }
+    }
+}
+
+#[test]
 fn a_table_has_the_same_scale_for_figures_of_one_unit() {
     let table = Table {
         title: "Until the last answer".into(),
@@ -646,7 +693,7 @@ fn apart(name: &str, scene: &scene::Scene) {
         let (left, right) = (text.left(), text.left() + text.width());
         let (top, bottom) = (text.at.1 - 0.75 * text.size, text.at.1 + 0.25 * text.size);
         assert!(
-            left >= 0.0 && right <= WIDTH && top >= 0.0 && bottom <= scene.height,
+            left >= 0.0 && right <= scene.width && top >= 0.0 && bottom <= scene.height,
             "{name}: {text:?}"
         );
         for other in &texts[..place] {

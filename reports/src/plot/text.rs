@@ -75,11 +75,11 @@ fn fit(text: &str, room: f64, size: f64, bold: bool, shorten: impl Fn(&str, usiz
     if width(text, size, bold) <= room {
         return text.to_owned();
     }
-    let shorter = (0..text.chars().count()).rev().map(|kept| shorten(text, kept));
-    shorter
-        .into_iter()
-        .find(|text| width(text, size, bold) <= room)
-        .unwrap_or_default()
+    let lengths: Vec<usize> = (0..text.chars().count()).collect();
+    let fitting = lengths.partition_point(|kept| width(&shorten(text, *kept), size, bold) <= room);
+    fitting
+        .checked_sub(1)
+        .map_or_else(String::new, |kept| shorten(text, kept))
 }
 
 /// Breaks a text at blanks into at most `lines` lines; what has no room is cut with `…`.

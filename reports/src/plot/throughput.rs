@@ -14,7 +14,7 @@ const COMMITTED: (Colour, f64) = (Colour::hex(0xe0_7b14), 3.5);
 const CONSUMED: (Colour, f64) = (Colour::hex(0x1b_2a49), 1.4);
 
 /// Said below a plot whose values go beyond its axis.
-pub(super) const CUT: &str = "peaks go beyond the axis";
+pub(super) const CUT: &str = "peaks exceed the axis";
 
 /// The plot of a run's throughput.
 pub fn scene(record: &RunRecord) -> Scene {
@@ -24,7 +24,7 @@ pub fn scene(record: &RunRecord) -> Scene {
         ("consumed", &record.throughput.consumed, CONSUMED),
     ];
     let (max, is_cut) = ticks::shown(series.iter().flat_map(|(_, rates, _)| *rates));
-    let subtitle = format!("in buckets of {} s", record.bucket_seconds);
+    let subtitle = format!("per {} s interval", record.bucket_seconds);
     let values = Values {
         title: "Throughput",
         subtitle: &subtitle,

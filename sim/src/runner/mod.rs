@@ -423,7 +423,11 @@ fn record_of(
         healed_at: series.healed_at,
         throughput: series.throughput,
         lag: series.lag,
-        groups: series.groups,
+        groups: series
+            .groups
+            .into_iter()
+            .map(reports::record::GroupSeries::with_bounded_owners)
+            .collect(),
         storage: series.storage,
         disk_size: scenario.cluster.hardware.disk_size,
         latencies: series.latencies,

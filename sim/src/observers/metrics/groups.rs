@@ -1,7 +1,5 @@
 //! What consumer groups do, for the plots: work, lag of committed positions, owners, rebalances.
 
-use core::time::Duration;
-
 use broker_core::sorted::SortedMap;
 use broker_core::trace::{self, Event};
 use broker_core::types::{GroupEpoch, GroupId, MemberId, NodeId, TopicPartition};
@@ -11,10 +9,8 @@ use super::progress::{Position, Progress, Steps, lag};
 use super::{Counts, PartitionName};
 use crate::history::{ProcessOutcome, SimTime};
 
-/// At most so many rebalances of a group, and so many bands of owners, are kept. With more bands the shortest go.
+/// At most so many rebalances of a group are kept.
 const KEPT: usize = 2_000;
-/// The first bands to go are shorter than this.
-const SHORT: Duration = Duration::from_millis(100);
 
 /// Every consumer group that ever said anything.
 #[derive(Default)]
@@ -36,9 +32,8 @@ struct Gathered {
     /// Where members first began to read.
     begins: SortedMap<TopicPartition, i64>,
     owning: SortedMap<(TopicPartition, NodeId), SimTime>,
+    /// All of them, since the measure `unowned` needs exact gaps. The run record keeps fewer.
     owned: Vec<Owned>,
-    /// Shorter bands are not kept.
-    least: Duration,
     /// Its members, and whether they may own anything.
     members: SortedMap<MemberId, bool>,
 }
@@ -48,12 +43,6 @@ struct Owned {
     node: NodeId,
     from: SimTime,
     to: SimTime,
-}
-
-impl Owned {
-    fn lasted(&self) -> Duration {
-        Duration::from_nanos(self.to.0.saturating_sub(self.from.0))
-    }
 }
 
 impl Groups {
@@ -187,7 +176,7 @@ impl Groups {
             }
             group
                 .owned
-                .sort_by_key(|owned| (owned.from, name(owned.partition), owned.node));
+                .sort_by_cached_key(|owned| (owned.from, name(owned.partition), owned.node));
             let named = group.committed.iter();
             let named: SortedMap<_, _> = named
                 .map(|(partition, position)| (name(*partition), (partition, position)))
@@ -211,7 +200,7 @@ impl Groups {
                 retried: group.retried.rates(buckets, bucket_seconds),
                 dead_lettered: group.given_up.rates(buckets, bucket_seconds),
                 rebalances: group.rebalances.iter().map(|time| time.seconds()).collect(),
-                owners_from: group.least.as_secs_f64(),
+                owners_from: 0.0,
                 idle: group.members.values().filter(|owns| !**owns).count() as u64,
             }
         };
@@ -224,51 +213,11 @@ impl Gathered {
         let Some(from) = self.owning.remove(&(partition, node)) else {
             return;
         };
-        let owned = Owned {
+        self.owned.push(Owned {
             partition,
             node,
             from,
             to: time,
-        };
-        if owned.lasted() >= self.least {
-            self.owned.push(owned);
-        }
-        while self.owned.len() > KEPT {
-            self.least = (self.least * 2).max(SHORT);
-            let least = self.least;
-            self.owned.retain(|owned| owned.lasted() >= least);
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use broker_core::types::TopicId;
-
-    use super::*;
-
-    /// Partitions change hands every 50 ms, except one that stays, and one that is taken at the end.
-    #[test]
-    fn of_many_bands_the_shortest_are_left_out() {
-        let partition = |index| TopicPartition::new(TopicId(100), index);
-        let at = |ms: u64| SimTime(ms * 1_000_000);
-        let mut group = Gathered::default();
-        group.owning.insert((partition(0), NodeId(1)), at(0));
-        for turn in 0..3_000_u64 {
-            let of = partition(1 + (turn % 5) as i32);
-            group.owning.insert((of, NodeId(2)), at(turn * 50));
-            let length = if turn % 10 == 0 { 500 } else { 50 };
-            group.release(at(turn * 50 + length), of, NodeId(2));
-        }
-        group.release(at(150_000), partition(0), NodeId(1));
-        group.owning.insert((partition(9), NodeId(3)), at(150_000));
-        group.release(at(160_000), partition(9), NodeId(3));
-        assert_eq!(group.least, SHORT);
-        assert_eq!(group.owned.len(), 302, "the 300 that lasted, and two more");
-        assert_eq!(
-            group.owned.last().map(|owned| owned.to),
-            Some(at(160_000)),
-            "to the end"
-        );
+        });
     }
 }
