@@ -11,10 +11,15 @@ use crate::scenario::keys;
 use crate::toml_file::error::{Problem, ScenarioError};
 use crate::toml_file::sources::Sources;
 
+/// The longest chain of includes.
+const MOST_INCLUDES: usize = 32;
+/// The largest size of all files of a chain together.
+const MOST_CHAIN_BYTES: usize = 2 << 20;
+
 /// Reads a file and those that it includes, one after the other.
 ///
 /// # Errors
-/// When the file itself cannot be read, or one of the others, or when they include each other in a cycle.
+/// When the file itself cannot be read, or one of the others, or when the chain is a cycle or exceeds a limit.
 pub(super) fn with_included(file: &Path) -> Result<Sources, ScenarioError> {
     let mut sources = Sources::one(&show(file), &read(file)?);
     let (mut file, mut seen) = (file.to_owned(), vec![canonical(file)]);
@@ -22,8 +27,17 @@ pub(super) fn with_included(file: &Path) -> Result<Sources, ScenarioError> {
         let next = beside(&file, &name);
         let problem = if seen.contains(&canonical(&next)) {
             Problem::new(span, "a file cannot include itself").hint("put what both share into a third file")
+        } else if seen.len() > MOST_INCLUDES {
+            let message = format!("{} has a chain of more than {MOST_INCLUDES} includes", sources.path());
+            Problem::new(span, message)
+                .hint("merge files of the chain, or let each variant include the base file directly")
         } else {
             match read(&next) {
+                Ok(text) if sources.last().len() + text.len() > MOST_CHAIN_BYTES => {
+                    let limit = MOST_CHAIN_BYTES >> 20;
+                    let message = format!("{} and its includes are larger than {limit} MiB", sources.path());
+                    Problem::new(span, message).hint("replace long lists of faults with `every`, or with a `[nemesis]`")
+                }
                 Ok(text) => {
                     sources.include(&show(&next), &text);
                     seen.push(canonical(&next));
@@ -31,7 +45,7 @@ pub(super) fn with_included(file: &Path) -> Result<Sources, ScenarioError> {
                     continue;
                 }
                 Err(error) => Problem::new(span, error.to_string())
-                    .hint("a path in `include` begins at the folder of the file that it stands in"),
+                    .hint("the path in `include` is relative to the file that contains it"),
             }
         };
         let problems = vec![problem];

@@ -1,6 +1,7 @@
 //! A file together with those that it includes.
 
 use core::ops::Range;
+use std::sync::Arc;
 
 use super::excerpt::excerpt;
 
@@ -18,8 +19,8 @@ struct Source {
     path: String,
     /// Where its places begin.
     start: usize,
-    /// What it says, behind `start` empty lines.
-    text: String,
+    /// Its text after `start` bytes of padding, so that the parser's spans need no shifting.
+    text: Arc<str>,
 }
 
 impl Sources {
@@ -34,10 +35,14 @@ impl Sources {
     /// Adds the file that the last one includes.
     pub fn include(&mut self, path: &str, text: &str) {
         let start = self.files.last().map_or(0, |last| last.text.len() + 1);
+        // One long blank line is a single token for the parser.
+        let padding = start
+            .checked_sub(1)
+            .map_or(String::new(), |blanks| " ".repeat(blanks) + "\n");
         self.files.push(Source {
             path: path.to_owned(),
             start,
-            text: "\n".repeat(start) + text,
+            text: (padding + text).into(),
         });
     }
 
@@ -61,7 +66,7 @@ impl Sources {
 
     /// The text of each file, in which everything stands at its place.
     pub fn texts(&self) -> impl DoubleEndedIterator<Item = &str> + ExactSizeIterator {
-        self.files.iter().map(|file| file.text.as_str())
+        self.files.iter().map(|file| &*file.text)
     }
 
     /// The lines around a place, for people.

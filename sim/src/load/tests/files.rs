@@ -92,6 +92,25 @@ fn a_file_says_how_it_differs_from_another() {
 }
 
 #[test]
+fn a_chain_of_includes_is_limited_in_length_and_size() {
+    let folder = scratch("chain");
+    let at = |number: usize| folder.join(format!("{number}.toml"));
+    let chain = |length: usize, comment: usize| {
+        fs::write(at(0), TOPIC).expect("written");
+        for number in 1..=length {
+            let text = format!("include = \"{}.toml\"\n{}", number - 1, "#".repeat(comment));
+            fs::write(at(number), text).expect("written");
+        }
+        load_one(&at(length)).map(|_| ()).map_err(|error| error.render(false))
+    };
+    assert_eq!(chain(32, 0), Ok(()));
+    assert!(chain(33, 0).unwrap_err().contains("a chain of more than 32 includes"));
+    assert_eq!(chain(2, 800_000), Ok(()));
+    assert!(chain(3, 800_000).unwrap_err().contains("larger than 2 MiB"));
+    fs::remove_dir_all(folder).expect("removed");
+}
+
+#[test]
 fn names_are_paths_below_the_scenarios() {
     let folder = scratch("names");
     for file in [
