@@ -7,6 +7,7 @@ use super::plan::PlanError;
 use super::voice::Voice;
 use crate::load::files::{Survey, load, survey};
 use crate::scenario::lint::warnings;
+use crate::scenario::notes::{Level, notes};
 use crate::sweep::failures::counted;
 use crate::toml_file::error::{Severity, render_problems};
 
@@ -25,17 +26,22 @@ pub fn lint(paths: &[PathBuf]) -> Exit {
     }
     let (mut wrong, mut doubtful) = (0, 0);
     for file in &found {
+        // Suites shorten segments and timeouts on purpose, so only a file that is named by itself gets those notes.
+        let shown = if paths.contains(&file.path) {
+            Level::Refused
+        } else {
+            Level::Important
+        };
         match load(file) {
             Ok(loaded) => {
                 let doubts = warnings(&loaded.scenario, &loaded.marks);
                 doubtful += u64::from(!doubts.is_empty());
-                if !doubts.is_empty() {
-                    voice.report(render_problems(
-                        &loaded.sources,
-                        &doubts,
-                        Severity::Warning,
-                        voice.terminal,
-                    ));
+                let notes = notes(&loaded.scenario, &loaded.marks).into_iter();
+                let notes = notes.filter(|note| note.level <= shown).map(|note| note.problem);
+                for (problems, severity) in [(doubts, Severity::Warning), (notes.collect(), Severity::Note)] {
+                    if !problems.is_empty() {
+                        voice.report(render_problems(&loaded.sources, &problems, severity, voice.terminal));
+                    }
                 }
             }
             Err(error) => {

@@ -30,8 +30,8 @@ impl Check {
                  it is allowed unless the scenario says forbid = [\"overload\"]"
             }
             Check::FullDisk => {
-                "raise disk_size, or lower retention.ms or retention.bytes, and segment.bytes too, since only whole \
-                 segments are deleted"
+                "raise disk_size, or lower retention.ms or retention.bytes, and segment.ms or segment.bytes (1 MiB at \
+                 least) too, since only whole segments are deleted"
             }
             _ => return None,
         })

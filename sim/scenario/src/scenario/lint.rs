@@ -1,7 +1,16 @@
-//! Warnings about what is valid but probably a mistake.
+//! Warnings about scenarios that are valid but probably not what was meant.
+//!
+//! A warning states only what follows from the settings. Where a rule needs an estimate, it errs towards silence; it also
+//! stays silent if the scenario expects or measures the outcome. A hint never suggests a value that Kafka refuses.
 
 mod disks;
+mod faults;
+mod load;
+mod producers;
+mod readers;
+mod retention;
 mod settings;
+mod timestamps;
 mod workers;
 
 use core::time::Duration;
@@ -9,55 +18,118 @@ use core::time::Duration;
 use broker_core::config::AcksSetting;
 
 use super::cost::estimate;
+use super::measures::Quantity;
+use super::sample::Sample;
 use super::validate::place;
-use super::{Expectation, Keys, ProducerGroup, Scenario, Topic};
-use crate::faults::{PlannedFault, Surroundings, Target, Victims};
+use super::{Expectation, Hardware, Network, Scenario};
 use crate::toml_file::error::Problem;
 use crate::toml_file::reader::Marks;
 use crate::units::{show_count, show_duration, show_rounded};
+use crate::verdict::Check;
 
-/// Doubts about a valid scenario, in the order of the file.
+/// The warnings about a valid scenario, in file order.
 #[must_use]
 pub fn warnings(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
+    let mut found = Sample::of(scenario, marks).problems(of_case);
+    found.extend(scenario.cases.iter().flat_map(|cases| cases.impossible_choices()));
+    found.sort_by_key(|problem| problem.span.start);
+    found
+}
+
+fn of_case(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
     let mut lint = Lint {
         scenario,
-        surroundings: scenario.surroundings(&[]),
         marks,
         found: Vec::new(),
     };
     lint.expectation();
-    lint.cluster();
+    lint.controllers();
     lint.disks();
     lint.topics();
-    lint.clients();
+    lint.producers();
+    lint.timestamps();
+    lint.readers();
     lint.workers();
+    lint.load();
     lint.settings();
-    lint.compaction();
+    lint.retention();
     lint.faults();
     lint.nemesis();
     lint.cost();
     lint.found
-        .extend(scenario.cases.iter().flat_map(|cases| cases.impossible_choices()));
-    lint.found.sort_by_key(|problem| problem.span.start);
-    lint.found
-}
-
-/// Whether nobody answers its sends.
-fn is_unanswered(group: &ProducerGroup) -> bool {
-    group.config.acks == AcksSetting::None
 }
 
 struct Lint<'a> {
     scenario: &'a Scenario,
-    surroundings: Surroundings,
     marks: &'a Marks,
     found: Vec<Problem>,
 }
 
-impl<'a> Lint<'a> {
+impl Lint<'_> {
     fn add(&mut self, path: &str, message: impl Into<String>, hint: impl Into<String>) {
-        self.found
-            .push(Problem::new(place(self.marks, path), message).hint(hint));
+        let problem = Problem::new(place(self.marks, path), message).hint(hint);
+        if !self.found.contains(&problem) {
+            self.found.push(problem);
+        }
+    }
+
+    /// Whether the scenario expects a check to find something, or bounds how often it may.
+    fn expects(&self, check: Check) -> bool {
+        let Scenario {
+            expect,
+            at_most,
+            at_least,
+            ..
+        } = self.scenario;
+        matches!(expect, Expectation::Finds(ids) if ids.iter().any(|id| id == check.id()))
+            || at_most.contains_key(&check)
+            || at_least.contains_key(&check)
+    }
+
+    fn expects_anything(&self) -> bool {
+        matches!(self.scenario.expect, Expectation::Finds(_))
+    }
+
+    /// Whether a measure requires more than zero of this quantity.
+    fn requires(&self, quantity: Quantity) -> bool {
+        let mut measures = self.scenario.measures.iter();
+        measures.any(|measure| measure.quantity == quantity && measure.above.is_some())
+    }
+
+    fn expects_failed_sends(&self) -> bool {
+        self.expects_anything() || self.requires(Quantity::Failed) || self.requires(Quantity::Unknown)
+    }
+
+    fn has_faults(&self) -> bool {
+        !self.scenario.faults.is_empty() || self.scenario.nemesis.is_some()
+    }
+
+    /// Whether no fault, setting or program in the scenario can cause an anomaly.
+    fn is_calm(&self) -> bool {
+        /// These matter only once there is a fault.
+        const HARMLESS: [&str; 5] = [
+            "acks",
+            "enable.idempotence",
+            "min.insync.replicas",
+            "unclean.leader.election.enable",
+            "flush.messages",
+        ];
+        let Scenario {
+            cluster,
+            producers,
+            consumers,
+            ..
+        } = self.scenario;
+        let mut settings = self.marks.keys().filter_map(|path| settings::setting(path));
+        !self.has_faults()
+            && self.scenario.quirks.is_empty()
+            && self.scenario.workers.is_empty()
+            && (&cluster.hardware, &cluster.network) == (&Hardware::default(), &Network::default())
+            && settings.all(|(_, key)| HARMLESS.contains(&key))
+            && producers.iter().all(|it| it.timestamps.is_none() && self.accepts(it))
+            && consumers
+                .iter()
+                .all(|it| it.schedule.is_empty() && it.processing.is_zero())
     }
 
     fn expectation(&mut self) {
@@ -69,37 +141,28 @@ impl<'a> Lint<'a> {
                 "add `teaches = \"…\"`, one sentence",
             );
         }
-        let has_faults = !scenario.faults.is_empty() || scenario.nemesis.is_some();
-        // Workers can do wrong on the best of days, and disks fill up.
-        let calm = !has_faults
-            && scenario.quirks.is_empty()
-            && scenario.workers.is_empty()
-            && !scenario.producers.iter().any(has_large_records)
-            && scenario.cluster.hardware.disk_size.is_none();
-        if matches!(scenario.expect, Expectation::Finds(_)) && calm {
+        if self.expects_anything() && self.is_calm() {
             self.add(
                 "expect",
-                "nothing in the scenario can bring the expected anomaly about",
+                "nothing in the scenario can cause the expected finding",
                 "add a fault, a `[nemesis]` or a quirk",
             );
         }
-        let silent = scenario.producers.iter().all(|group| group.rate == 0.0);
-        if silent {
+        let has_readers = scenario.readers().next().is_some();
+        let mut producers = scenario.producers.iter();
+        if producers.clone().all(|group| group.rate == 0.0) {
             self.add(
                 "producers",
                 "no record is ever sent, so nothing can be lost or found",
                 "add `[[producers]]`",
             );
-        } else if scenario.consumers.is_empty()
-            && scenario.workers.is_empty()
-            && scenario.producers.iter().all(is_unanswered)
-        {
+        } else if !has_readers && producers.all(|group| group.config.acks == AcksSetting::None) {
             self.add(
                 "producers",
                 "`acks=0` promises nothing, and nobody reads: no check of what clients rely on can fail",
                 "raise `acks`, or add `[[consumers]]` or `[[workers]]`",
             );
-        } else if scenario.consumers.is_empty() && scenario.workers.is_empty() && scenario.measures.is_empty() {
+        } else if !has_readers && scenario.measures.is_empty() {
             self.add(
                 "consumers",
                 "nobody reads: what consumers see cannot be checked",
@@ -107,21 +170,16 @@ impl<'a> Lint<'a> {
             );
         }
         if let Expectation::Finds(names) = &scenario.expect {
-            for (index, name) in names
-                .iter()
-                .enumerate()
-                .filter(|(index, name)| names[..*index].contains(name))
-            {
-                self.add(
-                    &format!("expect.{index}"),
-                    format!("`{name}` is named twice"),
-                    "remove one",
-                );
+            for (index, name) in names.iter().enumerate() {
+                if names[..index].contains(name) {
+                    let message = format!("`{name}` is named twice");
+                    self.add(&format!("expect.{index}"), message, "remove one");
+                }
             }
         }
     }
 
-    fn cluster(&mut self) {
+    fn controllers(&mut self) {
         let cluster = &self.scenario.cluster;
         let (key, voters) = match cluster.dedicated_controllers {
             0 => ("cluster.controllers", cluster.combined_controllers),
@@ -133,7 +191,7 @@ impl<'a> Lint<'a> {
         }
     }
 
-    /// Warns of a scenario that takes long, or does much, before it runs.
+    /// Trials that would be slow, or cut off by a limit.
     fn cost(&mut self) {
         const LONG: Duration = Duration::from_secs(30);
         const MANY: u64 = 5_000;
@@ -144,14 +202,14 @@ impl<'a> Lint<'a> {
             self.add(
                 "duration",
                 format!("a trial would have about {events} events and be cut off at {most}, without a verdict"),
-                "a shorter `duration` or a lower `rate`, a longer `linger.ms`, or raise `limits.events`",
+                "lower `duration` or `rate`, or raise `linger.ms` or `limits.events`",
             );
         } else if cost.wall >= LONG {
-            let wall = show_duration(Duration::from_secs(cost.wall.as_secs()));
+            let cpu = show_duration(Duration::from_secs(cost.wall.as_secs()));
             self.add(
                 "duration",
-                format!("a trial has about {events} events and takes about {wall} of one core"),
-                "a shorter `duration` or a lower `rate`, or a longer `linger.ms`",
+                format!("a trial has about {events} events and needs about {cpu} of CPU time"),
+                "lower `duration` or `rate`, or raise `linger.ms`",
             );
         }
         let topics = self.scenario.topics.iter();
@@ -159,40 +217,32 @@ impl<'a> Lint<'a> {
             .map(|topic| u64::from(topic.partitions) * u64::from(topic.replication_factor))
             .sum();
         if replicas > MANY {
-            let message = format!(
-                "{} replicas of partitions take long to set up and to watch",
-                show_count(replicas)
-            );
-            self.add("topics", message, "a few partitions for each broker show the same");
+            let message = format!("{} partition replicas make trials slow", show_count(replicas));
+            self.add("topics", message, "a few partitions per broker usually show the same");
         }
     }
 
     fn topics(&mut self) {
-        for (index, topic) in self.scenario.topics.iter().enumerate() {
+        let scenario = self.scenario;
+        for (index, topic) in scenario.topics.iter().enumerate() {
             let path = format!("topics.{index}");
             let (wanted, replicas) = (topic.config.min_insync_replicas, topic.replication_factor);
             if wanted > u32::from(replicas) {
                 let message = format!(
-                    "`{}` wants {wanted} replicas in sync but has {replicas}: the setting counts as {replicas}",
+                    "`{}` has `min.insync.replicas` = {wanted} but replication factor {replicas}: the effective minimum \
+                     is {replicas}",
                     topic.name
                 );
-                self.add(
-                    &format!("{path}.config.min.insync.replicas"),
-                    message,
-                    "raise `replication_factor`, or lower `min.insync.replicas`",
-                );
+                let hint = match wanted <= scenario.cluster.brokers {
+                    true => "raise `replication_factor`, or lower `min.insync.replicas`",
+                    false => "add brokers and raise `replication_factor`, or lower `min.insync.replicas`",
+                };
+                self.add(&format!("{path}.config.min.insync.replicas"), message, hint);
             }
-            let producers = self
-                .scenario
-                .producers
-                .iter()
-                .any(|group| group.topics.contains(&topic.name));
-            let consumers = self.scenario.consumers.iter().any(|group| group.topic == topic.name);
-            let workers = self.scenario.workers.iter().any(|group| {
-                let mut topics = group.subscription().chain(group.outputs());
-                topics.any(|name| name == topic.name)
-            });
-            if !producers && !consumers && !workers {
+            let is_used = scenario.producers.iter().any(|it| it.topics.contains(&topic.name))
+                || scenario.is_output(topic)
+                || scenario.readers().any(|reader| reader.topics.contains(&topic));
+            if !is_used {
                 self.add(
                     &format!("{path}.name"),
                     format!("nobody uses the topic `{}`", topic.name),
@@ -201,191 +251,4 @@ impl<'a> Lint<'a> {
             }
         }
     }
-
-    fn clients(&mut self) {
-        let mut bytes = 0.0;
-        for (index, group) in self.scenario.producers.iter().enumerate() {
-            let path = format!("producers.{index}");
-            if group.rate == 0.0 {
-                self.add(
-                    &format!("{path}.rate"),
-                    format!("the producers `{}` send nothing", group.name),
-                    "give a rate above 0",
-                );
-            }
-            if has_large_records(group) && matches!(self.scenario.expect, Expectation::Pass) {
-                let message = format!(
-                    "a record of {} bytes does not fit into a request",
-                    show_count(group.record_size.into())
-                );
-                self.add(
-                    &format!("{path}.record_size"),
-                    message,
-                    "raise `max.request.size`, or make the records smaller",
-                );
-            }
-            if let Some(stop) = group.stop.filter(|stop| *stop > self.scenario.duration) {
-                let message = format!("the producers end with the scenario, before {}", show_duration(stop));
-                self.add(&format!("{path}.stop"), message, "remove `stop`, or raise `duration`");
-            }
-            if let Keys::Hot { count: 1, .. } | Keys::Uniform { count: 1 } | Keys::Zipf { count: 1, .. } =
-                group.keys.distribution
-                && !group.config.partitioner_ignore_keys
-            {
-                self.add(
-                    &format!("{path}.keys"),
-                    "a single key sends everything to one partition",
-                    "raise `count`",
-                );
-            }
-            let config = &group.config;
-            if config.partitioner_availability_timeout_ms > 0 && !config.partitioner_adaptive_partitioning_enable {
-                let key = "partitioner.availability.timeout.ms";
-                self.add(
-                    &format!("{path}.config.{key}"),
-                    format!("`{key}` has no effect without `partitioner.adaptive.partitioning.enable`"),
-                    "remove one of the two",
-                );
-            }
-            let seconds = group
-                .stop
-                .unwrap_or(self.scenario.duration)
-                .min(self.scenario.duration)
-                .saturating_sub(group.start);
-            let copies = self
-                .scenario
-                .topics
-                .iter()
-                .filter(|topic| group.topics.contains(&topic.name))
-                .map(|topic| topic.replication_factor)
-                .max()
-                .unwrap_or(1);
-            bytes += group.rate
-                * f64::from(group.count)
-                * seconds.as_secs_f64()
-                * f64::from(group.record_size)
-                * f64::from(copies);
-        }
-        if bytes > self.scenario.limits.memory as f64 {
-            let message =
-                format!("about {bytes:.0} bytes are written, above the limit of memory: trials may be inconclusive");
-            self.add(
-                "producers",
-                message,
-                "smaller records, a lower rate, or a higher `memory` in `[limits]`",
-            );
-        }
-        for (index, group) in self.scenario.consumers.iter().enumerate() {
-            let partitions = self
-                .scenario
-                .topics
-                .iter()
-                .find(|topic| topic.name == group.topic)
-                .map_or(0, |topic| topic.partitions);
-            if group.count > partitions {
-                let message = format!(
-                    "{} of {} consumers have no partition",
-                    group.count - partitions,
-                    group.count
-                );
-                self.add(
-                    &format!("consumers.{index}.count"),
-                    message,
-                    format!("`{}` has {partitions}", group.topic),
-                );
-            }
-            let of_one = partitions.div_ceil(group.count);
-            let (wanted, limit) = (group.config.fetch_min_bytes, group.config.max_partition_fetch_bytes);
-            if u64::from(wanted) > u64::from(limit) * u64::from(of_one) {
-                let message = format!(
-                    "a fetch never has {} bytes, with {} of each of {of_one} partitions: all wait for `fetch.max.wait.ms`",
-                    show_count(wanted.into()),
-                    show_count(limit.into())
-                );
-                self.add(
-                    &format!("consumers.{index}.config.fetch.min.bytes"),
-                    message,
-                    "lower `fetch.min.bytes`, or raise `max.partition.fetch.bytes`",
-                );
-            }
-        }
-    }
-
-    fn faults(&mut self) {
-        for (index, planned) in self.scenario.faults.iter().enumerate() {
-            let path = format!("faults.{index}");
-            if let Some(reason) = planned.fault.never_fires(&self.surroundings) {
-                self.add(
-                    &path,
-                    format!("the fault can never fire: {reason}"),
-                    "change it, or remove it",
-                );
-            }
-            if let Some(down) = self.down_meanwhile(planned) {
-                let message = format!("the fault changes nothing: {down} is down all the while");
-                self.add(&path, message, "choose somebody who runs, or another time");
-            }
-            if planned.until.is_some_and(|until| until > self.scenario.duration) {
-                let message = "the fault ends with the scenario, before its time is over";
-                self.add(&format!("{path}.for"), message, "remove `for`, or raise `duration`");
-            }
-            if let Some((message, hint)) = planned.fault.takes_no_time().filter(|_| planned.until.is_some()) {
-                self.add(&format!("{path}.for"), message, hint);
-            }
-        }
-    }
-
-    /// Who must run for a fault to change anything, if another fault keeps it down from before its beginning to behind its
-    /// end.
-    fn down_meanwhile(&self, planned: &'a PlannedFault) -> Option<&'a Target> {
-        let needed = planned.fault.needs()?;
-        let is_fixed = matches!(needed, Target::Broker(_) | Target::Client(_));
-        let end = |planned: &PlannedFault| planned.until.unwrap_or(self.scenario.duration);
-        let over = match planned.fault.takes_no_time() {
-            Some(_) => planned.at,
-            None => end(planned),
-        };
-        let keeps_down = |other: &PlannedFault| {
-            other.fault.keeps_down() == Some(needed) && other.at < planned.at && end(other) >= over
-        };
-        Some(needed).filter(|_| is_fixed && self.scenario.faults.iter().any(keeps_down))
-    }
-
-    fn topic(&self, name: &str) -> Option<&Topic> {
-        self.scenario.topics.iter().find(|topic| topic.name == name)
-    }
-
-    fn nemesis(&mut self) {
-        let Some(nemesis) = &self.scenario.nemesis else { return };
-        if nemesis.weights.concern(Victims::Workers) && self.scenario.workers.is_empty() {
-            self.add(
-                "nemesis.weights",
-                "the scenario has no workers for these faults",
-                "add `[[workers]]`, or remove their weights",
-            );
-        }
-        if nemesis.recoverable && nemesis.max_concurrent > 1 {
-            self.add(
-                "nemesis.max_concurrent",
-                "with `recoverable` one fault is over before the next",
-                "remove `max_concurrent`, or `recoverable`",
-            );
-        }
-        if nemesis.interval > nemesis.stop.saturating_sub(nemesis.start) {
-            let message = format!(
-                "the nemesis begins a fault every {} in the mean, which is longer than it lasts",
-                show_duration(nemesis.interval)
-            );
-            self.add(
-                "nemesis.interval",
-                message,
-                "a shorter `interval`, or a longer `duration` of the scenario",
-            );
-        }
-    }
-}
-
-/// Whether its records do not fit into a request.
-fn has_large_records(group: &ProducerGroup) -> bool {
-    group.record_size >= group.config.max_request_size
 }

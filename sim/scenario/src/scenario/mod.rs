@@ -18,18 +18,21 @@ mod limits;
 pub mod lint;
 pub mod measures;
 mod nemesis;
+pub mod notes;
 pub mod parse;
 mod producers;
 mod profiles;
 mod quirks;
 mod reading;
 mod record_keys;
+mod sample;
 mod schedule;
 pub mod schema;
 mod seeds;
 mod service;
 mod surroundings;
 mod topic;
+mod traffic;
 pub mod validate;
 mod worker_program;
 mod workers;
@@ -74,7 +77,8 @@ section! {
         rules: &[],
         also: key(keys::INCLUDE, String, Words("none"),
             "another scenario file to inherit from, relative to this one. Keys here override its keys, and tables in \
-             a list override those with the same `name`; others are added, and `faults = []` removes all"),
+             a list override those with the same `name`; others are added, and `faults = []` removes all. A chain has \
+             at most 32 includes and 2 MiB"),
     }
 
     /// The file's path below the scenario root, without the ending: `durability/leader-killed-acks-all`.

@@ -103,14 +103,12 @@ impl Cases {
         read_case(&self.name, &self.sources, &self.own, seed)
     }
 
-    fn of(&self, seed: u64) -> Scenario {
+    pub(super) fn of(&self, seed: u64) -> Case {
         // What is not possible together, as more replicas than brokers, is drawn again.
         let seeds = (0..MOST_DRAWS).map(|turn| seed.wrapping_add(turn.wrapping_mul(0x9e37_79b9_7f4a_7c15)));
         let mut cases = seeds.filter_map(|seed| self.read(seed).ok());
         let case = cases.find(|case| case.conflicts.is_empty());
         case.expect("some draws were possible when the file was read")
-            .parsed
-            .scenario
     }
 }
 
@@ -124,7 +122,7 @@ impl Scenario {
                 name: self.name.clone(),
                 quirks: self.quirks.clone(),
                 quirk_set: self.quirk_set,
-                ..cases.of(seed)
+                ..cases.of(seed).parsed.scenario
             }),
         }
     }

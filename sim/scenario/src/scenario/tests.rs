@@ -1,6 +1,8 @@
 //! Whole files in, scenarios or messages out.
 
 mod cases;
+mod lint;
+mod notes;
 mod records;
 mod workers;
 

@@ -13,6 +13,7 @@ use super::{ConsumerGroup, Keys, Scenario, schedule};
 use crate::faults::Surroundings;
 use crate::nearest::nearest;
 use crate::toml_file::error::Problem;
+use crate::toml_file::kafka_keys::Kind;
 use crate::toml_file::reader::Marks;
 use crate::toml_file::settings;
 use crate::units::{show_count, show_duration};
@@ -91,11 +92,11 @@ impl Judge<'_> {
         if cluster.network.latency_mean < cluster.network.latency_min {
             self.add(
                 "cluster.network.latency_mean",
-                "the mean latency is below the shortest",
+                "`latency_mean` is below `latency_min`",
                 format!("at least `latency_min`, {}", show_duration(cluster.network.latency_min)),
             );
         }
-        self.settings("cluster.config", &cluster.config);
+        self.settings(Kind::Broker, "cluster.config", &cluster.config);
         let config = &cluster.config;
         if config.broker_session_timeout_ms <= config.broker_heartbeat_interval_ms {
             self.add(
@@ -106,19 +107,27 @@ impl Judge<'_> {
         }
     }
 
-    fn settings<T: serde::Serialize>(&mut self, path: &str, config: &T) {
+    fn settings<T: serde::Serialize>(&mut self, kind: Kind, path: &str, config: &T) {
+        const MOST: u64 = i32::MAX as u64;
+        // The hints name only values that a real cluster accepts too.
         for (key, least) in settings::too_small(config) {
             self.add(
                 &format!("{path}.{key}"),
                 format!("`{key}` is too small"),
-                format!("at least {}", show_count(least.unsigned_abs())),
+                match settings::kafka_range(kind, key) {
+                    Some(range) => range.to_string(),
+                    None => format!("at least {}", show_count(least.unsigned_abs())),
+                },
             );
         }
         for key in settings::too_large(config) {
             self.add(
                 &format!("{path}.{key}"),
                 format!("`{key}` is too large"),
-                format!("at most {}", show_count(i32::MAX.unsigned_abs().into())),
+                match settings::kafka_range(kind, key).filter(|range| !range.contains(MOST)) {
+                    Some(range) => range.to_string(),
+                    None => format!("at most {}", show_count(MOST)),
+                },
             );
         }
     }
@@ -157,13 +166,10 @@ impl Judge<'_> {
                     "Kafka's topic names have 1 to 249 of the characters a-z, A-Z, 0-9, `.`, `_` and `-`",
                 );
             }
-            self.settings(&format!("{path}.config"), &topic.config);
+            self.settings(Kind::Topic, &format!("{path}.config"), &topic.config);
         }
         if replicas > MOST_REPLICAS {
-            let message = format!(
-                "the topics have {} replicas of partitions altogether",
-                show_count(replicas)
-            );
+            let message = format!("the topics have {} partition replicas in total", show_count(replicas));
             self.add("topics", message, format!("at most {}", show_count(MOST_REPLICAS)));
         }
     }
@@ -186,7 +192,7 @@ impl Judge<'_> {
             if let Some(topic) = compacted.filter(|_| group.keys.distribution == Keys::None) {
                 self.add(
                     &format!("{path}.keys"),
-                    format!("`{}` is compacted, and takes no record without a key", topic.name),
+                    format!("`{}` is compacted and rejects records without a key", topic.name),
                     "give the records keys: `keys = { distribution = \"uniform\", count = 1000 }`",
                 );
             }
@@ -214,7 +220,7 @@ impl Judge<'_> {
                 );
             }
             let config = format!("{path}.config");
-            self.settings(&config, &group.config);
+            self.settings(Kind::Producer, &config, &group.config);
             self.producer_settings(&config, &group.config);
         }
     }
@@ -252,7 +258,7 @@ impl Judge<'_> {
             self.topic_exists(&format!("{path}.topic"), &group.topic);
             self.before_the_end(&format!("{path}.start"), "the consumers would begin", group.start);
             self.schedule(&format!("{path}.schedule"), group);
-            self.settings(&format!("{path}.config"), &group.config);
+            self.settings(Kind::Consumer, &format!("{path}.config"), &group.config);
         }
     }
 
@@ -271,7 +277,7 @@ impl Judge<'_> {
             self.add(
                 path,
                 format!("a partition is paused and never resumed (at {at}): it is not read to its end"),
-                "add a step behind it: `{ at = \"…\", resume = \"all\" }`",
+                "add a later step: `{ at = \"…\", resume = \"all\" }`",
             );
         }
     }
@@ -302,8 +308,8 @@ impl Judge<'_> {
             if name.is_empty() || name.chars().any(|c| c.is_whitespace() || c.is_control() || c == '/') {
                 self.add(
                     &path,
-                    format!("`{name}` is no name for clients"),
-                    "a name has no spaces and no `/`",
+                    format!("`{name}` is not a valid client name"),
+                    "use no spaces, control characters or `/`",
                 );
             }
             if seen.insert(name.clone(), path.clone()).is_some() {
@@ -373,7 +379,7 @@ impl Judge<'_> {
             if let Some(trigger) = &planned.occasions.when {
                 self.must(&format!("{path}.when"), trigger.can_happen(&self.surroundings));
                 if planned.fault.series(planned.at, &self.surroundings).is_some() {
-                    let message = "a series of faults has its own times, and waits for nothing";
+                    let message = "a series of faults follows its own schedule and cannot wait for a trigger";
                     self.add(
                         &format!("{path}.when"),
                         message,
@@ -416,7 +422,7 @@ impl Judge<'_> {
 fn bad_topic_name(name: &str) -> Option<String> {
     let legal = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
     if name.is_empty() || name.len() > 249 || name == "." || name == ".." || !name.chars().all(legal) {
-        return Some(format!("`{name}` is no name for a topic"));
+        return Some(format!("`{name}` is not a valid topic name"));
     }
     name.starts_with("__")
         .then(|| format!("`{name}` is the name of an internal topic"))

@@ -78,6 +78,19 @@ pub struct Draws {
     pub places: Vec<Range<usize>>,
     /// Where the values stand that were chosen.
     pub chosen: Vec<Range<usize>>,
+    /// The keys whose values vary with the seed.
+    pub keys: Vec<DrawnKey>,
+}
+
+/// A key whose value is drawn per seed.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct DrawnKey {
+    /// Its path, with tables in a list by name or index: `producers.app.rate`.
+    pub path: String,
+    /// Where its choice, range or probability stands.
+    pub span: Range<usize>,
+    /// Whether it is written as a plain list, which can be mistaken for "all of these".
+    pub is_bare_list: bool,
 }
 
 /// Puts what `seed` draws into the places of choices and ranges; returns where that was, and what is wrong with them.
@@ -130,6 +143,14 @@ impl<'i> Drawing<'i> {
     fn value(&mut self, value: &mut Spanned<DeValue<'i>>, takes: Option<Type>, path: &str) {
         let span = value.span();
         let is_plain = takes.is_some_and(Type::is_plain);
+        let (is_bare_list, varies) = match value.get_ref() {
+            DeValue::Array(choices) => (true, is_plain && choices.len() > 1),
+            DeValue::Table(table) => (false, is_draw(table, takes)),
+            _ => (false, false),
+        };
+        if varies {
+            self.note(path, span.clone(), is_bare_list);
+        }
         let drawn = match value.get_mut() {
             DeValue::Array(choices) if is_plain => self.choose(choices, &span, path),
             DeValue::Table(table) if is_draw(table, takes) => match table.get(CHOOSE) {
@@ -184,6 +205,7 @@ impl<'i> Drawing<'i> {
             return true;
         };
         self.draws.places.push(probability.span());
+        self.note(path, probability.span(), false);
         match number_of(probability.get_ref()).filter(|probability| (0.0..=1.0).contains(probability)) {
             Some(probability) => self.random(path).chance(probability),
             None => {
@@ -221,6 +243,16 @@ impl<'i> Drawing<'i> {
         let text = self.known.get(self.numbers.len() - 1)?;
         let parsed = DeValue::parse(text).expect("a number that was just written");
         Some(Spanned::new(span.clone(), parsed.into_inner()))
+    }
+
+    fn note(&mut self, path: &str, span: Range<usize>, is_bare_list: bool) {
+        // A space after a key marks the table that was chosen for it.
+        let path = path.trim_start_matches('.').trim_end().replace(" .", ".");
+        self.draws.keys.push(DrawnKey {
+            path,
+            span,
+            is_bare_list,
+        });
     }
 
     fn random(&self, path: &str) -> Random {

@@ -3,6 +3,8 @@
 use core::ops::Range;
 use std::borrow::Cow;
 
+use reports::escape::terminal;
+
 use super::sources::Sources;
 
 /// No scenario came out of a path. All but [`ScenarioError::NothingThere`] are errors of use.
@@ -127,10 +129,10 @@ impl ScenarioError {
             return render_problems(sources, problems, Severity::Error, fancy);
         }
         let hint = match self.hint() {
-            Some(hint) => format!("  hint: {hint}\n"),
+            Some(hint) => format!("  hint: {}\n", terminal(&hint)),
             None => String::new(),
         };
-        format!("error: {self}\n{hint}")
+        format!("error: {}\n{hint}", terminal(&self.to_string()))
     }
 
     fn hint(&self) -> Option<Cow<'static, str>> {
@@ -164,6 +166,8 @@ pub enum Severity {
     Error,
     /// It does, but perhaps not the one that was meant.
     Warning,
+    /// Nothing is wrong, but the reader should know.
+    Note,
 }
 
 /// Problems of one file for a person, at most [`SHOWN`] of them.
@@ -174,20 +178,22 @@ pub fn render_problems(sources: &Sources, problems: &[Problem], severity: Severi
         (Severity::Error, false) => "error",
         (Severity::Warning, true) => "\x1b[1;33mwarning\x1b[0m",
         (Severity::Warning, false) => "warning",
+        (Severity::Note, true) => "\x1b[1;36mnote\x1b[0m",
+        (Severity::Note, false) => "note",
     };
     let mut rendered = String::new();
     for problem in problems.iter().take(SHOWN) {
-        rendered.push_str(&format!("{word}: {}\n", problem.message));
+        rendered.push_str(&format!("{word}: {}\n", terminal(&problem.message)));
         rendered.push_str(&sources.excerpt(&problem.span, fancy));
         if let Some(hint) = &problem.hint {
-            rendered.push_str(&format!("  hint: {hint}\n"));
+            rendered.push_str(&format!("  hint: {}\n", terminal(hint)));
         }
     }
     if problems.len() > SHOWN {
         rendered.push_str(&format!(
             "… and {} more in {}\n",
             problems.len() - SHOWN,
-            sources.path()
+            terminal(sources.path())
         ));
     }
     rendered

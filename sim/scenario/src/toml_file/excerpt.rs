@@ -2,7 +2,8 @@
 
 use core::ops::Range;
 
-use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
+use reports::escape;
+use unicode_width::UnicodeWidthStr;
 
 /// Columns from one tab stop to the next.
 const TAB: usize = 4;
@@ -48,6 +49,7 @@ const FANCY: Style = Style {
 /// behind the end of the text is shown at its last character.
 pub fn excerpt(path: &str, text: &str, span: &Range<usize>, fancy: bool) -> String {
     let style = if fancy { FANCY } else { PLAIN };
+    let path = escape::terminal(path);
     let lines: Vec<&str> = text.lines().collect();
     let (at, column) = place(text, span.start);
     let shown = at.saturating_sub(1)..lines.len().min(at + 2);
@@ -87,20 +89,14 @@ fn place(text: &str, byte: usize) -> (usize, &str) {
     (before.matches('\n').count(), &before[start..])
 }
 
-/// A part of a line that begins in this column, as it can be printed: tabs are spaces, and what would steer a terminal
-/// is a replacement character.
+/// A part of a line that begins in this column, with tabs expanded and escaped for a terminal.
 fn printable(part: &str, mut column: usize) -> String {
     let mut printed = String::with_capacity(part.len());
-    for character in part.chars() {
-        if character == '\t' {
-            let spaces = TAB - column % TAB;
-            printed.extend(core::iter::repeat_n(' ', spaces));
-            column += spaces;
-            continue;
-        }
-        let shown = if character.is_control() { '\u{fffd}' } else { character };
-        printed.push(shown);
-        column += shown.width().unwrap_or(0);
+    for (index, piece) in part.split('\t').map(escape::terminal).enumerate() {
+        let spaces = if index > 0 { TAB - column % TAB } else { 0 };
+        printed.push_str(&" ".repeat(spaces));
+        printed.push_str(&piece);
+        column += spaces + piece.width();
     }
     printed
 }
@@ -114,7 +110,7 @@ mod tests {
         let text = "a = 1\n\t\u{30c8}\u{30d4} = \"x\"\tbad\x1b[0m = 2\r\nb = 3\n";
         let start = text.find("bad").expect("is there");
         let drawn = excerpt("f.toml", text, &(start..start + 3), false);
-        let expected = "   ,-[f.toml:2:11]\n 1 | a = 1\n 2 |     \u{30c8}\u{30d4} = \"x\"  bad\u{fffd}[0m = 2\n   :                 ^^^\n 3 | b = 3\n   `----\n";
+        let expected = "   ,-[f.toml:2:11]\n 1 | a = 1\n 2 |     \u{30c8}\u{30d4} = \"x\"  bad\\u{1b}[0m = 2\n   :                 ^^^\n 3 | b = 3\n   `----\n";
         assert_eq!(drawn, expected);
     }
 

@@ -1,5 +1,7 @@
 //! Kafka's settings as a scenario file knows them: where which may stand, and what Kafka itself derives or refuses.
 
+use core::fmt;
+
 use broker_core::config::{
     AcksSetting, AutoOffsetReset, BrokerConfig, ConsumerConfig, ProducerConfig, Setting, SettingType, TopicConfig,
 };
@@ -9,6 +11,7 @@ use toml::Value;
 
 use super::kafka_keys::{Kind, unmodelled};
 use super::keys::{Type, one_of};
+use crate::units::show_count;
 
 /// A table of Kafka settings in a scenario file.
 #[derive(Debug)]
@@ -71,6 +74,13 @@ pub fn note_of(key: &str) -> Option<&'static str> {
         ),
         "num.io.threads" | "num.network.threads" => Some(
             "It matters where `cluster.hardware` has `cores`: a broker without works on one request after the other.",
+        ),
+        "segment.bytes" | "log.segment.bytes" => Some(
+            "Kafka needs at least 1,048,576. Trial accepts smaller segments, so that short scenarios roll many of them.",
+        ),
+        "offsets.topic.replication.factor" => Some(
+            "If it is not set, Trial lowers it to the number of brokers. Kafka does not: with fewer brokers than this, no \
+             group gets a coordinator.",
         ),
         "buffer.memory" => Some("At least `batch.size`: a batch takes that much of it, however few records it has."),
         "flush.ms" | "log.flush.interval.ms" => Some(
@@ -263,6 +273,57 @@ pub fn idempotence_conflict(config: &ProducerConfig) -> Option<(&'static str, &'
         return Some(("max.in.flight.requests.per.connection", reason));
     }
     None
+}
+
+/// The values that Kafka accepts for a setting.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct KafkaRange {
+    least: u64,
+    most: Option<u64>,
+    /// The broker settings that move the bounds.
+    moved_by: Option<&'static str>,
+}
+
+impl KafkaRange {
+    pub(crate) fn contains(self, value: u64) -> bool {
+        value >= self.least && self.most.is_none_or(|most| value <= most)
+    }
+}
+
+impl fmt::Display for KafkaRange {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.most {
+            Some(most) => write!(f, "{} to {}", show_count(self.least), show_count(most))?,
+            None => write!(f, "at least {}", show_count(self.least))?,
+        }
+        self.moved_by
+            .iter()
+            .try_for_each(|keys| write!(f, ", or other `{keys}`"))
+    }
+}
+
+/// Kafka 4.1's range for a setting, where it is narrower than Trial's.
+pub(crate) fn kafka_range(kind: Kind, key: &str) -> Option<KafkaRange> {
+    let (least, most, moved_by) = match (kind, key) {
+        (Kind::Topic, "segment.bytes") | (Kind::Broker, "log.segment.bytes") => (1 << 20, None, None),
+        (Kind::Broker, "fetch.max.bytes") => (1_024, None, None),
+        (
+            Kind::Broker,
+            "offsets.retention.minutes" | "offsets.topic.segment.bytes" | "leader.imbalance.check.interval.seconds",
+        ) => (1, None, None),
+        (Kind::Broker, "group.consumer.session.timeout.ms") => (
+            45_000,
+            Some(60_000),
+            Some("group.consumer.{min,max}.session.timeout.ms"),
+        ),
+        (Kind::Broker, "group.consumer.heartbeat.interval.ms") => (
+            5_000,
+            Some(15_000),
+            Some("group.consumer.{min,max}.heartbeat.interval.ms"),
+        ),
+        _ => return None,
+    };
+    Some(KafkaRange { least, most, moved_by })
 }
 
 /// The least value of settings that cannot be zero.

@@ -1,81 +1,116 @@
-//! Warnings about retention and disk capacity.
+//! Warnings about topics that keep more than the disks, or a trial's memory, can hold.
 
 use core::time::Duration;
 
 use reports::numbers::size;
 
 use super::Lint;
-use crate::scenario::{Expectation, ProducerGroup, Scenario, Topic};
+use super::retention::{retention_time, roll_time};
+use crate::faults::delete_records::DeleteRecords;
+use crate::faults::delete_topic::DeleteTopic;
+use crate::scenario::{ProducerGroup, Topic};
 use crate::units::show_duration;
 use crate::verdict::Check;
 
-impl Lint<'_> {
-    /// Topics that keep more than there is room for, by rate, size, replicas and retention.
+impl<'a> Lint<'a> {
     pub(super) fn disks(&mut self) {
         let scenario = self.scenario;
-        let Some(room) = scenario.cluster.hardware.disk_size else {
+        let kept_within = |seconds| scenario.topics.iter().map(|it| self.kept(it, seconds)).sum::<f64>();
+        let (in_a_trial, in_the_end) = (kept_within(scenario.duration.as_secs_f64()), kept_within(f64::INFINITY));
+        if in_a_trial > scenario.limits.memory as f64 {
+            let message = format!(
+                "the logs grow to about {}, above `limits.memory`: trials may be inconclusive",
+                size(in_a_trial as u64)
+            );
+            self.add(
+                "producers",
+                message,
+                "lower `record_size` or `rate`, or raise `limits.memory`",
+            );
+        }
+
+        let brokers = f64::from(scenario.cluster.brokers);
+        let room = scenario.cluster.hardware.disk_size;
+        let Some(room) = room.filter(|room| in_the_end / brokers > *room as f64 && !self.expects(Check::FullDisk))
+        else {
             return;
         };
-        let is_meant = |names: &Vec<String>| names.iter().any(|name| Check::from_name(name) == Some(Check::FullDisk));
-        if matches!(&scenario.expect, Expectation::Finds(names) if is_meant(names)) {
-            return;
-        }
-        let on_each = |of_topic: fn(&Scenario, &Topic) -> f64| {
-            let all = scenario.topics.iter().map(|topic| of_topic(scenario, topic));
-            all.sum::<f64>() / f64::from(scenario.cluster.brokers)
-        };
-        let kept = on_each(kept);
-        if kept <= room as f64 {
-            return;
-        }
-        let kept = match kept.is_finite() {
-            true => format!("about {}", size(kept as u64)),
+        let kept = match in_the_end.is_finite() {
+            true => format!("at least {}", size((in_the_end / brokers) as u64)),
             false => "all records for ever".to_owned(),
         };
-        let seconds = room as f64 / on_each(written);
+        let written: f64 = scenario.topics.iter().map(|topic| self.written(topic)).sum();
         let message = format!(
-            "the topics keep {kept} on each broker, whose disk of {} is full after {}",
+            "the topics keep {kept} on each broker, whose disk of {} fills in about {}",
             size(room),
-            show_duration(Duration::from_secs(seconds as u64))
+            show_duration(Duration::from_secs((room as f64 * brokers / written) as u64))
         );
         self.add(
             "cluster.hardware.disk_size",
             message,
-            "a larger disk, or lower `retention.ms` or `retention.bytes` of the topics",
+            "raise `disk_size`, or lower `retention.ms` or `retention.bytes`; only whole segments are deleted, so also \
+             lower `segment.ms` or `segment.bytes` (at least 1,048,576)",
         );
     }
-}
 
-/// The bytes that reach all replicas of a topic in a second: of each record its value alone, so that they are more.
-fn written(scenario: &Scenario, topic: &Topic) -> f64 {
-    let rates = senders(scenario, topic).map(|(_, rate)| rate);
-    rates.sum::<f64>() * f64::from(topic.replication_factor)
-}
-
-/// The bytes that all replicas of a topic keep. What compaction leaves is not known.
-fn kept(scenario: &Scenario, topic: &Topic) -> f64 {
-    let config = &topic.config;
-    if !config.cleanup_policy.deletes() {
-        return 0.0;
+    /// A lower bound of the bytes per second that reach all replicas of a topic together.
+    pub(super) fn written(&self, topic: &'a Topic) -> f64 {
+        let rates = self.known_writers(topic).map(ProducerGroup::bytes_per_topic);
+        rates.sum::<f64>() * f64::from(topic.replication_factor)
     }
-    let limit = |limit: Option<u64>| limit.map_or(f64::INFINITY, |limit| limit as f64);
-    let for_so_long = limit(config.retention_ms.get()) / 1e3;
-    let sent = senders(scenario, topic).map(|(group, rate)| {
-        let stop = group.stop.map_or(f64::INFINITY, |stop| stop.as_secs_f64());
-        rate * for_so_long.min(stop - group.start.as_secs_f64())
-    });
-    let most = limit(config.retention_bytes.get()) * f64::from(topic.partitions);
-    sent.sum::<f64>().min(most) * f64::from(topic.replication_factor)
-}
 
-/// Who sends to a topic, and how many bytes a second.
-fn senders<'a>(scenario: &'a Scenario, topic: &'a Topic) -> impl Iterator<Item = (&'a ProducerGroup, f64)> {
-    let senders = scenario
-        .producers
-        .iter()
-        .filter(|group| group.rate > 0.0 && group.topics.contains(&topic.name));
-    senders.map(|group| {
-        let rate = f64::from(group.count) * group.rate * f64::from(group.record_size);
-        (group, rate / group.topics.len() as f64)
-    })
+    /// The producers of a topic whose bytes per second follow from the settings.
+    fn known_writers(&self, topic: &'a Topic) -> impl Iterator<Item = &'a ProducerGroup> {
+        let writers = self.scenario.writers(topic);
+        writers.filter(move |group| !group.is_compressed(topic) && group.backpressure.is_none() && self.accepts(group))
+    }
+
+    /// A lower bound of the bytes that all replicas of a topic hold at their peak within the first `seconds`.
+    fn kept(&self, topic: &'a Topic, seconds: f64) -> f64 {
+        let (scenario, config) = (self.scenario, &topic.config);
+        let is_emptied = scenario.faults.iter().any(|planned| {
+            let of_records = planned.fault.of_kind::<DeleteRecords>().map(|it| &it.topic);
+            let of_topic = planned.fault.of_kind::<DeleteTopic>().map(|it| &it.topic);
+            of_records.or(of_topic) == Some(&topic.name)
+        });
+        if is_emptied {
+            return 0.0;
+        }
+        // What the producers send within any stretch of this length, at least.
+        let sent_in = |stretch: f64| {
+            let (mut steady, mut temporary) = (0.0, 0.0_f64);
+            let mut total = 0.0;
+            for group in self.known_writers(topic).filter(|group| group.bytes_per_topic() > 0.0) {
+                let stop = group.stop.map_or(seconds, |stop| stop.as_secs_f64().min(seconds));
+                let active = (stop - group.start.as_secs_f64()).max(0.0);
+                let bytes = group.bytes_per_topic() * active.min(stretch);
+                total += bytes;
+                match group.stop {
+                    None => steady += bytes,
+                    Some(_) => temporary = temporary.max(bytes),
+                }
+            }
+            // Producers that stop need not be active at the same time as the others.
+            let last_stop = self.known_writers(topic).filter_map(|group| group.stop).max();
+            match last_stop.is_none_or(|stop| stop.as_secs_f64() <= stretch) {
+                true => total,
+                false => temporary.max(steady),
+            }
+        };
+        let keys: Option<u64> = self.known_writers(topic).map(ProducerGroup::partitioning_keys).sum();
+        let is_spread = keys.is_none_or(|keys| keys >= 20 * u64::from(topic.partitions))
+            && self.known_writers(topic).all(|group| group.hottest_share() < 0.5);
+        let partitions = if is_spread { f64::from(topic.partitions) } else { 1.0 };
+        // Neither retention nor compaction frees part of a segment. On average the oldest one is half expired.
+        let segments = sent_in(roll_time(config).as_secs_f64()).min(config.segment_bytes as f64 * partitions);
+        let retained = match config.cleanup_policy.compacts() {
+            true => 0.0,
+            false => {
+                let by_time = sent_in(retention_time(topic).map_or(f64::INFINITY, |time| time.as_secs_f64()));
+                let by_size = config.retention_bytes.get().map(|bytes| bytes as f64 * partitions);
+                by_size.map_or(by_time, |by_size| by_size.min(by_time))
+            }
+        };
+        (retained + segments / 2.0).min(sent_in(f64::INFINITY)) * f64::from(topic.replication_factor)
+    }
 }

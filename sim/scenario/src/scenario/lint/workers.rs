@@ -5,27 +5,34 @@ use core::time::Duration;
 use broker_core::config::GroupProtocol;
 
 use super::Lint;
-use crate::scenario::{CommitMode, Expectation, WorkerGroup, WorkerProgram};
+use crate::scenario::traffic::Reader;
+use crate::scenario::{CommitMode, WorkerGroup, WorkerProgram};
 use crate::units::{show_count, show_duration};
+use crate::verdict::Check;
 
-impl Lint<'_> {
+impl<'a> Lint<'a> {
     pub(super) fn workers(&mut self) {
         let scenario = self.scenario;
-        for (index, group) in scenario.workers.iter().enumerate() {
-            let path = format!("workers.{index}");
-            self.idle_workers(&path, group);
-            self.commit_mode(&path, group);
-            self.retries(&path, group);
-            self.member_times(&path, group);
-            self.overload(&path, group);
+        let readers = scenario.readers().filter(|reader| reader.group.is_some());
+        for (group, reader) in scenario.workers.iter().zip(readers) {
+            self.group_size(&reader, group);
+            self.commit_mode(&reader.path, group);
+            self.retries(&reader.path, group);
+            self.slow_poll(&reader, group);
+            let config = &group.consumer;
+            let (session, heartbeat) = (config.session_timeout_ms, config.heartbeat_interval_ms);
+            if config.group_protocol == GroupProtocol::Classic && heartbeat.saturating_mul(3) > session {
+                self.add(
+                    &format!("{}.heartbeat.interval.ms", reader.config_path),
+                    "one or two lost heartbeats end a session",
+                    "keep `heartbeat.interval.ms` within a third of `session.timeout.ms`",
+                );
+            }
         }
         for (index, service) in scenario.services.iter().enumerate() {
             let path = format!("services.{index}");
-            let is_called = scenario
-                .workers
-                .iter()
-                .any(|group| group.service.as_ref() == Some(&service.name));
-            if !is_called {
+            let mut workers = scenario.workers.iter();
+            if !workers.any(|group| group.service.as_ref() == Some(&service.name)) {
                 self.add(
                     &format!("{path}.name"),
                     format!("nobody calls the service `{}`", service.name),
@@ -42,51 +49,62 @@ impl Lint<'_> {
         }
     }
 
-    fn idle_workers(&mut self, path: &str, group: &WorkerGroup) {
-        let topics = group.subscription().filter_map(|name| self.topic(name));
-        let partitions: u32 = topics.map(|topic| topic.partitions).sum();
-        let members: u32 = self
-            .scenario
-            .workers
-            .iter()
-            .filter(|other| other.group == group.group)
-            // Members with further topics may find their partitions there.
-            .filter(|other| {
-                other
-                    .subscription()
-                    .all(|name| group.subscription().any(|own| own == name))
-            })
-            .map(|other| other.count)
-            .sum();
+    /// More members than there are partitions, or than the coordinator admits, once all of these workers have started.
+    fn group_size(&mut self, reader: &Reader<'a>, group: &WorkerGroup) {
+        let scenario = self.scenario;
+        let now = group.start_of(group.count);
+        let running = |other: &WorkerGroup| match other.stop.is_some_and(|stop| stop <= now) {
+            true => 0,
+            false => (1..=other.count).filter(|it| other.start_of(*it) <= now).count() as u32,
+        };
+        let tables = scenario.workers.iter().filter(|other| other.group == group.group);
+        // Members with other topics may find their partitions there, and those that stop hand theirs over.
+        let competes = |other: &&WorkerGroup| {
+            let is_shared = |name| group.subscription().any(|own| own == name);
+            other.subscription().all(is_shared) && (other.stop.is_none() || other.name == group.name)
+        };
+        let members: u32 = tables.clone().filter(competes).map(running).sum();
+        let partitions: u32 = reader.topics.iter().map(|it| scenario.most_partitions(it)).sum();
+        let path = format!("{}.count", reader.path);
         if members > partitions {
-            self.add(
-                &format!("{path}.count"),
-                format!(
-                    "{} of {members} members of `{}` have no partition",
-                    members - partitions,
-                    group.group
-                ),
-                format!("their topics have {partitions}"),
+            let idle = members - partitions;
+            let message = format!("{idle} of {members} members of `{}` have no partition", group.group);
+            self.add(&path, message, format!("their topics have {partitions}"));
+        }
+
+        let config = &scenario.cluster.config;
+        let (key, limit) = match group.consumer.group_protocol {
+            GroupProtocol::Classic => ("group.max.size", config.group_max_size),
+            GroupProtocol::Consumer => ("group.consumer.max.size", config.group_consumer_max_size),
+        };
+        let same_protocol = tables.filter(|other| other.consumer.group_protocol == group.consumer.group_protocol);
+        let members: u32 = same_protocol.map(running).sum();
+        if members > limit && !self.expects_anything() {
+            let message = format!(
+                "`{}` has {members} members, but `{key}` admits {limit} (GROUP_MAX_SIZE_REACHED)",
+                group.group
             );
+            self.add(&path, message, format!("raise `{key}`, or lower `count`"));
         }
     }
 
     fn commit_mode(&mut self, path: &str, group: &WorkerGroup) {
         let path = format!("{path}.commit");
+        let expects_loss = self.expects(Check::SkippedProcessing);
         match group.commit {
-            CommitMode::Before if !self.expects("skipped-processing") => self.add(
+            CommitMode::Before if !expects_loss => self.add(
                 &path,
-                "what is committed before it is processed is lost in a crash",
+                "a crash loses the records that were committed but not yet processed",
                 "commit `after`, or expect `skipped-processing`",
             ),
-            CommitMode::AsyncPool { .. } if !self.expects("skipped-processing") => self.add(
+            CommitMode::AsyncPool { .. } if !expects_loss => self.add(
                 &path,
-                "a pool that commits the highest position skips what is still in work in a crash",
+                "the pool commits the highest polled offset, so a crash loses the records still in progress",
                 "commit `after`, or expect `skipped-processing`",
             ),
             CommitMode::None => self.add(
                 &path,
-                "without commits every restart and rebalance begins again where `auto.offset.reset` says",
+                "without commits, `auto.offset.reset` applies again after every restart and reassignment",
                 "commit `after`",
             ),
             _ => {}
@@ -94,124 +112,95 @@ impl Lint<'_> {
     }
 
     fn retries(&mut self, path: &str, group: &WorkerGroup) {
+        let is_unexpected = !self.expects_anything();
+        let can_fail = group.failure > 0.0 || group.poison > 0.0 || group.service.is_some();
         match &group.program {
-            WorkerProgram::RetryTopic { copy_first: false, .. } if !self.expects("terminal-outcome") => self.add(
+            WorkerProgram::RetryTopic { copy_first: false, .. } if !self.expects(Check::TerminalOutcome) => self.add(
                 &format!("{path}.copy_first"),
                 "a crash between the commit and the copy loses the record",
                 "copy first, or expect `terminal-outcome`",
             ),
-            WorkerProgram::BlockingRetry { attempts: 0, .. } if group.poison > 0.0 && !self.expects_anything() => self
-                .add(
-                    &format!("{path}.attempts"),
-                    "a poison record is tried for ever, and blocks its partition",
-                    "give a number of `attempts`, or expect what comes of it",
-                ),
-            WorkerProgram::BlockingRetry { attempts, backoff, .. } => {
+            WorkerProgram::BlockingRetry { attempts: 0, .. } if group.poison > 0.0 && is_unexpected => self.add(
+                &format!("{path}.attempts"),
+                "a poison record is retried forever and blocks its partition",
+                "limit `attempts`, or name the finding in `expect`",
+            ),
+            WorkerProgram::BlockingRetry { attempts, backoff, .. } if can_fail && is_unexpected => {
                 let longest = backoff.saturating_mul(attempts.saturating_sub(1));
-                let allowed = Duration::from_millis(group.consumer.max_poll_interval_ms);
-                if longest > allowed && !self.expects_anything() {
+                if longest > Duration::from_millis(group.consumer.max_poll_interval_ms) {
                     let message = format!(
-                        "the attempts at one record may take {}, longer than `max.poll.interval.ms`",
+                        "retrying one record may take {}, longer than `max.poll.interval.ms`",
                         show_duration(longest)
                     );
-                    self.add(
-                        &format!("{path}.backoff"),
-                        message,
-                        "a shorter `backoff`, fewer `attempts`, or a retry topic",
-                    );
+                    let hint = "lower `backoff` or `attempts`, or use a retry topic";
+                    self.add(&format!("{path}.backoff"), message, hint);
                 }
             }
-            WorkerProgram::Batch { .. } if group.poison > 0.0 && !self.expects_anything() => self.add(
+            WorkerProgram::Batch { .. } if group.poison > 0.0 && is_unexpected => self.add(
                 &format!("{path}.poison"),
-                "a poison record fails its batch each time, and blocks its partition",
-                "remove `poison`, or expect what comes of it",
+                "a poison record fails its batch every time and blocks its partition",
+                "remove `poison`, or name the finding in `expect`",
             ),
             _ => {}
         }
     }
 
-    fn member_times(&mut self, path: &str, group: &WorkerGroup) {
-        let config = &group.consumer;
-        let poll = group.processing.saturating_mul(config.max_poll_records);
-        let allowed = Duration::from_millis(config.max_poll_interval_ms);
-        if poll > allowed && !matches!(group.commit, CommitMode::AsyncPool { .. }) && !self.expects_anything() {
-            let message = format!(
-                "the {} records of a full poll take {}, longer than `max.poll.interval.ms`",
-                show_count(config.max_poll_records.into()),
-                show_duration(poll)
-            );
-            self.add(&format!("{path}.processing"), message, "a smaller `max.poll.records`");
-        }
-        let (session, heartbeat) = (config.session_timeout_ms, config.heartbeat_interval_ms);
-        if config.group_protocol == GroupProtocol::Classic && heartbeat.saturating_mul(3) > session {
-            self.add(
-                &format!("{path}.consumer.heartbeat.interval.ms"),
-                "one or two lost heartbeats end a session",
-                "at most a third of `session.timeout.ms`",
-            );
-        }
-    }
-
-    /// More comes in than the workers can process, and the rest cannot be worked off within `settle`.
-    fn overload(&mut self, path: &str, group: &WorkerGroup) {
-        let scenario = self.scenario;
-        let per_record = group.processing.as_secs_f64();
-        if per_record == 0.0 || self.expects("overload") || scenario.forbid.iter().any(|name| name == "overload") {
+    fn slow_poll(&mut self, reader: &Reader<'a>, group: &WorkerGroup) {
+        if matches!(group.commit, CommitMode::AsyncPool { .. }) || self.expects_anything() {
             return;
         }
-        let of_group = || scenario.workers.iter().filter(|other| other.group == group.group);
-        // Each group is warned about once, and about what its workers have in common.
-        if of_group().next().is_none_or(|first| first.name != group.name) {
+        let allowed = reader.config.max_poll_interval_ms as f64 / 1e3;
+        let records = self.largest_poll(reader).min(reader.config.max_poll_records.into());
+        let seconds = records as f64 * reader.seconds_per_record;
+        if seconds <= allowed {
             return;
         }
-        let reads = |topic: &String| group.topics.contains(topic);
-        let partitions: u32 = group
-            .topics
-            .iter()
-            .filter_map(|name| self.topic(name))
-            .map(|of| of.partitions)
-            .sum();
-        let hands = |workers: &WorkerGroup| match workers.commit {
-            CommitMode::AsyncPool { tasks } => f64::from(workers.count) * f64::from(tasks),
-            _ => f64::from(workers.count),
+        let message = format!(
+            "a poll of {} takes {} to process, longer than `max.poll.interval.ms` ({}): the member is removed from its group",
+            reports::numbers::counted(records, "record"),
+            show_duration(Duration::from_millis((seconds * 1e3).round() as u64)),
+            show_duration(Duration::from_millis(reader.config.max_poll_interval_ms))
+        );
+        let hint = match (allowed / reader.seconds_per_record / 2.0) as u64 {
+            0 => "raise `max.poll.interval.ms`".to_owned(),
+            fitting => format!(
+                "lower `max.poll.records` to about {}, or raise `max.poll.interval.ms`",
+                show_count(fitting)
+            ),
         };
-        let most: f64 = of_group().map(hands).sum();
-        let members: u32 = of_group().map(|workers| workers.count).sum();
-        let busy = most * f64::from(partitions.min(members)) / f64::from(members.max(1));
-        let work = busy / per_record;
-        let (mut rate, mut records) = (0.0, 0.0);
-        for producers in &scenario.producers {
-            let of_group = producers.topics.iter().filter(|topic| reads(topic)).count();
-            let share = of_group as f64 / producers.topics.len().max(1) as f64;
-            if producers.backpressure.is_some() || share == 0.0 {
-                continue;
+        self.add(&format!("{}.processing", reader.path), message, hint);
+    }
+
+    /// How many records can be waiting for one poll.
+    fn largest_poll(&self, reader: &Reader<'a>) -> u64 {
+        let scenario = self.scenario;
+        if reader.topics.iter().any(|topic| scenario.is_output(topic)) {
+            return u64::MAX;
+        }
+        let (mut rate, mut total, mut fetched) = (0.0, 0.0, 0.0);
+        for topic in &reader.topics {
+            let mut per_partition = 0.0_f64;
+            for group in scenario.writers(topic) {
+                let active = group.end(scenario.duration).saturating_sub(group.start);
+                rate += group.rate_per_topic();
+                total += group.rate_per_topic() * active.as_secs_f64();
+                let bytes = reader.config.max_partition_fetch_bytes.max(group.config.batch_size);
+                per_partition = per_partition.max(match group.is_compressed(topic) || group.tombstones > 0.0 {
+                    true => f64::INFINITY,
+                    false => f64::from((bytes / group.record_size).max(1)),
+                });
             }
-            let stop = producers.stop.unwrap_or(scenario.duration).min(scenario.duration);
-            let of_these = producers.rate * f64::from(producers.count) * share;
-            rate += of_these;
-            records += of_these * stop.saturating_sub(producers.start).as_secs_f64();
+            fetched += per_partition * f64::from(scenario.most_partitions(topic));
         }
-        let time = (scenario.duration.saturating_sub(group.start) + scenario.settle).as_secs_f64();
-        if rate > work && records > work * time {
-            let message = format!(
-                "{} records/s come in for `{}`, whose workers process at most {} records/s: it ends in an overload",
-                show_count(rate as u64),
-                group.group,
-                show_count(work as u64)
-            );
-            self.add(
-                &format!("{path}.processing"),
-                message,
-                "more workers and partitions, or less work; `forbid = [\"overload\"]` makes it fail",
-            );
+        // Members that keep up undisturbed have their largest backlog when the group has just formed.
+        let partitions: u32 = reader.topics.iter().map(|topic| topic.partitions).sum();
+        let hottest = reader.topics.iter().flat_map(|topic| scenario.writers(topic));
+        let hottest = hottest.map(|group| group.hottest_share()).fold(0.0, f64::max);
+        let share = hottest.max(f64::from(partitions.div_ceil(reader.count)) / f64::from(partitions.max(1)));
+        if !self.has_faults() && rate * share * reader.seconds_per_record < 1.0 {
+            let delay = Duration::from_millis(scenario.cluster.config.group_initial_rebalance_delay_ms);
+            total = total.min(rate * (reader.start + 2 * delay).as_secs_f64().max(1.0));
         }
-    }
-
-    fn expects(&self, check: &str) -> bool {
-        matches!(&self.scenario.expect, Expectation::Finds(names) if names.iter().any(|name| name == check))
-    }
-
-    fn expects_anything(&self) -> bool {
-        matches!(self.scenario.expect, Expectation::Finds(_))
+        total.min(fetched).ceil() as u64
     }
 }

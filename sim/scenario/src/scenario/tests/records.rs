@@ -98,7 +98,7 @@ fn mistakes_in_records_and_schedules_are_reported_with_a_way_out() {
         (
             format!("{CONSUMER}schedule = [{{ at = \"1s\", pause = \"orders/0\" }}]"),
             "a partition is paused and never resumed",
-            "add a step behind it",
+            "add a later step",
         ),
         (
             format!("{CONSUMER}schedule = [{{ at = \"2h\", seek = 1 }}]"),

@@ -9,6 +9,7 @@ use broker_core::types::TopicName;
 use super::Judge;
 use crate::nearest::nearest;
 use crate::scenario::{CommitMode, WorkerGroup, WorkerProgram};
+use crate::toml_file::kafka_keys::Kind;
 use crate::units::{show_count, show_duration};
 
 /// The assignors of the classic protocol.
@@ -45,13 +46,13 @@ impl Judge<'_> {
             if group.group.is_empty() {
                 self.add(
                     &format!("{path}.group"),
-                    "a group has a name",
+                    "`group` is empty",
                     "leave it out to take the workers' name",
                 );
             }
-            self.settings(&format!("{path}.consumer"), &group.consumer);
+            self.settings(Kind::Consumer, &format!("{path}.consumer"), &group.consumer);
             self.membership(&format!("{path}.consumer"), &group.consumer);
-            self.settings(&format!("{path}.producer"), &group.producer);
+            self.settings(Kind::Producer, &format!("{path}.producer"), &group.producer);
             self.producer_settings(&format!("{path}.producer"), &group.producer);
         }
         let replicas = scenario.cluster.config.offsets_topic_replication_factor;
@@ -111,8 +112,8 @@ impl Judge<'_> {
             if let Some((other, _)) = taken.iter().find(|(_, other)| *other == topic) {
                 self.add(
                     &format!("{path}.{key}"),
-                    format!("`{topic}` is among `{other}` already: records would go round in circles"),
-                    "use a topic of its own",
+                    format!("`{topic}` is already in `{other}`: records would loop"),
+                    "use a separate topic",
                 );
             }
             taken.push((key, topic));
@@ -142,7 +143,7 @@ impl Judge<'_> {
         if let WorkerProgram::RetryTopic { retry_topic, .. } = &group.program {
             self.add(
                 path,
-                format!("a subscription by pattern has no place for the retry topic `{retry_topic}`"),
+                format!("a subscription by pattern cannot include the retry topic `{retry_topic}`"),
                 "name the topics with `topics`",
             );
         }
@@ -234,7 +235,7 @@ impl Judge<'_> {
         if config.partition_assignment_strategy.is_empty() {
             self.add(
                 &format!("{path}.partition.assignment.strategy"),
-                "a classic member supports at least one assignor",
+                "a classic member needs at least one assignor",
                 format!("one of {}", CLASSIC.join(", ")),
             );
         }

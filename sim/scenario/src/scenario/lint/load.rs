@@ -1,0 +1,140 @@
+//! Warnings about a load that the readers or the hardware cannot carry.
+
+use reports::numbers::{decimal, size};
+
+use super::Lint;
+use crate::scenario::measures::Quantity;
+use crate::scenario::traffic::Reader;
+use crate::scenario::{ProducerGroup, Topic};
+use crate::verdict::Check;
+
+impl<'a> Lint<'a> {
+    pub(super) fn load(&mut self) {
+        let scenario = self.scenario;
+        // Such scenarios often overload something on purpose, to show what follows or what cures it.
+        if self.expects_anything() || scenario.compare.is_some() {
+            return;
+        }
+        // A scenario with measures states for itself how the load must be carried.
+        if scenario.measures.is_empty() {
+            self.bandwidth();
+        }
+        let is_forbidden = scenario.forbid.iter().any(|id| id == Check::Overload.id());
+        if self.expects(Check::Overload) || self.requires(Quantity::Lag) || is_forbidden {
+            return;
+        }
+        let readers: Vec<Reader<'_>> = scenario.readers().collect();
+        for reader in &readers {
+            let shares_work =
+                |it: &&Reader<'_>| it.path == reader.path || it.group.is_some() && it.group == reader.group;
+            let members: Vec<&Reader<'_>> = readers.iter().filter(shares_work).collect();
+            if members[0].path == reader.path && members.iter().all(|member| member.seconds_per_record > 0.0) {
+                self.overload(&members);
+            }
+        }
+    }
+
+    fn bandwidth(&mut self) {
+        let scenario = self.scenario;
+        if scenario.producers.iter().any(|group| group.stop.is_some()) {
+            return;
+        }
+        let hardware = &scenario.cluster.hardware;
+        let written: f64 = scenario.topics.iter().map(|topic| self.written(topic)).sum();
+        let per_broker = written / f64::from(scenario.cluster.brokers);
+        for (key, limit) in [
+            ("nic", hardware.nic_bytes_per_sec),
+            (
+                "disk",
+                hardware.disk_bytes_per_sec.saturating_mul(hardware.disks.into()),
+            ),
+        ] {
+            if per_broker > limit as f64 {
+                let message = format!(
+                    "with replication each broker takes in {}/s, but its `{key}` carries {}/s",
+                    size(per_broker as u64),
+                    size(limit)
+                );
+                let hint = format!("lower the load, compress it, add brokers, or raise `{key}`");
+                self.add(&format!("cluster.hardware.{key}"), message, hint);
+            }
+        }
+    }
+
+    /// `members` share the partitions of their topics.
+    fn overload(&mut self, members: &[&Reader<'a>]) {
+        let scenario = self.scenario;
+        let first = members[0];
+        let is_read = |topic: &&Topic| members.iter().any(|member| member.topics.contains(topic));
+        let topics: Vec<&Topic> = scenario.topics.iter().filter(is_read).collect();
+        let partitions: u32 = topics.iter().map(|topic| scenario.most_partitions(topic)).sum();
+
+        // Each partition is read by one member, so at best by the fastest ones.
+        let speed = |member: &Reader<'_>| f64::from(member.tasks) / member.seconds_per_record;
+        let speeds = members
+            .iter()
+            .flat_map(|it| core::iter::repeat_n(speed(it), it.count as usize));
+        let mut speeds: Vec<f64> = speeds.collect();
+        speeds.sort_by(|a, b| b.total_cmp(a));
+        let capacity: f64 = speeds.iter().take(partitions as usize).sum();
+
+        let start = members.iter().map(|member| member.start).min().unwrap_or_default();
+        let time = (scenario.duration.saturating_sub(start) + scenario.settle).as_secs_f64();
+        // The rate that is too high: that of producers that never stop, or of a burst that cannot be drained in time.
+        let excess = |topics: &[&Topic], share: fn(&ProducerGroup) -> f64, capacity: f64| {
+            let writers = topics.iter().flat_map(|topic| scenario.writers(topic));
+            let (mut steady, mut records) = (0.0, 0.0);
+            for group in writers.filter(|group| group.backpressure.is_none() && self.accepts(group)) {
+                let rate = group.rate_per_topic() * share(group);
+                let active = group.end(scenario.duration).saturating_sub(group.start.max(start));
+                steady += if group.stop.is_none() { rate } else { 0.0 };
+                records += rate * active.as_secs_f64();
+            }
+            let mean = records / scenario.duration.saturating_sub(start).as_secs_f64();
+            match records > capacity * time {
+                true => Some(mean.max(steady)),
+                false => (steady > capacity * 1.001).then_some(steady),
+            }
+        };
+
+        let name = first.group.unwrap_or(first.name);
+        let hottest = topics.iter().find_map(|topic| {
+            let rate = excess(&[topic], ProducerGroup::hottest_share, speeds[0])?;
+            // The hottest keys of several tables need not be the same key.
+            (scenario.writers(topic).count() == 1).then_some((topic, rate))
+        });
+        let (message, hint) = match (excess(&topics, |_| 1.0, capacity), hottest) {
+            (Some(rate), _) => (
+                format!(
+                    "`{name}` receives {} records/s but can process at most {}: its lag keeps growing",
+                    show_rate(rate),
+                    show_rate(capacity)
+                ),
+                match speeds.len() < partitions as usize {
+                    true => "raise `count`, or lower `processing`",
+                    false => "add partitions and raise `count`, or lower `processing`",
+                },
+            ),
+            (None, Some((topic, rate))) => (
+                format!(
+                    "the hottest key of `{}` sends {} records/s to one partition, but a member of `{name}` can process at \
+                     most {}: its lag keeps growing",
+                    topic.name,
+                    show_rate(rate),
+                    show_rate(speeds[0])
+                ),
+                "spread the key with `salted` or `compound`, or lower `processing`",
+            ),
+            (None, None) => return,
+        };
+        self.add(&format!("{}.processing", first.path), message, hint);
+    }
+}
+
+fn show_rate(rate: f64) -> String {
+    decimal(if rate < 100.0 {
+        (rate * 100.0).round() / 100.0
+    } else {
+        rate.round()
+    })
+}

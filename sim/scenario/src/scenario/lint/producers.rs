@@ -1,0 +1,93 @@
+//! Warnings about producers.
+
+use broker_core::types::Compression;
+
+use super::Lint;
+use crate::scenario::{ProducerGroup, Topic};
+use crate::units::{show_count, show_duration};
+
+/// The producer estimates a record's overhead this much higher than the least that it can be.
+const ESTIMATE_MARGIN: u64 = 14;
+
+impl Lint<'_> {
+    pub(super) fn producers(&mut self) {
+        let scenario = self.scenario;
+        for (index, group) in scenario.producers.iter().enumerate() {
+            let path = format!("producers.{index}");
+            if group.rate == 0.0 {
+                self.add(
+                    &format!("{path}.rate"),
+                    format!("the producers `{}` send nothing", group.name),
+                    "give a rate above 0",
+                );
+                continue;
+            }
+            self.record_size(&path, group);
+            if let Some(stop) = group.stop.filter(|stop| *stop > scenario.duration) {
+                let message = format!("the producers end with the scenario, before {}", show_duration(stop));
+                self.add(&format!("{path}.stop"), message, "remove `stop`, or raise `duration`");
+            }
+            let mut topics = group.topics.iter().filter_map(|name| scenario.topic(name));
+            if group.partitioning_keys() == Some(1) && topics.any(|topic| topic.partitions > 1) {
+                self.add(
+                    &format!("{path}.keys"),
+                    "a single key sends everything to one partition",
+                    "raise `count`",
+                );
+            }
+            let config = &group.config;
+            if config.partitioner_availability_timeout_ms > 0 && !config.partitioner_adaptive_partitioning_enable {
+                let key = "partitioner.availability.timeout.ms";
+                self.add(
+                    &format!("{path}.config.{key}"),
+                    format!("`{key}` has no effect without `partitioner.adaptive.partitioning.enable`"),
+                    "remove one of the two",
+                );
+            }
+        }
+    }
+
+    /// Whether the group's records are small enough for its own settings and for its topics.
+    pub(super) fn accepts(&self, group: &ProducerGroup) -> bool {
+        self.exceeded_limits(group).is_empty()
+    }
+
+    fn exceeded_limits(&self, group: &ProducerGroup) -> Vec<String> {
+        let (config, size) = (&group.config, group.least_batch_size());
+        let of_producer = [
+            ("max.request.size", config.max_request_size.into()),
+            ("buffer.memory", config.buffer_memory),
+        ];
+        let of_producer = of_producer
+            .into_iter()
+            .filter(|(_, limit)| size + ESTIMATE_MARGIN > *limit)
+            .map(|(key, limit)| format!("`{key}` ({})", show_count(limit)));
+        // The broker checks a batch as it arrives, so only the producer's own compression helps.
+        let is_too_large = |topic: &&Topic| {
+            config.compression_type == Compression::None && size > topic.config.max_message_bytes.into()
+        };
+        let topics = group.topics.iter().filter_map(|name| self.scenario.topic(name));
+        let of_topics = topics.filter(is_too_large).map(|topic| {
+            let limit = show_count(topic.config.max_message_bytes.into());
+            format!("`max.message.bytes` of `{}` ({limit})", topic.name)
+        });
+        of_producer.chain(of_topics).collect()
+    }
+
+    fn record_size(&mut self, path: &str, group: &ProducerGroup) {
+        let limits = self.exceeded_limits(group);
+        if limits.is_empty() || self.expects_failed_sends() {
+            return;
+        }
+        let message = format!(
+            "records of {} bytes are too large: with their batch header they exceed {}",
+            show_count(group.record_size.into()),
+            limits.join(" and ")
+        );
+        let hint = match limits.len() {
+            1 => "raise that limit, or send smaller records",
+            _ => "raise those limits, or send smaller records",
+        };
+        self.add(&format!("{path}.record_size"), message, hint);
+    }
+}

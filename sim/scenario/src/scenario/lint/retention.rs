@@ -1,0 +1,145 @@
+//! Warnings about retention and compaction: what never happens, and what happens before a reader arrives.
+
+use core::time::Duration;
+
+use broker_core::config::{AutoOffsetReset, TopicConfig};
+
+use super::Lint;
+use crate::scenario::Topic;
+use crate::units::show_duration;
+use crate::verdict::Check;
+
+/// More than a record adds to its value in a batch of its own, in bytes, without headers.
+const MOST_OVERHEAD: u32 = 100;
+/// More than each header adds.
+const MOST_PER_HEADER: u32 = 40;
+
+impl Lint<'_> {
+    pub(super) fn retention(&mut self) {
+        for (index, topic) in self.scenario.topics.iter().enumerate() {
+            // Segments roll and expire by the timestamps of their records.
+            if self.scenario.is_output(topic) || self.has_skewed_timestamps(topic) {
+                continue;
+            }
+            let path = format!("topics.{index}.config");
+            self.never_compacted(&path, topic);
+            self.never_deleted(&path, topic);
+            self.deleted_unread(topic);
+        }
+    }
+
+    /// The first time after `time` at which the brokers enforce retention, if it is within the scenario's duration.
+    pub(super) fn retention_check_after(&self, time: Duration) -> Option<Duration> {
+        let config = &self.scenario.cluster.config;
+        let first = u128::from(config.log_initial_task_delay_ms);
+        let interval = u128::from(config.log_retention_check_interval_ms);
+        let check = match time.as_millis().checked_sub(first) {
+            Some(since) => first + (since / interval + 1) * interval,
+            None => first,
+        };
+        let check = Duration::from_millis(u64::try_from(check).ok()?);
+        (check <= self.scenario.duration).then_some(check)
+    }
+
+    /// The cleaner skips the active segment.
+    fn never_compacted(&mut self, path: &str, topic: &Topic) {
+        let (scenario, config) = (self.scenario, &topic.config);
+        let duration = scenario.duration;
+        let bytes = scenario.writers(topic).map(|group| {
+            let size = group.record_size + MOST_OVERHEAD + group.headers * MOST_PER_HEADER;
+            group.rate_per_topic() * duration.as_secs_f64() * f64::from(size)
+        });
+        let bytes: f64 = bytes.sum();
+        // A segment also rolls when its time index, of 12 bytes an entry, is full.
+        let indexed = (config.segment_index_bytes / 12).saturating_sub(1) as f64 * config.index_interval_bytes as f64;
+        let earliest_roll = roll_time(config).saturating_sub(Duration::from_millis(config.segment_jitter_ms));
+        let rolls = bytes > indexed.min(config.segment_bytes as f64) || earliest_roll <= duration;
+        if config.cleanup_policy.compacts() && !rolls && bytes > 0.0 {
+            self.add(
+                &format!("{path}.cleanup.policy"),
+                format!(
+                    "`{}` is never compacted: its active segment does not roll within `duration`",
+                    topic.name
+                ),
+                format!(
+                    "roll it by time: `\"segment.ms\" = {}`, or set `max.compaction.lag.ms`",
+                    (duration.as_millis() / 4).max(1)
+                ),
+            );
+        }
+    }
+
+    /// A short retention time has no effect until the brokers next check it.
+    fn never_deleted(&mut self, path: &str, topic: &Topic) {
+        let scenario = self.scenario;
+        let first_send = scenario.writers(topic).map(|group| group.start).min();
+        let (Some(retention), Some(first_send)) = (retention_time(topic), first_send) else {
+            return;
+        };
+        let expiry = first_send.saturating_add(retention);
+        // A broker that restarts checks again after its initial delay.
+        if expiry >= scenario.duration || self.has_faults() || self.retention_check_after(expiry).is_some() {
+            return;
+        }
+        let config = &scenario.cluster.config;
+        let message = format!(
+            "records of `{}` expire after {}, but none does in time for a retention check within `duration`: the first is \
+             at {}, then one every {}",
+            topic.name,
+            show_duration(retention),
+            show_duration(Duration::from_millis(config.log_initial_task_delay_ms)),
+            show_duration(Duration::from_millis(config.log_retention_check_interval_ms))
+        );
+        let hint = "lower `log.retention.check.interval.ms` in `[cluster.config]`, or raise `duration`";
+        self.add(&format!("{path}.retention.ms"), message, hint);
+    }
+
+    /// A reader that wants the topic from its beginning starts after the first segment has expired.
+    fn deleted_unread(&mut self, topic: &Topic) {
+        let scenario = self.scenario;
+        let writers = scenario.writers(topic);
+        let first_send = writers.clone().map(|group| group.start).min();
+        let last_send = writers.map(|group| group.end(scenario.duration)).max();
+        let (Some(retention), Some(first_send), Some(last_send)) = (retention_time(topic), first_send, last_send)
+        else {
+            return;
+        };
+        let closed = last_send.min(first_send.saturating_add(roll_time(&topic.config)));
+        let deleted = self.retention_check_after(closed.saturating_add(retention));
+        let Some(deleted) = deleted.filter(|_| !self.expects(Check::DeletedUnread)) else {
+            return;
+        };
+        let readers = || scenario.readers().filter(|reader| reader.topics.contains(&topic));
+        for reader in readers() {
+            let mut members = readers().filter(|other| other.group.is_some() && other.group == reader.group);
+            let is_late = reader.start > deleted && members.all(|member| member.start > deleted);
+            if is_late && reader.config.auto_offset_reset == AutoOffsetReset::Earliest {
+                let message = format!(
+                    "`{}` starts at {} and misses records: retention deletes the first segment of `{}` by {}",
+                    reader.name,
+                    show_duration(reader.start),
+                    topic.name,
+                    show_duration(deleted)
+                );
+                let hint = "raise `retention.ms`, or start earlier";
+                self.add(&format!("{}.start", reader.path), message, hint);
+            }
+        }
+    }
+}
+
+/// How long a topic keeps records, if it deletes them by age.
+pub(super) fn retention_time(topic: &Topic) -> Option<Duration> {
+    let millis = topic.config.retention_ms.get();
+    millis
+        .filter(|_| topic.config.cleanup_policy.deletes())
+        .map(Duration::from_millis)
+}
+
+/// The age at which the active segment rolls, at the latest.
+pub(super) fn roll_time(config: &TopicConfig) -> Duration {
+    Duration::from_millis(match config.cleanup_policy.compacts() {
+        true => config.segment_ms.min(config.max_compaction_lag_ms),
+        false => config.segment_ms,
+    })
+}

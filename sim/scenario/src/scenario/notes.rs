@@ -1,0 +1,156 @@
+//! Notes on how a valid scenario was read, where that may not be what its author assumed.
+//!
+//! Unlike a warning of [`super::lint`], a note does not suggest that anything is wrong with the design under test. It
+//! tells where Trial chose for the user, or allows what Kafka does not.
+
+mod refused;
+
+use core::fmt;
+
+use super::Scenario;
+use super::sample::Sample;
+use super::validate::place;
+use crate::faults::create_partitions::CreatePartitions;
+use crate::faults::delete_topic::DeleteTopic;
+use crate::toml_file::draws::DrawnKey;
+use crate::toml_file::error::Problem;
+use crate::toml_file::reader::Marks;
+
+/// Something to know about how a scenario was read.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Note {
+    /// How much it matters.
+    pub level: Level,
+    /// What it says, and about which place in the file.
+    pub problem: Problem,
+}
+
+/// How much a note matters, most important first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Level {
+    /// The result is easily misread without it. Always show it.
+    Important,
+    /// Kafka would refuse a setting. Short scenarios use such values on purpose, to make rare events frequent.
+    Refused,
+    /// True of most scenarios: values drawn per seed, and defaults that differ from Kafka's.
+    Background,
+}
+
+impl fmt::Display for Note {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.problem.message)?;
+        self.problem.hint.iter().try_for_each(|hint| write!(f, "; {hint}"))
+    }
+}
+
+/// The notes on a scenario, the most important first.
+#[must_use]
+pub fn notes(scenario: &Scenario, marks: &Marks) -> Vec<Note> {
+    let sample = Sample::of(scenario, marks);
+    let mut notes = Vec::new();
+    let mut add = |level, problems: Vec<Problem>| {
+        notes.extend(problems.into_iter().map(|problem| Note { level, problem }));
+    };
+    // An author who draws many values, or uses another form of draw, knows what a list means.
+    let is_deliberate = sample.is_swarm() || sample.drawn.iter().any(|key| !key.is_bare_list);
+    let is_in_doubt = |key: &&DrawnKey| key.is_bare_list && (!is_deliberate || key.path.ends_with(".topic"));
+    add(
+        Level::Important,
+        sample.drawn.iter().filter(is_in_doubt).map(list).collect(),
+    );
+    add(Level::Important, sample.problems(offsets_topic));
+    add(Level::Refused, sample.problems(refused::settings));
+    add(Level::Background, draws(&sample.drawn).into_iter().collect());
+    add(Level::Background, defaults(scenario, marks).into_iter().collect());
+    notes
+}
+
+/// A list where one value belongs.
+fn list(drawn: &DrawnKey) -> Problem {
+    let section = drawn.path.split('.').next().unwrap_or_default();
+    let key = drawn.path.rsplit('.').next().unwrap_or_default();
+    let all = match (section, key) {
+        ("producers", "topic") => "to send to all of them, write `topics = [...]`",
+        ("consumers", "topic") => {
+            "to read all of them, use `[[workers]]` with `topics = [...]`, or one `[[consumers]]` table per topic"
+        }
+        ("faults", _) => "to inject all of them, write one `[[faults]]` table for each",
+        _ => "to run all of them, write one scenario for each and share the rest with `include`",
+    };
+    let message = format!(
+        "`{}` takes one value, so this list is a choice: each seed draws one of its items",
+        drawn.path
+    );
+    Problem::new(drawn.span.clone(), message).hint(format!("{all}; if a choice is meant, write `{{ choose = [...] }}`"))
+}
+
+fn draws(drawn: &[DrawnKey]) -> Option<Problem> {
+    const NAMED: usize = 5;
+    let first = drawn.first()?;
+    let keys: Vec<String> = drawn.iter().take(NAMED).map(|key| format!("`{}`", key.path)).collect();
+    let more = match drawn.len().saturating_sub(NAMED) {
+        0 => String::new(),
+        more => format!(" and {more} more"),
+    };
+    let problem = Problem::new(first.span.clone(), format!("drawn per seed: {}{more}", keys.join(", ")));
+    Some(problem.hint("each stored trial has its values in `scenario.toml`"))
+}
+
+/// Kafka does not lower the replication factor of `__consumer_offsets` to fit a small cluster.
+fn offsets_topic(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
+    let replicas = scenario.cluster.config.offsets_topic_replication_factor;
+    let is_lowered = replicas < 3 && !marks.contains_key("cluster.config.offsets.topic.replication.factor");
+    // A scenario without readers may be the cluster for a user's programs.
+    let may_use_groups = scenario.has_groups() || scenario.consumers.is_empty() && scenario.producers.is_empty();
+    if !is_lowered || !may_use_groups {
+        return Vec::new();
+    }
+    let message = format!(
+        "Trial lowered `offsets.topic.replication.factor` from 3 to {replicas}, the number of brokers. Kafka does not: \
+         it cannot create `__consumer_offsets`, so no group gets a coordinator (COORDINATOR_NOT_AVAILABLE)"
+    );
+    let hint = format!(
+        "set `\"offsets.topic.replication.factor\" = {replicas}` in `[cluster.config]` and on your brokers, or use 3 brokers"
+    );
+    vec![Problem::new(place(marks, "cluster.brokers"), message).hint(hint)]
+}
+
+/// The defaults that differ from Kafka's, where the scenario leaves them unset and they can change its result.
+fn defaults(scenario: &Scenario, marks: &Marks) -> Option<Problem> {
+    let is_unset = |path: String| !marks.contains_key(&path);
+    let has_faults = !scenario.faults.is_empty() || scenario.nemesis.is_some();
+    let mut faults = scenario.faults.iter().map(|planned| &planned.fault);
+    let mut differences = Vec::new();
+
+    let mut topics = scenario.topics.iter().enumerate();
+    let replicated = topics
+        .find(|(index, topic)| topic.replication_factor > 1 && is_unset(format!("topics.{index}.replication_factor")));
+    if let Some((_, topic)) = replicated {
+        differences.push(format!(
+            "`replication_factor` is {} (Kafka: 1)",
+            topic.replication_factor
+        ));
+    }
+
+    let first_send = scenario.producers.iter().map(|group| group.start).min();
+    let adds_partitions = faults
+        .clone()
+        .any(|fault| fault.of_kind::<CreatePartitions>().is_some());
+    // A new group takes a few seconds to form, so it is also late if it starts together with the producers.
+    let would_skip = |start| adds_partitions || first_send.is_some_and(|first| first <= start);
+    let mut readers = scenario.readers();
+    if readers.any(|reader| would_skip(reader.start) && is_unset(format!("{}.auto.offset.reset", reader.config_path))) {
+        differences.push("`auto.offset.reset` is `earliest` (Kafka: `latest`)".to_owned());
+    }
+
+    if has_faults && (0..scenario.workers.len()).any(|index| is_unset(format!("workers.{index}.commit"))) {
+        differences.push("workers commit after processing (Kafka: `enable.auto.commit`)".to_owned());
+    }
+    let deletes_topic = faults.any(|fault| fault.of_kind::<DeleteTopic>().is_some());
+    if deletes_topic && is_unset("cluster.config.auto.create.topics.enable".to_owned()) {
+        differences.push("a deleted topic is not auto-created (Kafka: `auto.create.topics.enable`)".to_owned());
+    }
+
+    let message = format!("defaults that differ from Kafka's: {}", differences.join(", "));
+    (!differences.is_empty()).then(|| Problem::new(0..0, message))
+}

@@ -1,0 +1,77 @@
+//! Applies a static check to a scenario whose values may be drawn per seed.
+
+use super::Scenario;
+use super::reading::Parsed;
+use crate::toml_file::draws::DrawnKey;
+use crate::toml_file::error::Problem;
+use crate::toml_file::reader::Marks;
+
+/// How many seeds are looked at.
+const SEEDS: u64 = 16;
+/// A file with more draws than this explores odd combinations on purpose.
+const FEW_DRAWS: usize = 4;
+
+/// The cases of a scenario's first seeds.
+pub(super) struct Sample {
+    cases: Vec<(u64, Parsed)>,
+    /// The keys that any of them draws, in file order.
+    pub drawn: Vec<DrawnKey>,
+}
+
+impl Sample {
+    pub fn of(scenario: &Scenario, marks: &Marks) -> Sample {
+        let first = scenario.seeds.start;
+        let Some(cases) = &scenario.cases else {
+            let (scenario, marks) = (scenario.clone(), marks.clone());
+            return Sample {
+                cases: vec![(first, Parsed { scenario, marks })],
+                drawn: Vec::new(),
+            };
+        };
+        let mut sample = Sample {
+            cases: Vec::new(),
+            drawn: Vec::new(),
+        };
+        for seed in first..first.saturating_add(SEEDS) {
+            let case = cases.of(seed);
+            sample.cases.push((seed, case.parsed));
+            sample.drawn.extend(case.draws.keys);
+        }
+        sample.drawn.sort_by_key(|key| key.span.start);
+        sample.drawn.dedup_by_key(|key| key.span.start);
+        sample
+    }
+
+    pub fn is_swarm(&self) -> bool {
+        self.drawn.len() > FEW_DRAWS
+    }
+
+    /// What `check` finds, in file order. A problem that not every seed has, in the same words, names a seed that has it.
+    /// A swarm gets only the problems of every seed.
+    pub fn problems(&self, check: impl Fn(&Scenario, &Marks) -> Vec<Problem>) -> Vec<Problem> {
+        let of_case = |(seed, case): &(u64, Parsed)| (*seed, check(&case.scenario, &case.marks));
+        let by_seed: Vec<(u64, Vec<Problem>)> = self.cases.iter().map(of_case).collect();
+        let mut problems = Vec::new();
+        for (index, (seed, found)) in by_seed.iter().enumerate() {
+            for problem in found {
+                let has_similar = |(_, others): &(u64, Vec<Problem>)| others.iter().any(|it| is_similar(it, problem));
+                if by_seed[..index].iter().any(has_similar) || self.is_swarm() && !by_seed.iter().all(has_similar) {
+                    continue;
+                }
+                let mut reported = problem.clone();
+                if !by_seed.iter().all(|(_, others)| others.contains(problem)) {
+                    reported.message = format!("{} (seed {seed})", problem.message);
+                }
+                problems.push(reported);
+            }
+        }
+        problems.sort_by_key(|problem| problem.span.start);
+        problems
+    }
+}
+
+/// Whether two problems are about the same place and start with the same words, up to the first figure.
+fn is_similar(one: &Problem, other: &Problem) -> bool {
+    let lead = |message: &str| message.split(|c: char| c.is_ascii_digit()).next().map(str::to_owned);
+    one.span == other.span && lead(&one.message) == lead(&other.message)
+}

@@ -1,0 +1,174 @@
+//! Who writes and reads each topic, and how much, as far as the settings tell.
+
+use core::time::Duration;
+
+use broker_core::config::ConsumerConfig;
+use broker_core::types::Compression;
+
+use super::{CommitMode, KeyStrategy, Keys, ProducerGroup, Scenario, Topic};
+use crate::faults::create_partitions::CreatePartitions;
+
+/// The header of a record batch, and the least that a record adds to its value.
+const LEAST_OVERHEAD: u64 = 61 + 7;
+
+/// A `[[consumers]]` or a `[[workers]]` table.
+pub(super) struct Reader<'a> {
+    /// The path of the table: `workers.0`.
+    pub path: String,
+    /// The path of its consumer settings.
+    pub config_path: String,
+    pub name: &'a str,
+    /// The consumer group that it is a member of.
+    pub group: Option<&'a str>,
+    pub count: u32,
+    pub topics: Vec<&'a Topic>,
+    pub start: Duration,
+    pub config: &'a ConsumerConfig,
+    /// The mean time that it spends on a record, in seconds.
+    pub seconds_per_record: f64,
+    /// How many records each instance processes at once.
+    pub tasks: u32,
+}
+
+impl Scenario {
+    pub(super) fn readers(&self) -> impl Iterator<Item = Reader<'_>> {
+        let consumers = self.consumers.iter().enumerate().map(|(index, group)| Reader {
+            path: format!("consumers.{index}"),
+            config_path: format!("consumers.{index}.config"),
+            name: &group.name,
+            group: None,
+            count: group.count,
+            topics: self.topic(&group.topic).into_iter().collect(),
+            start: group.start,
+            config: &group.config,
+            seconds_per_record: group.processing.as_secs_f64(),
+            tasks: 1,
+        });
+        let workers = self.workers.iter().enumerate().map(|(index, group)| {
+            let service = self.services.iter().find(|it| group.service.as_ref() == Some(&it.name));
+            // An attempt that fails does so before it calls the service.
+            let calls = (1.0 - group.failure) * (1.0 - group.poison);
+            let waiting = service.map_or(0.0, |service| calls * service.latency.as_secs_f64());
+            Reader {
+                path: format!("workers.{index}"),
+                config_path: format!("workers.{index}.consumer"),
+                name: &group.name,
+                group: Some(&group.group),
+                count: group.count,
+                topics: group.subscription().filter_map(|name| self.topic(name)).collect(),
+                start: group.start,
+                config: &group.consumer,
+                seconds_per_record: group.processing.as_secs_f64() + waiting,
+                tasks: match group.commit {
+                    CommitMode::AsyncPool { tasks } => tasks,
+                    _ => 1,
+                },
+            }
+        });
+        consumers.chain(workers)
+    }
+
+    pub(super) fn topic(&self, name: &str) -> Option<&Topic> {
+        self.topics.iter().find(|topic| topic.name == name)
+    }
+
+    /// Whether any client needs a group coordinator.
+    pub(super) fn has_groups(&self) -> bool {
+        !self.workers.is_empty() || self.consumers.iter().any(|group| group.config.group_id.is_some())
+    }
+
+    /// The producers that send records to a topic.
+    pub(super) fn writers<'a>(&'a self, topic: &'a Topic) -> impl Iterator<Item = &'a ProducerGroup> + Clone {
+        let producers = self.producers.iter();
+        producers.filter(|group| group.rate > 0.0 && group.topics.contains(&topic.name))
+    }
+
+    /// Whether workers write to a topic, at a rate that the settings do not tell.
+    pub(super) fn is_output(&self, topic: &Topic) -> bool {
+        let mut outputs = self.workers.iter().flat_map(|group| group.outputs());
+        outputs.any(|name| name == topic.name)
+    }
+
+    /// The most partitions that a topic can have during a trial.
+    pub(super) fn most_partitions(&self, topic: &Topic) -> u32 {
+        /// The nemesis adds up to this many.
+        const DRAWN: u32 = 4;
+        let faults = self
+            .faults
+            .iter()
+            .filter_map(|it| it.fault.of_kind::<CreatePartitions>());
+        let planned = faults
+            .filter(|more| more.topic == topic.name)
+            .map(|more| more.partitions);
+        let drawn = if self.may_draw("create_partitions") { DRAWN } else { 0 };
+        planned.fold(topic.partitions + drawn, u32::max)
+    }
+
+    /// Whether the nemesis has a weight of this name.
+    pub(super) fn may_draw(&self, name: &str) -> bool {
+        let mut weights = self.nemesis.iter().flat_map(|nemesis| nemesis.weights.iter());
+        weights.any(|(drawn, weight)| weight > 0 && drawn.weight.name == name)
+    }
+}
+
+impl ProducerGroup {
+    /// Records per second to each of its topics, from all instances together.
+    pub(super) fn rate_per_topic(&self) -> f64 {
+        self.rate * f64::from(self.count) / self.topics.len() as f64
+    }
+
+    /// Bytes of values per second to each of its topics, before compression.
+    pub(super) fn bytes_per_topic(&self) -> f64 {
+        self.rate_per_topic() * f64::from(self.record_size) * (1.0 - self.tombstones)
+    }
+
+    /// When it stops sending, in a scenario of this duration.
+    pub(super) fn end(&self, duration: Duration) -> Duration {
+        self.stop.map_or(duration, |stop| stop.min(duration))
+    }
+
+    /// A lower bound of the size of an uncompressed batch with one value.
+    pub(super) fn least_batch_size(&self) -> u64 {
+        let value = if self.tombstones < 1.0 { self.record_size } else { 0 };
+        LEAST_OVERHEAD + u64::from(value)
+    }
+
+    /// Whether a topic stores its batches compressed. Their size is then unknown.
+    pub(super) fn is_compressed(&self, topic: &Topic) -> bool {
+        let codec = topic.config.compression_type.codec();
+        codec.unwrap_or(self.config.compression_type) != Compression::None
+    }
+
+    /// How many different keys decide the partition of its records, if keys do.
+    pub(super) fn partitioning_keys(&self) -> Option<u64> {
+        if self.config.partitioner_ignore_keys || self.keys.strategy != KeyStrategy::Plain {
+            return None;
+        }
+        match self.keys.distribution {
+            Keys::None => None,
+            Keys::Uniform { count } | Keys::Zipf { count, .. } | Keys::Hot { count, .. } => Some(count),
+        }
+    }
+
+    /// The share of its records that certainly go to one partition, because they have the same key.
+    pub(super) fn hottest_share(&self) -> f64 {
+        let Some(count) = self.partitioning_keys() else {
+            return 0.0;
+        };
+        match self.keys.distribution {
+            Keys::Hot { share, .. } if count > 1 => share,
+            Keys::Zipf { exponent, .. } => {
+                // Beyond the first keys, an integral bounds the sum of the weights from above.
+                let summed = count.min(1_000);
+                let weight = |rank: u64| libm::pow(rank as f64, -exponent);
+                let (from, to, power) = (summed as f64, count as f64, 1.0 - exponent);
+                let tail = match power.abs() < 1e-9 {
+                    true => libm::log(to / from),
+                    false => (libm::pow(to, power) - libm::pow(from, power)) / power,
+                };
+                1.0 / ((1..=summed).map(weight).sum::<f64>() + tail)
+            }
+            _ => 1.0 / count as f64,
+        }
+    }
+}
