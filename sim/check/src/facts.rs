@@ -1,13 +1,11 @@
 //! Which checks take which fact, and in which order.
 
-use broker_core::protocol::ErrorCode;
 use broker_core::trace::{self, Event};
 use broker_core::types::{NodeId, TopicPartition};
 
 use crate::Checks;
 use crate::client::reads;
 use crate::history::At;
-use crate::log::retention;
 
 const METADATA: TopicPartition = TopicPartition::CLUSTER_METADATA;
 
@@ -18,52 +16,14 @@ impl Checks {
         let (model, groups) = (&mut self.model, &mut self.groups);
         let scene = &mut scene!(self, at, node);
         match event {
-            Event::LogRecovered(fact) if fact.partition == METADATA => model.quorum.recovered(scene, fact),
-            Event::LogRecovered(fact) => model.partition(fact.partition).recovered(scene, fact),
-            Event::Appended(fact) if fact.partition == METADATA => model.quorum.appended(scene, fact),
-            Event::Appended(fact) => self.appended(at, node, fact),
-            Event::RecordsDeleted(fact) => model.partition(fact.partition).records_deleted(scene, fact),
-            Event::LogStartRaised(fact) => model.partition(fact.partition).start_raised(scene, fact),
-            Event::Truncated(fact) if fact.partition == METADATA => model.quorum.truncated(scene, fact),
-            Event::Truncated(fact) => model.partition(fact.partition).truncated(scene, fact),
-            Event::LogStateRebuilt(fact) if fact.partition == METADATA => {}
-            Event::LogStateRebuilt(fact) => model.partition(fact.partition).state_rebuilt(scene, &fact.log),
-            Event::Flushed(fact) if fact.partition == METADATA => model.quorum.flushed(scene, fact),
-            Event::Flushed(fact) => model.partition(fact.partition).flushed(scene, fact),
-            Event::SegmentBegun(fact) if fact.partition == METADATA => {}
-            Event::SegmentBegun(fact) => model.partition(fact.partition).segment_begun(scene, fact),
-            Event::SegmentCleaned(fact) => model.partition(fact.partition).segment_cleaned(scene, fact),
-            Event::LogCleaned(fact) => model.partition(fact.partition).log_cleaned(scene, fact),
-            Event::LogWentOffline(fact) => model.partition(fact.partition).went_offline(scene),
-
-            Event::BecameLeader(fact) => model.partition(fact.partition).became_leader(scene, fact),
-            Event::BecameFollower(fact) => model.partition(fact.partition).became_follower(scene, fact),
-            Event::HighWatermarkChanged(fact) if fact.partition == METADATA => self.metadata_committed(at, node, fact),
-            Event::HighWatermarkChanged(fact) => model.partition(fact.partition).high_watermark_changed(scene, fact),
-            Event::FollowerFetched(fact) if fact.partition == METADATA => {}
-            Event::FollowerFetched(fact) => model.partition(fact.partition).follower_fetched(scene, fact),
-            Event::IsrProposed(fact) => model.partition(fact.partition).isr_proposed(scene, fact),
-            Event::IsrChanged(fact) => model.partition(fact.partition).isr_changed(scene, fact),
-            Event::IsrProposalRejected(fact) => model.partition(fact.partition).isr_settled(scene, None),
-            Event::ProduceAnswered(fact) => self.produce_answered(at, node, fact),
+            Event::Appended(fact) if fact.partition != METADATA && model.partition(fact.partition).is_internal => {
+                groups.appended(fact)
+            }
+            Event::ProduceAnswered(fact) => self.answers.given(fact),
             Event::FetchServed(fact) => reads::served(scene, model.partition(fact.partition), fact),
             Event::OffsetListed(fact) => reads::listed(scene, model.partition(fact.partition), fact),
 
-            Event::QuorumRoleChanged(fact) => model.quorum.role_changed(scene, fact),
-            Event::VoteRecovered(fact) => model.quorum.vote_recovered(scene, fact),
-            Event::VoteStored(fact) => model.quorum.vote_stored(scene, fact),
-            Event::VoteGranted(fact) => model.quorum.vote_granted(scene, fact),
-            Event::MetadataApplied(fact) => self.metadata_applied(at, node, fact),
-
-            // Every node states these; they count once.
-            Event::TopicCreated(fact) if model.quorum.is_stated(scene, fact.offset, fact) => {}
-            Event::TopicCreated(fact) => model.topic_created(fact),
-            Event::TopicDeleted(fact) => self.topic_deleted(at, node, fact),
-            Event::PartitionChanged(fact) if model.quorum.is_stated(scene, fact.offset, fact) => {}
-            Event::PartitionChanged(fact) => model.partition_changed(scene, fact),
-            Event::BrokerChanged(fact) if model.quorum.is_stated(scene, fact.offset, fact) => {}
-            Event::BrokerChanged(fact) => self.broker_changed(at, node, fact),
-
+            Event::TopicDeleted(fact) => groups.topic_deleted(scene, fact.topic),
             Event::CoordinatorLoading(fact) => groups.coordinator_loading(scene, fact),
             Event::CoordinatorLoaded(fact) => groups.coordinator_loaded(scene, model, fact),
             Event::CoordinatorUnloaded(fact) => groups.coordinator_unloaded(scene, fact),
@@ -84,56 +44,8 @@ impl Checks {
             Event::PositionReset(fact) => self.position_reset(at, node, fact),
             Event::BatchSent(fact) => self.batch_sent(at, node, fact),
             Event::BatchCompleted(fact) => self.batch_completed(at, node, fact),
-            Event::ProducerIdAssigned(_) | Event::Branch(_) => {}
+            _ => {}
         }
-    }
-
-    fn appended(&mut self, at: At, node: NodeId, fact: &trace::Appended) {
-        let scene = &mut scene!(self, at, node);
-        let partition = self.model.partition(fact.partition);
-        partition.appended(scene, fact);
-        if partition.is_internal {
-            self.groups.appended(fact);
-        }
-    }
-
-    fn metadata_committed(&mut self, at: At, node: NodeId, fact: &trace::HighWatermarkChanged) {
-        let scene = &mut scene!(self, at, node);
-        let model = &mut self.model;
-        model.quorum.high_watermark_changed(scene, fact);
-        model
-            .quorum
-            .look_at_others(scene, &model.brokers, &self.wire.heartbeats.heard);
-        model.look_at_leaders(scene);
-    }
-
-    fn produce_answered(&mut self, at: At, node: NodeId, fact: &trace::ProduceAnswered) {
-        let scene = &mut scene!(self, at, node);
-        self.answers.given(fact);
-        let partition = self.model.partition(fact.partition);
-        partition.has_refused_large |= fact.error == ErrorCode::MessageTooLarge;
-        partition.produce_answered(scene, fact);
-    }
-
-    fn metadata_applied(&mut self, at: At, node: NodeId, fact: &trace::MetadataApplied) {
-        let scene = &mut scene!(self, at, node);
-        self.model.quorum.applied(scene, fact);
-        self.model.metadata_applied(scene);
-    }
-
-    fn topic_deleted(&mut self, at: At, node: NodeId, fact: &trace::TopicDeleted) {
-        let scene = &mut scene!(self, at, node);
-        self.groups.topic_deleted(scene, fact.topic);
-        if !self.model.quorum.is_stated(scene, fact.offset, fact) {
-            self.model.topic_deleted(at, fact);
-        }
-    }
-
-    fn broker_changed(&mut self, at: At, node: NodeId, fact: &trace::BrokerChanged) {
-        let scene = &mut scene!(self, at, node);
-        let model = &mut self.model;
-        self.wire.heartbeats.broker_changed(scene, model, fact);
-        model.broker_changed(scene, fact);
     }
 
     fn partitions_assigned(&mut self, at: At, node: NodeId, fact: &trace::PartitionsAssigned) {
@@ -161,7 +73,6 @@ impl Checks {
         let scene = &mut scene!(self, at, node);
         let model = &mut self.model;
         self.reads.reset(scene, model, fact);
-        retention::position_gone(scene, model, fact);
         self.clients.has_position(node, fact.partition);
         self.groups.position_reset(scene, model, fact);
     }

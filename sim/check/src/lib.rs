@@ -25,6 +25,7 @@ macro_rules! scene {
 mod client;
 mod contract;
 mod deadline;
+mod dispatch;
 mod durability;
 mod facts;
 mod groups;
@@ -39,6 +40,7 @@ mod rules;
 mod tests;
 mod wire;
 
+use core::mem::swap;
 use core::ops::Range;
 use core::time::Duration;
 
@@ -87,7 +89,7 @@ pub struct Checks {
     readers: Vec<Reader>,
     groups: Groups,
     clients: Clients,
-    wire: Wire,
+    wire: Box<Wire>,
     stalls: Stalls,
     findings: Findings,
     now: At,
@@ -167,7 +169,7 @@ impl Checks {
                 .collect(),
             groups: Groups::new(contract, names),
             clients: Clients::default(),
-            wire: Wire::default(),
+            wire: Box::default(),
             stalls: Stalls::default(),
             findings: Findings::default(),
             now: At::default(),
@@ -208,15 +210,6 @@ impl Checks {
     /// The findings, once nothing more will happen.
     #[must_use]
     pub fn finish(mut self, end: Finish<'_>) -> Judged {
-        for partition in self.model.partitions.iter_mut() {
-            let scene = &mut scene!(self, self.now, NodeId::default());
-            partition.check_divergence(scene);
-
-            partition.check_followers(scene);
-            if end.settled {
-                partition.check_left_over(scene, end.logs, |scene, node| !self.wire.applied.is_behind(scene, node));
-            }
-        }
         let is_explained = self.judge_progress(&end);
         if end.cut_off.is_none() {
             let (sends, model, nodes) = (&self.sends, &self.model, &self.nodes);
@@ -231,8 +224,9 @@ impl Checks {
         };
         let (totals, promised) = self.sends.judge(&mut self.model, &quiescence, &mut self.findings);
         let scene = &mut scene!(self, self.now, NodeId::default());
-        self.model.check_upkeep(scene);
+        swap(&mut self.wire, &mut self.model.wire);
         self.rules.finish(scene, &self.model, &end);
+        swap(&mut self.wire, &mut self.model.wire);
         self.groups.finish(scene, &self.model, &self.sends);
         if end.cut_off.is_none() {
             self.groups.check_idle(scene, &self.model, self.quiet_since);
@@ -260,15 +254,6 @@ impl Checks {
         if *event == Environment::Started {
             self.clients.started(node);
         }
-        if *event == Environment::Ended {
-            let scene = &mut scene!(self, at, node);
-            self.model.quorum.check_shutdown(scene);
-            self.model.check_shutdown(scene, self.wire.heartbeats.is_starting(node));
-        }
-        if let Environment::DiskFull { disk_size, .. } = event {
-            self.findings
-                .add(log::full_disk::found(at, &self.nodes.named(node), *disk_size));
-        }
         let Some(loss) = self.nodes.environment_changed(at, node, event) else {
             return;
         };
@@ -281,12 +266,7 @@ impl Checks {
             Environment::DiskFailed { .. } | Environment::DiskFull { .. } => Noted::WentOffline,
             _ => Noted::Crashed(loss),
         };
-        self.model.quorum.note(at, node, crashed.clone());
-        for partition in self.model.partitions.iter_mut() {
-            if partition.replicas.iter().any(|replica| replica.node == node) {
-                partition.notes.add(at, node, crashed.clone());
-            }
-        }
+        self.model.note_crash(at, node, &crashed);
         let scene = scene!(self, at, node);
         self.groups.died(&scene);
     }
@@ -299,7 +279,20 @@ impl Observer for Checks {
         self.wire
             .fact(scene, (&self.model, &self.model.quorum), &mut self.sends, event);
         self.rules.before_fact(scene, &self.model, event);
-        self.model.apply(scene, event);
+        if let Event::BrokerChanged(fact) = event
+            && !self.model.quorum.is_applied(fact.offset)
+        {
+            self.wire.heartbeats.broker_changed(scene, &self.model, fact);
+        }
+        swap(&mut self.wire, &mut self.model.wire);
+        loop {
+            let change = self.model.apply(scene, event);
+            self.rules.dispatch(scene, &self.model, &change);
+            if !change.is_implied() {
+                break;
+            }
+        }
+        swap(&mut self.wire, &mut self.model.wire);
         self.route(at, node, event);
         self.rules.fact(&mut scene!(self, at, node), &self.model, event);
     }
@@ -307,7 +300,9 @@ impl Observer for Checks {
     fn entry(&mut self, entry: &Entry) {
         self.now = entry.at;
         let scene = &mut scene!(self, entry.at, entry.process);
+        swap(&mut self.wire, &mut self.model.wire);
         self.rules.before_entry(scene, &self.model, entry);
+        swap(&mut self.wire, &mut self.model.wire);
         self.model.apply_entry(entry);
         let (model, sends, groups) = (&mut self.model, &mut self.sends, &mut self.groups);
         let scene = &mut scene!(self, entry.at, entry.process);
@@ -381,7 +376,6 @@ impl Observer for Checks {
         self.model.partitions.mark_idle(model::Partition::is_idle);
         let scene = &mut scene!(self, at, NodeId::default());
         self.wire.look(scene, &self.model, &self.model.quorum);
-        self.model.check_upkeep(scene);
         self.groups.look(scene, &self.model);
         self.rules.tick(scene, &self.model, awaited, hindered);
         self.look_for_stalls(at, awaited, hindered);
@@ -420,13 +414,6 @@ impl Observer for Checks {
     fn not_durable(&mut self, at: At, node: NodeId, partition: TopicPartition, offsets: Range<Offset>) {
         let scene = &mut scene!(self, at, node);
         self.rules.not_durable(scene, &self.model, partition, &offsets);
-        let (label, notes) = if partition == TopicPartition::CLUSTER_METADATA {
-            (quorum::LABEL, &self.model.quorum.notes)
-        } else {
-            let partition = self.model.partition(partition);
-            (&*partition.label, &partition.notes)
-        };
-        log::storage::not_durable(scene, label, notes, &offsets);
     }
 
     fn neglected(&mut self, at: At, node: NodeId, client: NodeId, how: Neglect) {

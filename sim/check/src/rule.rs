@@ -2,13 +2,18 @@
 
 use core::ops::Range;
 
-use broker_core::trace::Event;
-use broker_core::types::{NodeId, Offset, TopicPartition};
+use broker_core::trace::{
+    BrokerChanged, Event, LogStartRaised, LogState, MetadataApplied, ProduceAnswered, SegmentCleaned, VoteStored,
+};
+use broker_core::types::{LeaderEpoch, NodeId, Offset, PartitionEpoch, TopicPartition};
 
 use crate::Finish;
 use crate::contract::Contract;
 use crate::history::{Entry, Link, Neglect, Traffic};
-use crate::model::{Model, Scene};
+use crate::model::{
+    Append, FollowerFetch, Log, Model, Proposal, Quorum, QuorumRoleChange, Recovered, Registration, ReplicaRef,
+    ReplicaSet, Restart, RoleChange, Scene, StateChange, Truncation, Watermark,
+};
 use crate::rules::{Rules, each_rule};
 
 /// The evidence that a rule needs. Each tier includes the ones before it.
@@ -74,4 +79,42 @@ hooks! {
     fn neglected(model: &Model, client: NodeId, how: Neglect);
     /// A node reported offsets as flushed that its disk has not synced.
     fn not_durable(model: &Model, partition: TopicPartition, offsets: &Range<Offset>);
+
+    /// A restarted node opened a log. The hooks that start with `log_` also cover the metadata log.
+    fn log_recovered(log: Log<'_>, found: &Recovered<'_>);
+    fn log_appended(log: Log<'_>, append: &Append<'_>);
+    fn log_flushed(log: Log<'_>, to: Offset);
+    fn log_high_watermark(log: Log<'_>, to: Offset);
+
+    // The scene's node is the replica's. See `ReplicaChange` for the arguments.
+    fn restarted(replica: ReplicaRef<'_>, before: &Restart<'_>);
+    fn appended(replica: ReplicaRef<'_>, append: &Append<'_>);
+    fn truncated(replica: ReplicaRef<'_>, truncation: &Truncation<'_>);
+    fn flushed(replica: ReplicaRef<'_>);
+    fn start_raised(replica: ReplicaRef<'_>, fact: &LogStartRaised, before: Offset);
+    fn segment_cleaned(replica: ReplicaRef<'_>, fact: &SegmentCleaned, removed: &[Offset]);
+    fn cleaning_ended(replica: ReplicaRef<'_>, from: Offset);
+    fn state_rebuilt(replica: ReplicaRef<'_>, state: &LogState);
+    fn role_changed(replica: ReplicaRef<'_>, change: &RoleChange<'_>);
+    fn high_watermark_changed(replica: ReplicaRef<'_>, change: &Watermark<'_>);
+    /// The leader of `epoch` added the batches with these indexes to the ledger.
+    fn committed(leader: ReplicaRef<'_>, epoch: LeaderEpoch, batches: &Range<usize>);
+    fn follower_fetched(leader: ReplicaRef<'_>, fetch: &FollowerFetch<'_>);
+    fn isr_proposed(leader: ReplicaRef<'_>, new: Proposal, pending: Option<Proposal>);
+    fn isr_settled(leader: ReplicaRef<'_>, adopted: Option<(PartitionEpoch, ReplicaSet)>);
+    fn produce_answered(leader: ReplicaRef<'_>, answer: &ProduceAnswered);
+
+    /// The controller committed a partition's state. The scene's node is the first to apply it.
+    fn partition_changed(model: &Model, change: &StateChange<'_>);
+    /// The same for a broker's registration.
+    fn broker_changed(model: &Model, fact: &BrokerChanged, before: Option<Registration>);
+
+    // The scene's node is a voter or an observer. See `QuorumChange` for the arguments.
+    fn quorum_role_changed(quorum: &Quorum, change: &QuorumRoleChange<'_>);
+    fn vote_stored(quorum: &Quorum, fact: &VoteStored, before: LeaderEpoch);
+    fn metadata_appended(quorum: &Quorum, append: &Append<'_>);
+    fn metadata_truncated(quorum: &Quorum, truncation: &Truncation<'_>);
+    fn metadata_high_watermark(model: &Model, change: &Watermark<'_>);
+    fn metadata_applied(model: &Model, fact: &MetadataApplied);
+    fn metadata_diverged(quorum: &Quorum, offset: Offset);
 }

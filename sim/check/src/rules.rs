@@ -2,6 +2,7 @@
 
 use crate::contract::Contract;
 use crate::rule::{Rule, Tier};
+use crate::{log, quorum, replication};
 
 /// What callers select a rule by.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -50,5 +51,49 @@ macro_rules! rules {
 }
 
 rules! {
-    producer_ids: crate::log::producers::ProducerIds,
+    log_order: log::appends::LogOrder,
+    batch_format: log::appends::BatchFormat,
+    topic_limits: log::appends::TopicLimits,
+    flushes: log::storage::Flushes,
+    recovery: log::storage::Recovery,
+    disk_space: log::storage::DiskSpace,
+    retention_limits: log::retention::RetentionLimits,
+    retention_progress: log::retention::RetentionProgress,
+    deletions: log::retention::Deletions,
+    deleted_unread: log::unread::DeletedUnread,
+    compacted_records: log::compaction::CompactedRecords,
+    delete_horizons: log::compaction::DeleteHorizons,
+    last_producer_batch: log::compaction::LastProducerBatch,
+    cleaner_passes: log::cleaner::CleanerPasses,
+    cleaner_progress: log::cleaner::CleanerProgress,
+    sequences: log::numbering::Sequences,
+    log_states: log::producers::LogStates,
+    producer_ids: log::producers::ProducerIds,
+
+    epochs: replication::leaders::Epochs,
+    adopted_isr: replication::leaders::AdoptedIsr,
+    partition_states: replication::isr::PartitionStates,
+    fencing_effects: replication::isr::FencingEffects,
+    isr_expansion: replication::isr::IsrExpansion,
+    high_watermarks: replication::watermark::HighWatermarks,
+    checkpoints: replication::watermark::Checkpoints,
+    truncations: replication::committed::Truncations,
+    committed_prefix: replication::committed::CommittedPrefix,
+    leader_completeness: replication::committed::LeaderCompleteness,
+    isr_completeness: replication::committed::IsrCompleteness,
+    fetch_fencing: replication::requests::FetchFencing,
+    acks_all: replication::requests::AcksAll,
+    flush_before_ack: replication::requests::FlushBeforeAck,
+    prompt_commits: replication::progress::PromptCommits,
+    leader_progress: replication::progress::LeaderProgress,
+    isr_shrinking: replication::progress::IsrShrinking,
+    replication_latency: replication::progress::ReplicationLatency,
+
+    elections: quorum::elections::Elections,
+    log_matching: quorum::log::LogMatching,
+    metadata_commits: quorum::log::MetadataCommits,
+    state_machines: quorum::log::StateMachines,
+    stable_leadership: quorum::progress::StableLeadership,
+    controller_progress: quorum::progress::ControllerProgress,
+    clean_shutdown: quorum::progress::CleanShutdown,
 }

@@ -470,13 +470,10 @@ fn check_answer(scene: &mut Scene<'_>, partition: &Partition, (spec, asked): (Of
 
 /// A leader said where a partition ends: not before what is committed, even if it does not know all of that yet
 /// (KIP-207), and not behind it. end-offset-regression, uncommitted-read.
-pub(crate) fn listed(scene: &mut Scene<'_>, partition: &mut Partition, fact: &OffsetListed) {
-    partition.listed.push(Listed {
-        at: scene.at,
-        spec: fact.spec,
-        offset: fact.offset,
-    });
-    let slot = partition.speaker(scene);
+pub(crate) fn listed(scene: &mut Scene<'_>, partition: &Partition, fact: &OffsetListed) {
+    let Some(slot) = partition.slot_of(scene.node) else {
+        return;
+    };
     let start = partition.replicas[slot].mirror.start;
     if fact.spec == OffsetSpec::Earliest && fact.offset != start {
         let node = scene.name();

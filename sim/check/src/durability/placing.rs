@@ -9,11 +9,11 @@ use crate::client::partitioners;
 use crate::client::reads::name;
 use crate::durability::judge::Quiescence;
 use crate::history::At;
-use crate::log::retention::{CLOCKS, wall};
 use crate::model::found::{Found, by_send, sending};
 use crate::model::ledger::{Commit, Committed};
 use crate::model::sends::{Outcome, Send, Sends};
 use crate::model::witness::Line;
+use crate::model::{CLOCKS, wall};
 use crate::model::{Model, Partition};
 use crate::verdict::{Check, Clause, Findings, Ruling};
 

@@ -181,7 +181,7 @@ impl Checks {
         let (at, nodes) = (self.now, &self.nodes);
         let of = |notes: &Notes, mut evidence: Evidence| notes.witness(wait.check, at, &mut evidence, nodes);
         match &wait.on {
-            On::Quorum => of(self.model.quorum.notes(), Evidence::default()),
+            On::Quorum => of(&self.model.quorum.notes, Evidence::default()),
             On::Node(node) => {
                 let since = nodes.down_since(*node).unwrap_or(at);
                 let ended = format!("the process of {} ended", nodes.named(*node));

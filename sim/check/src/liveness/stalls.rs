@@ -210,10 +210,8 @@ impl Look<'_, '_> {
         let Checks { model, wire, .. } = self.checks;
         for (node, voter) in &model.quorum.nodes {
             if self.is_free(*node) && !wire.applied.is_current(self.scene, *node) {
-                self.list.push((
-                    Stall::Image(*node, voter.mirror.end()),
-                    model.quorum.electorate.check_quorum * 2,
-                ));
+                self.list
+                    .push((Stall::Image(*node, voter.mirror.end()), model.quorum.check_quorum * 2));
             }
         }
         let partitions = model.partitions.active();

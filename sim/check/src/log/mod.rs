@@ -1,10 +1,11 @@
 //! Rules about one log: its format, durability, retention, compaction and producer state.
 
+pub(crate) mod appends;
+pub(crate) mod cleaner;
 pub(crate) mod compaction;
 pub(crate) mod format;
-pub(crate) mod full_disk;
-pub(crate) mod logs;
 pub(crate) mod numbering;
 pub(crate) mod producers;
 pub(crate) mod retention;
 pub(crate) mod storage;
+pub(crate) mod unread;

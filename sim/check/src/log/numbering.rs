@@ -1,33 +1,78 @@
-//! Whether idempotent producers' sequence numbers go on along a log: S1 and S2.
+//! The sequence numbers of idempotent producers.
+
+use core::ops::Range;
 
 use broker_core::sorted::SortedMap;
-use broker_core::types::{ProducerEpoch, ProducerId, Sequence};
+use broker_core::types::{LeaderEpoch, ProducerEpoch, ProducerId, Sequence};
 
 use crate::model::mirror::Numbered;
+use crate::model::{ReplicaRef, RoleChange, Scene, grown};
+use crate::rule::{Rule, Tier};
 use crate::verdict::Check;
 
-/// How far each producer is in one committed log.
+/// S1, S2: the committed batches of a producer have consecutive sequence numbers (KIP-98).
 #[derive(Default)]
-pub(crate) struct Numbering(SortedMap<ProducerId, (ProducerEpoch, Sequence)>);
+pub(crate) struct Sequences(Vec<Numbering>);
+
+impl Rule for Sequences {
+    const EVIDENCE: Tier = Tier::Brokers;
+
+    fn role_changed(&mut self, _: &mut Scene<'_>, leader: ReplicaRef<'_>, change: &RoleChange<'_>) {
+        let ledger = &leader.partition.ledger;
+        if let Some(lost) = ledger.versions.last().filter(|_| change.has_lost) {
+            let numbering = grown(&mut self.0, leader.partition.index);
+            numbering.0.clear();
+            for numbered in ledger.batches[..lost.first].iter().filter_map(|batch| batch.numbered) {
+                numbering.follow(numbered);
+            }
+        }
+    }
+
+    fn committed(&mut self, scene: &mut Scene<'_>, leader: ReplicaRef<'_>, _: LeaderEpoch, indexes: &Range<usize>) {
+        let (partition, batches) = (leader.partition, &leader.partition.ledger.batches);
+        let numbering = grown(&mut self.0, partition.index);
+        for index in indexes.clone() {
+            let Some(numbered) = batches[index].numbered else {
+                continue;
+            };
+            let Some((check, shape)) = numbering.follow(numbered) else {
+                continue;
+            };
+            // Any sequence number is right for a leader that has lost the producer's state. An earlier leader may have
+            // appended the batch.
+            let previous = batches[..index]
+                .iter()
+                .rfind(|batch| batch.producer() == Some(numbered.producer));
+            let has_forgotten = |slot: &usize| {
+                let was_reset = previous.is_some_and(|batch| partition.began_behind(*slot, batch.base, scene.at));
+                was_reset || leader.peer(*slot).may_lack_producers()
+            };
+            if !has_forgotten(&leader.slot) && !partition.leaders.get(&batches[index].epoch).is_some_and(has_forgotten)
+            {
+                let (
+                    Numbered {
+                        producer, epoch, first, ..
+                    },
+                    offset,
+                ) = (numbered, batches[index].base);
+                partition.violation(scene, check, shape, || {
+                    format!(
+                        "offset {offset} has producer id {producer}, producer epoch {epoch} and base sequence {first}"
+                    )
+                });
+            }
+        }
+    }
+}
+
+/// The epoch and the next sequence number of each producer in one committed log.
+#[derive(Default)]
+struct Numbering(SortedMap<ProducerId, (ProducerEpoch, Sequence)>);
 
 impl Numbering {
-    /// That of a log with these batches.
-    pub fn replay(batches: impl Iterator<Item = Numbered>) -> Numbering {
-        let mut numbering = Numbering::default();
-        for batch in batches {
-            let _known = numbering.follow(batch);
-        }
-        numbering
-    }
-
-    /// Any number is right for the next batch of this producer.
-    pub fn forget(&mut self, producer: ProducerId) {
-        self.0.remove(&producer);
-    }
-
     /// The next batch. S1 or S2 if it does not continue what its producer has in the log: a log that has nothing of it
     /// may have lost that, so that any number is right.
-    pub fn follow(&mut self, batch: Numbered) -> Option<(Check, &'static str)> {
+    fn follow(&mut self, batch: Numbered) -> Option<(Check, &'static str)> {
         let next = (batch.epoch, batch.first.plus(batch.records));
         let (epoch, expected) = self.0.insert(batch.producer, next)?;
         let expected = if batch.epoch == epoch { expected } else { Sequence(0) };

@@ -1,29 +1,90 @@
-//! What logs remember of idempotent producers: S3; and who those are: S4.
+//! The state that logs derive from their batches, and producer ids.
 
 use broker_core::sorted::SortedMap;
 use broker_core::trace::{Event, LogState, ProducerState};
 use broker_core::types::{LeaderEpoch, NodeId, Offset, ProducerEpoch, ProducerId};
 
+use crate::history::SimTime;
 use crate::model::mirror::Batch;
-use crate::model::witness::Notes;
-use crate::model::{Model, Scene};
+use crate::model::{CLOCKS, Model, Partition, ReplicaRef, RoleChange, Scene, wall};
 use crate::rule::{Rule, Tier};
 use crate::verdict::Check;
 
 /// How many batches of a producer a log remembers (KIP-98).
 const REMEMBERED: u32 = 5;
 
-/// Whether a log that starts at `start` may say this of its epochs, where `replayed` are those of all that it ever had:
-/// the one that holds the start begins there.
-pub(crate) fn are_epochs_from(
-    start: Offset,
-    mut replayed: Vec<(LeaderEpoch, Offset)>,
-    stated: &[(LeaderEpoch, Offset)],
-    is_empty: bool,
-) -> bool {
-    begin_at(start, &mut replayed);
-    // A log that has started again without a record knows of no epoch before.
-    stated == replayed || is_empty && !replayed.is_empty() && stated == &replayed[1..]
+/// S3: a log's leader epoch cache and producer state follow from its batches.
+#[derive(Default)]
+pub(crate) struct LogStates;
+
+impl Rule for LogStates {
+    const EVIDENCE: Tier = Tier::Brokers;
+
+    fn role_changed(&mut self, scene: &mut Scene<'_>, replica: ReplicaRef<'_>, change: &RoleChange<'_>) {
+        self.state_rebuilt(scene, replica, change.log);
+    }
+
+    fn state_rebuilt(&mut self, scene: &mut Scene<'_>, replica: ReplicaRef<'_>, state: &LogState) {
+        let (partition, log, kept) = (replica.partition, &replica.mirror, replica.mirror.kept());
+        let leads = replica.leading.is_some().then_some(replica.epoch);
+        let LogState { mut epochs, producers } = replay(log.batches(), leads);
+        // A follower may still have the epoch in which it led and wrote nothing.
+        if let (None, Some(&(epoch, start))) = (leads, state.epochs.last())
+            && start == log.end()
+            && epochs.last().is_none_or(|written| written.0 < epoch)
+        {
+            epochs.push((epoch, start));
+        }
+        begin_at(log.start, &mut epochs);
+        // A log that restarted without a record has no earlier epoch.
+        if state.epochs != epochs && !(kept.is_empty() && epochs.get(1..) == Some(&state.epochs)) {
+            return replica.violation(scene, Check::S3, "a log's epochs are not those of its batches", || {
+                format!(
+                    "has the leader epoch cache {:?}, but its batches give {epochs:?}",
+                    state.epochs
+                )
+            });
+        }
+        if state.producers == producers || replica.may_lack_producers() {
+            return;
+        }
+        // The producers of deleted segments stay known, in a log that had those segments.
+        let had_all = partition.begun_anew.iter().all(|(_, slot, _)| *slot != replica.slot)
+            && !scene.nodes.has_new_folder_since(replica.node, 0)
+            && !partition.is_cleaned;
+        let remembered = if had_all { log.batches() } else { kept };
+        let may_forget = |id| is_expired(scene, partition, remembered, id);
+        if !are_producers_of(
+            &state.producers,
+            &producers,
+            &replay(remembered, None).producers,
+            may_forget,
+        ) {
+            replica.violation(
+                scene,
+                Check::S3,
+                "a log's producers are not those of its batches",
+                || {
+                    format!(
+                        "has the producer state {:?}, but its batches give {producers:?}",
+                        state.producers
+                    )
+                },
+            );
+        }
+    }
+}
+
+/// Whether a producer has written nothing to `log` for `producer.id.expiration.ms`, so that a replica may forget it.
+pub(super) fn is_expired(scene: &Scene<'_>, partition: &Partition, log: &[Batch], id: ProducerId) -> bool {
+    let newest = log
+        .iter()
+        .rfind(|batch| batch.producer() == Some(id))
+        .map_or(0, |batch| batch.timestamp.0);
+    // A replica whose clock was ahead for a moment has forgotten it for good.
+    let (replicas, now) = (partition.replicas.iter().map(|replica| replica.node), scene.at.time);
+    let latest = wall(now).0 + CLOCKS + scene.nodes.clocks.error(replicas, SimTime(0), now).ahead;
+    newest <= latest.saturating_sub_unsigned(partition.producers_expire_ms)
 }
 
 /// Leaves the epochs of what lies from `start` on.
@@ -36,15 +97,12 @@ pub(crate) fn begin_at(start: Offset, epochs: &mut Vec<(LeaderEpoch, Offset)>) {
 
 /// Whether a log may say this of its producers. `all` follows from everything that it ever had, and `kept` from what
 /// retention has left: of the rest it may have forgotten some since it started again, and those that `are_idle`.
-pub(crate) fn are_producers_of(
+fn are_producers_of(
     stated: &[ProducerState],
     all: &[ProducerState],
     kept: &[ProducerState],
     are_idle: impl Fn(ProducerId) -> bool,
 ) -> bool {
-    if stated == all {
-        return true;
-    }
     let find = |states: &[ProducerState], id: ProducerId| states.iter().find(|state| state.producer_id == id).copied();
     let is_known = |state: &ProducerState| {
         let least = find(kept, state.producer_id).map_or(1, |kept| kept.batches);
@@ -87,45 +145,23 @@ pub(crate) fn replay(log: &[Batch], leads: Option<LeaderEpoch>) -> LogState {
     }
 }
 
-/// Who has which producer id.
+/// S4: a producer id and epoch are given to one producer.
 #[derive(Default)]
-pub(crate) struct ProducerIds(SortedMap<ProducerId, Holder>);
-
-struct Holder {
-    node: NodeId,
-    life: usize,
-    epoch: ProducerEpoch,
-}
+pub(crate) struct ProducerIds(SortedMap<ProducerId, (NodeId, usize, ProducerEpoch)>);
 
 impl Rule for ProducerIds {
     const EVIDENCE: Tier = Tier::Clients;
 
     fn fact(&mut self, scene: &mut Scene<'_>, _: &Model, event: &Event) {
         let Event::ProducerIdAssigned(fact) = event else { return };
-        let holder = Holder {
-            node: scene.node,
-            life: scene.nodes.life(scene.node),
-            epoch: fact.producer_epoch,
-        };
-        let (node, life, epoch) = (holder.node, holder.life, holder.epoch);
-        let Some(before) = self.0.insert(fact.producer_id, holder) else {
-            return;
-        };
-        let is_next = before.epoch < epoch && (before.node, before.life) == (node, life);
-        if is_next {
-            return;
+        let (id, epoch, life) = (fact.producer_id, fact.producer_epoch, scene.nodes.life(scene.node));
+        if let Some((holder, held_in, before)) = self.0.insert(id, (scene.node, life, epoch))
+            && (epoch <= before || (holder, held_in) != (scene.node, life))
+        {
+            let (first, second) = (scene.nodes.named(holder), scene.name());
+            scene.finds(Check::S4, "a producer id and epoch were given twice", || {
+                format!("{second} got producer id {id} with epoch {epoch}, which {first} had with epoch {before}")
+            });
         }
-        scene.violation(
-            Check::S4,
-            "a producer id and epoch were given twice",
-            &Notes::default(),
-            || {
-                let (first, second) = (scene.nodes.named(before.node), scene.nodes.named(node));
-                format!(
-                    "{second} got producer id {} in epoch {epoch}, which {first} had got in epoch {}",
-                    fact.producer_id, before.epoch
-                )
-            },
-        );
     }
 }

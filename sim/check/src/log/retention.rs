@@ -1,280 +1,207 @@
-//! What retention deletes: C1 and log-start-regression, L10 for what it should delete, and deleted-unread for who had
-//! not read it yet.
-
-use core::time::Duration;
+//! What retention may delete, and what it must.
 
 use broker_core::config::millis;
-use broker_core::sorted::SortedSet;
-use broker_core::trace::{LogStartRaised, PositionReset, RecordsDeleted, ResetCause, StartCause};
-use broker_core::types::{NodeId, Offset, ProducerId, Timestamp, TopicPartition};
+use broker_core::trace::{Branch, Event, LogStartRaised, StartCause};
+use broker_core::types::{NodeId, Offset};
 
-use crate::clocks;
-use crate::deadline::{Excuses, Who};
-use crate::history::{At, SimTime};
-use crate::model::ledger::Committed;
-use crate::model::mirror::{Batch, count_below};
-use crate::model::witness::{Evidence, Noted};
-use crate::model::{Model, Partition, Scene};
-use crate::units::show_duration;
-use crate::verdict::{Check, Clause};
+use crate::Finish;
+use crate::deadline::slack;
+use crate::history::SimTime;
+use crate::model::{Batch, Model, PerReplica, ReplicaRef, Scene, bytes, count_below};
+use crate::rule::{Rule, Tier};
+use crate::units::show_seconds;
+use crate::verdict::Check;
+use crate::words;
 
-/// How far a node's clock may be from the right time, in milliseconds, by a wide margin.
-pub(crate) const CLOCKS: i64 = 1_000;
-
-/// By so many bytes the cleaner may enlarge a record, whose timestamp then counts from the delete horizon (KIP-534).
+/// The cleaner may grow a record by this many bytes when it rebases its timestamp on the delete horizon (KIP-534).
 const GROWTH: u64 = 9;
 
-/// A replica that has just started may not know yet where its log began before.
-const SETTLED: Duration = Duration::from_secs(2);
+/// C1, log-start-regression: retention deletes only whole, committed segments that are too old or too many.
+#[derive(Default)]
+pub(crate) struct RetentionLimits;
 
-/// What every clock would show at this time if it were right.
-pub(crate) fn wall(time: SimTime) -> Timestamp {
-    Timestamp(((clocks::EPOCH + time.0) / 1_000_000) as i64)
-}
+impl Rule for RetentionLimits {
+    const EVIDENCE: Tier = Tier::Brokers;
 
-fn bytes(batches: &[Batch]) -> u64 {
-    batches.iter().map(|batch| u64::from(batch.size)).sum()
-}
-
-impl Partition {
-    /// A log starts later than before. C1.
-    pub fn start_raised(&mut self, scene: &mut Scene<'_>, fact: &LogStartRaised) {
+    fn start_raised(&mut self, scene: &mut Scene<'_>, replica: ReplicaRef<'_>, fact: &LogStartRaised, before: Offset) {
         let &LogStartRaised { from, to, cause, .. } = fact;
-        let slot = self.speaker(scene);
-        let is_theirs = self.replicas.iter().any(|replica| replica.mirror.start >= to);
-        let replica = &mut self.replicas[slot];
-        let high_watermark = replica.high_watermark;
-        let mirror = &mut replica.mirror;
-        let before = core::mem::replace(&mut mirror.start, to);
-        mirror.start_raised = scene.at.time;
-        let [first, next] = [before, to].map(|offset| count_below(mirror.batches(), offset));
-        let deleted = mirror.batches().get(first..next).unwrap_or(&[]);
-        let (keeps_ms, keeps_bytes) = (self.promise.keeps_ms.get(), self.promise.keeps_bytes.get());
-        let oldest = wall(scene.at.time)
-            .0
-            .saturating_sub_unsigned(keeps_ms.unwrap_or(u64::MAX))
-            + CLOCKS
-            + scene.clock_error(scene.node).ahead;
-        // What compaction has left of a batch may be older than the whole.
-        let is_committed = mirror.shares(&self.ledger.batches, next);
-        let is_whole = |batch: &Batch| !mirror.is_cleaned || is_committed && self.ledger.is_whole(batch);
-        let cleaned = (self.cleaned_by.0 - to.0).max(0).cast_unsigned();
-        let is_young = |batch: &Batch| batch.timestamp.0 > oldest && is_whole(batch);
-        let fault = if from != before || to <= before {
-            Some((
-                Check::LogStartRegression,
-                "a log's start moved from an offset that it was not at",
-            ))
-        } else if to > high_watermark {
-            Some((Check::C1, "retention deleted what was not committed"))
-        } else {
-            let shape = match cause {
-                StartCause::Leader => (!is_theirs).then_some("a follower's log starts later than its leader's"),
-                StartCause::Request => None,
-                _ if !mirror.begins_segment(to) => Some("retention deleted a part of a segment"),
-                StartCause::Age if deleted.iter().any(is_young) => Some("retention deleted records too early"),
-                StartCause::Size if keeps_bytes.is_none_or(|keeps| bytes(mirror.kept()) + cleaned * GROWTH < keeps) => {
-                    Some("retention deleted records for which there was room")
-                }
-                StartCause::Age | StartCause::Size => None,
-            };
-            shape.map(|shape| (Check::C1, shape))
-        };
-        self.deleted_below = self.deleted_below.max(to);
-        self.notes.add(scene.at, scene.node, Noted::StartRaised { from, to });
-        let Some((check, shape)) = fault else { return };
-        let node = scene.name();
-        scene.violation(check, shape, &self.notes, || {
-            format!(
-                "{node} let its log of {} start at {to} instead of {from} ({cause:?}), committed up to {high_watermark}",
-                self.label
-            )
-        });
-    }
-
-    /// A client was answered that records are deleted. L10: every replica that is alive has let them go by then.
-    pub fn records_deleted(&self, scene: &mut Scene<'_>, fact: &RecordsDeleted) {
-        let to = fact.low_watermark;
-        if scene
-            .undisturbed_for(Who::Servers, Excuses::AnyFault)
-            .is_none_or(|calm| calm < SETTLED)
-        {
-            return;
-        }
-        let has_them = |slot: &usize| {
-            self.is_in_sync(*slot) && self.is_live(*slot, scene.nodes) && self.replicas[*slot].mirror.start < to
-        };
-        let Some(slot) = (0..self.replicas.len()).find(has_them) else {
-            return;
-        };
-        let (node, replica) = (scene.name(), &self.replicas[slot]);
-        let shape = "records were reported as deleted but a replica still has them";
-        scene.violation(Check::L10, shape, &self.notes, || {
-            format!(
-                "{node} answered that {} begins at {to}, but the log of {} begins at {}",
-                self.label,
-                scene.nodes.named(replica.node),
-                replica.mirror.start
-            )
-        });
-    }
-
-    /// Whether a replica had by then begun its log behind an offset: it knows nothing of what stood there.
-    pub fn began_behind(&self, slot: usize, offset: Offset, by: At) -> bool {
-        let mut begun = self.begun_anew.iter();
-        begun.any(|(at, replica, start)| *replica == slot && *at <= by && *start > offset)
-    }
-
-    /// Whether a replica knows nothing of a producer, since it began its log behind the last that it wrote.
-    pub fn is_unknown(&self, slot: usize, id: ProducerId, now: At) -> bool {
-        let is_theirs = |batch: &&Batch| batch.numbered.is_some_and(|numbered| numbered.producer == id);
-        let last = || self.ledger.batches.iter().rev().find(is_theirs);
-        !self.begun_anew.is_empty() && last().is_some_and(|last| self.began_behind(slot, last.base, now))
-    }
-
-    /// Whether an idempotent producer has written nothing for so long that a log may have forgotten it.
-    pub fn is_producer_idle(&self, log: &[Batch], id: ProducerId, scene: &Scene<'_>) -> bool {
-        let is_theirs = |batch: &&Batch| batch.numbered.is_some_and(|numbered| numbered.producer == id);
-        let newest = log.iter().rev().find(is_theirs).map_or(0, |batch| batch.timestamp.0);
-        let oldest = wall(scene.at.time).0.saturating_sub_unsigned(self.producers_expire_ms) + CLOCKS;
-        // A replica whose clock was ahead for a moment has forgotten it for good.
-        let replicas = self.replicas.iter().map(|replica| replica.node);
-        newest <= oldest + scene.nodes.clocks.error(replicas, SimTime(0), scene.at.time).ahead
-    }
-
-    /// L10: the logs of a deleted topic go, also from brokers that were away.
-    pub fn check_left_over(
-        &self,
-        scene: &mut Scene<'_>,
-        logs: &SortedSet<(NodeId, TopicPartition)>,
-        knows: impl Fn(&Scene<'_>, NodeId) -> bool,
-    ) {
-        if self.deleted.is_none() {
-            return;
-        }
-        let brokers = self.replicas.iter().map(|replica| replica.node);
-        let mut left = brokers
-            .filter(|node| scene.nodes.is_awake(*node) && knows(scene, *node) && logs.contains(&(*node, self.id)));
-        let Some(node) = left.next() else { return };
-        let shape = "the log of a deleted topic stays on a disk";
-        scene.violation(Check::L10, shape, &self.notes, || {
-            format!(
-                "{} still has files of {}, whose topic is deleted",
-                scene.nodes.named(node),
-                self.label
-            )
-        });
-    }
-
-    /// L10: what need not be kept goes within two periods of the check, if nothing disturbs that.
-    fn check_overdue(&self, scene: &mut Scene<'_>, periods: Duration) {
-        let since = scene.at.time.0 - periods.as_nanos() as u64;
-        let oldest = wall(SimTime(since)).0 - CLOCKS;
-        // What has come since may be too much, or too old, for a while.
-        let settled = self.ledger.commits.partition_point(|commit| commit.at.time.0 < since);
-        let known = settled
-            .checked_sub(1)
-            .map_or(Offset::ZERO, |last| self.ledger.batches[last].next);
-        for slot in 0..self.replicas.len() {
-            let replica = &self.replicas[slot];
-            let (mirror, end) = (&replica.mirror, replica.mirror.oldest_end());
-            let was_committed = replica.high_watermark_at(SimTime(since)) >= end;
-            if !was_committed || !self.is_live(slot, scene.nodes) || self.deleted.is_some() || end > known {
-                continue;
-            }
-            let kept = &mirror.kept()[..count_below(mirror.kept(), known)];
-            let (oldest_segment, others) = kept.split_at(count_below(kept, end));
-            // A cut may just have taken the younger records of the active segment.
-            if oldest_segment.is_empty() || replica.active.is_none() && end == mirror.end() {
-                continue;
-            }
-            // The newest segment may have had its turn only now, and is flushed first.
-            if mirror.start_raised.0 > since && mirror.closed_end(known) <= mirror.start {
-                continue;
-            }
-            // A segment waits for those before it, whose records may be younger.
-            let deciding = match mirror.start_raised.0 > since {
-                true => &mirror.batches()[..count_below(mirror.batches(), end)],
-                false => mirror.oldest_segment(),
-            };
-            let oldest = oldest - scene.clock_error(replica.node).behind;
-            let is_old = |keeps: u64| {
-                deciding
-                    .iter()
-                    .rev()
-                    .all(|batch| batch.timestamp.0 < oldest.saturating_sub_unsigned(keeps))
-            };
-            let shape = if self.promise.keeps_ms.get().is_some_and(is_old) {
-                "a log keeps what is older than retention.ms"
-            } else if self
-                .promise
+        let (partition, log, high_watermark) = (replica.partition, &replica.mirror, replica.high_watermark);
+        let (ledger, promise) = (&partition.ledger, &partition.promise);
+        let [first, next] = [before, to].map(|offset| count_below(log.batches(), offset));
+        let deleted = log.batches().get(first..next).unwrap_or(&[]);
+        let keeps_ms = promise.keeps_ms.get().unwrap_or(u64::MAX);
+        let oldest = scene.latest_wall().saturating_sub_unsigned(keeps_ms);
+        // What compaction has left of a batch may be older than the original.
+        let is_whole = |batch| !log.is_cleaned || log.shares(&ledger.batches, next) && ledger.is_whole(batch);
+        let is_young = deleted
+            .iter()
+            .any(|batch| batch.timestamp.0 > oldest && is_whole(batch));
+        let grown = (partition.cleaned_by.0 - to.0).max(0).cast_unsigned() * GROWTH;
+        let has_room = || {
+            promise
                 .keeps_bytes
                 .get()
-                .is_some_and(|keeps| !self.is_cleaned && bytes(others) >= keeps)
+                .is_none_or(|keeps| bytes(log.kept()) + grown < keeps)
+        };
+        let mut peers = partition.replicas.iter().filter(|peer| peer.node != replica.node);
+        let (check, shape) = match cause {
+            _ if from != before || to <= before => (
+                Check::LogStartRegression,
+                "a log's start moved from an offset that it was not at",
+            ),
+            _ if to > high_watermark => (Check::C1, "retention deleted what was not committed"),
+            StartCause::Leader if peers.all(|peer| peer.mirror.start < to) => {
+                (Check::C1, "a follower's log starts later than its leader's")
+            }
+            StartCause::Leader | StartCause::Request => return,
+            _ if !log.begins_segment(to) => (Check::C1, "retention deleted a part of a segment"),
+            StartCause::Age if is_young => (Check::C1, "retention deleted records too early"),
+            StartCause::Size if has_room() => (Check::C1, "retention deleted records for which there was room"),
+            StartCause::Age | StartCause::Size => return,
+        };
+        let why = match cause {
+            StartCause::Age => "for retention.ms",
+            StartCause::Size => "for retention.bytes",
+            StartCause::Leader => "to follow its leader",
+            StartCause::Request => "for DeleteRecords",
+        };
+        replica.violation(scene, check, shape, || {
+            format!("moved its log start offset from {from} to {to} {why}, with high watermark {high_watermark}")
+        });
+    }
+}
+
+/// L10: what need not be retained is deleted within two retention checks.
+///
+/// That includes the active segment, which Kafka rolls and deletes if a check finds all of it expired and committed.
+/// Whether a segment that is still written to is committed depends on the moment, which only its broker knows.
+#[derive(Default)]
+pub(crate) struct RetentionProgress {
+    /// When a retention check first deferred the deletion of each log's expired oldest segment, and where that ended.
+    deferred: PerReplica<Option<(SimTime, Offset)>>,
+}
+
+impl Rule for RetentionProgress {
+    const EVIDENCE: Tier = Tier::Brokers;
+
+    fn fact(&mut self, scene: &mut Scene<'_>, model: &Model, event: &Event) {
+        if !matches!(event, Event::Branch(Branch::DeletionPutOff)) {
+            return;
+        }
+        let (replicas, now) = (
+            model.partitions.iter().flat_map(|of| of.live(scene.nodes)),
+            scene.at.time,
+        );
+        for replica in replicas.filter(|replica| replica.node == scene.node) {
+            let (log, end) = (&replica.mirror, replica.mirror.oldest_end());
+            let deferred = self.deferred.of(replica);
+            deferred.take_if(|(at, end)| *end <= log.start || *at <= replica.lowered);
+            if end <= replica.high_watermark && have_expired(scene, replica, log.oldest_segment(), now) {
+                deferred.get_or_insert((now, end));
+            }
+        }
+    }
+
+    fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
+        let config = &model.config;
+        let budget = millis(config.log_initial_task_delay_ms) + millis(config.log_retention_check_interval_ms) * 2;
+        if scene.calm_for() < Some(budget) {
+            return;
+        }
+        let (since, nodes) = (scene.ago(budget), scene.nodes);
+        let partitions = model.partitions.iter().filter(|partition| partition.deleted.is_none());
+        for replica in partitions.flat_map(|partition| partition.live(nodes)) {
+            let start = replica.mirror.start;
+            let deferred = self
+                .deferred
+                .of(replica)
+                .filter(|(at, end)| replica.lowered < *at && *at < since && start < *end);
+            if let Some((shape, end)) = deferred
+                .map(|(_, end)| (TOO_OLD, end))
+                .or_else(|| overdue(scene, replica, since))
             {
-                "a log keeps more than retention.bytes"
-            } else {
-                continue;
-            };
-            scene.violation(Check::L10, shape, &self.notes, || {
-                let (node, start) = (scene.nodes.named(replica.node), mirror.start);
-                format!(
-                    "{node} still has offsets {start}..{end} of {}, though nothing has disturbed it for {}",
-                    self.label,
-                    show_duration(periods)
-                )
+                replica.violation(scene, Check::L10, shape, || {
+                    let (offsets, budget) = (words::offsets(start, end.plus(-1)), show_seconds(budget));
+                    format!("has not deleted {offsets} in {budget} without a fault")
+                });
+            }
+        }
+    }
+
+    fn finish(&mut self, scene: &mut Scene<'_>, model: &Model, _: &Finish<'_>) {
+        self.tick(scene, model, &[], &[]);
+    }
+}
+
+const TOO_OLD: &str = "a log keeps what is older than retention.ms";
+
+/// Why the oldest segment has been due for deletion ever since `since`, and where it ends.
+fn overdue(scene: &Scene<'_>, replica: ReplicaRef<'_>, since: SimTime) -> Option<(&'static str, Offset)> {
+    let (partition, log) = (replica.partition, &replica.mirror);
+    // What was committed since then may exceed the limits for a while.
+    let (known, end) = (partition.ledger.end_at(since), log.oldest_end());
+    // A truncation may just have removed the younger records of the active segment.
+    if end > replica.high_watermark_at(since).min(known) || replica.active.is_none() && end == log.end() {
+        return None;
+    }
+    let kept = &log.kept()[..count_below(log.kept(), known)];
+    let (oldest_segment, others) = kept.split_at(count_below(kept, end));
+    // The newest segment may only just have become the oldest, and is flushed first.
+    if oldest_segment.is_empty() || log.start_raised > since && log.closed_end(known) <= log.start {
+        return None;
+    }
+    // A segment waits for those before it, whose records may be younger.
+    let deciding = match log.start_raised > since {
+        true => &log.batches()[..count_below(log.batches(), end)],
+        false => log.oldest_segment(),
+    };
+    if have_expired(scene, replica, deciding, since) {
+        return Some((TOO_OLD, end));
+    }
+    let keeps = partition.promise.keeps_bytes.get()?;
+    (!partition.is_cleaned && bytes(others) >= keeps).then_some(("a log keeps more than retention.bytes", end))
+}
+
+/// Whether all of these batches were older than `retention.ms` at that time.
+fn have_expired(scene: &Scene<'_>, replica: ReplicaRef<'_>, batches: &[Batch], at: SimTime) -> bool {
+    replica.partition.promise.keeps_ms.get().is_some_and(|keeps| {
+        let oldest = scene.earliest_wall(replica.node, at).saturating_sub_unsigned(keeps);
+        batches.iter().rev().all(|batch| batch.timestamp.0 < oldest)
+    })
+}
+
+/// L10: what a client deleted is gone from every replica.
+#[derive(Default)]
+pub(crate) struct Deletions;
+
+impl Rule for Deletions {
+    const EVIDENCE: Tier = Tier::Brokers;
+
+    fn fact(&mut self, scene: &mut Scene<'_>, model: &Model, event: &Event) {
+        // A replica that has just started may not know its leader's log start offset yet.
+        if let Event::RecordsDeleted(fact) = event
+            && scene.calm_for() >= Some(slack::PROGRESS)
+            && let Some(partition) = model.find(fact.partition)
+            && let mut in_sync = partition.live(scene.nodes).filter(|replica| replica.is_in_sync())
+            && let Some(replica) = in_sync.find(|replica| replica.mirror.start < fact.low_watermark)
+        {
+            let (leader, start, to) = (scene.name(), replica.mirror.start, fact.low_watermark);
+            let shape = "records were reported as deleted but a replica still has them";
+            replica.violation(scene, Check::L10, shape, || {
+                format!("has log start offset {start}, but {leader} answered DeleteRecords with low watermark {to}")
             });
         }
     }
-}
 
-impl Model {
-    /// L10: retention and the cleaner have done what is due.
-    pub fn check_upkeep(&self, scene: &mut Scene<'_>) {
-        let Some(calm) = scene.undisturbed_for(Who::Servers, Excuses::AnyFault) else {
-            return;
-        };
-        let periods =
-            millis(self.config.log_initial_task_delay_ms) + millis(self.config.log_retention_check_interval_ms) * 2;
-        let may_be_overdue = calm >= periods;
-        if !may_be_overdue && !self.topics.iter().any(|topic| topic.promise.cleans_at_once) {
-            return;
-        }
-        for partition in self.partitions.iter() {
-            if may_be_overdue {
-                partition.check_overdue(scene, periods);
-            }
-            if partition.promise.cleans_at_once {
-                partition.check_uncleaned(scene, millis(self.config.log_cleaner_backoff_ms));
+    fn finish(&mut self, scene: &mut Scene<'_>, model: &Model, end: &Finish<'_>) {
+        for partition in model.partitions.iter().filter(|of| end.settled && of.deleted.is_some()) {
+            let knows = |node| scene.nodes.is_awake(node) && !model.wire.applied.is_behind(scene, node);
+            let mut replicas = (0..partition.replicas.len()).map(|slot| partition.replica(slot));
+            if let Some(replica) = replicas.find(|of| end.logs.contains(&(of.node, partition.id)) && knows(of.node)) {
+                replica.violation(scene, Check::L10, "the log of a deleted topic stays on a disk", || {
+                    "still has its files, although the topic was deleted".to_owned()
+                });
             }
         }
     }
-}
-
-/// deleted-unread: a consumer's position is gone, since retention deleted what it had still to read.
-pub(crate) fn position_gone(scene: &mut Scene<'_>, model: &Model, fact: &PositionReset) {
-    let (Some(partition), Some(from)) = (model.find(fact.partition), fact.from) else {
-        return;
-    };
-    let to = partition.deleted_below;
-    if fact.cause != ResetCause::OutOfRange || from >= to {
-        return;
-    }
-    let records = &partition.ledger.records;
-    let gone = records.get(from.0 as usize..(to.0 as usize).min(records.len()));
-    let count = gone.map_or(0, |gone| {
-        gone.iter().filter(|record| Committed::is_for_programs(record)).count()
-    });
-    if count == 0 {
-        return;
-    }
-    let ruling = Clause::DeletionIgnoresConsumers.into();
-    let (node, label) = (scene.name(), &partition.label);
-    let shape = "records were deleted before a consumer had read them";
-    scene.rule(Check::DeletedUnread, ruling, shape, &partition.notes, || {
-        Evidence::from(format!(
-            "{node} stood at {from} of {label}, which begins at {to} now: {count} records that it had not read are gone, and it goes on at {}",
-            fact.to
-        ))
-    });
 }

@@ -1,275 +1,126 @@
-//! D1: what counts as flushed is on the disk. D2: what a restart finds is what was written, as far as the disk promised
-//! to keep it.
-//!
-//! After a mere kill the page cache is there and nothing may be missing. After a power loss everything that was
-//! flushed is there, and of the rest any intact prefix. A new disk has nothing, and damage ends a log before its batch.
+//! What is durable, and what a restart finds.
 
 use core::ops::Range;
 
 use broker_core::trace::LogRecovered;
-use broker_core::types::Offset;
+use broker_core::types::{Offset, TopicPartition};
+use reports::numbers::size;
 
-use crate::log::format::{self, Intact};
-use crate::model::Scene;
-use crate::model::mirror::{Found, Mirror, count_below};
-use crate::model::nodes::DiskLoss;
-use crate::model::witness::{Noted, Notes};
-use crate::verdict::Check;
+use super::format::{self, Intact};
+use crate::history::{Entry, Environment, What};
+use crate::model::{Evidence, Log, Model, Recovered, Scene};
+use crate::rule::{Rule, Tier};
+use crate::verdict::{Check, with_way_out};
 
-/// What a restart found of a log.
-#[derive(Clone, Default)]
-pub(crate) struct Recovery<'a> {
-    /// Its first offset.
-    start: Offset,
-    /// Its batches.
-    batches: Vec<Found<'a>>,
-    /// How many bytes behind them were dropped.
-    cut_bytes: u64,
-}
+/// D1: what a node treats as flushed is synced to its disk.
+#[derive(Default)]
+pub(crate) struct Flushes;
 
-impl<'a> Recovery<'a> {
-    /// Without what had been deleted before and has come back: nobody reads it any more.
-    fn without(mut self, deleted_below: Offset) -> Recovery<'a> {
-        let returned = self
-            .batches
-            .partition_point(|batch| batch.next_offset() <= deleted_below);
-        if returned > 0 {
-            self.start = self.start.max(deleted_below);
-            self.batches.drain(..returned);
-        }
-        self
-    }
+impl Rule for Flushes {
+    const EVIDENCE: Tier = Tier::Brokers;
 
-    /// Where its first batch begins: a log may start in the middle of one.
-    fn first(&self) -> Offset {
-        self.batches.first().map_or(self.start, Found::base_offset)
-    }
-
-    /// The offset after its last record.
-    fn end(&self) -> Offset {
-        self.batches.last().map_or(self.start, Found::next_offset)
-    }
-
-    /// As a node states it, whose log was `mirror`.
-    pub fn stated(scene: &Scene<'_>, fact: &'a LogRecovered, mirror: &mut Mirror) -> Recovery<'a> {
-        if scene
-            .nodes
-            .crashes_since(scene.node, mirror.life)
-            .iter()
-            .any(|crash| matches!(crash, DiskLoss::Unflushed(_)))
-        {
-            mirror.undo_cuts(fact);
-        }
-        let mut batches = Vec::with_capacity(fact.batches.len());
-        let mut read = fact.batches.iter().peekable();
-        for file in &fact.files {
-            while let Some(batch) = read.next_if(|batch| batch.base_offset() < file.base_offset) {
-                batches.push(Found::Read(batch));
-            }
-            // The cleaner may have put its records into the file before.
-            let is_there = batches.last().is_some_and(|last| last.next_offset() > file.base_offset)
-                || read.peek().is_some_and(|next| next.base_offset() < file.known_end);
-            if !is_there && file.known_end <= fact.log_end_offset {
-                batches.extend(mirror.between(file.base_offset, file.known_end));
-            }
-        }
-        batches.extend(read.map(Found::Read));
-        Recovery {
-            start: fact.log_start_offset,
-            batches,
-            cut_bytes: fact.cut_bytes,
-        }
+    fn not_durable(&mut self, scene: &mut Scene<'_>, model: &Model, id: TopicPartition, offsets: &Range<Offset>) {
+        let notes = model.find(id).map_or(&model.quorum.notes, |partition| &partition.notes);
+        let (Range { start, end }, shape) = (offsets, "a log counted as flushed before its disk had synced it");
+        scene.violation_by(scene.node, Check::D1, shape, notes, || {
+            format!("treated its log as flushed up to offset {end}, but its disk has synced nothing from {start} on")
+        });
     }
 }
 
-/// A log was recovered. Updates its mirror; returns what a power loss took and may take: offsets that had never been
-/// flushed.
-pub(crate) fn recovered(
-    scene: &mut Scene<'_>,
-    label: &str,
-    notes: &mut Notes,
-    mirror: &mut Mirror,
-    found: Recovery<'_>,
-) -> Option<Range<Offset>> {
-    let node = scene.name();
-    let crashes = scene.nodes.crashes_since(scene.node, mirror.life);
-    if crashes.contains(&DiskLoss::Everything) {
-        let (end, before) = (Offset::ZERO, mirror.end());
-        mirror.lose_all(scene.nodes.life(scene.node));
-        if before > end {
-            notes.add(scene.at, scene.node, Noted::Recovered { end, before });
+/// D2, L10: a restart recovers what was written, as far as the disk guarantees it, and nothing that was deleted.
+#[derive(Default)]
+pub(crate) struct Recovery;
+
+impl Rule for Recovery {
+    const EVIDENCE: Tier = Tier::Brokers;
+
+    fn log_recovered(&mut self, scene: &mut Scene<'_>, log: Log<'_>, found: &Recovered<'_>) {
+        if let Some(fact) = found.fact {
+            compare_with_files(scene, log, fact);
         }
-        return mirror.lost.clone();
+        if found.is_new_disk {
+            return;
+        }
+        let (start, (before, is_segment_start)) = (found.start, found.start_before);
+        let moved_start = || format!("recovered its log from offset {start}, but its log start offset was {before}");
+        if !found.may_lose && start < before && !is_segment_start {
+            log.violation(scene, Check::L10, "deleted records reappear", moved_start);
+        }
+        if start > before {
+            log.violation(
+                scene,
+                Check::D2,
+                "a log was recovered without its first records",
+                moved_start,
+            );
+        }
+        if let Some(offset) = found.foreign {
+            let shape = "a log recovered records that were never written to it";
+            log.violation(scene, Check::D2, shape, || {
+                format!("recovered other records at offset {offset} than it had written")
+            });
+        }
+        let (end, reached, flushed) = (found.kept_end, found.end_before, found.flushed_before);
+        let cut = found.fact.map_or(0, |fact| fact.cut_bytes);
+        if !found.may_lose && (found.is_shorter || cut > 0) {
+            log.violation(
+                scene,
+                Check::D2,
+                "a log lost records although only the process ended",
+                || format!("recovered up to offset {end} of {reached} and discarded {cut} bytes, without a power loss"),
+            );
+        }
+        if found.may_lose && end < flushed {
+            log.violation(scene, Check::D2, "a log lost flushed records", || {
+                format!("recovered up to offset {end}, but had flushed up to {flushed}")
+            });
+        }
     }
-    let mut power_lost = crashes.iter().any(|crash| matches!(crash, DiskLoss::Unflushed(_)));
-    // Damage that came after the files were read is still to be found.
-    let cut_by = mirror
-        .damaged
-        .iter()
-        .copied()
-        .filter(|damaged| found.end() <= *damaged)
-        .min();
-    mirror.damaged.retain(|damaged| *damaged < found.end());
-    if let Some(damaged) = cut_by {
-        // A mere kill keeps the page cache.
-        let kept = if power_lost { mirror.flushed } else { mirror.end() };
-        mirror.flushed = kept.min(damaged);
-        mirror.cut_by_damage = Some(damaged);
-        power_lost = true;
+}
+
+/// A restart recovers the longest intact prefix of its files.
+fn compare_with_files(scene: &mut Scene<'_>, log: Log<'_>, fact: &LogRecovered) {
+    let (first, end) = (fact.files.first(), fact.log_end_offset);
+    let first = first.map_or(fact.log_start_offset, |file| file.base_offset);
+    let on_disk = scene.nodes.disks.intact_end(scene.node, fact.partition, first);
+    // Damage that an index covers is only found when it is read.
+    if let Some(intact) = on_disk.filter(|intact| *intact != end && !scene.nodes.had_damage) {
+        log.violation(
+            scene,
+            Check::D2,
+            "a recovered log differs from what its disk holds",
+            || format!("recovered up to offset {end}, but the log on its disk is intact up to {intact}"),
+        );
     }
-    let undone = mirror.undone.clone();
-    let before = undone.as_ref().map_or(mirror.end(), |undone| undone.end);
-    if power_lost && found.end() < mirror.start && mirror.flushed <= mirror.start {
-        // It had been reset, and no sync had covered that.
-        mirror.go_back(found.start, found.end());
-    }
-    if !power_lost && found.start < mirror.start && !mirror.begins_segment(mirror.start) {
-        let shape = "deleted records reappear";
-        scene.violation(Check::L10, shape, notes, || {
-            let (start, before) = (found.start, mirror.start);
+    let ((expected, rest), cut) = (format::longest_prefix(&fact.files), fact.cut_bytes);
+    if cut != rest || !fact.batches.iter().map(Intact::stated).eq(expected.iter().copied()) {
+        let intact = expected.last().map_or(fact.log_start_offset, |last| last.next);
+        let shape = "a recovered log differs from the files that were read";
+        log.violation(scene, Check::D2, shape, || {
             format!(
-                "{node} recovered {label} from offset {start} on; its log had begun at {before}, and it lost no power"
+                "recovered up to offset {end} and discarded {cut} bytes, but its files are intact up to {intact}, \
+                 followed by {rest} bytes"
             )
         });
     }
-    if found.start > mirror.start {
-        scene.violation(
-            Check::D2,
-            "a log was recovered without its first records",
-            notes,
-            || {
-                format!(
-                    "{node} recovered {label} from offset {} on; its log had begun at {}",
-                    found.start, mirror.start
-                )
-            },
-        );
-    }
-    let cut_bytes = found.cut_bytes;
-    let (start, found) = (found.start, found.without(mirror.start));
-    let flushed = mirror.flushed;
-    let kept = kept_batches(scene, label, notes, mirror, &found, power_lost);
-    let end = found.end();
-    if (end, before) != (Offset::ZERO, Offset::ZERO) {
-        notes.add(scene.at, scene.node, Noted::Recovered { end, before });
-    }
-    if !power_lost && (kept < mirror.batches().len() || cut_bytes > 0) {
-        scene.violation(Check::D2, "a log lost records although only the process ended", notes, || {
-            format!("{node} recovered {label} up to offset {end} with {cut_bytes} bytes cut; it had reached {before} and lost no power")
-        });
-    }
-    let kept_end = mirror.batches()[..kept].last().map_or(found.start, |batch| batch.next);
-    if power_lost && kept_end.max(found.start) < flushed {
-        scene.violation(Check::D2, "a log lost flushed records", notes, || {
-            format!("{node} recovered {label} up to offset {kept_end}, but everything below {flushed} was flushed before the power loss")
-        });
-    }
-    let earlier = mirror.lost.take();
-    mirror.replace(start, found.first(), &found.batches);
-    // An empty log may start in the middle of a batch, after the end of the last one that the mirror has.
-    mirror.flushed = flushed.min(kept_end.max(found.start));
-    mirror.life = scene.nodes.life(scene.node);
-    mirror.offline = false;
-    let kept_end = undone.map_or(kept_end, |undone| undone.start.min(kept_end));
-    let lost = (power_lost && kept_end.max(flushed) < before).then(|| kept_end.max(flushed)..before);
-    mirror.lost = match (earlier, &lost) {
-        (Some(earlier), Some(lost)) => Some(earlier.start.min(lost.start)..earlier.end.max(lost.end)),
-        (earlier, lost) => earlier.or_else(|| lost.clone()),
-    };
-    lost
 }
 
-/// D1: a node counted on what its disk may still lose.
-pub(crate) fn not_durable(scene: &mut Scene<'_>, label: &str, notes: &Notes, offsets: &Range<Offset>) {
-    let node = scene.name();
-    scene.violation(
-        Check::D1,
-        "a log counted as flushed before its disk had synced it",
-        notes,
-        || {
-            let Range { start, end } = offsets;
-            format!("{node} treated {label} as flushed up to {end}, but its disk has synced nothing from {start} on")
-        },
-    );
-}
+/// full-disk: what a cluster is configured to retain fits on its disks.
+#[derive(Default)]
+pub(crate) struct DiskSpace;
 
-/// What a restart found is all that its files have: the longest intact prefix.
-pub(crate) fn check_found(scene: &mut Scene<'_>, label: &str, notes: &Notes, fact: &LogRecovered) {
-    let first = fact
-        .files
-        .first()
-        .map_or(fact.log_start_offset, |file| file.base_offset);
-    // Damage below an index is found when it is read.
-    let on_disk = scene
-        .nodes
-        .disks
-        .intact_end(scene.node, fact.partition, first)
-        .filter(|_| !scene.nodes.had_damage);
-    if let Some(end) = on_disk.filter(|end| *end != fact.log_end_offset) {
-        let node = scene.name();
-        scene.violation(
-            Check::D2,
-            "a recovered log differs from what its disk holds",
-            notes,
-            || {
-                format!(
-                    "{node} recovered {label} up to offset {}; on its disk it is intact up to {end}",
-                    fact.log_end_offset
-                )
-            },
-        );
-    }
-    let (expected, left) = format::longest_prefix(&fact.files);
-    let found: Vec<Intact> = fact.batches.iter().map(Intact::stated).collect();
-    if found == expected && fact.cut_bytes == left {
-        return;
-    }
-    let node = scene.name();
-    scene.violation(Check::D2, "a recovered log differs from the files that were read", notes, || {
-        let end = |batches: &[Intact]| batches.last().map_or(fact.log_start_offset, |last| last.next);
-        format!(
-            "{node} recovered {label} up to offset {} with {} bytes cut; its files are intact up to {}, with {left} bytes behind",
-            end(&found),
-            fact.cut_bytes,
-            end(&expected)
-        )
-    });
-}
+impl Rule for DiskSpace {
+    const EVIDENCE: Tier = Tier::Brokers;
 
-/// How many of the log's batches were found again, as its first ones.
-fn kept_batches(
-    scene: &mut Scene<'_>,
-    label: &str,
-    notes: &Notes,
-    mirror: &Mirror,
-    found: &Recovery<'_>,
-    power_lost: bool,
-) -> usize {
-    let mut kept = count_below(mirror.batches(), found.first());
-    for (index, batch) in (kept..).zip(mirror.recognise(found.first(), &found.batches)) {
-        if mirror
-            .batches()
-            .get(index)
-            .is_some_and(|written| written.chain == batch.chain)
-        {
-            kept = index + 1;
-            continue;
-        }
-        if !(power_lost && mirror.batches().iter().any(|written| written.same(&batch))) {
-            let node = scene.name();
-            scene.violation(
-                Check::D2,
-                "a log recovered records that were never written to it",
-                notes,
-                || {
-                    format!(
-                        "{node} recovered {label} with other records at offset {} than it had written",
-                        batch.base
-                    )
-                },
-            );
-            break;
+    fn entry(&mut self, scene: &mut Scene<'_>, _: &Model, entry: &Entry) {
+        if let What::Environment(Environment::DiskFull { disk_size, .. }) = entry.what {
+            let text = format!("{} has filled its disk of {} and halted", scene.name(), size(disk_size));
+            let evidence = Evidence::from(with_way_out(text.clone(), Check::FullDisk.way_out()));
+            let shape = "brokers keep more than their disks have room for";
+            scene.violation(Check::FullDisk, shape, &Default::default(), || {
+                evidence.because(entry.at, text)
+            });
         }
     }
-    kept
 }

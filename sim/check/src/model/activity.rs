@@ -39,8 +39,8 @@ impl<T> Activity<T> {
     }
 
     /// The item at `place`, if it is active.
-    pub fn active_mut(&mut self, place: usize) -> Option<&mut T> {
-        self.is_active[place].then(|| &mut self.items[place])
+    pub fn if_active(&self, place: usize) -> Option<&T> {
+        self.is_active[place].then(|| &self.items[place])
     }
 
     /// Marks the active items for which `is_idle` holds. It must depend on the item alone, not on the time.
@@ -87,7 +87,7 @@ mod tests {
         }
         assert_eq!(active(&list), [0, 1, 2]);
         list.mark_idle(|item| *item == 0);
-        assert_eq!((list[0], list.active_mut(0)), (0, None));
+        assert_eq!((list[0], list.if_active(0)), (0, None));
         list.mark_idle(|_| false);
         assert_eq!(active(&list), [1]);
         list[2] += 1;

@@ -1,17 +1,91 @@
 //! Routes each event to the part of the model that it changes. Nothing here reports a finding.
 
-use broker_core::trace::Event;
+use broker_core::trace::{BrokerChanged, Event, TopicCreated};
+use broker_core::types::{NodeId, TopicId, TopicName, TopicPartition};
 
-use super::{Model, Scene};
-use crate::history::{Entry, Environment, What};
+use super::change::{Change, ReplicaChange};
+use super::{Listed, Model, Noted, Partition, Promise, Registration, Scene, Topic};
+use crate::history::{At, Entry, Environment, What};
+
+const METADATA: TopicPartition = TopicPartition::CLUSTER_METADATA;
 
 impl Model {
-    /// Applies a fact of the scene's node.
+    /// Applies a fact of the scene's node. If the change [is implied](Change::is_implied), apply the fact again.
     #[inline]
-    pub fn apply(&mut self, scene: &Scene<'_>, event: &Event) {
-        if let Event::BecameLeader(fact) = event {
-            let index = self.place(fact.partition);
-            self.ever_led.entry(scene.node).or_default().insert(index);
+    pub fn apply<'a>(&mut self, scene: &Scene<'_>, event: &'a Event) -> Change<'a> {
+        // Expands to the update of the node's replica of the fact's partition.
+        macro_rules! replica {
+            ($fact:ident, $update:ident) => {
+                self.update_replica(scene, $fact.partition, |partition, slot| {
+                    partition.$update(scene, slot, $fact).into()
+                })
+            };
+        }
+        let quorum = &mut self.quorum;
+        match event {
+            Event::LogRecovered(fact) if fact.partition == METADATA => quorum.restart(scene, Some(fact)),
+            Event::Appended(fact) if fact.partition == METADATA => quorum.apply(scene, event),
+            Event::Truncated(fact) if fact.partition == METADATA => quorum.apply(scene, event),
+            Event::Flushed(fact) if fact.partition == METADATA => quorum.apply(scene, event),
+            Event::HighWatermarkChanged(fact) if fact.partition == METADATA => quorum.apply(scene, event),
+            Event::LogStateRebuilt(fact) if fact.partition == METADATA => Change::None,
+            Event::SegmentBegun(fact) if fact.partition == METADATA => Change::None,
+            Event::FollowerFetched(fact) if fact.partition == METADATA => Change::None,
+            Event::QuorumRoleChanged(_) | Event::VoteStored(_) | Event::VoteGranted(_) | Event::MetadataApplied(_) => {
+                quorum.apply(scene, event)
+            }
+
+            // Every node traces these. Only the first one changes the model.
+            Event::TopicCreated(fact) => quorum
+                .repeated(fact.offset, fact)
+                .unwrap_or_else(|| self.create_topic(fact)),
+            Event::TopicDeleted(fact) => {
+                let repeated = quorum.repeated(fact.offset, fact);
+                repeated.unwrap_or_else(|| self.delete_topic(scene.at, fact.topic))
+            }
+            Event::BrokerChanged(fact) => {
+                let repeated = quorum.repeated(fact.offset, fact);
+                repeated.unwrap_or_else(|| self.register(scene.at, fact))
+            }
+            Event::PartitionChanged(fact) => quorum.repeated(fact.offset, fact).unwrap_or_else(|| {
+                let partition = self.partition(fact.partition);
+                Change::Partition(partition.index, fact, partition.set_state(scene, fact))
+            }),
+
+            Event::LogRecovered(fact) => {
+                let partition = self.partition(fact.partition);
+                let slot = partition.slot(scene.node);
+                Change::Replica(partition.index, slot, partition.restart(scene, slot, Some(fact)))
+            }
+            Event::Appended(fact) => replica!(fact, append),
+            Event::Truncated(fact) => replica!(fact, truncate),
+            Event::Flushed(fact) => replica!(fact, flush),
+            Event::LogStartRaised(fact) => replica!(fact, raise_start),
+            Event::SegmentBegun(fact) => replica!(fact, roll),
+            Event::SegmentCleaned(fact) => replica!(fact, clean_segment),
+            Event::LogCleaned(fact) => replica!(fact, end_cleaning),
+            Event::LogWentOffline(fact) => replica!(fact, go_offline),
+            Event::BecameLeader(fact) => {
+                let index = self.place(fact.partition);
+                self.ever_led.entry(scene.node).or_default().insert(index);
+                replica!(fact, lead)
+            }
+            Event::BecameFollower(fact) => replica!(fact, follow),
+            Event::HighWatermarkChanged(fact) => replica!(fact, set_high_watermark),
+            Event::FollowerFetched(fact) => replica!(fact, record_fetch),
+            Event::IsrProposed(fact) => replica!(fact, propose_isr),
+            Event::IsrChanged(fact) => replica!(fact, adopt_isr),
+            Event::IsrProposalRejected(fact) => replica!(fact, withdraw_proposal),
+            Event::ProduceAnswered(fact) => replica!(fact, record_answer),
+            Event::LogStateRebuilt(fact) => self.update_replica(scene, fact.partition, |_, _| {
+                Some(ReplicaChange::StateRebuilt(&fact.log))
+            }),
+            Event::OffsetListed(fact) => self.update_replica(scene, fact.partition, |partition, _| {
+                let (at, spec, offset) = (scene.at, fact.spec, fact.offset);
+                partition.listed.push(Listed { at, spec, offset });
+                None
+            }),
+            _ => Change::None,
         }
     }
 
@@ -19,7 +93,84 @@ impl Model {
     #[inline]
     pub fn apply_entry(&mut self, entry: &Entry) {
         if let What::Environment(Environment::BatchDamaged { partition, offset }) = entry.what {
-            self.partition(partition).damaged(entry.process, offset);
+            let partition = self.partition(partition);
+            let slot = partition.slot(entry.process);
+            partition.replicas[slot].mirror.damaged.push(offset);
         }
+    }
+
+    /// Notes the end of a node's process for every log that it has.
+    pub fn note_crash(&mut self, at: At, node: NodeId, how: &Noted) {
+        if self.quorum.nodes.contains_key(&node) {
+            self.quorum.notes.add(at, node, how.clone());
+        }
+        for partition in self.partitions.iter_mut() {
+            if partition.slot_of(node).is_some() {
+                partition.notes.add(at, node, how.clone());
+            }
+        }
+    }
+
+    #[inline]
+    fn update_replica<'a>(
+        &mut self,
+        scene: &Scene<'_>,
+        id: TopicPartition,
+        update: impl FnOnce(&mut Partition, usize) -> Option<ReplicaChange<'a>>,
+    ) -> Change<'a> {
+        let partition = self.partition(id);
+        let slot = partition.slot(scene.node);
+        let change = match partition.replicas[slot].mirror.life == scene.nodes.life(scene.node) {
+            true => update(partition, slot),
+            false => Some(partition.restart(scene, slot, None)),
+        };
+        change.map_or(Change::None, |change| Change::Replica(partition.index, slot, change))
+    }
+
+    fn register<'a>(&mut self, at: At, fact: &'a BrokerChanged) -> Change<'a> {
+        let before = self.brokers.get(&fact.broker).copied();
+        let same = before.filter(|before| before.epoch == fact.broker_epoch);
+        let registration = Registration {
+            epoch: before.map_or(fact.broker_epoch, |before| before.epoch.max(fact.broker_epoch)),
+            since: same.map_or(at, |same| same.since),
+            changed: at,
+            fenced: fact.fenced,
+        };
+        self.brokers.insert(fact.broker, registration);
+        Change::Broker(fact, before)
+    }
+
+    fn create_topic(&mut self, fact: &TopicCreated) -> Change<'static> {
+        let (id, name) = (fact.topic, &*fact.name.0);
+        if self.ids.contains_key(&id) {
+            return Change::None;
+        }
+        let declared = self.topics.iter().position(|topic| topic.name == name);
+        let index = declared.unwrap_or_else(|| {
+            self.topics.push(Topic {
+                name: name.to_owned(),
+                promise: Promise::least(&self.config),
+                partitions: None,
+            });
+            self.topics.len() - 1
+        });
+        self.ids.insert(id, index);
+        if name == TopicName::CONSUMER_OFFSETS {
+            self.offsets_topic = Some(id);
+        }
+        for partition in self.partitions.iter_mut().filter(|partition| partition.id.topic == id) {
+            partition.set_topic(index, &self.topics[index]);
+        }
+        Change::None
+    }
+
+    fn delete_topic(&mut self, at: At, id: TopicId) -> Change<'static> {
+        for partition in self.partitions.iter_mut().filter(|partition| partition.id.topic == id) {
+            partition.deleted.get_or_insert(at);
+            for replica in &mut partition.replicas {
+                replica.leading = None;
+            }
+        }
+        Change::None
     }
 }

@@ -8,8 +8,6 @@ use broker_core::types::Offset;
 use codecs::CODECS;
 use twox_hash::XxHash3_64;
 
-use crate::verdict::Check;
-
 /// The keys of the committed records of a compacted partition.
 #[derive(Default)]
 pub(crate) struct Keys {
@@ -59,16 +57,9 @@ impl Keys {
         }
     }
 
-    /// Why the record at `offset` may not go; `is_old` says whether its time as a tombstone is over.
-    pub fn needs(&self, offset: Offset, is_old: bool) -> Option<(Check, &'static str)> {
+    /// Whether the record at `offset` is a tombstone; `None` unless it is the latest record of its key.
+    pub fn is_tombstone_if_latest(&self, offset: Offset) -> Option<bool> {
         let (key, is_tombstone) = self.of.get(offset.0 as usize)?;
-        if self.latest.get(&(*key)?).is_some_and(|latest| *latest > offset) {
-            return None;
-        }
-        match is_tombstone {
-            false => Some((Check::C3, "compaction removed the latest record of a key")),
-            true if !is_old => Some((Check::C4, "compaction removed a tombstone too early")),
-            true => None,
-        }
+        (self.latest.get(&(*key)?) <= Some(&offset)).then_some(*is_tombstone)
     }
 }

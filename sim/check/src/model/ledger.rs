@@ -8,8 +8,7 @@ use broker_core::protocol::RecordBatch;
 use broker_core::types::{LeaderEpoch, Offset};
 use codecs::CODECS;
 
-use crate::history::{At, Uid, fingerprint};
-use crate::log::numbering::Numbering;
+use crate::history::{At, SimTime, Uid, fingerprint};
 use crate::mark;
 use crate::model::keys::Keys;
 use crate::model::mirror::{Batch, count_below};
@@ -30,8 +29,6 @@ pub(crate) struct Ledger {
     pub versions: Vec<Version>,
     /// The largest end that it ever had.
     pub ever_end: Offset,
-    /// How far each producer is.
-    pub numbering: Numbering,
     /// The keys of its records, if the partition is compacted.
     pub keys: Option<Keys>,
     /// Leaders of lower epochs do not decide any more: a later one began without what they had committed.
@@ -104,6 +101,22 @@ impl Ledger {
         self.batches.last().map_or(Offset::ZERO, |batch| batch.next)
     }
 
+    /// Its end before that time.
+    pub fn end_at(&self, time: SimTime) -> Offset {
+        let count = self.commits.partition_point(|commit| commit.at.time < time);
+        self.batches[..count].last().map_or(Offset::ZERO, |batch| batch.next)
+    }
+
+    /// Every record that was ever committed at `offset`, newest first, with the version that has it if it was lost.
+    pub fn ever_at(&self, offset: Offset) -> impl Iterator<Item = (&Committed, Option<&Version>)> {
+        let lost = self
+            .versions
+            .iter()
+            .rev()
+            .filter_map(move |version| Some((version.at(offset)?, Some(version))));
+        self.at(offset).map(|record| (record, None)).into_iter().chain(lost)
+    }
+
     /// How many committed batches lie wholly below `offset`.
     pub fn count_below(&self, offset: Offset) -> usize {
         count_below(&self.batches, offset)
@@ -160,7 +173,6 @@ impl Ledger {
         if let Some(keys) = &mut self.keys {
             keys.lose(base);
         }
-        self.numbering = Numbering::replay(self.batches.iter().filter_map(|batch| batch.numbered));
         self.floor = self.floor.max(epoch);
         self.abandoned = None;
     }
@@ -219,19 +231,19 @@ impl Ledger {
         self.ever_end = self.ever_end.max(batch.next);
     }
 
-    /// A replica that goes by lost records has left this of a batch: the other records need not be delivered, should they count.
+    /// Marks the records from `start` on that a cleaned batch lacks. Returns those that no replica had removed before.
+    pub fn compact(&mut self, batch: &RecordBatch, start: Offset) -> Vec<Offset> {
+        let mut removed = gaps(batch);
+        removed.retain(|offset| {
+            let record = self.at_mut(*offset).filter(|record| *offset >= start && record.visible);
+            record.is_some_and(|record| !core::mem::replace(&mut record.is_removed, true))
+        });
+        removed
+    }
+
+    /// The same for a replica that still has lost records: what it removed need not be delivered, lost or not.
     pub fn cleaned_by_stale(&mut self, batch: &RecordBatch) {
-        let plain = batch.decompressed(CODECS);
-        let left: Vec<Offset> = plain
-            .iter()
-            .flat_map(RecordBatch::views)
-            .map_while(Result::ok)
-            .map(|record| record.offset)
-            .collect();
-        for offset in (batch.base_offset().0..batch.next_offset().0)
-            .map(Offset)
-            .filter(|offset| left.binary_search(offset).is_err())
-        {
+        for offset in gaps(batch) {
             let lost = self.versions.iter_mut().filter_map(|version| version.at_mut(offset));
             for record in lost.chain(self.records.get_mut(offset.0 as usize)) {
                 record.is_removed |= record.epoch == batch.leader_epoch();
@@ -307,6 +319,29 @@ impl Committed {
             observed: false,
         }
     }
+}
+
+/// The uid of the record at `offset` in a batch.
+pub(crate) fn uid_at(batch: &RecordBatch, offset: Offset) -> Option<Uid> {
+    let mut records = Vec::new();
+    decode(batch, &mut records);
+    records
+        .get(usize::try_from(offset.0 - batch.base_offset().0).ok()?)?
+        .uid
+}
+
+/// The offsets of a cleaned batch at which it has no record.
+fn gaps(batch: &RecordBatch) -> Vec<Offset> {
+    let plain = batch.decompressed(CODECS);
+    let mut left = plain
+        .iter()
+        .flat_map(RecordBatch::views)
+        .map_while(Result::ok)
+        .peekable();
+    let offsets = (batch.base_offset().0..batch.next_offset().0).map(Offset);
+    offsets
+        .filter(|offset| left.next_if(|record| record.offset == *offset).is_none())
+        .collect()
 }
 
 /// Appends the records of `batch` as far as they can be read.

@@ -4,12 +4,13 @@ use core::ops::Range;
 use std::collections::VecDeque;
 
 use broker_core::protocol::RecordBatch;
-use broker_core::sorted::{SortedMap, partition_point_near_end};
+use broker_core::sorted::partition_point_near_end;
 use broker_core::trace::LogRecovered;
 use broker_core::types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp};
 
 use crate::history::SimTime;
 use crate::log::format;
+use crate::words;
 
 /// A batch without its records.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -57,6 +58,11 @@ impl Batch {
             chain = mix(chain, part);
         }
         Batch { chain, ..self }
+    }
+
+    /// Its idempotent producer.
+    pub fn producer(&self) -> Option<ProducerId> {
+        self.numbered.map(|numbered| numbered.producer)
     }
 
     /// The same offsets, epoch and content, whatever came before.
@@ -121,7 +127,7 @@ impl Numbered {
 /// A batch for people: its offsets and its epoch.
 pub(crate) fn span(batch: &RecordBatch) -> String {
     let (first, last, epoch) = (batch.base_offset(), batch.last_offset(), batch.leader_epoch());
-    format!("offsets {first}..={last} of epoch {epoch}")
+    format!("{} (leader epoch {epoch})", words::offsets(first, last))
 }
 
 /// The round of a multiplicative hash, with the high half folded back so that every bit counts.
@@ -143,6 +149,11 @@ pub(crate) fn originals<'a>(written: &'a [Batch], cleaned: &RecordBatch) -> Opti
     let covers = originals.first()?.base == cleaned.base_offset() && originals.last()?.next == cleaned.next_offset();
     let is_as_written = originals.len() == 1 && originals[0].same(&Batch::behind(0, cleaned));
     (covers && !is_as_written).then_some(originals)
+}
+
+/// The size of `batches`.
+pub(crate) fn bytes(batches: &[Batch]) -> u64 {
+    batches.iter().map(|batch| u64::from(batch.size)).sum()
 }
 
 /// How many of `batches` lie wholly below `offset`.
@@ -168,8 +179,6 @@ pub(crate) struct Mirror {
     pub is_cleaned: bool,
     /// The cleaner has gone over everything below, since the log was opened.
     pub cleaned_end: Offset,
-    /// Until when the tombstones of cleaned batches stay, by the batches' first offsets.
-    pub horizons: SortedMap<Offset, Timestamp>,
     /// The log before each of its cuts, the oldest first. A cut is durable only with the next sync, so a power loss may undo it.
     uncut: Vec<Uncut>,
     /// What had been written behind a cut that was undone, until the recovery is judged.
@@ -274,14 +283,8 @@ impl Mirror {
             .map_or(self.start, |batch| batch.next.max(self.start))
     }
 
-    /// Adds a batch. Returns false if it does not begin at the end; the log is then cut to make room.
-    pub fn append(&mut self, batch: &RecordBatch) -> bool {
-        self.append_as(batch, None)
-    }
-
-    /// The same for a batch whose outline is known from another log.
-    pub fn append_as(&mut self, batch: &RecordBatch, outline: Option<Batch>) -> bool {
-        let contiguous = batch.base_offset() == self.end();
+    /// Adds a batch, whose outline may be known from another log. One that overlaps the log replaces its tail.
+    pub fn append(&mut self, batch: &RecordBatch, outline: Option<Batch>) {
         if batch.base_offset() < self.end() {
             self.truncate(batch.base_offset());
         }
@@ -291,17 +294,14 @@ impl Mirror {
         if !self.outline_only {
             self.recent.push_back(batch.clone());
         }
-        contiguous
     }
 
-    /// Adds batches that the cleaner has made into one. Returns false if they do not begin at the end.
-    pub fn append_originals(&mut self, originals: &[Batch]) -> bool {
-        let contiguous = originals.first().is_none_or(|first| first.base == self.end());
+    /// Adds batches that the cleaner has made into one.
+    pub fn append_originals(&mut self, originals: &[Batch]) {
         for original in originals {
             self.batches.push(original.moved_behind(chain(&self.batches)));
         }
         self.recent.clear();
-        contiguous
     }
 
     /// Cuts every batch that reaches beyond `to`; returns how many batches stay.
@@ -314,7 +314,6 @@ impl Mirror {
         self.damaged.retain(|damaged| *damaged < to);
         // The next batch goes on in the segment before, unless its node says otherwise.
         self.segments.retain(|base| *base < to);
-        self.horizons.retain(|base, _| *base < to);
         stay
     }
 
@@ -326,17 +325,16 @@ impl Mirror {
         if self.undone.take().is_some() {
             self.uncut.clear();
         }
-        self.horizons.clear();
         self.cleaned_end = start;
         self.start = start;
         for batch in found {
             match batch {
                 Found::Read(batch) => match self.is_cleaned.then(|| originals(&written, batch)).flatten() {
-                    Some(originals) => _ = self.append_originals(originals),
-                    None => _ = self.append(batch),
+                    Some(originals) => self.append_originals(originals),
+                    None => self.append(batch, None),
                 },
-                Found::Known(batch, Some(records)) => _ = self.append_as(records, Some(*batch)),
-                Found::Known(batch, None) => _ = self.append_originals(&[*batch]),
+                Found::Known(batch, Some(records)) => self.append(records, Some(*batch)),
+                Found::Known(batch, None) => self.append_originals(&[*batch]),
             }
         }
     }
@@ -404,6 +402,18 @@ impl Mirror {
         });
     }
 
+    /// Its log start offset and its batches before its last truncation.
+    pub fn before_truncation(&self) -> (Offset, &[Batch]) {
+        self.uncut
+            .last()
+            .map_or((self.start, &self.batches), |uncut| (uncut.start, &uncut.batches))
+    }
+
+    /// The batches whose records it still keeps: those that are not committed.
+    pub fn recent(&self) -> impl Iterator<Item = &RecordBatch> {
+        self.recent.iter()
+    }
+
     /// Whether nothing behind its last cut is known to be durable.
     pub fn has_unsynced_cut(&self) -> bool {
         self.uncut.last().is_some_and(|last| last.to >= self.flushed)
@@ -419,8 +429,7 @@ impl Mirror {
             self.segments.last().map_or(self.start, |base| self.start.max(*base)),
         )..];
         let behind_cut = |cut: &Uncut| active.iter().filter(|batch| batch.base >= cut.to).count();
-        self.uncut.last().map(behind_cut) > Some(1)
-            && active.iter().map(|batch| u64::from(batch.size)).sum::<u64>() > most
+        self.uncut.last().map(behind_cut) > Some(1) && bytes(active) > most
     }
 
     fn forget_durable_cuts(&mut self) {

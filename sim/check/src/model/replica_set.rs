@@ -4,16 +4,19 @@
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) struct ReplicaSet(u64);
 
-impl ReplicaSet {
-    /// Adds one.
-    pub fn insert(&mut self, slot: usize) {
-        assert!(
-            slot < 64,
-            "a partition has at most 64 replicas over its life, not {slot}"
-        );
-        self.0 |= 1 << slot;
+impl FromIterator<usize> for ReplicaSet {
+    fn from_iter<I: IntoIterator<Item = usize>>(slots: I) -> ReplicaSet {
+        ReplicaSet(slots.into_iter().fold(0, |set, slot| {
+            assert!(
+                slot < 64,
+                "a partition has at most 64 replicas over its life, not {slot}"
+            );
+            set | 1 << slot
+        }))
     }
+}
 
+impl ReplicaSet {
     /// Whether it is among them.
     pub fn contains(self, slot: usize) -> bool {
         slot < 64 && self.0 & 1 << slot != 0

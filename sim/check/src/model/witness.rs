@@ -366,75 +366,55 @@ impl fmt::Display for Shown<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (about, node) = (self.about, self.nodes.named(self.note.node));
         match &self.note.what {
-            Noted::Crashed(DiskLoss::Nothing) => write!(f, "the process of {node} ended"),
-            Noted::Crashed(DiskLoss::Damaged) => write!(f, "{node} halted, since its disk gave back damaged batches"),
-            Noted::Crashed(DiskLoss::Everything) => write!(f, "{node} got an empty disk in the place of its own"),
-            Noted::Crashed(DiskLoss::Unflushed(bytes)) => {
-                write!(f, "{node} lost power, and with it {bytes} bytes that were not flushed")
-            }
+            Noted::Crashed(DiskLoss::Nothing) => write!(f, "{node} stopped"),
+            Noted::Crashed(DiskLoss::Damaged) => write!(f, "{node} halted after reading corrupt batches"),
+            Noted::Crashed(DiskLoss::Everything) => write!(f, "the disk of {node} was replaced with an empty one"),
+            Noted::Crashed(DiskLoss::Unflushed(bytes)) => write!(f, "{node} lost power and {bytes} unflushed bytes"),
             Noted::Recovered { end, before } if end == before => {
-                write!(f, "{node} recovered {about} whole, up to offset {end}")
+                write!(f, "{node} recovered {about} completely (log end offset {end})")
             }
             Noted::Recovered { end, before } => {
-                write!(
-                    f,
-                    "{node} recovered {about} up to offset {end}; it had reached {before}"
-                )
+                write!(f, "{node} recovered {about} with log end offset {end} (was {before})")
             }
-            Noted::WentOffline => write!(
-                f,
-                "a disk operation of {node} failed, and its log of {about} went offline"
-            ),
-            Noted::Elected {
-                leader: Some(leader),
-                epoch,
-                isr,
-            } => {
-                let leader = self.nodes.named(*leader);
-                write!(
-                    f,
-                    "{leader} was elected to lead {about} in epoch {epoch}, in-sync replicas {isr}"
-                )
-            }
-            Noted::Elected {
-                leader: None,
-                epoch,
-                isr,
-            } => write!(
-                f,
-                "no leader was left for {about} in epoch {epoch}, in-sync replicas {isr}"
-            ),
-            Noted::IsrCommitted { isr } => write!(f, "the in-sync replicas of {about} became {isr}"),
+            Noted::WentOffline => write!(f, "{about} went offline on {node} after a disk error"),
+            Noted::Elected { leader, epoch, isr } => match leader.map(|leader| self.nodes.named(leader)) {
+                Some(leader) => write!(f, "{leader} was elected leader of {about} (epoch {epoch}, ISR [{isr}])"),
+                None => write!(f, "{about} became leaderless (epoch {epoch}, ISR [{isr}])"),
+            },
+            Noted::IsrCommitted { isr } => write!(f, "the ISR of {about} changed to [{isr}]"),
             Noted::BecameLeader {
                 epoch,
                 end,
                 high_watermark,
             } => write!(
                 f,
-                "{node} began to lead {about} in epoch {epoch} with log end {end} and high watermark {high_watermark}"
+                "{node} became leader of {about} (epoch {epoch}, log end offset {end}, high watermark {high_watermark})"
             ),
-            Noted::Truncated { from, to, epoch, .. } if to > from => write!(
-                f,
-                "{node} began its log of {about} anew at {to}, where the leader's begins in epoch {epoch}; it had ended at {from}"
-            ),
+            Noted::Truncated { from, to, .. } if to > from => {
+                write!(
+                    f,
+                    "{node} reset {about} from offset {from} to its leader's log start offset {to}"
+                )
+            }
             Noted::Truncated { from, to, epoch, cause } => {
                 let why = words::truncation(*cause);
                 write!(
                     f,
-                    "{node} cut its log of {about} from offset {from} to {to} {why}, as a follower in epoch {epoch}"
+                    "{node} truncated {about} from offset {from} to {to} in epoch {epoch} {why}"
                 )
             }
             Noted::StartRaised { from, to } => {
-                write!(f, "{node} deleted offsets {from}..{to} of {about}")
+                write!(f, "{node} moved the log start offset of {about} from {from} to {to}")
             }
             Noted::HighWatermarkFell { role, from, to } => {
-                let role = match role {
-                    ReplicaRole::Leader => "the leader",
-                    ReplicaRole::Follower => "a follower",
+                let role = if *role == ReplicaRole::Leader {
+                    "leader"
+                } else {
+                    "follower"
                 };
                 write!(
                     f,
-                    "the high watermark of {node}, {role} of {about}, fell from {from} to {to}"
+                    "{node}, {role} of {about}, lowered its high watermark from {from} to {to}"
                 )
             }
             Noted::OfGroup { words, .. } => f.write_str(words),

@@ -1,6 +1,8 @@
 //! Rules about leaders, the ISR and the high watermark.
 
-pub(crate) mod insync;
-pub(crate) mod pace;
-pub(crate) mod roles;
+pub(crate) mod committed;
+pub(crate) mod isr;
+pub(crate) mod leaders;
+pub(crate) mod progress;
+pub(crate) mod requests;
 pub(crate) mod watermark;

@@ -4,7 +4,7 @@ use super::script::{Contract, PLAIN};
 use super::{LOOSE, ONE, Story, check_stories};
 use crate::verdict::Check;
 
-const STORIES: &[Story<'_>] = &[
+pub const STORIES: &[Story<'_>] = &[
     Story {
         name: "acks=all is answered at once, and the leader dies",
         contract: PLAIN,

@@ -12,6 +12,7 @@ mod liveness;
 mod mutation;
 mod readers;
 mod retention;
+mod rules;
 mod script;
 mod stage;
 mod stage_disk;

@@ -2,8 +2,9 @@
 
 use broker_core::config::Limit;
 
-use super::script::{Contract, PLAIN};
-use super::{Story, check_stories};
+use super::script::{Contract, PLAIN, judge};
+use super::{BEGIN, Story, check_stories};
+use crate::verdict::{Check, Finding};
 
 /// Four records in segments of two each, all read but for the last two.
 const FOUR: &str = "
@@ -76,6 +77,20 @@ const GOOD: &[Row] = &[
         "a client has a part of a segment deleted",
         MINUTE,
         "1 deletes 1 by request\n2 deletes 1 by leader\n3 deletes 1 by leader\n1 deleted 1\npoll c@2 d@3",
+        "",
+    ),
+    (
+        "an expired active segment is deleted after its flush",
+        MINUTE,
+        "1 deletes 2\n2 deletes 2\n3 deletes 2 by leader\npoll c@2 d@3\n1 defers\n1 rolls\n2 rolls\n1 deletes 4\n2 deletes 4
+    3 deletes 4 by leader\nwait 700\nsend e\ncommit e\nok e@4\npoll e@4",
+        "",
+    ),
+    (
+        "an active segment that no retention check finds committed stays",
+        MINUTE,
+        "1 deletes 2\n2 deletes 2\n3 deletes 2 by leader\npoll c@2 d@3\nsend e\n1 appends e\n1 defers
+    2 copies\n3 copies\n2 fetches\n3 fetches\n1 hw 5\n2 hw 5\n3 hw 5\nok e@4\nwait 700\nsend f\ncommit f\nok f@5\npoll e@4 f@5",
         "",
     ),
     ("there is no room for it", TWO, "1 deletes 2 by size\npoll c@2 d@3", ""),
@@ -202,6 +217,12 @@ pub const BROKEN: &[Row] = &[
         "1 deletes 2\ngone 3 4",
         "unexplained-reset",
     ),
+    (
+        "an expired active segment stays because it is still written to",
+        MINUTE,
+        "1 deletes 2\n2 deletes 2\n3 deletes 2 by leader\npoll c@2 d@3\n1 defers\nwait 700\nsend e\ncommit e\nok e@4\npoll e@4",
+        "L10",
+    ),
     ("what is too old stays", MINUTE, "wait 700\npoll c@2 d@3", "L10"),
     (
         "more stays than there is room for",
@@ -210,6 +231,19 @@ pub const BROKEN: &[Row] = &[
         "L10",
     ),
 ];
+
+#[test]
+fn a_consumer_that_starts_after_a_deletion_has_missed_what_it_had_not_read() {
+    let written = format!("{BEGIN}{}", FOUR.replace("poll a@0 b@1", ""));
+    let deleted = "1 deletes 2\n1 lists 2 first\nreset - 2\npoll c@2 d@3";
+    for (read, missed) in [("", 2), ("poll a@0", 1), ("poll a@0 b@1", 0)] {
+        let findings = judge(&format!("{written}\n{read}\n{deleted}"), MINUTE).findings;
+        assert_eq!(findings.allowed(Check::DeletedUnread), missed, "{read}");
+        // The records of this stage are stamped in 1970.
+        let names_cause = |finding: &Finding| finding.evidence.contains("their timestamps were already");
+        assert_eq!(findings.kept().iter().any(names_cause), missed > 0, "{read}");
+    }
+}
 
 #[test]
 fn retention_deletes_what_is_due_and_nothing_else() {

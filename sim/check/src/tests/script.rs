@@ -41,6 +41,7 @@
 //! 1 hurries 101 5 30      says after 5 seconds that a request of node 101 has waited for its 30
 //! 1 lists 2               answers a consumer that the partition ends there (`first` after it: that it begins there; `now`:
 //!                         that new records begin there, `now old`: at an older one)
+//! 1 defers                its retention check waits for a flush
 //! 1 rolls                 goes on in a new segment
 //! 1 deletes 2             lets its log start at offset 2, for the age of what lay before (`by size`, `by request`, `by leader`)
 //! 1 cleans 3 0,2          of what lies below offset 3 it leaves the records at 0 and 2 (`until 50`: with that
@@ -264,7 +265,10 @@ pub fn steps(script: &str, contract: Contract) -> Vec<Step> {
 
 /// Runs steps through the checks.
 pub fn watch(steps: &[Step], contract: Contract) -> Checks {
-    let mut checks = Checks::new(&scenario(contract), &names());
+    feed(Checks::new(&scenario(contract), &names()), steps, contract)
+}
+
+fn feed(mut checks: Checks, steps: &[Step], contract: Contract) -> Checks {
     let mut waited = 0;
     checks.entry(&Entry {
         at: At::default(),
@@ -298,10 +302,16 @@ pub fn watch(steps: &[Step], contract: Contract) -> Checks {
 
 /// What the checks say of a script.
 pub fn judge(script: &str, contract: Contract) -> Judged {
+    judge_with(script, contract, |_| true)
+}
+
+/// What some of the rules say of a script.
+pub fn judge_with(script: &str, contract: Contract, keep: impl Fn(crate::RuleInfo) -> bool) -> Judged {
+    let checks = Checks::new(&scenario(contract), &names()).with_rules(keep);
     let ends = |how: &str| script.lines().any(|line| line.trim() == how);
     let left = script.lines().filter_map(|line| line.trim().strip_prefix("left "));
     let logs = left.map(|name| (node(name), ORDERS)).collect();
-    watch(&steps(script, contract), contract).finish(Finish {
+    feed(checks, &steps(script, contract), contract).finish(Finish {
         settled: !ends("unsettled") && !ends("cut off"),
         cut_off: ends("cut off").then(|| "limits.events".to_owned()),
         logs: &logs,

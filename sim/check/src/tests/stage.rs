@@ -216,6 +216,7 @@ impl Stage {
             "meta" => self.metadata(node(rest[0]), rest[1], &rest[2..]),
             "keep" => self.keep(rest[0], rest[1]),
             "group" | "member" | "remove" | "expire" | "drop" | "w1" | "w2" | "v1" => self.group(first, rest),
+            broker if rest[0] == "defers" => self.fact(node(broker), Event::Branch(trace::Branch::DeletionPutOff)),
             broker if rest[0] == "regains" => self.regain(node(broker), &rest[1..]),
             broker if matches!(rest[0], "coordinates" | "loads" | "loaded" | "unloads") => {
                 self.coordinator(node(broker), rest[0], &rest[1..]);

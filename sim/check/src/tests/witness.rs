@@ -3,9 +3,11 @@
 use core::fmt::Write as _;
 
 use broker_core::config::AutoOffsetReset;
+use broker_core::types::Offset;
 
-use super::script::{Contract, PLAIN, WORK, Work, judge};
-use super::{BEGIN, ONE};
+use super::script::{Contract, PLAIN, WORK, Work, judge, steps, watch};
+use super::stage::{ORDERS, uid};
+use super::{BEGIN, ONE, UNCLEAN};
 use crate::scenario::CommitMode;
 use crate::verdict::Check;
 
@@ -84,6 +86,32 @@ fn an_uncommitted_write_is_lost_with_the_next_leader() {
         1 follows
         1 cuts 1";
     insta::assert_snapshot!(first(script, ONE, Check::LostWrite));
+}
+
+/// `b`, `c` and `d` are all appended at offset 1: one is committed and lost, one is never committed, and one stays.
+#[test]
+fn the_records_that_took_one_offset_are_told_apart() {
+    let script = "
+        send a b c d
+        commit a
+        isr 1
+        1 adopts 1
+        commit b
+        elect 2 isr 2
+        2 leads
+        2 appends c
+        elect 3 isr 3
+        3 leads
+        2 follows
+        2 cuts 1
+        commit d";
+    let checks = watch(&steps(&format!("{BEGIN}{script}"), UNCLEAN), UNCLEAN);
+    let partition = checks.model.find(ORDERS).expect("it has facts");
+    let leaders = ['a', 'b', 'c', 'd'].map(|name| {
+        let append = partition.append_of_record(uid(&name.to_string()), Offset(1))?;
+        Some(partition.replicas[append.slot as usize].node.0)
+    });
+    assert_eq!(leaders, [None, Some(1), Some(2), Some(3)]);
 }
 
 #[test]

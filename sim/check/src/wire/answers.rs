@@ -140,8 +140,7 @@ impl<'a> Answer<'a, '_> {
         let Some((partition, replica, leading)) = self.led(id) else {
             return;
         };
-        let has_enough =
-            leading.isr.len() >= partition.effective_min_isr() && leading.pace.isr_since < self.exchange.sent;
+        let has_enough = leading.isr.len() >= partition.effective_min_isr() && leading.isr_since < self.exchange.sent;
         let fits = matches!(self.exchange.asked, Asked::Produce(size) if size <= partition.promise.max_batch_bytes);
         let (check, shape) = match error {
             E::None if epoch.is_some_and(|epoch| epoch != replica.epoch) => {

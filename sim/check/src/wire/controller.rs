@@ -12,7 +12,7 @@ use super::connections::Exchange;
 use crate::deadline::{Deadline, slack};
 use crate::history::{Link, SimTime};
 use crate::model::{Model, Registration, Scene};
-use crate::quorum::{Quorum, Voter};
+use crate::model::{Quorum, Voter};
 use crate::verdict::Check;
 
 /// What controllers have heard of brokers.

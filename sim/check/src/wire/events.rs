@@ -6,9 +6,9 @@ use broker_core::types::TopicPartition;
 
 use super::Wire;
 use crate::history::{ConsumerFailure, What};
+use crate::model::Quorum;
 use crate::model::sends::Sends;
 use crate::model::{Model, Scene};
-use crate::quorum::Quorum;
 use crate::verdict::Check;
 
 impl Wire {

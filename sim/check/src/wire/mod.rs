@@ -45,9 +45,9 @@ use broker_core::types::NodeId;
 
 use crate::groups::Groups;
 use crate::history::{Link, SimTime, Traffic};
+use crate::model::Quorum;
 use crate::model::nodes::Nodes;
 use crate::model::{Model, Scene};
-use crate::quorum::Quorum;
 
 use crate::verdict::Check;
 use answers::Applied;

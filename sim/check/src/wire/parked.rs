@@ -9,8 +9,8 @@ use broker_core::trace::QuorumRole;
 use super::connections::{Asked, Connection, Connections};
 use crate::deadline::{Deadline, Excuses, Who, slack};
 use crate::history::{Link, SimTime};
+use crate::model::Quorum;
 use crate::model::{Model, Partition, Scene};
-use crate::quorum::Quorum;
 use crate::verdict::Check;
 
 /// A broker waits so long for a block of producer ids.

@@ -8,7 +8,7 @@ use broker_core::trace::{PositionReset, ResetCause};
 use broker_core::types::{LeaderEpoch, NodeId, Offset, TopicPartition};
 
 use crate::history::PolledRecord;
-use crate::log::retention::wall;
+use crate::model::wall;
 use crate::model::{Model, Scene};
 use crate::verdict::Check;
 

@@ -10,8 +10,8 @@ use broker_core::types::NodeId;
 use super::clients::Libraries;
 use super::connections::{Asked, Exchange};
 use crate::history::{Link, SimTime};
+use crate::model::Quorum;
 use crate::model::{Model, Scene};
-use crate::quorum::Quorum;
 use crate::verdict::Check;
 
 /// So many in a second may have reasons of their own.

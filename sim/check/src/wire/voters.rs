@@ -11,7 +11,7 @@ use super::connections::{Asked, Connection};
 use crate::deadline::{Deadline, Excuses, Who};
 use crate::history::{Link, SimTime};
 use crate::model::Scene;
-use crate::quorum::{Quorum, Voter};
+use crate::model::{Quorum, Voter};
 use crate::verdict::Check;
 
 const FETCH_TIMEOUT: &str = "controller.quorum.fetch.timeout.ms";
@@ -129,9 +129,7 @@ impl Voters {
         let idle = scene
             .undisturbed_for(Who::Servers, Excuses::AnyFault)
             .map(|calm| calm.min(scene.at.time.since(since)));
-        if !interval.is_zero()
-            && idle > Some(interval * 2 + quorum.electorate.check_quorum * 2)
-            && quorum.works(scene.nodes, &[])
+        if !interval.is_zero() && idle > Some(interval * 2 + quorum.check_quorum * 2) && quorum.works(scene.nodes, &[])
         {
             scene.setting_not_kept("metadata.max.idle.interval.ms", || {
                 format!("the metadata log has not grown since {since}")
@@ -165,7 +163,7 @@ impl Voters {
             // Its timer restarts with the last of a majority, and the first of them may have fetched a whole time before.
             QuorumRole::Leader => (
                 self.heard_majority(scene, quorum, node),
-                quorum.electorate.check_quorum * 2,
+                quorum.check_quorum * 2,
                 FETCH_TIMEOUT,
             ),
             // What was left of a follower's time lasts on.
@@ -200,7 +198,7 @@ impl Voters {
             .collect();
         times.push(scene.at.time);
         times.sort_unstable();
-        times.into_iter().rev().nth(quorum.electorate.voters / 2)
+        times.into_iter().rev().nth(quorum.voters / 2)
     }
 }
 

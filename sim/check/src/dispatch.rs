@@ -1,0 +1,92 @@
+//! Hands each [`Change`] of the model to the hooks that it concerns.
+
+use crate::model::{Change, Model, QuorumChange, ReplicaChange, ReplicaRef, Scene, StateChange};
+use crate::rules::Rules;
+
+impl Rules {
+    #[inline]
+    pub fn dispatch(&mut self, scene: &mut Scene<'_>, model: &Model, change: &Change<'_>) {
+        match change {
+            Change::None => {}
+            Change::Replica(index, slot, change) => {
+                self.replica(scene, model.partitions[*index].replica(*slot), change)
+            }
+            Change::Quorum(change) => self.quorum(scene, model, change),
+            Change::Broker(fact, before) => self.broker_changed(scene, model, fact, *before),
+            Change::Partition(index, fact, before) => {
+                let (partition, before) = (&model.partitions[*index], before.as_ref());
+                let state = partition.state.as_ref().expect("the fact has set it");
+                self.partition_changed(
+                    scene,
+                    model,
+                    &StateChange {
+                        partition,
+                        fact,
+                        state,
+                        before,
+                    },
+                );
+            }
+        }
+    }
+
+    fn replica(&mut self, scene: &mut Scene<'_>, replica: ReplicaRef<'_>, change: &ReplicaChange<'_>) {
+        match change {
+            ReplicaChange::Restarted(restart) => {
+                self.log_recovered(scene, replica.log(), &restart.log);
+                self.restarted(scene, replica, restart);
+            }
+            ReplicaChange::Appended(append) => {
+                self.log_appended(scene, replica.log(), append);
+                self.appended(scene, replica, append);
+            }
+            ReplicaChange::Flushed(end) => {
+                self.log_flushed(scene, replica.log(), *end);
+                self.flushed(scene, replica);
+            }
+            ReplicaChange::Role(change) => {
+                self.role_changed(scene, replica, change);
+                if !change.committed.is_empty() {
+                    self.committed(scene, replica, replica.epoch, &change.committed);
+                }
+            }
+            ReplicaChange::HighWatermark(change) => {
+                self.log_high_watermark(scene, replica.log(), change.fact.to);
+                self.high_watermark_changed(scene, replica, change);
+                if !change.committed.is_empty() {
+                    self.committed(scene, replica, change.fact.leader_epoch, &change.committed);
+                }
+            }
+            ReplicaChange::Truncated(truncation) => self.truncated(scene, replica, truncation),
+            ReplicaChange::StartRaised(fact, before) => self.start_raised(scene, replica, fact, *before),
+            ReplicaChange::SegmentCleaned(fact, removed) => self.segment_cleaned(scene, replica, fact, removed),
+            ReplicaChange::LogCleaned(from) => self.cleaning_ended(scene, replica, *from),
+            ReplicaChange::StateRebuilt(state) => self.state_rebuilt(scene, replica, state),
+            ReplicaChange::Fetched(fetch) => self.follower_fetched(scene, replica, fetch),
+            ReplicaChange::IsrProposed(new, pending) => self.isr_proposed(scene, replica, *new, *pending),
+            ReplicaChange::IsrSettled(adopted) => self.isr_settled(scene, replica, *adopted),
+            ReplicaChange::ProduceAnswered(fact) => self.produce_answered(scene, replica, fact),
+        }
+    }
+
+    fn quorum(&mut self, scene: &mut Scene<'_>, model: &Model, change: &QuorumChange<'_>) {
+        let (quorum, node) = (&model.quorum, scene.node);
+        match change {
+            QuorumChange::Restarted(found) => self.log_recovered(scene, quorum.log(node), found),
+            QuorumChange::Appended(append) => {
+                self.log_appended(scene, quorum.log(node), append);
+                self.metadata_appended(scene, quorum, append);
+            }
+            QuorumChange::HighWatermark(change) => {
+                self.log_high_watermark(scene, quorum.log(node), change.fact.to);
+                self.metadata_high_watermark(scene, model, change);
+            }
+            QuorumChange::Flushed(end) => self.log_flushed(scene, quorum.log(node), *end),
+            QuorumChange::Truncated(truncation) => self.metadata_truncated(scene, quorum, truncation),
+            QuorumChange::Role(change) => self.quorum_role_changed(scene, quorum, change),
+            QuorumChange::VoteStored(fact, before) => self.vote_stored(scene, quorum, fact, *before),
+            QuorumChange::Applied(fact) => self.metadata_applied(scene, model, fact),
+            QuorumChange::Diverged(offset) => self.metadata_diverged(scene, quorum, *offset),
+        }
+    }
+}

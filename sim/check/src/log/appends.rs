@@ -1,0 +1,129 @@
+//! What may be appended to a log, the metadata log included.
+
+use broker_core::trace::ReplicaRole;
+use broker_core::types::Offset;
+
+use super::format;
+use crate::model::{Append, Log, ReplicaRef, Scene, span};
+use crate::rule::{Rule, Tier};
+use crate::verdict::Check;
+
+/// R2, R9: a log grows at its end, its leader epochs never decrease, and no offset that it reports is beyond its end.
+#[derive(Default)]
+pub(crate) struct LogOrder;
+
+impl Rule for LogOrder {
+    const EVIDENCE: Tier = Tier::Brokers;
+
+    fn log_appended(&mut self, scene: &mut Scene<'_>, log: Log<'_>, append: &Append<'_>) {
+        let (batch, end) = (append.batch, append.end);
+        if batch.base_offset() != end {
+            log.violation(scene, Check::R2, "a batch was not appended at the log's end", || {
+                format!("appended {} to a log that ended at {end}", span(batch))
+            });
+        }
+        if let Some(last) = append.last_epoch.filter(|last| *last > batch.leader_epoch())
+            && append.compacted.is_none()
+        {
+            log.violation(scene, Check::R9, "epochs decrease along a log", || {
+                format!("appended {} after a batch of leader epoch {last}", span(batch))
+            });
+        }
+    }
+
+    fn log_flushed(&mut self, scene: &mut Scene<'_>, log: Log<'_>, to: Offset) {
+        let end = log.mirror.end();
+        if to > end {
+            log.violation(scene, Check::R2, "a flushed end passed its log's end", || {
+                format!("flushed up to offset {to}, but its log ends at {end}")
+            });
+        }
+    }
+
+    fn log_high_watermark(&mut self, scene: &mut Scene<'_>, log: Log<'_>, to: Offset) {
+        let end = log.mirror.end();
+        if to > end {
+            log.violation(scene, Check::R2, "a high watermark passed its log's end", || {
+                format!("moved its high watermark to {to}, but its log ends at {end}")
+            });
+        }
+    }
+}
+
+/// D3: stored batches are well formed.
+#[derive(Default)]
+pub(crate) struct BatchFormat;
+
+impl Rule for BatchFormat {
+    const EVIDENCE: Tier = Tier::Brokers;
+
+    fn log_appended(&mut self, scene: &mut Scene<'_>, log: Log<'_>, append: &Append<'_>) {
+        if let (Some(stored), None) = (log.mirror.batches().last(), &append.compacted)
+            && let Some(flaw) = format::flaw(append.batch, stored.crc)
+        {
+            report_flaw(scene, log, append, flaw);
+        }
+    }
+
+    fn appended(&mut self, scene: &mut Scene<'_>, replica: ReplicaRef<'_>, append: &Append<'_>) {
+        // What a follower copies was decoded when its leader appended it.
+        if append.role == ReplicaRole::Follower {
+            return;
+        }
+        if let Some(flaw) = format::flaw_of_records(append.batch) {
+            report_flaw(scene, replica.log(), append, flaw);
+        }
+        let codec = replica.partition.promise.codec;
+        if let Some(codec) = codec.filter(|codec| *codec as i16 != append.batch.compression()) {
+            let shape = "a leader stored a batch without the codec of compression.type";
+            replica.violation(scene, Check::D3, shape, || {
+                format!("appended {} without {codec:?} compression", span(append.batch))
+            });
+        }
+    }
+}
+
+fn report_flaw(scene: &mut Scene<'_>, log: Log<'_>, append: &Append<'_>, flaw: &str) {
+    log.violation(scene, Check::D3, "a malformed batch was appended", || {
+        format!("appended {}, but {flaw}", span(append.batch))
+    });
+}
+
+/// setting-not-kept: batches and segments stay within their topic's limits. The first batch fits into any segment.
+#[derive(Default)]
+pub(crate) struct TopicLimits;
+
+impl Rule for TopicLimits {
+    const EVIDENCE: Tier = Tier::Brokers;
+
+    fn appended(&mut self, scene: &mut Scene<'_>, replica: ReplicaRef<'_>, append: &Append<'_>) {
+        let (batch, promise) = (append.batch, &replica.partition.promise);
+        let (size, time, leads) = (
+            batch.size(),
+            batch.max_timestamp().0,
+            append.role == ReplicaRole::Leader,
+        );
+        let is_too_old = || {
+            time > 0
+                && time.saturating_add_unsigned(promise.oldest_ms) < scene.earliest_wall(replica.node, scene.at.time)
+        };
+        let setting = match append.segment {
+            _ if leads && size > promise.max_batch_bytes => "max.message.bytes",
+            _ if leads && promise.timestamps.is_some_and(|kind| kind != batch.timestamp_type()) => {
+                "message.timestamp.type"
+            }
+            _ if leads && is_too_old() => "message.timestamp.before.max.ms",
+            // A segment does not roll until its truncation is durable.
+            _ if replica.mirror.has_unsynced_cut() => return,
+            Some((bytes, Some(_))) if bytes + size > promise.segment_bytes => "segment.bytes",
+            Some((_, Some(first))) if first.0 > 0 && time > first.0.saturating_add_unsigned(promise.segment_ms) => {
+                "segment.ms"
+            }
+            _ => return,
+        };
+        let (node, label) = (scene.name(), &replica.partition.label);
+        scene.setting_not_kept(setting, || {
+            format!("{node} appended {} to {label}, {size} bytes", span(batch))
+        });
+    }
+}

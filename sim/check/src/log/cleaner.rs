@@ -1,0 +1,149 @@
+//! When the log cleaner runs, and what it must remove.
+
+use core::mem::{replace, take};
+use core::time::Duration;
+use std::collections::BTreeSet;
+
+use broker_core::config::millis;
+use broker_core::protocol::RecordBatch;
+use broker_core::trace::SegmentCleaned;
+use broker_core::types::{NodeId, Offset};
+use codecs::CODECS;
+use twox_hash::XxHash3_64;
+
+use crate::Finish;
+use crate::deadline::{Excuses, Who};
+use crate::history::SimTime;
+use crate::model::{CLOCKS, Model, PerReplica, ReplicaRef, Restart, Scene, Truncation, bytes, count_below};
+use crate::rule::{Rule, Tier};
+use crate::units::show_seconds;
+use crate::verdict::Check;
+use crate::words;
+
+/// How long the cleaner may take to go over all logs, one after the other.
+const PASSES: Duration = Duration::from_secs(3);
+
+/// L10, setting-not-kept: a pass leaves one record per key and no expired tombstone, and starts only when the log is
+/// dirty enough.
+#[derive(Default)]
+pub(crate) struct CleanerPasses(PerReplica<Pass>);
+
+#[derive(Default)]
+struct Pass {
+    /// How far the current pass has come, the hashes of the keys that it kept, and the bytes.
+    end: Offset,
+    keys: BTreeSet<u64>,
+    bytes: u64,
+    /// When the previous pass ended, and the bytes that it kept.
+    previous: (SimTime, u64),
+}
+
+impl Rule for CleanerPasses {
+    const EVIDENCE: Tier = Tier::Brokers;
+
+    fn restarted(&mut self, _: &mut Scene<'_>, replica: ReplicaRef<'_>, _: &Restart<'_>) {
+        self.0.of(replica).keys.clear();
+    }
+
+    fn truncated(&mut self, _: &mut Scene<'_>, replica: ReplicaRef<'_>, _: &Truncation<'_>) {
+        self.0.of(replica).keys.clear();
+    }
+
+    fn segment_cleaned(&mut self, scene: &mut Scene<'_>, replica: ReplicaRef<'_>, fact: &SegmentCleaned, _: &[Offset]) {
+        let (pass, began) = (self.0.of(replica), scene.ago(PASSES));
+        for batch in &fact.batches {
+            if replace(&mut pass.end, batch.next_offset()) != batch.base_offset() {
+                (pass.keys, pass.bytes) = Default::default();
+            }
+            pass.bytes += batch.size();
+            let is_expired = batch
+                .delete_horizon()
+                .is_some_and(|horizon| horizon.0 < scene.earliest_wall(replica.node, began))
+                && scene.undisturbed_for(Who::Servers, Excuses::Impairment) > Some(PASSES);
+            let plain = batch.decompressed(CODECS);
+            for record in plain.iter().flat_map(RecordBatch::views).map_while(Result::ok) {
+                let shape = match record.key {
+                    Some(key) if !pass.keys.insert(XxHash3_64::oneshot(key)) => {
+                        "compaction left two records of one key"
+                    }
+                    _ if is_expired && record.value.is_none() => "compaction left an expired tombstone",
+                    _ => continue,
+                };
+                replica.violation(scene, Check::L10, shape, || {
+                    format!("compacted its log, but kept the record at offset {}", record.offset)
+                });
+            }
+        }
+    }
+
+    fn cleaning_ended(&mut self, scene: &mut Scene<'_>, replica: ReplicaRef<'_>, from: Offset) {
+        let (pass, log, promise) = (self.0.of(replica), &replica.mirror, &replica.partition.promise);
+        pass.keys.clear();
+        // The size of what an aborted pass kept is unknown.
+        let kept = take(&mut pass.bytes) * u64::from(pass.end == log.cleaned_end);
+        let (previous, clean) = replace(&mut pass.previous, (scene.at.time, kept));
+        let [first, next] = [from, log.cleaned_end].map(|offset| count_below(log.batches(), offset));
+        let Some(new) = log.batches().get(first..next) else {
+            return;
+        };
+        let is_unchanged = replica.lowered < previous && log.start == Offset::ZERO;
+        let oldest = scene
+            .latest_wall()
+            .saturating_sub_unsigned(promise.max_compaction_lag_ms / 2);
+        let may_wait = new.iter().all(|batch| batch.timestamp.0 > oldest);
+        // The margin is for batches that grew by their delete horizons before a follower copied them.
+        let dirty = bytes(new);
+        if is_unchanged && may_wait && (dirty as f64) < 0.8 * promise.min_dirty_ratio * (clean + dirty) as f64 {
+            let (node, label) = (scene.name(), &replica.partition.label);
+            scene.setting_not_kept("min.cleanable.dirty.ratio", || {
+                format!("{node} compacted {label} with {dirty} dirty and {clean} clean bytes")
+            });
+        }
+    }
+}
+
+/// L10: the cleaner reaches every compacted log.
+#[derive(Default)]
+pub(crate) struct CleanerProgress;
+
+impl Rule for CleanerProgress {
+    const EVIDENCE: Tier = Tier::Brokers;
+
+    fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
+        let budget = millis(model.config.log_cleaner_backoff_ms) * 2 + PASSES;
+        if !model.topics.iter().any(|topic| topic.promise.cleans_at_once) || scene.calm_for() <= Some(budget) {
+            return;
+        }
+        let partitions = model.partitions.iter();
+        for partition in partitions.filter(|of| of.promise.cleans_at_once && of.deleted.is_none()) {
+            for replica in partition.live(scene.nodes) {
+                check_dirty(scene, replica, budget);
+            }
+        }
+    }
+
+    fn finish(&mut self, scene: &mut Scene<'_>, model: &Model, _: &Finish<'_>) {
+        self.tick(scene, model, &[], &[]);
+    }
+}
+
+fn check_dirty(scene: &mut Scene<'_>, replica: ReplicaRef<'_>, budget: Duration) {
+    let (ledger, log, since) = (&replica.partition.ledger, &replica.mirror, scene.ago(budget));
+    let (cleaned, closed) = (log.cleaned_end, log.closed_end(ledger.end_at(since)));
+    // Retention may just have deleted all that the cleaner had gone over.
+    let is_due = log.start < closed && log.start_raised < since && replica.high_watermark_at(since) >= closed;
+    // After the first pass the cleaner waits for the dirty ratio, but at most for `max.compaction.lag.ms`.
+    let oldest = scene.earliest_wall(replica.node, since) + CLOCKS;
+    let oldest = oldest.saturating_sub_unsigned(replica.partition.promise.max_compaction_lag_ms);
+    let dirty = ledger.batches.get(ledger.count_below(cleaned));
+    let is_overdue = dirty.is_some_and(|dirty| dirty.base < closed && dirty.timestamp.0 < oldest);
+    if is_due && (cleaned <= log.start || is_overdue) {
+        replica.violation(scene, Check::L10, "a compacted log is not cleaned", || {
+            let offsets = words::offsets(log.start.max(cleaned), closed.plus(-1));
+            format!(
+                "has not compacted {offsets} in {} without a fault",
+                show_seconds(budget)
+            )
+        });
+    }
+}

@@ -1,0 +1,102 @@
+//! Records that were deleted before a consumer read them.
+
+use broker_core::config::millis;
+use broker_core::protocol::OffsetSpec;
+use broker_core::sorted::SortedMap;
+use broker_core::trace::{Event, ResetCause};
+use broker_core::types::{NodeId, Offset, TopicPartition};
+use reports::numbers::counted;
+
+use crate::contract::Contract;
+use crate::history::{Entry, What};
+use crate::model::{CLOCKS, Listed, Model, Partition, Scene, wall};
+use crate::rule::{Rule, Tier};
+use crate::units::show_duration;
+use crate::verdict::{Check, Clause, Count};
+
+/// deleted-unread: a consumer's position was deleted, or it starts at the earliest offset and that is no longer 0.
+#[derive(Default)]
+pub(crate) struct DeletedUnread {
+    /// The offset after the last record that each node has polled of each partition.
+    polled: SortedMap<(TopicPartition, NodeId), Offset>,
+}
+
+impl Rule for DeletedUnread {
+    const EVIDENCE: Tier = Tier::Clients;
+
+    fn entry(&mut self, scene: &mut Scene<'_>, _: &Model, entry: &Entry) {
+        let What::Polled(records) = &entry.what else { return };
+        let runs = records.chunk_by(|one, next| one.partition == next.partition);
+        for last in runs.filter_map(<[_]>::last) {
+            let polled = self.polled.entry((last.partition, scene.node)).or_default();
+            *polled = last.offset.next().max(*polled);
+        }
+    }
+
+    fn fact(&mut self, scene: &mut Scene<'_>, model: &Model, event: &Event) {
+        let Event::PositionReset(fact) = event else { return };
+        let Some(partition) = model.find(fact.partition).filter(|of| of.deleted_below > Offset::ZERO) else {
+            return;
+        };
+        let is_earliest = |listed: &Listed| (listed.spec, listed.offset) == (OffsetSpec::Earliest, fact.to);
+        let from = match (fact.cause, fact.from) {
+            (ResetCause::OutOfRange, Some(from)) => from,
+            (ResetCause::NoPosition, _) if partition.listed.iter().any(is_earliest) => {
+                // An earlier run of it, or another member of its group, may have read some without committing.
+                let group = group_of(&model.contract, scene.node);
+                let is_peer = |node| node == scene.node || group.is_some() && group_of(&model.contract, node) == group;
+                let polled = self
+                    .polled
+                    .iter()
+                    .filter(|((id, node), _)| *id == fact.partition && is_peer(*node));
+                polled.map(|(_, offset)| *offset).max().unwrap_or_default()
+            }
+            _ => return,
+        };
+        report(scene, partition, from, fact.to);
+    }
+}
+
+/// The name of the consumers with which a node shares its partitions.
+fn group_of(contract: &Contract, node: NodeId) -> Option<&str> {
+    let (name, _) = contract.names.get(&node)?.split_once('/')?;
+    let workers = contract.workers.iter().find(|workers| workers.name == name);
+    Some(workers.map_or(name, |workers| &workers.group))
+}
+
+/// Reports the deleted records from offset `from` on, which the scene's consumer skips to continue at `to`.
+fn report(scene: &mut Scene<'_>, partition: &Partition, from: Offset, to: Offset) {
+    let (records, start) = (&partition.ledger.records, partition.deleted_below);
+    let deleted = records.get(from.0 as usize..(start.0 as usize).min(records.len()));
+    let unread = (from.0..)
+        .zip(deleted.unwrap_or(&[]))
+        .filter(|(_, record)| record.is_for_programs());
+    let Some((first, _)) = unread.clone().next() else {
+        return;
+    };
+    let count = Count::records(unread.clone().filter_map(|(_, record)| record.uid));
+    let (node, label, ruling) = (scene.name(), &partition.label, Clause::DeletionIgnoresConsumers.into());
+    let shape = "records were deleted before a consumer had read them";
+    scene.rule_counting(Check::DeletedUnread, ruling, shape, &partition.notes, count, || {
+        let records = counted(unread.count() as u64, "record");
+        let cause = old_timestamps(partition, Offset(first)).unwrap_or_default();
+        format!("{label}: {node} missed {records} between offset {first} and the log start offset {start}, and continues at {to}{cause}")
+    });
+}
+
+/// Says so if the record at `offset` expired early because its timestamp was already old when it was committed.
+fn old_timestamps(partition: &Partition, offset: Offset) -> Option<String> {
+    let (ledger, keeps) = (&partition.ledger, partition.promise.keeps_ms.get()?);
+    let index = ledger.count_below(offset);
+    let age = wall(ledger.commits[index].at.time).0 - ledger.batches[index].timestamp.0;
+    let age = u64::try_from(age)
+        .ok()
+        .filter(|_| age > CLOCKS && ledger.batches[index].timestamp.0 >= 0)?;
+    (age >= keeps / 2).then(|| {
+        let age = show_duration(millis(age / 1_000 * 1_000));
+        format!(
+            "; their timestamps were already {age} old when they were committed, and retention.ms={keeps} counts from the \
+             timestamp (check the producer's clock and units, or use message.timestamp.type=LogAppendTime)"
+        )
+    })
+}

@@ -1,0 +1,209 @@
+//! How a replica's log changes: recovery, appends, truncation, retention and compaction.
+
+use core::mem::{replace, take};
+
+use broker_core::protocol::RecordBatch;
+use broker_core::trace::{
+    Appended, Flushed, LogCleaned, LogRecovered, LogStartRaised, LogWentOffline, ReplicaRole, SegmentBegun,
+    SegmentCleaned, Truncated, TruncationCause,
+};
+use broker_core::types::{LeaderEpoch, Offset};
+
+use super::change::{Append, ReplicaChange, Restart, Truncation};
+use super::{Batch, LeaderAppend, Loss, Noted, Partition, Scene, WatermarkHistory, originals, recovery};
+
+impl Partition {
+    /// A new run of the node opened the log; without a fact it has no files.
+    pub(super) fn restart<'a>(
+        &mut self,
+        scene: &Scene<'_>,
+        slot: usize,
+        fact: Option<&'a LogRecovered>,
+    ) -> ReplicaChange<'a> {
+        let (nodes, now) = (scene.nodes, scene.at.time);
+        self.keep_uncommitted(slot);
+        self.replicas[slot].has_new_folder = self.has_new_folder(slot, nodes);
+        let replica = &mut self.replicas[slot];
+        // Runs that ended before they opened the log do not count.
+        let life = replica.mirror.life;
+        let restart = Restart {
+            log: recovery::recover(scene, &mut replica.mirror, &mut self.notes, fact),
+            ended: nodes.end_of_run(scene.node, life).unwrap_or_default(),
+            was_stopped: nodes.was_stopped(scene.node) && life + 1 == nodes.life(scene.node),
+            epoch: replace(&mut replica.epoch, LeaderEpoch::NONE),
+            high_watermark: take(&mut replica.high_watermark),
+            history: replace(&mut replica.history, WatermarkHistory::since(now)),
+            lowered: replace(&mut replica.lowered, now),
+        };
+        (replica.active, replica.leading) = (None, None);
+        let segments = fact.iter().flat_map(|fact| {
+            let bases = fact.files.iter().map(|file| file.base_offset);
+            bases.filter(|base| *base < fact.log_end_offset)
+        });
+        replica.mirror.segments_found(segments.collect());
+        replica.mirror.forget_records(&self.ledger.batches);
+        replica.mirror.regain(&self.ledger.batches);
+        self.losses.extend(restart.log.lost_from.map(|from| Loss {
+            failed_at: restart.ended,
+            at: scene.at,
+            slot,
+            from,
+        }));
+        ReplicaChange::Restarted(Box::new(restart))
+    }
+
+    pub(super) fn append<'a>(&mut self, scene: &Scene<'_>, slot: usize, fact: &'a Appended) -> ReplicaChange<'a> {
+        let (role, batch) = (fact.role, &fact.batch);
+        let leader = self.leaders.get(&self.replicas[slot].epoch).copied();
+        let source = leader.map(|leader| &self.replicas[leader].mirror);
+        let is_copy = role == ReplicaRole::Follower;
+        if is_copy && batch.base_offset() <= source.map_or(Offset::ZERO, |source| source.start) {
+            let mirror = &mut self.replicas[slot].mirror;
+            mirror.go_on_at(batch.base_offset(), &self.ledger.batches);
+        }
+        let replica = &mut self.replicas[slot];
+        let (segment, index) = (replica.active, replica.mirror.batches().len());
+        replica.active = segment.map(|(bytes, first)| (bytes + batch.size(), first.or(Some(batch.max_timestamp()))));
+        let mut change = Append {
+            role,
+            batch,
+            end: replica.mirror.end(),
+            last_epoch: replica.mirror.batches().last().map(|last| last.epoch),
+            segment,
+            compacted: None,
+        };
+        if is_copy && let Some(originals) = self.originals_of(batch) {
+            self.replicas[slot].mirror.append_originals(originals.as_slice());
+            self.replicas[slot].mirror.is_cleaned = true;
+            change.compacted = Some(self.ledger.compact(batch, Offset::ZERO));
+            return ReplicaChange::Appended(change);
+        }
+        // A follower's batch is usually its leader's buffer, whose checksum is known.
+        let source = leader.filter(|_| is_copy);
+        let outline = source.and_then(|source| self.replicas[source].mirror.outline_of(index, batch));
+        let replica = &mut self.replicas[slot];
+        replica.mirror.append(batch, outline);
+        replica.mirror.regain(&self.ledger.batches);
+        if is_copy {
+            replica.mirror.forget_records(&self.ledger.batches);
+        } else {
+            if let Some(leading) = &mut replica.leading {
+                leading.appends.push((batch.base_offset(), scene.at.time));
+            }
+            self.leaders.entry(batch.leader_epoch()).or_insert(slot);
+            self.leader_appends.push(LeaderAppend {
+                at: scene.at,
+                slot: slot as u32,
+                epoch: batch.leader_epoch(),
+                base: batch.base_offset(),
+                next: batch.next_offset(),
+            });
+        }
+        ReplicaChange::Appended(change)
+    }
+
+    /// The committed batches that the cleaner made this one of, if it did.
+    fn originals_of(&self, batch: &RecordBatch) -> Option<Vec<Batch>> {
+        let originals = self.is_cleaned.then(|| originals(&self.ledger.batches, batch))??;
+        (originals[0].epoch == batch.leader_epoch()).then(|| originals.to_vec())
+    }
+
+    pub(super) fn truncate<'a>(&mut self, scene: &Scene<'_>, slot: usize, fact: &'a Truncated) -> ReplicaChange<'a> {
+        let (to, epoch, cause) = (fact.to, fact.leader_epoch, fact.cause);
+        self.keep_uncommitted(slot);
+        let replica = &mut self.replicas[slot];
+        let (from, held) = (replica.mirror.end(), replica.mirror.common(&self.ledger.batches));
+        replica.mirror.remember_uncut(to);
+        // A follower that shares nothing with its leader starts over at the leader's log start offset.
+        if cause == TruncationCause::OutOfRange && (to > from || to <= self.deleted_below) {
+            replica.mirror.start_over(to, &self.ledger.batches);
+            self.begun_anew.push((scene.at, slot, to));
+        }
+        let removed_committed = replica.mirror.truncate(to) < held;
+        replica.mirror.start = replica.mirror.start.min(to);
+        replica.high_watermark = replica.high_watermark.min(to);
+        replica.history.truncate(to);
+        (replica.active, replica.lowered, replica.cut) = (None, scene.at.time, scene.at.time);
+        scene.note(&mut self.notes, Noted::Truncated { from, to, epoch, cause });
+        ReplicaChange::Truncated(Truncation {
+            fact,
+            from,
+            removed_committed,
+        })
+    }
+
+    /// A replica may be about to drop its uncommitted batches, which witnesses need to tell the records at an offset apart.
+    fn keep_uncommitted(&mut self, slot: usize) {
+        for batch in self.replicas[slot].mirror.recent() {
+            self.uncommitted
+                .insert((batch.leader_epoch(), batch.base_offset()), batch.clone());
+        }
+    }
+
+    pub(super) fn flush(&mut self, _: &Scene<'_>, slot: usize, fact: &Flushed) -> ReplicaChange<'static> {
+        let mirror = &mut self.replicas[slot].mirror;
+        mirror.flushed = fact.end.min(mirror.end());
+        ReplicaChange::Flushed(fact.end)
+    }
+
+    pub(super) fn roll(&mut self, _: &Scene<'_>, slot: usize, fact: &SegmentBegun) -> Option<ReplicaChange<'static>> {
+        self.replicas[slot].mirror.segment_begun(fact.base_offset);
+        self.replicas[slot].active = Some((0, None));
+        None
+    }
+
+    pub(super) fn go_offline(
+        &mut self,
+        scene: &Scene<'_>,
+        slot: usize,
+        _: &LogWentOffline,
+    ) -> Option<ReplicaChange<'static>> {
+        self.replicas[slot].mirror.offline = true;
+        scene.note(&mut self.notes, Noted::WentOffline);
+        None
+    }
+
+    pub(super) fn raise_start<'a>(
+        &mut self,
+        scene: &Scene<'_>,
+        slot: usize,
+        fact: &'a LogStartRaised,
+    ) -> ReplicaChange<'a> {
+        let &LogStartRaised { from, to, .. } = fact;
+        let mirror = &mut self.replicas[slot].mirror;
+        mirror.start_raised = scene.at.time;
+        self.deleted_below = self.deleted_below.max(to);
+        scene.note(&mut self.notes, Noted::StartRaised { from, to });
+        ReplicaChange::StartRaised(fact, replace(&mut mirror.start, to))
+    }
+
+    pub(super) fn clean_segment<'a>(
+        &mut self,
+        _: &Scene<'_>,
+        slot: usize,
+        fact: &'a SegmentCleaned,
+    ) -> ReplicaChange<'a> {
+        let is_stale = self.replica(slot).has_lost_records();
+        let replica = &mut self.replicas[slot];
+        (self.is_cleaned, replica.mirror.is_cleaned) = (true, true);
+        self.cleaned_by = self.cleaned_by.max(replica.high_watermark);
+        if let (Some(first), Some(last)) = (fact.batches.first(), fact.batches.last()) {
+            replica.mirror.segments_joined(first.base_offset(), last.next_offset());
+        }
+        let mut removed = Vec::new();
+        for batch in &fact.batches {
+            if !is_stale {
+                removed.extend(self.ledger.compact(batch, replica.mirror.start));
+            }
+            // Below its log start offset a replica may have other records than were committed.
+            if is_stale || batch.base_offset() < replica.mirror.start {
+                self.ledger.cleaned_by_stale(batch);
+            }
+        }
+        ReplicaChange::SegmentCleaned(fact, removed)
+    }
+
+    pub(super) fn end_cleaning(&mut self, _: &Scene<'_>, slot: usize, fact: &LogCleaned) -> ReplicaChange<'static> {
+        ReplicaChange::LogCleaned(replace(&mut self.replicas[slot].mirror.cleaned_end, fact.end))
+    }
+}

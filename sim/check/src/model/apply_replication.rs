@@ -1,0 +1,280 @@
+//! How leaders, ISRs and high watermarks change. This is where the ledger grows, and where it loses records.
+
+use core::mem::replace;
+use core::ops::Range;
+
+use broker_core::protocol::{Acks, ErrorCode};
+use broker_core::trace::{
+    BecameFollower, BecameLeader, FollowerFetched, HighWatermarkChanged, IsrChanged, IsrProposalRejected, IsrProposed,
+    PartitionChanged, ProduceAnswered, ReplicaRole,
+};
+use broker_core::types::{LeaderEpoch, Offset};
+
+use super::change::{FollowerFetch, ReplicaChange, RoleChange, Watermark};
+use super::{Commit, ControllerState, Fetched, LeaderAck, Leading, Noted, Partition, Proposal, Scene, grown};
+use crate::durability::blame;
+use crate::verdict::Clause;
+
+impl Partition {
+    /// The controller committed a state. Returns the previous one.
+    pub(super) fn set_state(&mut self, scene: &Scene<'_>, fact: &PartitionChanged) -> Option<ControllerState> {
+        let state = ControllerState {
+            since: scene.at,
+            replicas: self.set(&fact.replicas),
+            isr: self.set(&fact.isr),
+            leader: fact.leader.map(|leader| self.slot(leader)),
+            preferred: fact.replicas.first().map(|first| self.slot(*first)),
+            leader_epoch: fact.leader_epoch,
+            partition_epoch: fact.partition_epoch,
+        };
+        let before = self.state.replace(state.clone());
+        self.created.get_or_insert(scene.at.time);
+        self.isrs.insert(state.partition_epoch, state.isr);
+        if let Some(leader) = state.leader {
+            self.leaders.entry(state.leader_epoch).or_insert(leader);
+        }
+        let (leader, epoch, isr) = (fact.leader, state.leader_epoch, self.names(state.isr));
+        let is_election = before.as_ref().is_none_or(|before| before.leader_epoch != epoch);
+        let noted = match is_election {
+            true => Noted::Elected { leader, epoch, isr },
+            false => Noted::IsrCommitted { isr },
+        };
+        scene.note(&mut self.notes, noted);
+        let before = before?;
+        self.is_bereft |= before.isr.iter().all(|slot| self.has_new_folder(slot, scene.nodes));
+        if is_election {
+            self.unclean_pending |= state.leader.is_some_and(|leader| !before.isr.contains(leader));
+        } else {
+            for joined in state.isr.without(before.isr).iter() {
+                self.replicas[joined].has_new_folder = false;
+            }
+        }
+        Some(before)
+    }
+
+    pub(super) fn lead<'a>(&mut self, scene: &Scene<'_>, slot: usize, fact: &'a BecameLeader) -> ReplicaChange<'a> {
+        let (epoch, high_watermark) = (fact.leader_epoch, fact.high_watermark);
+        self.leaders.entry(epoch).or_insert(slot);
+        let isr = self.set(&fact.isr);
+        let replica = &mut self.replicas[slot];
+        let end = replica.mirror.end();
+        let was_leading = replica.leading.replace(Leading::new(isr, end, scene.at.time)).is_some();
+        let epoch_before = replace(&mut replica.epoch, epoch);
+        replica.high_watermark = high_watermark;
+        let noted = Noted::BecameLeader {
+            epoch,
+            end,
+            high_watermark,
+        };
+        scene.note(&mut self.notes, noted);
+        let ever_committed = self.ledger.ever_end;
+        let has_lost = epoch >= self.newest_epoch() && self.take_over(scene, slot, epoch);
+        ReplicaChange::Role(RoleChange {
+            epoch_before,
+            reported_end: (!was_leading || epoch_before != epoch).then_some(fact.epoch_start_offset),
+            log: &fact.log,
+            state: Some((fact.partition_epoch, isr)),
+            ever_committed,
+            has_lost,
+            committed: match high_watermark > self.ledger.end() {
+                true => self.commit(scene, slot, epoch, high_watermark),
+                false => 0..0,
+            },
+        })
+    }
+
+    /// The newest leader starts. What it lacks is no longer committed, and other records may take those offsets. Returns
+    /// whether it lacks anything.
+    fn take_over(&mut self, scene: &Scene<'_>, slot: usize, epoch: LeaderEpoch) -> bool {
+        let held = self.replicas[slot].mirror.common(&self.ledger.batches);
+        let first_lost = self.ledger.batches.get(held).map(|batch| batch.base);
+        if let Some(from) = first_lost {
+            let lost = self.ledger.batches[held..].iter().zip(&self.ledger.commits[held..]);
+            let rulings = lost.map(|(batch, commit)| blame::committed_loss(self, scene.nodes, slot, batch, commit));
+            let rulings = rulings.collect();
+            let notes = self.notes.since(self.ledger.commits[held].at).cloned().collect();
+            self.ledger.lose(held, rulings, scene.at, notes, epoch);
+            for replica in &mut self.replicas {
+                let still_committed = replica.mirror.lost.take().map(|lost| lost.start..lost.end.min(from));
+                replica.mirror.lost = still_committed.filter(|lost| !lost.is_empty());
+            }
+        } else if self.unclean_pending && self.promise.unclean_election {
+            self.ledger.abandon(Clause::UncleanElection.into(), scene.at, epoch);
+        }
+        (self.unclean_pending, self.is_bereft) = (false, false);
+        self.replicas[slot].has_new_folder = false;
+        first_lost.is_some()
+    }
+
+    pub(super) fn follow<'a>(&mut self, _: &Scene<'_>, slot: usize, fact: &'a BecameFollower) -> ReplicaChange<'a> {
+        let replica = &mut self.replicas[slot];
+        (replica.high_watermark, replica.leading) = (fact.high_watermark, None);
+        ReplicaChange::Role(RoleChange {
+            epoch_before: replace(&mut replica.epoch, fact.leader_epoch),
+            reported_end: Some(fact.log_end_offset),
+            log: &fact.log,
+            state: None,
+            ever_committed: self.ledger.ever_end,
+            has_lost: false,
+            committed: 0..0,
+        })
+    }
+
+    pub(super) fn set_high_watermark<'a>(
+        &mut self,
+        scene: &Scene<'_>,
+        slot: usize,
+        fact: &'a HighWatermarkChanged,
+    ) -> ReplicaChange<'a> {
+        let (role, epoch, to) = (fact.role, fact.leader_epoch, fact.to);
+        let replica = &mut self.replicas[slot];
+        let before = replace(&mut replica.high_watermark, to).max(fact.from);
+        replica.history.record(scene.at.time, to);
+        let mut committed = 0..0;
+        if to < before {
+            scene.note(&mut self.notes, Noted::HighWatermarkFell { role, from: before, to });
+        } else if role == ReplicaRole::Leader && self.replica(slot).successor_without(epoch, to).is_none() {
+            committed = self.commit(scene, slot, epoch, to);
+        }
+        ReplicaChange::HighWatermark(Watermark {
+            fact,
+            before,
+            committed,
+        })
+    }
+
+    /// Adds to the ledger what a leader's high watermark passed for the first time. Returns the indexes of those batches.
+    fn commit(&mut self, scene: &Scene<'_>, slot: usize, epoch: LeaderEpoch, to: Offset) -> Range<usize> {
+        let (replica, ledger) = (&self.replicas[slot], &mut self.ledger);
+        let (log, first) = (&replica.mirror, ledger.batches.len());
+        let from = |first| {
+            let batches = log.batches().iter().enumerate().skip(first);
+            batches.take_while(|(_, batch)| batch.next <= to)
+        };
+        if epoch < ledger.floor {
+            // A deposed leader that does not know it yet commits what is already lost.
+            let next = ledger.next_lost();
+            let continues_lost = |last| {
+                log.batches()
+                    .get(last)
+                    .is_some_and(|batch| ledger.was_committed(last, batch))
+            };
+            if log.shares(&ledger.batches, next) || continues_lost(next - 1) {
+                from(next).for_each(|(index, batch)| ledger.freeze_lost(*batch, log.records(index)));
+            }
+        } else if log.shares(&ledger.batches, first) {
+            let isr = replica.leading.as_ref().map(|leading| leading.maximal_isr);
+            for (index, batch) in from(first) {
+                let content = log.records(index);
+                let commit = Commit {
+                    at: scene.at,
+                    isr: isr.unwrap_or_default(),
+                    idempotent: content.is_none_or(|content| content.producer_id().0 >= 0),
+                };
+                ledger.freeze(*batch, commit, content);
+            }
+        }
+        let committed = first..ledger.batches.len();
+        if !committed.is_empty() {
+            for replica in &mut self.replicas {
+                replica.mirror.forget_records(&ledger.batches);
+            }
+        }
+        committed
+    }
+
+    pub(super) fn record_fetch<'a>(
+        &mut self,
+        scene: &Scene<'_>,
+        slot: usize,
+        fact: &'a FollowerFetched,
+    ) -> ReplicaChange<'a> {
+        let (follower, end) = (self.slot(fact.follower), fact.fetch_offset);
+        let replica = &mut self.replicas[slot];
+        let leading = replica.leading.as_mut().filter(|_| replica.epoch == fact.leader_epoch);
+        let is_current = leading.is_some();
+        let before = leading.and_then(|leading| {
+            let last = grown(&mut leading.fetched, follower);
+            let leader_end = replica.mirror.end();
+            let ends = [Some(leader_end), last.map(|last| last.leader_end)];
+            let reached_end = ends.into_iter().flatten().find(|leader_end| *leader_end <= end);
+            let caught_up = (end == leader_end).then_some(scene.at.time);
+            let fetched = Fetched {
+                end,
+                most: last.map_or(end, |last| last.most.max(end)),
+                caught_up: caught_up.or(last.and_then(|last| last.caught_up)),
+                leader_end,
+                reached_end: reached_end.or(last.and_then(|last| last.reached_end)),
+                broker_epoch: fact.broker_epoch,
+                high_watermark: replica.high_watermark,
+            };
+            last.replace(fetched)
+        });
+        ReplicaChange::Fetched(FollowerFetch {
+            fact,
+            follower,
+            before,
+            is_current,
+        })
+    }
+
+    pub(super) fn propose_isr(
+        &mut self,
+        scene: &Scene<'_>,
+        slot: usize,
+        fact: &IsrProposed,
+    ) -> Option<ReplicaChange<'static>> {
+        let (isr, maximal_isr) = (self.set(&fact.isr), self.set(&fact.maximal_isr));
+        let leading = self.replicas[slot].leading.as_mut()?;
+        leading.maximal_isr = maximal_isr;
+        let (at, partition_epoch) = (scene.at, fact.partition_epoch);
+        let proposal = Proposal {
+            at,
+            partition_epoch,
+            isr,
+        };
+        Some(ReplicaChange::IsrProposed(proposal, leading.proposal.replace(proposal)))
+    }
+
+    pub(super) fn adopt_isr(&mut self, scene: &Scene<'_>, slot: usize, fact: &IsrChanged) -> ReplicaChange<'static> {
+        let isr = self.set(&fact.isr);
+        if let Some(leading) = &mut self.replicas[slot].leading {
+            if replace(&mut leading.isr, isr) != isr {
+                leading.isr_since = scene.at.time;
+            }
+            (leading.maximal_isr, leading.proposal) = (isr, None);
+        }
+        ReplicaChange::IsrSettled(Some((fact.partition_epoch, isr)))
+    }
+
+    pub(super) fn withdraw_proposal(
+        &mut self,
+        scene: &Scene<'_>,
+        slot: usize,
+        _: &IsrProposalRejected,
+    ) -> ReplicaChange<'static> {
+        if let Some(leading) = &mut self.replicas[slot].leading {
+            (leading.maximal_isr, leading.proposal, leading.rejected) = (leading.isr, None, scene.at.time);
+        }
+        ReplicaChange::IsrSettled(None)
+    }
+
+    pub(super) fn record_answer<'a>(
+        &mut self,
+        scene: &Scene<'_>,
+        slot: usize,
+        fact: &'a ProduceAnswered,
+    ) -> ReplicaChange<'a> {
+        self.has_refused_large |= fact.error == ErrorCode::MessageTooLarge;
+        if let (Some((first, last)), Acks::Leader, ErrorCode::None) = (fact.offsets, fact.acks, fact.error) {
+            self.leader_acks.push(LeaderAck {
+                at: scene.at,
+                slot,
+                epoch: fact.leader_epoch,
+                first,
+                last,
+            });
+        }
+        ReplicaChange::ProduceAnswered(fact)
+    }
+}

@@ -1,0 +1,359 @@
+//! One partition: its replicas, the controller's committed state, and what is committed.
+
+use core::time::Duration;
+
+use broker_core::config::{CleanupPolicy, millis};
+use broker_core::protocol::{OffsetSpec, RecordBatch};
+use broker_core::sorted::SortedMap;
+use broker_core::types::{LeaderEpoch, NodeId, Offset, PartitionEpoch, TopicName, TopicPartition};
+
+use super::{Leading, Ledger, Model, Nodes, Notes, Promise, Replica, ReplicaRef, ReplicaSet, Scene, Topic, uid_at};
+use crate::deadline::{Excuses, Who};
+use crate::history::{At, SimTime, Uid};
+use crate::verdict::Check;
+
+pub(crate) struct Partition {
+    pub id: TopicPartition,
+    /// Its index in [`Model::partitions`].
+    pub index: usize,
+    /// Its display name: `orders/0`.
+    pub label: String,
+    /// The index of its topic in [`Model::topics`], once that is known.
+    pub topic: Option<usize>,
+    /// It belongs to the offsets topic.
+    pub is_internal: bool,
+    pub promise: Promise,
+    /// Every replica that it ever had. An index into this list is called a slot.
+    pub replicas: Vec<Replica>,
+    /// When the controller first committed a state for it.
+    pub created: Option<SimTime>,
+    /// When its topic was deleted. The ledger stays, and nothing more is expected of the partition.
+    pub deleted: Option<At>,
+    /// The newest state that the controller committed.
+    pub state: Option<ControllerState>,
+    /// Every ISR that the controller committed.
+    pub isrs: SortedMap<PartitionEpoch, ReplicaSet>,
+    /// `replica.lag.time.max.ms`.
+    pub lag_time_max: Duration,
+    /// `producer.id.expiration.ms`.
+    pub producers_expire_ms: u64,
+    /// `replica.fetch.wait.max.ms` plus a few round trips.
+    pub fetch_wait_max: Duration,
+    /// The slot of each epoch's leader, as first reported.
+    pub leaders: SortedMap<LeaderEpoch, usize>,
+    /// A replica outside the ISR was elected and has not started to lead.
+    pub unclean_pending: bool,
+    /// Every in-sync replica has lost its log directory, and no leader has started since.
+    pub is_bereft: bool,
+    pub ledger: Ledger,
+    /// What single replicas lost in crashes.
+    pub losses: Vec<Loss>,
+    /// The successful responses to `acks=1`.
+    pub leader_acks: Vec<LeaderAck>,
+    /// Every append by a leader, oldest first.
+    pub leader_appends: Vec<LeaderAppend>,
+    /// The uncommitted batches that replicas had when they truncated or restarted, by leader epoch and base offset.
+    pub uncommitted: SortedMap<(LeaderEpoch, Offset), RecordBatch>,
+    /// The ListOffsets responses of its leaders.
+    pub listed: Vec<Listed>,
+    /// The highest log start offset of any replica.
+    pub deleted_below: Offset,
+    /// The resets of logs to their leader's log start offset: when, which slot, and to which offset.
+    pub begun_anew: Vec<(At, usize, Offset)>,
+    /// Some replica has compacted a segment.
+    pub is_cleaned: bool,
+    /// The highest high watermark at which one has.
+    pub cleaned_by: Offset,
+    /// Some leader has rejected a batch as too large, which its producer may have split.
+    pub has_refused_large: bool,
+    /// Recent events, for witnesses.
+    pub notes: Notes,
+}
+
+/// A partition's state in the metadata log.
+#[derive(Clone)]
+pub(crate) struct ControllerState {
+    /// When it was committed.
+    pub since: At,
+    pub replicas: ReplicaSet,
+    pub isr: ReplicaSet,
+    pub leader: Option<usize>,
+    /// The preferred leader.
+    pub preferred: Option<usize>,
+    pub leader_epoch: LeaderEpoch,
+    pub partition_epoch: PartitionEpoch,
+}
+
+/// A leader appended a batch.
+#[derive(Clone, Copy)]
+pub(crate) struct LeaderAppend {
+    pub at: At,
+    pub slot: u32,
+    pub epoch: LeaderEpoch,
+    pub base: Offset,
+    pub next: Offset,
+}
+
+/// A crash took records from one replica.
+#[derive(Clone, Copy)]
+pub(crate) struct Loss {
+    pub failed_at: SimTime,
+    /// When the restarted node found out.
+    pub at: At,
+    pub slot: usize,
+    /// The first lost offset.
+    pub from: Offset,
+}
+
+/// A leader acknowledged the offsets `first..=last` under `acks=1`.
+#[derive(Clone, Copy)]
+pub(crate) struct LeaderAck {
+    pub at: At,
+    pub slot: usize,
+    pub epoch: LeaderEpoch,
+    pub first: Offset,
+    pub last: Offset,
+}
+
+/// A ListOffsets response.
+pub(crate) struct Listed {
+    pub at: At,
+    pub spec: OffsetSpec,
+    pub offset: Offset,
+}
+
+impl Partition {
+    pub(super) fn new(id: TopicPartition, model: &Model) -> Partition {
+        let config = &model.config;
+        let mut partition = Partition {
+            id,
+            index: model.partitions.len(),
+            label: id.to_string(),
+            notes: Notes::about(&id.to_string()),
+            promise: Promise::least(config),
+            // A client may name a partition of a deleted topic that only the recreated topic has.
+            deleted: model
+                .find(TopicPartition::new(id.topic, 0))
+                .and_then(|first| first.deleted),
+            lag_time_max: millis(config.replica_lag_time_max_ms),
+            producers_expire_ms: config.producer_id_expiration_ms,
+            fetch_wait_max: millis(config.replica_fetch_wait_max_ms) + model.round_trips,
+            topic: None,
+            is_internal: false,
+            replicas: Vec::new(),
+            created: None,
+            state: None,
+            isrs: SortedMap::new(),
+            leaders: SortedMap::new(),
+            unclean_pending: false,
+            is_bereft: false,
+            ledger: Ledger::default(),
+            losses: Vec::new(),
+            leader_acks: Vec::new(),
+            leader_appends: Vec::new(),
+            uncommitted: SortedMap::new(),
+            listed: Vec::new(),
+            deleted_below: Offset::ZERO,
+            begun_anew: Vec::new(),
+            is_cleaned: false,
+            cleaned_by: Offset::ZERO,
+            has_refused_large: false,
+        };
+        if let Some(&topic) = model.ids.get(&id.topic) {
+            partition.set_topic(topic, &model.topics[topic]);
+        }
+        partition
+    }
+
+    pub(super) fn set_topic(&mut self, index: usize, topic: &Topic) {
+        self.label = format!("{}/{}", topic.name, self.id.partition);
+        self.notes.about.clone_from(&self.label);
+        (self.topic, self.promise) = (Some(index), topic.promise);
+        self.is_internal = topic.name == TopicName::CONSUMER_OFFSETS;
+        if self.ledger.batches.is_empty() {
+            self.ledger = Ledger::of(topic.promise.cleanup != CleanupPolicy::Delete);
+        }
+    }
+
+    /// The slot of the replica on `node`, which is added if it is new.
+    pub(super) fn slot(&mut self, node: NodeId) -> usize {
+        self.slot_of(node).unwrap_or_else(|| {
+            self.replicas.push(Replica::new(node));
+            self.replicas.len() - 1
+        })
+    }
+
+    /// The slots of the replicas on `nodes`.
+    pub(super) fn set(&mut self, nodes: &[NodeId]) -> ReplicaSet {
+        nodes.iter().map(|node| self.slot(*node)).collect()
+    }
+
+    pub fn slot_of(&self, node: NodeId) -> Option<usize> {
+        self.replicas.iter().position(|replica| replica.node == node)
+    }
+
+    pub fn replica(&self, slot: usize) -> ReplicaRef<'_> {
+        ReplicaRef::new(self, slot)
+    }
+
+    /// The replicas that are running and online.
+    pub fn live<'a>(&'a self, nodes: &'a Nodes) -> impl Iterator<Item = ReplicaRef<'a>> {
+        let live = (0..self.replicas.len()).filter(|slot| self.is_live(*slot, nodes));
+        live.map(|slot| self.replica(slot))
+    }
+
+    /// The broker ids of a set: `1, 3`.
+    pub fn names(&self, set: ReplicaSet) -> String {
+        let names: Vec<String> = set.iter().map(|slot| self.replicas[slot].node.to_string()).collect();
+        names.join(", ")
+    }
+
+    /// Reports a violation whose text follows the partition's name.
+    #[cold]
+    pub fn violation(&self, scene: &mut Scene<'_>, check: Check, shape: &str, text: impl FnOnce() -> String) {
+        scene.violation(check, shape, &self.notes, || format!("{}: {}", self.label, text()));
+    }
+
+    /// Whether `other` has taken its name since its topic was deleted.
+    pub fn is_replaced_by(&self, other: &Partition) -> bool {
+        self.deleted.is_some() && self.id != other.id && self.label == other.label
+    }
+
+    /// The appends by leaders at `offset`, newest first. Each leader epoch may put another record there.
+    pub fn appends_at(&self, offset: Offset) -> impl Iterator<Item = &LeaderAppend> {
+        let appends = self.leader_appends.iter().rev();
+        appends.filter(move |append| append.base <= offset && offset < append.next)
+    }
+
+    /// The newest append at `offset` up to `until`, whichever record it was.
+    pub fn append_of(&self, offset: Offset, until: At) -> Option<&LeaderAppend> {
+        self.appends_at(offset).find(|append| append.at <= until)
+    }
+
+    /// The append that put the record `uid` at `offset`.
+    pub fn append_of_record(&self, uid: Uid, offset: Offset) -> Option<&LeaderAppend> {
+        self.appends_at(offset)
+            .find(|append| self.uid_in(append, offset) == Some(uid))
+    }
+
+    /// The record that an append put at `offset`, whether or not it was committed.
+    fn uid_in(&self, append: &LeaderAppend, offset: Offset) -> Option<Uid> {
+        if let Some((record, _)) = self
+            .ledger
+            .ever_at(offset)
+            .find(|(record, _)| record.epoch == append.epoch)
+        {
+            return record.uid;
+        }
+        let key = (append.epoch, append.base);
+        let mut in_log = self.replicas[append.slot as usize].mirror.recent();
+        let batch = in_log.find(|batch| (batch.leader_epoch(), batch.base_offset()) == key);
+        uid_at(batch.or(self.uncommitted.get(&key))?, offset)
+    }
+
+    /// Whether the replica's node is running and its log is online.
+    pub fn is_live(&self, slot: usize, nodes: &Nodes) -> bool {
+        let replica = &self.replicas[slot];
+        nodes.is_in_run(replica.node, replica.mirror.life) && !replica.mirror.offline
+    }
+
+    /// Whether the replica is in the committed ISR.
+    pub fn is_in_sync(&self, slot: usize) -> bool {
+        self.state.as_ref().is_some_and(|state| state.isr.contains(slot))
+    }
+
+    /// Whether the replica has a new log directory and has not been in sync since.
+    pub fn has_new_folder(&self, slot: usize, nodes: &Nodes) -> bool {
+        let replica = &self.replicas[slot];
+        replica.has_new_folder || nodes.has_new_folder_since(replica.node, replica.mirror.life)
+    }
+
+    /// Whether the replica has every committed record.
+    pub fn holds_all(&self, slot: usize) -> bool {
+        let committed = &self.ledger.batches;
+        self.replicas[slot].mirror.shares(committed, committed.len())
+    }
+
+    /// Whether a replica had by then reset its log to beyond `offset`, and so knows nothing of the record there.
+    pub fn began_behind(&self, slot: usize, offset: Offset, by: At) -> bool {
+        let mut resets = self.begun_anew.iter();
+        resets.any(|(at, replica, start)| *replica == slot && *at <= by && *start > offset)
+    }
+
+    /// Whether a permitted unclean election is under way: what the new leader lacks is given up.
+    pub fn is_giving_up(&self) -> bool {
+        self.unclean_pending && self.promise.unclean_election || self.is_bereft
+    }
+
+    /// The replica on `node`, if it has led in one epoch since before `since`.
+    pub fn led_by(&self, node: NodeId, since: SimTime, nodes: &Nodes) -> Option<(&Replica, &Leading)> {
+        let slot = self.slot_of(node)?;
+        let leading = self.replicas[slot].leading.as_ref()?;
+        (leading.since < since && self.is_live(slot, nodes)).then_some((&self.replicas[slot], leading))
+    }
+
+    /// For how long it has had its leader and its ISR, if they are all awake and enough to commit.
+    pub fn is_led_for(&self, scene: &Scene<'_>) -> Option<Duration> {
+        let leading = self.replicas[self.state.as_ref()?.leader?].leading.as_ref()?;
+        let is_awake = |member: usize| scene.nodes.is_awake(self.replicas[member].node);
+        let works = leading.isr.len() >= self.effective_min_isr() && leading.maximal_isr.iter().all(is_awake);
+        works.then(|| scene.at.time.since(leading.isr_since))
+    }
+
+    /// The same, counted from when a fault of the servers or of `client` last began or ended.
+    pub fn works_for(&self, scene: &Scene<'_>, client: NodeId) -> Option<Duration> {
+        let steady = scene.undisturbed_for(Who::ServersAnd(client), Excuses::Impairment)?;
+        Some(self.is_led_for(scene)?.min(steady))
+    }
+
+    /// How soon a replica's log has to be flushed, if at all.
+    pub fn flush_due_within(&self, slot: usize) -> Option<Duration> {
+        let (log, promise) = (&self.replicas[slot].mirror, &self.promise);
+        match u64::try_from(log.end().0 - log.flushed.max(log.start).0).unwrap_or(0) {
+            0 => None,
+            unflushed if unflushed >= promise.flush_messages || log.is_overgrown(promise.segment_bytes) => {
+                Some(Duration::ZERO)
+            }
+            _ => promise.flushes_within,
+        }
+    }
+
+    /// Whether nothing is expected of its replicas, however much time passes: only its preferred leader leads, it has
+    /// committed everything and proposes no ISR, and all replicas are in sync, have everything and need no flush.
+    pub fn is_idle(&self) -> bool {
+        if self.deleted.is_some() {
+            return true;
+        }
+        let Some((state, slot)) = self.state.as_ref().and_then(|state| Some((state, state.leader?))) else {
+            return false;
+        };
+        let leader = &self.replicas[slot];
+        let Some(leading) = &leader.leading else { return false };
+        let end = leader.mirror.end();
+        let has_fetched_all = |member| member == slot || leading.fetched_by(member).is_some_and(|of| of.end == end);
+        let is_in_sync = |member| {
+            state.isr.contains(member)
+                && self.replicas[member].mirror.end() == end
+                && self.flush_due_within(member).is_none()
+        };
+        leader.high_watermark == end
+            && (Some(slot), leader.epoch) == (state.preferred, state.leader_epoch)
+            && self.replicas.iter().filter(|of| of.leading.is_some()).count() == 1
+            && leading.proposal.is_none()
+            && leading.isr.iter().all(has_fetched_all)
+            && state.replicas.iter().all(is_in_sync)
+    }
+
+    /// The newest leader epoch that the controller committed.
+    pub fn newest_epoch(&self) -> LeaderEpoch {
+        self.state
+            .as_ref()
+            .map_or(LeaderEpoch::NONE, |state| state.leader_epoch)
+    }
+
+    /// `min.insync.replicas`, but at most the replication factor.
+    pub fn effective_min_isr(&self) -> u32 {
+        let all = self.state.as_ref().map_or(u32::MAX, |state| state.replicas.len());
+        self.promise.min_insync_replicas.min(all)
+    }
+}

@@ -1,0 +1,260 @@
+//! The metadata quorum: each node's log and role, and what is committed.
+
+use core::hash::Hash;
+use core::mem::replace;
+use core::time::Duration;
+
+use broker_core::config::millis;
+use broker_core::digest::digest_of;
+use broker_core::sorted::SortedMap;
+use broker_core::trace::{Event, LogRecovered, QuorumRole, QuorumRoleChanged, ReplicaRole};
+use broker_core::types::{LeaderEpoch, NodeId, Offset};
+
+use super::change::{Append, Change, QuorumChange, QuorumRoleChange, Truncation, Watermark};
+use super::{Batch, Log, Mirror, Nodes, Noted, Notes, Scene, count_below, recovery};
+use crate::contract::Contract;
+use crate::history::SimTime;
+use crate::verdict::Check;
+
+pub(crate) struct Quorum {
+    /// Voters and observers.
+    pub nodes: SortedMap<NodeId, Voter>,
+    /// How many voters there are.
+    pub voters: usize,
+    /// A leader resigns after this long without a fetch from a majority.
+    pub check_quorum: Duration,
+    /// The leader of each epoch, as first reported.
+    pub leaders: SortedMap<LeaderEpoch, NodeId>,
+    pub committed: Vec<Batch>,
+    pub notes: Notes,
+    /// The digest of each metadata record, as first applied.
+    records: SortedMap<Offset, u64>,
+}
+
+/// One node's part in the quorum, voter or observer.
+pub(crate) struct Voter {
+    pub mirror: Mirror,
+    pub role: QuorumRole,
+    pub epoch: LeaderEpoch,
+    /// Since when it has had that role and epoch.
+    pub since: SimTime,
+    /// When it first got entries from the leader that it follows.
+    pub hears_leader: Option<SimTime>,
+    pub high_watermark: Offset,
+    durable_epoch: LeaderEpoch,
+}
+
+impl Voter {
+    fn new(life: usize) -> Voter {
+        Voter {
+            mirror: Mirror::outline(life),
+            role: QuorumRole::Unattached,
+            epoch: LeaderEpoch::NONE,
+            since: SimTime::default(),
+            hears_leader: None,
+            high_watermark: Offset::ZERO,
+            durable_epoch: LeaderEpoch::NONE,
+        }
+    }
+
+    /// Whether its log has entries that it does not know to be committed.
+    pub fn has_uncommitted(&self) -> bool {
+        self.high_watermark < self.mirror.end()
+    }
+}
+
+impl Quorum {
+    pub(super) fn new(contract: &Contract) -> Quorum {
+        Quorum {
+            nodes: SortedMap::new(),
+            voters: contract.voters,
+            check_quorum: millis(contract.config.controller_quorum_fetch_timeout_ms) * 3 / 2,
+            leaders: SortedMap::new(),
+            committed: Vec::new(),
+            notes: Notes::about("__cluster_metadata/0"),
+            records: SortedMap::new(),
+        }
+    }
+
+    pub fn is_majority(&self, count: usize) -> bool {
+        count > self.voters / 2
+    }
+
+    /// The metadata log of a node that has traced a fact about it.
+    pub fn log(&self, node: NodeId) -> Log<'_> {
+        let (mirror, notes) = (&self.nodes[&node].mirror, &self.notes);
+        Log { node, mirror, notes }
+    }
+
+    /// Reports a violation by the scene's node. `did` continues a sentence that starts with its name.
+    pub fn violation(&self, scene: &mut Scene<'_>, check: Check, shape: &str, did: impl FnOnce() -> String) {
+        scene.violation_by(scene.node, check, shape, &self.notes, did);
+    }
+
+    /// The running nodes whose state is of their current run.
+    pub fn running<'a>(&'a self, nodes: &'a Nodes) -> impl Iterator<Item = (NodeId, &'a Voter)> {
+        let all = self.nodes.iter().map(|(node, voter)| (*node, voter));
+        all.filter(|(node, voter)| nodes.is_in_run(*node, voter.mirror.life))
+    }
+
+    /// When the newest leader was elected.
+    pub fn led_since(&self) -> SimTime {
+        let leaders = self.nodes.values().filter(|voter| voter.role == QuorumRole::Leader);
+        leaders.map(|leader| leader.since).max().unwrap_or_default()
+    }
+
+    /// Whether a majority of the voters is awake and not hindered, and one of them leads the others.
+    pub fn works(&self, nodes: &Nodes, hindered: &[NodeId]) -> bool {
+        let with_role = |role| {
+            let awake = self
+                .running(nodes)
+                .filter(|(node, _)| nodes.is_awake(*node) && !hindered.contains(node));
+            awake.filter_map(move |(_, voter)| (voter.role == role).then_some(voter.epoch))
+        };
+        let followers = |epoch| with_role(QuorumRole::Follower).filter(|other| *other == epoch).count();
+        with_role(QuorumRole::Leader).any(|epoch| self.is_majority(followers(epoch) + 1))
+    }
+
+    /// Why there is not exactly one active controller, if there is not.
+    pub fn waits_for(&self, nodes: &Nodes) -> Option<String> {
+        let leaders = self
+            .running(nodes)
+            .filter(|(_, voter)| voter.role == QuorumRole::Leader);
+        let names: Vec<String> = leaders.map(|(node, _)| nodes.named(node).to_string()).collect();
+        match names.len() {
+            0 => Some("no node leads the metadata quorum".to_owned()),
+            1 => None,
+            count => Some(format!("{count} nodes lead the metadata quorum: {}", names.join(", "))),
+        }
+    }
+
+    /// Whether some node has applied the metadata record at `offset`.
+    pub fn is_applied(&self, offset: Offset) -> bool {
+        self.records.contains_key(&offset)
+    }
+
+    /// A node applied the metadata record at `offset`. Returns `None` if it is the first to do so.
+    pub(super) fn repeated(&mut self, offset: Offset, record: &impl Hash) -> Option<Change<'static>> {
+        let digest = digest_of(record);
+        let Some(first) = self.records.get(&offset) else {
+            self.records.insert(offset, digest);
+            return None;
+        };
+        Some(match *first == digest {
+            true => Change::None,
+            false => Change::Quorum(QuorumChange::Diverged(offset)),
+        })
+    }
+
+    /// A new run of the node opened its metadata log; without a fact it has no files.
+    pub(super) fn restart<'a>(&mut self, scene: &Scene<'_>, fact: Option<&'a LogRecovered>) -> Change<'a> {
+        let voter = self.nodes.entry(scene.node).or_insert_with(|| Voter::new(0));
+        let log = recovery::recover(scene, &mut voter.mirror, &mut self.notes, fact);
+        if log.is_new_disk {
+            voter.durable_epoch = LeaderEpoch::NONE;
+        }
+        (voter.role, voter.epoch, voter.since) = (QuorumRole::Unattached, voter.durable_epoch, scene.at.time);
+        (voter.hears_leader, voter.high_watermark) = (None, Offset::ZERO);
+        Change::Quorum(QuorumChange::Restarted(Box::new(log)))
+    }
+
+    /// Applies any other fact about the node's metadata log or role.
+    pub(super) fn apply<'a>(&mut self, scene: &Scene<'_>, event: &'a Event) -> Change<'a> {
+        let life = scene.nodes.life(scene.node);
+        let voter = self.nodes.entry(scene.node).or_insert_with(|| Voter::new(life));
+        if voter.mirror.life != life {
+            return self.restart(scene, None);
+        }
+        let (end, mirror) = (voter.mirror.end(), &mut voter.mirror);
+        Change::Quorum(match event {
+            Event::Appended(fact) => {
+                let last_epoch = mirror.batches().last().map(|last| last.epoch);
+                mirror.append(&fact.batch, None);
+                if voter.role == QuorumRole::Follower {
+                    voter.hears_leader.get_or_insert(scene.at.time);
+                }
+                QuorumChange::Appended(Append {
+                    role: fact.role,
+                    batch: &fact.batch,
+                    end,
+                    last_epoch,
+                    segment: None,
+                    compacted: None,
+                })
+            }
+            Event::Truncated(fact) => {
+                let (from, to, epoch, cause) = (end, fact.to, fact.leader_epoch, fact.cause);
+                let held = mirror.common(&self.committed);
+                mirror.remember_uncut(to);
+                scene.note(&mut self.notes, Noted::Truncated { from, to, epoch, cause });
+                QuorumChange::Truncated(Truncation {
+                    fact,
+                    from,
+                    removed_committed: mirror.truncate(to) < held,
+                })
+            }
+            Event::Flushed(fact) => {
+                mirror.flushed = fact.end.min(end);
+                QuorumChange::Flushed(fact.end)
+            }
+            Event::HighWatermarkChanged(fact) => {
+                let before = replace(&mut voter.high_watermark, fact.to).max(fact.from);
+                if fact.role == ReplicaRole::Leader && fact.to != before {
+                    commit(&mut self.committed, mirror, fact.to);
+                }
+                QuorumChange::HighWatermark(Watermark {
+                    fact,
+                    before,
+                    committed: 0..0,
+                })
+            }
+            Event::MetadataApplied(fact) => {
+                commit(&mut self.committed, mirror, fact.end);
+                QuorumChange::Applied(fact)
+            }
+            Event::VoteStored(fact) => QuorumChange::VoteStored(fact, replace(&mut voter.durable_epoch, fact.epoch)),
+            Event::QuorumRoleChanged(fact) => QuorumChange::Role(self.set_role(scene, fact)),
+            _ => return Change::None,
+        })
+    }
+
+    fn set_role<'a>(&mut self, scene: &Scene<'_>, fact: &'a QuorumRoleChanged) -> QuorumRoleChange<'a> {
+        let &QuorumRoleChanged { role, epoch, leader } = fact;
+        let voter = self.nodes.get_mut(&scene.node).expect("`apply` has added the node");
+        let epoch_before = replace(&mut voter.epoch, epoch);
+        if (replace(&mut voter.role, role), epoch_before) != (role, epoch) {
+            (voter.since, voter.hears_leader) = (scene.at.time, None);
+        }
+        let mut missing = None;
+        if role == QuorumRole::Leader {
+            self.leaders.entry(epoch).or_insert(scene.node);
+            let noted = Noted::BecameLeader {
+                epoch,
+                end: voter.mirror.end(),
+                high_watermark: voter.high_watermark,
+            };
+            scene.note(&mut self.notes, noted);
+            // From now on its log decides what is committed.
+            let held = voter.mirror.common(&self.committed);
+            missing = self.committed.drain(held..).next().map(|batch| batch.base);
+        } else if let Some(leader) = leader {
+            self.leaders.entry(epoch).or_insert(leader);
+        }
+        QuorumRoleChange {
+            fact,
+            epoch_before,
+            missing,
+        }
+    }
+}
+
+/// Extends what is committed with the batches of `log` below `to`, if it continues them.
+fn commit(committed: &mut Vec<Batch>, log: &Mirror, to: Offset) {
+    if log.shares(committed, committed.len()) {
+        committed.extend(
+            log.batches()
+                .get(committed.len()..count_below(log.batches(), to))
+                .unwrap_or(&[]),
+        );
+    }
+}

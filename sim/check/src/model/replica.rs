@@ -1,0 +1,294 @@
+//! One replica of a partition, and the views through which rules read it.
+
+use core::ops::Deref;
+use core::time::Duration;
+
+use broker_core::sorted::partition_point_near_end;
+use broker_core::types::{BrokerEpoch, LeaderEpoch, NodeId, Offset, PartitionEpoch, Timestamp};
+
+use super::{Mirror, Named, Notes, Partition, ReplicaSet, Scene, count_below, grown};
+use crate::history::{At, SimTime};
+use crate::verdict::Check;
+
+#[derive(Default)]
+pub(crate) struct Replica {
+    pub node: NodeId,
+    /// Its log.
+    pub mirror: Mirror,
+    pub high_watermark: Offset,
+    pub history: WatermarkHistory,
+    /// When its log was last truncated or opened.
+    pub lowered: SimTime,
+    /// When its log was last truncated.
+    pub cut: SimTime,
+    /// The epoch in which it leads or follows.
+    pub epoch: LeaderEpoch,
+    pub leading: Option<Leading>,
+    /// Its log directory was replaced, for a new disk or for damage, since it was last in sync.
+    pub has_new_folder: bool,
+    /// The size of its active segment and the timestamp of its first batch; unknown after a truncation or restart.
+    pub active: Option<(u64, Option<Timestamp>)>,
+}
+
+impl Replica {
+    pub(super) fn new(node: NodeId) -> Replica {
+        Replica {
+            node,
+            epoch: LeaderEpoch::NONE,
+            active: Some((0, None)),
+            ..Replica::default()
+        }
+    }
+
+    /// A lower bound for its high watermark at that time; zero before its current run.
+    pub fn high_watermark_at(&self, time: SimTime) -> Offset {
+        self.history.at(time)
+    }
+}
+
+/// A high watermark over time, sampled about once a second.
+#[derive(Default)]
+pub(crate) struct WatermarkHistory {
+    past: Vec<(SimTime, Offset)>,
+    last: (SimTime, Offset),
+}
+
+impl WatermarkHistory {
+    pub(super) fn since(now: SimTime) -> WatermarkHistory {
+        let (past, last) = (Vec::new(), (now, Offset::ZERO));
+        WatermarkHistory { past, last }
+    }
+
+    pub(super) fn record(&mut self, now: SimTime, to: Offset) {
+        let is_due = |(sampled, _): &(SimTime, Offset)| self.last.0.0 - sampled.0 >= 1_000_000_000;
+        if self.past.last().is_none_or(is_due) {
+            self.past.push(self.last);
+        }
+        self.last = (now, to);
+    }
+
+    pub(super) fn truncate(&mut self, to: Offset) {
+        for (_, offset) in self.past.iter_mut().chain([&mut self.last]) {
+            *offset = to.min(*offset);
+        }
+    }
+
+    pub fn at(&self, time: SimTime) -> Offset {
+        let before = self.past.iter().chain([&self.last]).rfind(|(at, _)| *at <= time);
+        before.map_or(Offset::ZERO, |(_, offset)| *offset)
+    }
+}
+
+/// The state of a leader in one epoch.
+#[derive(Default)]
+pub(crate) struct Leading {
+    pub since: SimTime,
+    /// The offset at which the epoch starts.
+    pub start: Offset,
+    /// The committed ISR that it acts on, and since when.
+    pub isr: ReplicaSet,
+    pub isr_since: SimTime,
+    /// That and a proposed ISR together.
+    pub maximal_isr: ReplicaSet,
+    /// Its pending AlterPartition proposal.
+    pub proposal: Option<Proposal>,
+    /// When a proposal was last rejected.
+    pub rejected: SimTime,
+    /// The last fetch of each follower, by slot.
+    pub(super) fetched: Vec<Option<Fetched>>,
+    /// The base offset and the time of each of its appends.
+    pub(super) appends: Vec<(Offset, SimTime)>,
+}
+
+impl Leading {
+    pub(super) fn new(isr: ReplicaSet, start: Offset, now: SimTime) -> Leading {
+        Leading {
+            since: now,
+            start,
+            isr,
+            isr_since: now,
+            maximal_isr: isr,
+            ..Leading::default()
+        }
+    }
+
+    pub fn fetched_by(&self, follower: usize) -> Option<Fetched> {
+        self.fetched.get(follower).copied().flatten()
+    }
+
+    /// When it appended the first batch that starts at `from` or later.
+    pub fn append_at(&self, from: Offset) -> Option<SimTime> {
+        let first = partition_point_near_end(&self.appends, |(base, _)| *base < from);
+        self.appends.get(first).map(|(_, at)| *at)
+    }
+}
+
+/// A follower's last fetch.
+#[derive(Clone, Copy)]
+pub(crate) struct Fetched {
+    /// Its fetch offset.
+    pub end: Offset,
+    /// Its highest fetch offset in this epoch. It may have restarted with less.
+    pub most: Offset,
+    /// When it last fetched at the leader's log end offset.
+    pub caught_up: Option<SimTime>,
+    /// The leader's log end offset at this fetch.
+    pub leader_end: Offset,
+    /// The latest `leader_end` that it had reached by the same fetch or the next. That is what Kafka counts as catching up
+    /// (`Replica.updateFetchStateOrThrow`); reaching the high watermark, which is enough to join the ISR, is not.
+    pub reached_end: Option<Offset>,
+    pub broker_epoch: Option<BrokerEpoch>,
+    /// The high watermark in the response.
+    pub high_watermark: Offset,
+}
+
+/// An ISR that a leader asked the controller for.
+#[derive(Clone, Copy)]
+pub(crate) struct Proposal {
+    pub at: At,
+    /// The committed state that it is based on.
+    pub partition_epoch: PartitionEpoch,
+    pub isr: ReplicaSet,
+}
+
+/// A log on one node: a replica's, or the metadata log.
+#[derive(Clone, Copy)]
+pub(crate) struct Log<'a> {
+    pub node: NodeId,
+    pub mirror: &'a Mirror,
+    pub notes: &'a Notes,
+}
+
+impl Log<'_> {
+    /// Reports a violation by its node. `did` continues a sentence that starts with the node's name.
+    pub fn violation(self, scene: &mut Scene<'_>, check: Check, shape: &str, did: impl FnOnce() -> String) {
+        scene.violation_by(self.node, check, shape, self.notes, did);
+    }
+}
+
+/// A replica together with its partition.
+#[derive(Clone, Copy)]
+pub(crate) struct ReplicaRef<'a> {
+    pub partition: &'a Partition,
+    pub slot: usize,
+    replica: &'a Replica,
+}
+
+impl Deref for ReplicaRef<'_> {
+    type Target = Replica;
+
+    fn deref(&self) -> &Replica {
+        self.replica
+    }
+}
+
+impl<'a> ReplicaRef<'a> {
+    pub(super) fn new(partition: &'a Partition, slot: usize) -> ReplicaRef<'a> {
+        let replica = &partition.replicas[slot];
+        ReplicaRef {
+            partition,
+            slot,
+            replica,
+        }
+    }
+
+    /// Another replica of its partition.
+    pub fn peer(self, slot: usize) -> ReplicaRef<'a> {
+        self.partition.replica(slot)
+    }
+
+    pub fn log(self) -> Log<'a> {
+        let (node, mirror, notes) = (self.node, &self.replica.mirror, &self.partition.notes);
+        Log { node, mirror, notes }
+    }
+
+    pub fn name<'s>(self, scene: &Scene<'s>) -> Named<'s> {
+        scene.nodes.named(self.node)
+    }
+
+    /// See [`Log::violation`].
+    pub fn violation(self, scene: &mut Scene<'_>, check: Check, shape: &str, did: impl FnOnce() -> String) {
+        self.log().violation(scene, check, shape, did);
+    }
+
+    pub fn role(self) -> &'static str {
+        if self.leading.is_some() { "leader" } else { "follower" }
+    }
+
+    pub fn is_live(self, scene: &Scene<'_>) -> bool {
+        self.partition.is_live(self.slot, scene.nodes)
+    }
+
+    pub fn is_in_sync(self) -> bool {
+        self.partition.is_in_sync(self.slot)
+    }
+
+    /// The leader of the epoch that it is in, if that replica is still in the same epoch.
+    pub fn leader(self) -> Option<ReplicaRef<'a>> {
+        let leader = self.peer(*self.partition.leaders.get(&self.epoch)?);
+        (leader.epoch == self.epoch).then_some(leader)
+    }
+
+    /// Its state as the leader of `epoch`.
+    pub fn leading_in(self, epoch: LeaderEpoch) -> Option<&'a Leading> {
+        self.replica.leading.as_ref().filter(|_| self.epoch == epoch)
+    }
+
+    /// For how long a follower of this leader has lacked a record, going by its fetches; `None` if it has them all.
+    pub fn lag_of(self, scene: &Scene<'_>, follower: usize) -> Option<Duration> {
+        let (leading, now) = (self.leading.as_ref()?, scene.at.time);
+        let since = match leading.fetched_by(follower) {
+            Some(fetched) if fetched.end == self.mirror.end() => return None,
+            Some(fetched) if fetched.most >= leading.start => leading.append_at(fetched.most).unwrap_or(now),
+            _ => leading.since,
+        };
+        Some(scene.nodes.clocks.elapsed(self.node, since, now))
+    }
+
+    /// If it is a deposed leader of `epoch`: a replica that leads or may lead now, and lacks its log below `to`.
+    pub fn successor_without(self, epoch: LeaderEpoch, to: Offset) -> Option<ReplicaRef<'a>> {
+        let state = self
+            .partition
+            .state
+            .as_ref()
+            .filter(|state| epoch < state.leader_epoch)?;
+        self.leading_in(epoch).filter(|_| !self.is_given_up(epoch))?;
+        let (log, count) = (self.mirror.batches(), count_below(self.mirror.batches(), to));
+        let successors = state
+            .isr
+            .iter()
+            .filter(|slot| state.leader.is_none_or(|leader| leader == *slot));
+        successors
+            .map(|slot| self.peer(slot))
+            .find(|next| !next.mirror.shares(log, count))
+    }
+
+    /// Whether what the leader of `epoch` commits may be lost to a later leader.
+    pub fn is_given_up(self, epoch: LeaderEpoch) -> bool {
+        self.partition.is_giving_up() || epoch < self.partition.ledger.floor
+    }
+
+    /// Whether it has lost records below its high watermark, since it has not heard of the loss yet.
+    pub fn has_lost_records(self) -> bool {
+        let (ledger, log) = (&self.partition.ledger, &self.mirror);
+        !ledger.versions.is_empty() && !log.shares(&ledger.batches, count_below(log.batches(), self.high_watermark))
+    }
+
+    /// Whether its compacted log may end before a producer's newest batch, on which the cleaner relied.
+    pub fn may_lack_producers(self) -> bool {
+        let (partition, log) = (self.partition, &self.mirror);
+        let was_shortened = log.cut_by_damage.is_some() || !partition.ledger.versions.is_empty();
+        log.is_cleaned && (was_shortened || log.end() < partition.cleaned_by)
+    }
+}
+
+/// A rule's private state for each replica.
+#[derive(Default)]
+pub(crate) struct PerReplica<T>(Vec<Vec<T>>);
+
+impl<T: Default> PerReplica<T> {
+    #[inline]
+    pub fn of(&mut self, replica: ReplicaRef<'_>) -> &mut T {
+        grown(grown(&mut self.0, replica.partition.index), replica.slot)
+    }
+}

@@ -1,0 +1,151 @@
+//! What every hook gets besides the model.
+
+use core::time::Duration;
+
+use broker_core::types::{NodeId, Timestamp};
+
+use super::{Evidence, Named, Nodes, Noted, Notes};
+use crate::clocks;
+use crate::deadline::{Excuses, Who};
+use crate::history::{At, SimTime};
+use crate::verdict::{Check, Count, Finding, Findings, Ruling};
+
+/// How far a wall clock may be off without a fault, in milliseconds, with a wide margin.
+pub(crate) const CLOCKS: i64 = 1_000;
+
+/// What a correct wall clock shows at this time.
+pub(crate) fn wall(time: SimTime) -> Timestamp {
+    Timestamp(((clocks::EPOCH + time.0) / 1_000_000) as i64)
+}
+
+/// Where and when an event happened, and where its findings go.
+pub(crate) struct Scene<'a> {
+    /// When.
+    pub at: At,
+    /// The node that the event is about.
+    pub node: NodeId,
+    /// What faults did to every node.
+    pub nodes: &'a Nodes,
+    /// Where findings go.
+    pub findings: &'a mut Findings,
+}
+
+impl<'a> Scene<'a> {
+    /// The display name of the node.
+    pub fn name(&self) -> Named<'a> {
+        self.nodes.named(self.node)
+    }
+
+    /// The time that long ago, or the start of the trial.
+    pub fn ago(&self, time: Duration) -> SimTime {
+        SimTime(self.at.time.0.saturating_sub(time.as_nanos() as u64))
+    }
+
+    /// How long no fault has affected any server; `None` while one does.
+    pub fn calm_for(&self) -> Option<Duration> {
+        self.undisturbed_for(Who::Servers, Excuses::AnyFault)
+    }
+
+    /// The earliest timestamp that the wall clock of `node` can have shown at `time`.
+    pub fn earliest_wall(&self, node: NodeId, time: SimTime) -> i64 {
+        wall(time).0 - CLOCKS - self.clock_error(node).behind
+    }
+
+    /// The latest timestamp that the node's wall clock can show now.
+    pub fn latest_wall(&self) -> i64 {
+        wall(self.at.time).0 + CLOCKS + self.clock_error(self.node).ahead
+    }
+
+    /// Notes that this happened at the node.
+    pub fn note(&self, notes: &mut Notes, what: Noted) {
+        notes.add(self.at, self.node, what);
+    }
+
+    /// Adds a violation in the log that `notes` are about. `did` continues a sentence that starts with the name of `node`.
+    #[cold]
+    pub fn violation_by(
+        &mut self,
+        node: NodeId,
+        check: Check,
+        shape: &str,
+        notes: &Notes,
+        did: impl FnOnce() -> String,
+    ) {
+        let node = self.nodes.named(node);
+        self.violation(check, shape, notes, || format!("{}: {node} {}", notes.about, did()));
+    }
+
+    /// Adds a violation that no earlier event explains.
+    #[cold]
+    pub fn finds(&mut self, check: Check, shape: &str, evidence: impl FnOnce() -> String) {
+        self.violation(check, shape, &Notes::default(), evidence);
+    }
+
+    /// Adds that somebody has not kept to a setting.
+    #[cold]
+    pub fn setting_not_kept(&mut self, setting: &str, evidence: impl FnOnce() -> String) {
+        self.finds(Check::SettingNotKept, setting, || format!("{setting}: {}", evidence()));
+    }
+
+    /// Adds a finding. Its witness are the causes that the evidence names, and those of `notes` that bear on the check.
+    #[cold]
+    #[inline(never)]
+    pub fn rule<E: Into<Evidence>>(
+        &mut self,
+        check: Check,
+        ruling: Ruling,
+        shape: &str,
+        notes: &Notes,
+        evidence: impl FnOnce() -> E,
+    ) {
+        self.rule_counting(check, ruling, shape, notes, Count::ONE, evidence);
+    }
+
+    /// The same scene at the time of something that is judged only now.
+    pub fn earlier(&mut self, at: At) -> Scene<'_> {
+        Scene {
+            at,
+            node: self.node,
+            nodes: self.nodes,
+            findings: self.findings,
+        }
+    }
+
+    /// Adds a finding that counts for several records, or for a record that may be found again.
+    #[cold]
+    #[inline(never)]
+    pub fn rule_counting<E: Into<Evidence>>(
+        &mut self,
+        check: Check,
+        ruling: Ruling,
+        shape: &str,
+        notes: &Notes,
+        count: Count,
+        evidence: impl FnOnce() -> E,
+    ) {
+        let (at, nodes) = (self.at, self.nodes);
+        self.findings.report(check, ruling, at, count, |check, ruling| {
+            let mut evidence = evidence().into();
+            Finding {
+                check,
+                ruling,
+                shape: shape.to_owned(),
+                at,
+                witness: notes.witness(check, at, &mut evidence, nodes),
+                evidence: evidence.text,
+            }
+        });
+    }
+
+    /// Adds a violation, as [`Scene::rule`] does.
+    #[cold]
+    pub fn violation<E: Into<Evidence>>(
+        &mut self,
+        check: Check,
+        shape: &str,
+        notes: &Notes,
+        evidence: impl FnOnce() -> E,
+    ) {
+        self.rule(check, Ruling::Violation, shape, notes, evidence);
+    }
+}

@@ -1,0 +1,171 @@
+//! The safety of the metadata log (Raft, section 5).
+
+use broker_core::sorted::SortedMap;
+use broker_core::trace::{MetadataApplied, QuorumRole, ReplicaRole};
+use broker_core::types::{LeaderEpoch, Offset};
+
+use crate::model::{
+    Append, Model, Quorum, QuorumRoleChange, Scene, Truncation, Voter, Watermark, chain, count_below, span,
+};
+use crate::rule::{Rule, Tier};
+use crate::verdict::Check;
+
+/// Q2, Q3, R11: only the leader of an epoch adds entries to it, logs that share an entry share all before it, and committed
+/// entries are never truncated.
+#[derive(Default)]
+pub(crate) struct LogMatching {
+    /// The chain up to each entry that any log ever had.
+    chains: SortedMap<(LeaderEpoch, Offset), u64>,
+}
+
+impl Rule for LogMatching {
+    const EVIDENCE: Tier = Tier::Brokers;
+
+    fn metadata_appended(&mut self, scene: &mut Scene<'_>, quorum: &Quorum, append: &Append<'_>) {
+        let (voter, batch) = (&quorum.nodes[&scene.node], append.batch);
+        let (role, epoch) = (voter.role, voter.epoch);
+        let did = || format!("appended {} as {role:?} in epoch {epoch}", span(batch));
+        match append.role {
+            ReplicaRole::Leader if (role, epoch) != (QuorumRole::Leader, batch.leader_epoch()) => {
+                let shape = "a node wrote to the metadata log without leading the quorum";
+                quorum.violation(scene, Check::Q2, shape, did);
+            }
+            ReplicaRole::Follower if role == QuorumRole::Leader => {
+                quorum.violation(scene, Check::Q2, "a quorum leader copied entries", did);
+            }
+            _ => {}
+        }
+        let (entry, chain) = (
+            (batch.leader_epoch(), batch.base_offset()),
+            chain(voter.mirror.batches()),
+        );
+        if *self.chains.entry(entry).or_insert(chain) != chain {
+            quorum.violation(scene, Check::Q3, "logs differ below an entry that they share", || {
+                format!(
+                    "appended {}, but another node has a different log up to there",
+                    span(batch)
+                )
+            });
+        }
+    }
+
+    fn metadata_truncated(&mut self, scene: &mut Scene<'_>, quorum: &Quorum, truncation: &Truncation<'_>) {
+        let (voter, last, fact) = (&quorum.nodes[&scene.node], quorum.committed.last(), truncation.fact);
+        // No commit relies on an observer, or on a voter that still follows a deposed leader.
+        let is_relied_on =
+            voter.role != QuorumRole::Observer && last.is_none_or(|last| last.epoch <= fact.leader_epoch);
+        let shape = if voter.role == QuorumRole::Leader {
+            "a quorum leader truncated its own log"
+        } else if truncation.removed_committed && is_relied_on || fact.to < voter.high_watermark {
+            "committed metadata was truncated"
+        } else if voter.mirror.end() != fact.to {
+            "a log was truncated to an offset where none of its batches ends"
+        } else {
+            return;
+        };
+        let committed = last.map_or(Offset::ZERO, |last| last.next);
+        quorum.violation(scene, Check::R11, shape, || truncation.describe(committed));
+    }
+}
+
+/// Q3, Q4, Q7, Q8: an entry is committed once a majority has flushed it and an entry of the leader's epoch, and every later
+/// leader has it.
+#[derive(Default)]
+pub(crate) struct MetadataCommits;
+
+impl Rule for MetadataCommits {
+    const EVIDENCE: Tier = Tier::Brokers;
+
+    fn quorum_role_changed(&mut self, scene: &mut Scene<'_>, quorum: &Quorum, change: &QuorumRoleChange<'_>) {
+        if let Some(missing) = change.missing {
+            quorum.violation(scene, Check::Q4, "a quorum leader lacks committed metadata", || {
+                format!(
+                    "became leader in epoch {} without the committed offset {missing}",
+                    change.fact.epoch
+                )
+            });
+        }
+    }
+
+    fn metadata_high_watermark(&mut self, scene: &mut Scene<'_>, model: &Model, change: &Watermark<'_>) {
+        let (quorum, epoch, before, to) = (&model.quorum, change.fact.leader_epoch, change.before, change.fact.to);
+        if change.fact.role == ReplicaRole::Follower || to == before {
+            return;
+        }
+        let log = quorum.nodes[&scene.node].mirror.batches();
+        let count = count_below(log, to);
+        let moved = || format!("moved the high watermark from {before} to {to} as the leader of epoch {epoch}");
+        let has_flushed = |voter: &&Voter| {
+            voter.role != QuorumRole::Observer && voter.mirror.flushed >= to && voter.mirror.shares(log, count)
+        };
+        let flushed = quorum.nodes.values().filter(has_flushed).count();
+        if !quorum.is_majority(flushed) {
+            quorum.violation(
+                scene,
+                Check::Q8,
+                "metadata was committed that no majority has flushed",
+                || {
+                    format!(
+                        "{}, but only {flushed} of {} voters had flushed up to there",
+                        moved(),
+                        quorum.voters
+                    )
+                },
+            );
+        }
+        if to < before {
+            quorum.violation(scene, Check::Q7, "the quorum leader's high watermark decreased", moved);
+        } else if log[..count].last().is_none_or(|last| last.epoch != epoch) {
+            let shape = "the quorum's high watermark moved without an entry of the leader's epoch";
+            quorum.violation(scene, Check::Q7, shape, || {
+                format!("{}, over no entry of that epoch", moved())
+            });
+        }
+        check_committed(scene, quorum, to);
+    }
+
+    fn metadata_applied(&mut self, scene: &mut Scene<'_>, model: &Model, fact: &MetadataApplied) {
+        check_committed(scene, &model.quorum, fact.end);
+    }
+}
+
+/// What the scene's node treats as committed below `to` is what the quorum committed.
+fn check_committed(scene: &mut Scene<'_>, quorum: &Quorum, to: Offset) {
+    let (log, committed) = (&quorum.nodes[&scene.node].mirror, &quorum.committed);
+    if !log.shares(committed, count_below(committed, to)) {
+        quorum.violation(scene, Check::Q3, "an applied entry is not the committed one", || {
+            format!("committed entries below offset {to} that differ from the quorum's")
+        });
+    }
+}
+
+/// Q5: all nodes reach the same state from the same metadata.
+#[derive(Default)]
+pub(crate) struct StateMachines {
+    /// The digest of the state at each offset, as first reported.
+    digests: SortedMap<Offset, u64>,
+}
+
+impl Rule for StateMachines {
+    const EVIDENCE: Tier = Tier::Brokers;
+
+    fn metadata_applied(&mut self, scene: &mut Scene<'_>, model: &Model, fact: &MetadataApplied) {
+        let &MetadataApplied { end, digest } = fact;
+        let first = *self.digests.entry(end).or_insert(digest);
+        if first != digest {
+            let shape = "two nodes applied the same metadata to different states";
+            model.quorum.violation(scene, Check::Q5, shape, || {
+                format!("has state digest {digest:016x} at offset {end}, but another node has {first:016x}")
+            });
+        }
+    }
+
+    fn metadata_diverged(&mut self, scene: &mut Scene<'_>, quorum: &Quorum, offset: Offset) {
+        quorum.violation(
+            scene,
+            Check::Q5,
+            "two nodes applied different metadata at one offset",
+            || format!("applied a different record at offset {offset} than another node"),
+        );
+    }
+}

@@ -1,0 +1,245 @@
+//! The quorum keeps one leader, and the controller fences exactly the brokers that are gone.
+
+use core::time::Duration;
+
+use broker_core::config::millis;
+use broker_core::trace::{BrokerChanged, Event, QuorumRole};
+use broker_core::types::NodeId;
+
+use crate::deadline::{Excuses, Who, slack};
+use crate::history::{Entry, Environment, SimTime, What};
+use crate::model::{Model, Quorum, QuorumRoleChange, Registration, Scene, Watermark};
+use crate::rule::{Rule, Tier};
+use crate::units::show_seconds;
+use crate::verdict::Check;
+
+/// The voters elect a leader within this time, if they can.
+const ELECTIONS: Duration = Duration::from_secs(15);
+/// A broker waits a little longer than this for a controlled shutdown.
+const SHUTDOWN: Duration = Duration::from_secs(290);
+/// How long the response to a heartbeat may wait for a busy disk.
+const BUSY_DISK: Duration = Duration::from_secs(5);
+
+/// L11: an election soon has a winner (Raft, section 5.2), who stays while a majority hears from it (KIP-996).
+#[derive(Default)]
+pub(crate) struct StableLeadership {
+    /// Since when elections have had no winner.
+    undecided: Option<SimTime>,
+}
+
+impl Rule for StableLeadership {
+    const EVIDENCE: Tier = Tier::Brokers;
+
+    fn before_fact(&mut self, scene: &mut Scene<'_>, model: &Model, event: &Event) {
+        if matches!(event, Event::QuorumRoleChanged(fact) if fact.role == QuorumRole::Candidate) {
+            check_pre_vote(scene, &model.quorum);
+        }
+    }
+
+    fn quorum_role_changed(&mut self, scene: &mut Scene<'_>, quorum: &Quorum, change: &QuorumRoleChange<'_>) {
+        let (role, epoch, now) = (change.fact.role, change.fact.epoch, scene.at.time);
+        if role == QuorumRole::Candidate {
+            let undecided = now.since(*self.undecided.get_or_insert(now));
+            if undecided > ELECTIONS && scene.undisturbed_for(Who::Servers, Excuses::Impairment) > Some(ELECTIONS) {
+                self.undecided = Some(now);
+                quorum.violation(scene, Check::L11, "elections of the quorum have no winner", || {
+                    format!(
+                        "became a candidate again after {} of elections without a winner",
+                        show_seconds(undecided)
+                    )
+                });
+            }
+        } else if role == QuorumRole::Leader {
+            self.undecided = None;
+            let steady = scene.undisturbed_for(Who::Servers, Excuses::ImpairmentExceptPartitions);
+            if let Some(steady) = steady.filter(|steady| *steady > ELECTIONS && quorum.leaders.len() > 1) {
+                quorum.violation(
+                    scene,
+                    Check::L11,
+                    "the controller changes although nothing else does",
+                    || {
+                        format!(
+                            "became leader in epoch {epoch}, {} after a fault last began or ended",
+                            show_seconds(steady)
+                        )
+                    },
+                );
+            }
+        }
+    }
+}
+
+/// A voter that hears from the leader grants no pre-vote, so a node becomes a candidate only if the others are a majority.
+fn check_pre_vote(scene: &mut Scene<'_>, quorum: &Quorum) {
+    let Some(candidate) = quorum.nodes.get(&scene.node) else {
+        return;
+    };
+    let with_role = |role| {
+        quorum
+            .nodes
+            .values()
+            .filter(move |of| (of.role, of.epoch) == (role, candidate.epoch))
+    };
+    let followers = with_role(QuorumRole::Follower).filter_map(|voter| voter.hears_leader);
+    let followers = followers.filter(|since| *since < candidate.since).count();
+    let leaders = with_role(QuorumRole::Leader).count();
+    if leaders > 0 && !quorum.is_majority(quorum.voters.saturating_sub(leaders + followers)) {
+        let (epoch, shape) = (
+            candidate.epoch,
+            "an election began although a majority hears the quorum's leader",
+        );
+        quorum.violation(scene, Check::L11, shape, || {
+            format!("became a candidate, although {followers} other voters fetch from the leader of epoch {epoch}")
+        });
+    }
+}
+
+/// L1, L3: a deposed quorum leader resigns, and the controller fences a broker if and only if its session has expired.
+///
+/// The active controller is sampled at most once a tick, when it commits. A problem must last for three samples.
+#[derive(Default)]
+pub(crate) struct ControllerProgress {
+    next_sample: SimTime,
+    /// How many consecutive samples found each problem.
+    streaks: [u32; 3],
+}
+
+impl Rule for ControllerProgress {
+    const EVIDENCE: Tier = Tier::Brokers;
+
+    fn metadata_high_watermark(&mut self, scene: &mut Scene<'_>, model: &Model, _: &Watermark<'_>) {
+        let (quorum, nodes, now, controller) = (&model.quorum, scene.nodes, scene.at.time, scene.node);
+        if now < self.next_sample {
+            return;
+        }
+        self.next_sample = now + slack::TICK;
+        let (leader, session) = (
+            &quorum.nodes[&controller],
+            millis(model.config.broker_session_timeout_ms),
+        );
+        if leader.role != QuorumRole::Leader {
+            return;
+        }
+        let has_expired = |node: NodeId, since: SimTime, timeout: Duration| {
+            nodes.clocks.elapsed(node, since.max(leader.since), now) > timeout + slack::TICK
+        };
+        let deposed = quorum.running(nodes).find_map(|(node, voter)| {
+            let is_deposed = voter.role == QuorumRole::Leader && voter.epoch < leader.epoch && nodes.is_awake(node);
+            (is_deposed && has_expired(node, voter.since, quorum.check_quorum)).then_some(node)
+        });
+        // A controller that was paused reads heartbeats late, and one may arrive after its broker's death.
+        let was_awake = scene.undisturbed_for(Who::Node(controller), Excuses::Downtime) > Some(session);
+        let gone = nodes.down().find(|node| {
+            let heard = model.wire.heartbeats.heard.get(node).copied().unwrap_or_default();
+            let is_silent = |down: SimTime| was_awake && has_expired(controller, down.max(heard), session);
+            let is_unfenced = model.brokers.get(node).is_some_and(|broker| !broker.fenced);
+            is_unfenced && nodes.down_since(*node).is_some_and(|down| is_silent(down.time))
+        });
+        let is_steady = scene.undisturbed_for(Who::Servers, Excuses::Impairment) > Some(session * 2);
+        let mut brokers = model.brokers.keys().copied();
+        let healthy = brokers.find(|node| is_steady && model.is_fenced(*node) && nodes.is_awake(*node));
+        let problems = [
+            (
+                deposed,
+                Check::L1,
+                "a replaced quorum leader does not resign",
+                "is still leader in an older epoch",
+            ),
+            (
+                gone,
+                Check::L3,
+                "a broker that is gone is not fenced",
+                "is not fenced, although its session expired",
+            ),
+            (
+                healthy,
+                Check::L3,
+                "a healthy broker stays fenced",
+                "is still fenced, although it is healthy",
+            ),
+        ];
+        for (streak, (node, check, shape, is)) in self.streaks.iter_mut().zip(problems) {
+            *streak = node.map_or(0, |_| *streak + 1);
+            if let Some(node) = node.filter(|_| *streak == 3) {
+                let text = || format!("{is}; the active controller is {}", nodes.named(controller));
+                scene.violation_by(node, check, shape, &quorum.notes, text);
+            }
+        }
+    }
+
+    fn broker_changed(
+        &mut self,
+        scene: &mut Scene<'_>,
+        model: &Model,
+        fact: &BrokerChanged,
+        was: Option<Registration>,
+    ) {
+        let session = millis(model.config.broker_session_timeout_ms);
+        // The next heartbeat follows one interval after the response to the last.
+        let margin = session.saturating_sub(millis(model.config.broker_heartbeat_interval_ms));
+        // The registration of an earlier run expires while the broker starts.
+        let started = scene.nodes.started_at(fact.broker);
+        let was_active = was.is_some_and(|was| !was.fenced && was.epoch == fact.broker_epoch && was.since > started);
+        if fact.fenced && was_active && margin >= BUSY_DISK && scene.calm_for() > Some(session * 2) {
+            let broker = scene.nodes.named(fact.broker);
+            scene.finds(Check::L3, "a broker was fenced without a reason", || {
+                format!("{broker} was fenced, although no fault was active")
+            });
+        }
+    }
+}
+
+/// L1, L3, D1: before a clean shutdown a quorum leader resigns, and a broker is fenced and flushes its logs.
+#[derive(Default)]
+pub(crate) struct CleanShutdown;
+
+impl Rule for CleanShutdown {
+    const EVIDENCE: Tier = Tier::Brokers;
+
+    fn before_entry(&mut self, scene: &mut Scene<'_>, model: &Model, entry: &Entry) {
+        if matches!(entry.what, What::Environment(Environment::Ended)) {
+            check_shutdown(scene, model);
+        }
+    }
+}
+
+fn check_shutdown(scene: &mut Scene<'_>, model: &Model) {
+    let (quorum, nodes, node, now) = (&model.quorum, scene.nodes, scene.node, scene.at.time);
+    if quorum
+        .running(nodes)
+        .any(|(id, voter)| id == node && voter.role == QuorumRole::Leader)
+    {
+        let shape = "a quorum leader shut down cleanly without resigning";
+        quorum.violation(scene, Check::L1, shape, || {
+            "shut down without sending EndQuorumEpoch".to_owned()
+        });
+    }
+    let gave_up = nodes
+        .disturbances
+        .faults(now, now)
+        .any(|(began, ..)| now.since(began.time) > SHUTDOWN);
+    let Some(broker) = model.brokers.get(&node).filter(|_| !gave_up) else {
+        return;
+    };
+    // A broker that is still starting has nothing to hand over.
+    let is_active = !broker.fenced && broker.since > nodes.started_at(node) && !model.wire.heartbeats.is_starting(node);
+    if is_active && model.config.controlled_shutdown_enable {
+        scene.finds(Check::L3, "a broker that shut down cleanly is not fenced", || {
+            format!(
+                "{} shut down cleanly, but the controller has not fenced it",
+                nodes.named(node)
+            )
+        });
+    }
+    let partitions = model.partitions.iter().filter(|partition| partition.deleted.is_none());
+    let mut replicas = partitions.flat_map(|partition| partition.live(nodes));
+    if let Some(replica) = replicas.find(|of| of.node == node && of.mirror.flushed < of.mirror.end()) {
+        let (flushed, end) = (replica.mirror.flushed, replica.mirror.end());
+        replica.violation(
+            scene,
+            Check::D1,
+            "a broker shut down cleanly before its logs were flushed",
+            || format!("shut down with log end offset {end}, but had flushed only up to {flushed}"),
+        );
+    }
+}

@@ -1,0 +1,206 @@
+//! Who may lead and be in sync, judged by the committed metadata and the logs, not by what a leader believes.
+
+use broker_core::trace::{BrokerChanged, MetadataApplied};
+use broker_core::types::NodeId;
+
+use crate::model::{Model, Partition, Proposal, Registration, ReplicaRef, Scene, StateChange, count_below};
+use crate::rule::{Rule, Tier};
+use crate::verdict::Check;
+
+/// R8: the controller commits only valid partition states.
+#[derive(Default)]
+pub(crate) struct PartitionStates;
+
+impl Rule for PartitionStates {
+    const EVIDENCE: Tier = Tier::Brokers;
+
+    fn partition_changed(&mut self, scene: &mut Scene<'_>, model: &Model, change: &StateChange<'_>) {
+        let &StateChange {
+            partition,
+            fact,
+            state,
+            before,
+        } = change;
+        let (count, wanted) = (fact.replicas.len(), model.config.offsets_topic_replication_factor);
+        if before.is_none() && partition.is_internal && count < usize::from(wanted) {
+            let shape = "the offsets topic was created with too few replicas";
+            partition.violation(scene, Check::R8, shape, || {
+                format!("the replication factor is {count}, but offsets.topic.replication.factor={wanted}")
+            });
+        }
+        let isr_before = before.map(|before| before.isr).unwrap_or_default();
+        let is_fenced = |slot: usize| model.is_fenced(partition.replicas[slot].node);
+        let elected = state
+            .leader
+            .filter(|_| before.is_some_and(|before| before.leader != state.leader));
+        let is_unclean = elected.is_some_and(|leader| !isr_before.contains(leader)) && !partition.is_bereft;
+        let shape = if state.isr.len() as usize != fact.isr.len() || state.isr.len() == 0 {
+            "an ISR is empty, or names a replica twice"
+        } else if state.isr.without(state.replicas).len() > 0 {
+            "an in-sync replica is not a replica of the partition"
+        } else if state.leader.is_some_and(|leader| !state.isr.contains(leader)) {
+            "the leader is not in sync"
+        } else if is_unclean && !partition.promise.unclean_election {
+            "a leader was elected from outside the ISR"
+        } else if is_unclean && isr_before.len() > 1 {
+            "a leader was elected from outside the ISR although another was in sync"
+        } else if elected.is_some_and(is_fenced) {
+            "a fenced broker was elected"
+        } else if state.isr.without(isr_before).iter().any(is_fenced) && !partition.is_bereft {
+            "a fenced broker joined an ISR"
+        } else {
+            return;
+        };
+        partition.violation(scene, Check::R8, shape, || {
+            let leader = fact.leader.map_or("none".to_owned(), |leader| leader.to_string());
+            let [replicas, isr, before] = [state.replicas, state.isr, isr_before].map(|set| partition.names(set));
+            let offset = fact.offset;
+            format!(
+                "metadata offset {offset} set leader {leader}, replicas [{replicas}] and ISR [{isr}] (was [{before}])"
+            )
+        });
+    }
+}
+
+/// R8, L2: the metadata batch that fences a broker removes it from leaderships and ISRs, and the one that unfences it elects
+/// it for the partitions that waited for it.
+#[derive(Default)]
+pub(crate) struct FencingEffects {
+    /// The brokers whose registration changed in the batch that is being applied.
+    changed: Vec<NodeId>,
+}
+
+impl Rule for FencingEffects {
+    const EVIDENCE: Tier = Tier::Brokers;
+
+    fn broker_changed(&mut self, _: &mut Scene<'_>, _: &Model, fact: &BrokerChanged, _: Option<Registration>) {
+        self.changed.push(fact.broker);
+    }
+
+    fn metadata_applied(&mut self, scene: &mut Scene<'_>, model: &Model, _: &MetadataApplied) {
+        for broker in self.changed.drain(..) {
+            for partition in model.partitions.iter().filter(|partition| partition.deleted.is_none()) {
+                check_broker(scene, partition, broker, model.is_fenced(broker));
+            }
+        }
+    }
+}
+
+fn check_broker(scene: &mut Scene<'_>, partition: &Partition, broker: NodeId, is_fenced: bool) {
+    let (Some(state), Some(slot)) = (&partition.state, partition.slot_of(broker)) else {
+        return;
+    };
+    let eligible = if partition.promise.unclean_election {
+        state.replicas
+    } else {
+        state.isr
+    };
+    let is_leaderless = state.leader.is_none() && state.since.step < scene.at.step;
+    let (check, shape) = match is_fenced {
+        true if state.leader == Some(slot) => (Check::R8, "a fenced broker still leads"),
+        true if state.isr.contains(slot) && state.isr.len() > 1 => {
+            (Check::R8, "a fenced broker is still in sync beside others")
+        }
+        false if is_leaderless && eligible.contains(slot) => {
+            (Check::L2, "a partition has no leader although one could lead")
+        }
+        _ => return,
+    };
+    partition
+        .replica(slot)
+        .violation(scene, check, shape, || match is_fenced {
+            true => format!("was fenced, but is still in the ISR [{}]", partition.names(state.isr)),
+            false => "was unfenced, but not elected leader".to_owned(),
+        });
+}
+
+/// R5, R7: an ISR grows only on its leader's proposal, by replicas that have caught up in their current broker epoch.
+#[derive(Default)]
+pub(crate) struct IsrExpansion;
+
+impl Rule for IsrExpansion {
+    const EVIDENCE: Tier = Tier::Brokers;
+
+    fn isr_proposed(
+        &mut self,
+        scene: &mut Scene<'_>,
+        leader: ReplicaRef<'_>,
+        new: Proposal,
+        pending: Option<Proposal>,
+    ) {
+        if pending.is_some_and(|pending| pending.partition_epoch == new.partition_epoch && pending.isr != new.isr) {
+            let shape = "a leader asked for an ISR while another may still be committed";
+            leader.violation(scene, Check::R5, shape, || {
+                format!("proposed two ISRs for partition epoch {}", new.partition_epoch)
+            });
+        }
+        // The followers of a deposed leader may have truncated since.
+        let is_current = leader.epoch >= leader.partition.newest_epoch();
+        let Some(leading) = leader.leading.as_ref().filter(|_| is_current) else {
+            return;
+        };
+        let needed = leading.start.max(leader.high_watermark);
+        let count = count_below(leader.mirror.batches(), needed);
+        let is_behind = |follower: &ReplicaRef<'_>| {
+            let has_crashed = !follower.is_live(scene) || follower.mirror.lost.is_some();
+            leading
+                .fetched_by(follower.slot)
+                .is_none_or(|fetched| fetched.end < needed)
+                || !has_crashed && !follower.mirror.shares(leader.mirror.batches(), count)
+        };
+        if let Some(follower) = new
+            .isr
+            .without(leading.isr)
+            .iter()
+            .map(|slot| leader.peer(slot))
+            .find(is_behind)
+        {
+            let (name, end) = (follower.name(scene), follower.mirror.end());
+            let shape = "a leader proposed to add a replica before it had caught up";
+            leader.violation(scene, Check::R7, shape, || {
+                format!("proposed to add {name} to the ISR, whose log ends at {end} and must match up to {needed}")
+            });
+        }
+    }
+
+    fn partition_changed(&mut self, scene: &mut Scene<'_>, model: &Model, change: &StateChange<'_>) {
+        let (partition, state, joined) = (change.partition, change.state, change.expansion());
+        // A leader that has restarted since has forgotten its proposal.
+        let leading = state
+            .leader
+            .and_then(|leader| partition.replica(leader).leading_in(state.leader_epoch));
+        let (Some(leading), Some(before)) = (leading, change.before) else {
+            return;
+        };
+        let is_it =
+            |proposal: &Proposal| (proposal.partition_epoch, proposal.isr) == (before.partition_epoch, state.isr);
+        let proposed_at = leading.proposal.filter(is_it).map(|proposal| proposal.at);
+        let has_restarted = |slot: &usize| {
+            let known = leading.fetched_by(*slot).and_then(|fetched| fetched.broker_epoch);
+            let registration = model.brokers.get(&partition.replicas[*slot].node);
+            registration.is_some_and(|current| known != Some(current.epoch) || proposed_at < Some(current.since))
+        };
+        let has_lost = |slot: &usize| {
+            let loss = partition.losses.iter().rfind(|loss| loss.slot == *slot);
+            loss.is_some_and(|loss| Some(loss.at) < proposed_at)
+                && !partition.holds_all(*slot)
+                && partition.is_live(*slot, scene.nodes)
+        };
+        let (slot, shape) = if let Some(slot) = joined.iter().find(|_| proposed_at.is_none()) {
+            (slot, "an ISR grew without a proposal based on its previous state")
+        } else if let Some(slot) = joined.iter().find(has_restarted) {
+            (
+                slot,
+                "a broker joined an ISR on the progress of an earlier registration",
+            )
+        } else if let Some(slot) = joined.iter().find(has_lost) {
+            (slot, "a replica joined an ISR without records that it had lost")
+        } else {
+            return;
+        };
+        let isr = partition.names(before.isr);
+        partition
+            .replica(slot)
+            .violation(scene, Check::R7, shape, || format!("joined the ISR [{isr}]"));
+    }
+}
