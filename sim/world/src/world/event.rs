@@ -94,7 +94,7 @@ impl Kind {
             Kind::Ring => "a program woke from sleep",
             Kind::FaultBegins => "a planned fault is due",
             Kind::FaultEnds => "a planned fault is over",
-            Kind::Heal => "ended all faults",
+            Kind::Heal => "started waiting for the cluster to settle",
             Kind::Timer => "a program's timer fired",
         }
     }

@@ -97,7 +97,7 @@ fn a_trace_has_every_event_with_the_scenarios_names() {
         "node=client load/1 sent Produce request",
         "node=client load/1 received Produce response",
         "node=client load/1 received the ack for uid",
-        "node=simulator ended all faults",
+        "node=simulator started waiting for the cluster to settle",
     ] {
         assert!(lines.iter().any(|line| line.contains(words)), "{words}");
     }
