@@ -27,13 +27,13 @@ mod contract;
 mod deadline;
 mod dispatch;
 mod durability;
-mod facts;
 mod groups;
 mod liveness;
 mod log;
 mod model;
 mod quorum;
 mod replication;
+mod route;
 mod rule;
 mod rules;
 #[cfg(test)]
@@ -53,19 +53,12 @@ use reports::record::{GroupTotals, Totals};
 use sim_history::{clocks, history, mark, units, verdict, words};
 use sim_scenario::scenario;
 
-use crate::history::{At, Entry, Environment, Link, Neglect, Observer, SendPromise, Traffic, What};
+use crate::history::{At, Entry, Environment, Link, Neglect, Observer, Traffic, What};
 use crate::scenario::Scenario;
 use crate::verdict::{Check, Findings};
-use client::answers::Answers;
-use client::clients::Clients;
-use client::reads::Reads;
-use client::resends::Resends;
-use durability::judge::Quiescence;
-use groups::Groups;
 use liveness::stalls::Stalls;
 use model::Model;
 use model::nodes::Nodes;
-use model::sends::Sends;
 use model::witness::Noted;
 use rules::Rules;
 use wire::Wire;
@@ -82,19 +75,11 @@ pub struct Checks {
     model: Model,
     nodes: Nodes,
     rules: Rules,
-    sends: Sends,
-    resends: Resends,
-    answers: Answers,
-    reads: Reads,
     readers: Vec<Reader>,
-    groups: Groups,
-    clients: Clients,
     wire: Box<Wire>,
     stalls: Stalls,
     findings: Findings,
     now: At,
-    /// When a fault last began or ended.
-    quiet_since: At,
     over_budget: Option<String>,
 }
 
@@ -155,10 +140,6 @@ impl Checks {
             model: Model::new(contract),
             nodes: Nodes::new(names, contract.round_trips),
             rules: Rules::new(contract),
-            sends: Sends::new(contract, names),
-            resends: Resends::default(),
-            answers: Answers::default(),
-            reads: Reads::default(),
             readers: readers
                 .map(|group| Reader {
                     name: group.name.clone(),
@@ -167,13 +148,10 @@ impl Checks {
                     resets: group.config.auto_offset_reset,
                 })
                 .collect(),
-            groups: Groups::new(contract, names),
-            clients: Clients::default(),
             wire: Box::default(),
             stalls: Stalls::default(),
             findings: Findings::default(),
             now: At::default(),
-            quiet_since: At::default(),
             over_budget: None,
         }
     }
@@ -211,28 +189,15 @@ impl Checks {
     #[must_use]
     pub fn finish(mut self, end: Finish<'_>) -> Judged {
         let is_explained = self.judge_progress(&end);
-        if end.cut_off.is_none() {
-            let (sends, model, nodes) = (&self.sends, &self.model, &self.nodes);
-            self.clients.finish(sends, model, nodes, &mut self.findings);
-        }
-        let settled = (end.settled || is_explained) && end.cut_off.is_none();
-        let quiescence = Quiescence {
-            settled,
-            reads: &self.reads,
-            contracts: &self.groups.contracts,
-            nodes: &self.nodes,
-        };
-        let (totals, promised) = self.sends.judge(&mut self.model, &quiescence, &mut self.findings);
+        self.settle_groups(self.now);
+        self.place_sends((end.settled || is_explained) && end.cut_off.is_none());
+        let (totals, promised) = self.model.totals();
         let scene = &mut scene!(self, self.now, NodeId::default());
         swap(&mut self.wire, &mut self.model.wire);
         self.rules.finish(scene, &self.model, &end);
         swap(&mut self.wire, &mut self.model.wire);
-        self.groups.finish(scene, &self.model, &self.sends);
-        if end.cut_off.is_none() {
-            self.groups.check_idle(scene, &self.model, self.quiet_since);
-        }
         Judged {
-            groups: self.groups.totals(),
+            groups: self.model.groups.totals(),
             findings: self.findings,
             totals,
             promised,
@@ -243,17 +208,6 @@ impl Checks {
 
     /// Something affected a node, or ended.
     fn environment_changed(&mut self, at: At, node: NodeId, event: &Environment) {
-        let is_relief = match event {
-            Environment::Started => self.nodes.down_since(node).is_none(),
-            Environment::Ended => true,
-            _ => false,
-        };
-        if !is_relief {
-            self.quiet_since = at;
-        }
-        if *event == Environment::Started {
-            self.clients.started(node);
-        }
         let Some(loss) = self.nodes.environment_changed(at, node, event) else {
             return;
         };
@@ -268,7 +222,7 @@ impl Checks {
         };
         self.model.note_crash(at, node, &crashed);
         let scene = scene!(self, at, node);
-        self.groups.died(&scene);
+        self.model.member_stopped(&scene);
     }
 }
 
@@ -277,7 +231,7 @@ impl Observer for Checks {
         self.now = at;
         let scene = &mut scene!(self, at, node);
         self.wire
-            .fact(scene, (&self.model, &self.model.quorum), &mut self.sends, event);
+            .fact(scene, (&self.model, &self.model.quorum), &self.model.sends, event);
         self.rules.before_fact(scene, &self.model, event);
         if let Event::BrokerChanged(fact) = event
             && !self.model.quorum.is_applied(fact.offset)
@@ -293,7 +247,7 @@ impl Observer for Checks {
             }
         }
         swap(&mut self.wire, &mut self.model.wire);
-        self.route(at, node, event);
+        self.route_fact(at, node, event);
         self.rules.fact(&mut scene!(self, at, node), &self.model, event);
     }
 
@@ -304,79 +258,33 @@ impl Observer for Checks {
         self.rules.before_entry(scene, &self.model, entry);
         swap(&mut self.wire, &mut self.model.wire);
         self.model.apply_entry(entry);
-        let (model, sends, groups) = (&mut self.model, &mut self.sends, &mut self.groups);
         let scene = &mut scene!(self, entry.at, entry.process);
-        self.wire.entry(scene, model, sends, &entry.what);
-        match &entry.what {
-            What::SendInvoked(record) => {
-                sends.invoked(entry, record);
-                groups.send_invoked(model, entry, record);
-            }
-            What::SendsOk(ok) => {
-                sends.ok(entry.at, model.place(ok.partition), ok);
-                groups.acked(scene, model, &ok.uids);
-            }
-            What::SendFailed(failed) => sends.failed(entry.at, failed),
-            What::SendUnknown(unknown) => sends.unknown(entry.at, unknown),
-            What::ProducerOpened(config) => sends.opened(entry.process, SendPromise::of(config)),
-            What::ConsumerFailed(failure) => self.clients.failed(
-                scene,
-                failure,
-                self.wire.libraries.has_own_instance(entry.process),
-                groups.has_stray_join(entry.process),
-            ),
-            What::Polled(records) => {
-                self.reads.polled(scene, model, entry, records);
-                self.clients.polled(entry.process, records, entry.at.time);
-                groups.polled(scene, model, records);
-            }
-            What::Sought(sought) => {
-                self.reads.sought(scene, model, sought);
-                self.clients.has_position(entry.process, sought.partition);
-                groups.sought(scene, model, sought);
-            }
-            What::SoughtTo(sought) => {
-                self.clients.has_position(entry.process, sought.partition);
-                self.reads.sought_to(scene, model, sought);
-            }
-            What::Paused(paused) => self.reads.paused(scene, model, paused),
-            What::ProcessBegun(processing) => groups.process_begun(scene, model, processing),
-            What::ProcessEnded(ended) => groups.process_ended(scene, model, sends, ended),
-            What::CommitInvoked(commit) => groups.commit_invoked(scene, model, commit),
-            What::CommitEnded(commit) => groups.commit_ended(scene, model, commit),
-            What::BufferHeld(_)
-            | What::ConsumerOpened(_)
-            | What::ConsumerClosed(_)
-            | What::Notified(_)
-            | What::ServiceCalled(_) => {}
-            What::Environment(Environment::Healed) => {
-                sends.healed(entry.at);
-                groups.healed(entry.at.time);
-                self.clients.healed(entry.at.time);
-            }
-            What::Environment(event) => self.environment_changed(entry.at, entry.process, event),
+        self.wire.entry(scene, &self.model, &self.model.sends, &entry.what);
+        self.route_entry(entry);
+        if let What::Environment(event) = &entry.what
+            && *event != Environment::Healed
+        {
+            self.environment_changed(entry.at, entry.process, event);
         }
         self.rules
             .entry(&mut scene!(self, entry.at, entry.process), &self.model, entry);
     }
 
     fn traffic(&mut self, at: At, link: Link, traffic: Traffic<'_>) {
+        if !traffic.is_routine() {
+            self.route_group_traffic(at, link, traffic);
+        }
         let scene = &mut scene!(self, at, link.client);
-        self.wire.traffic(
-            scene,
-            (&self.model, &self.model.quorum),
-            &mut self.groups,
-            link,
-            traffic,
-        );
+        self.wire
+            .traffic(scene, (&self.model, &self.model.quorum), link, traffic);
         self.rules.traffic(scene, &self.model, link, traffic);
     }
 
     fn look(&mut self, at: At, awaited: &[NodeId], hindered: &[NodeId]) {
+        self.settle_groups(at);
         self.model.partitions.mark_idle(model::Partition::is_idle);
         let scene = &mut scene!(self, at, NodeId::default());
         self.wire.look(scene, &self.model, &self.model.quorum);
-        self.groups.look(scene, &self.model);
         self.rules.tick(scene, &self.model, awaited, hindered);
         self.look_for_stalls(at, awaited, hindered);
     }
@@ -419,7 +327,6 @@ impl Observer for Checks {
     fn neglected(&mut self, at: At, node: NodeId, client: NodeId, how: Neglect) {
         let scene = &mut scene!(self, at, node);
         self.rules.neglected(scene, &self.model, client, how);
-        client::answers::neglected(scene, client, how);
     }
 
     fn settled(&self, _now: At) -> Result<(), Vec<String>> {
@@ -427,6 +334,6 @@ impl Observer for Checks {
     }
 
     fn is_settled(&self, _now: At) -> bool {
-        !self.groups.is_any_behind(&self.nodes, &self.model, &self.reads) && self.waits().is_empty()
+        !self.model.groups.is_any_behind(&self.nodes, &self.model) && self.waits().is_empty()
     }
 }

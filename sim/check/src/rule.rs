@@ -9,12 +9,21 @@ use broker_core::types::{LeaderEpoch, NodeId, Offset, PartitionEpoch, TopicParti
 
 use crate::Finish;
 use crate::contract::Contract;
+use crate::history::{At, CommitEnded, PolledRecord, ProcessEnded, Processing};
 use crate::history::{Entry, Link, Neglect, Traffic};
+use crate::model::groups::Group;
+use crate::model::groups::coordinators::Term;
+use crate::model::groups::sessions::GroupExchange;
+use crate::model::placement::PlacedBatch;
+use crate::model::reads::Poll;
 use crate::model::{
     Append, FollowerFetch, Log, Model, Proposal, Quorum, QuorumRoleChange, Recovered, Registration, ReplicaRef,
     ReplicaSet, Restart, RoleChange, Scene, StateChange, Truncation, Watermark,
 };
 use crate::rules::{Rules, each_rule};
+use broker_core::protocol::{Request, Response};
+use broker_core::trace::PositionReset;
+use broker_core::types::GroupEpoch;
 
 /// The evidence that a rule needs. Each tier includes the ones before it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -117,4 +126,26 @@ hooks! {
     fn metadata_high_watermark(model: &Model, change: &Watermark<'_>);
     fn metadata_applied(model: &Model, fact: &MetadataApplied);
     fn metadata_diverged(quorum: &Quorum, offset: Offset);
+
+    // The model does not reflect these events yet.
+    /// A coordinator or a member traced a fact about a group. `term` is `None` unless the node coordinates the group.
+    fn group_fact(model: &Model, group: &Group, term: Option<Term>, event: &Event);
+    fn position_reset(model: &Model, fact: &PositionReset);
+    fn process_begun(model: &Model, group: &Group, processing: &Processing);
+    fn process_ended(model: &Model, group: &Group, ended: &ProcessEnded);
+    fn commit_ended(model: &Model, group: &Group, commit: &CommitEnded);
+
+    /// A group became stable at `at`, and all of its members and their assignments are known.
+    fn group_settled(model: &Model, group: &Group, at: At, epoch: GroupEpoch);
+    /// A poll returned this run of records of one partition.
+    fn polled(model: &Model, records: &[PolledRecord], poll: &Poll);
+    /// At the end of the trial, for each committed batch in commit order.
+    fn batch_placed(model: &Model, placed: &PlacedBatch);
+    /// After that, before `finish`. Unless `is_drained`, records may still have been on their way.
+    fn sends_placed(model: &Model, is_drained: bool);
+
+    // Requests other than Produce and Fetch. The scene's node is the client.
+    fn group_request_sent(model: &Model, request: &Request);
+    fn group_response_sent(model: &Model, exchange: GroupExchange<'_>, response: &Response);
+    fn group_response_received(model: &Model, request: &Request, response: &Response);
 }

@@ -2,7 +2,7 @@
 
 use crate::contract::Contract;
 use crate::rule::{Rule, Tier};
-use crate::{log, quorum, replication};
+use crate::{client, durability, groups, log, quorum, replication};
 
 /// What callers select a rule by.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -96,4 +96,40 @@ rules! {
     stable_leadership: quorum::progress::StableLeadership,
     controller_progress: quorum::progress::ControllerProgress,
     clean_shutdown: quorum::progress::CleanShutdown,
+
+    failed_consumers: client::failures::FailedConsumers,
+    failed_sends: client::failures::FailedSends,
+    polls: client::polls::Polls,
+    seeks: client::polls::Seeks,
+    truncation_detection: client::polls::TruncationDetection,
+    leader_reads: client::reads::LeaderReads,
+    producer_acks: client::responses::ProducerAcks,
+    responses: client::responses::Responses,
+    retries: client::retries::Retries,
+
+    send_outcomes: durability::acks::SendOutcomes,
+    observed_offsets: durability::acks::ObservedOffsets,
+    content: durability::content::Content,
+    key_placement: durability::keys::KeyPlacement,
+    send_order: durability::order::SendOrder,
+
+    assignments: groups::assignments::Assignments,
+    assignors: groups::assignors::Assignors,
+    coordinators: groups::coordinators::Coordinators,
+    group_epochs: groups::epochs::GroupEpochs,
+    rebalances: groups::epochs::Rebalances,
+    idle_groups: groups::fate::IdleGroups,
+    group_fencing: groups::fencing::GroupFencing,
+    forwarding: groups::forwarding::Forwarding,
+    key_order: groups::key_order::KeyOrder,
+    fetched_offsets: groups::offsets::FetchedOffsets,
+    committed_offsets: groups::offsets::CommittedOffsets,
+    offset_expiry: groups::offsets::OffsetExpiry,
+    ownership: groups::ownership::Ownership,
+    early_removals: groups::removals::EarlyRemovals,
+    missed_removals: groups::removals::MissedRemovals,
+    reprocessing: groups::reprocessing::Reprocessing,
+    position_resets: groups::resets::PositionResets,
+    skipped_processing: groups::skipping::SkippedProcessing,
+    terminal_outcomes: groups::skipping::TerminalOutcomes,
 }

@@ -1,195 +1,184 @@
-//! Why a healed group is not where it should be, when the cluster is not to blame: overload, slow-poll, idle-group. One
-//! finding of these takes the place of the L7, L8 and L9 that it explains.
+//! Why a group lags when the cluster is not to blame: overload, slow-poll and idle-group. One such finding takes the place
+//! of the L7, L8 and L9 that it explains.
 
-use core::time::Duration;
-
+use broker_core::config::millis;
 use broker_core::sorted::SortedSet;
 use broker_core::types::{GroupId, NodeId};
 
-use super::{Group, Groups};
-use crate::client::clients::Clients;
-use crate::history::{At, SimTime};
-use crate::liveness::flow::{BUSY, Flow};
+use crate::Finish;
+use crate::deadline::slack;
+use crate::history::{At, Entry, Environment, SimTime, What};
+use crate::liveness::flow::Flow;
 use crate::liveness::wait::{On, Wait};
+use crate::model::clients::BUSY;
+use crate::model::groups::{Group, Groups};
 use crate::model::nodes::Nodes;
 use crate::model::witness::Evidence;
 use crate::model::{Model, Partition, Scene};
-use crate::scenario::WorkerGroup;
+use crate::rule::{Rule, Tier};
 use crate::units::show_duration;
-use crate::verdict::{Check, Finding, Ruling, with_way_out};
+use crate::verdict::{Check, Finding, Ruling, Unit, with_way_out};
+
+const IDLE: &str = "a group processes nothing";
 
 /// What became of a group.
 pub(crate) enum Fate {
-    /// None of the workers that it waits for is there any more, which is a finding of its own.
+    /// All workers that it waits for have failed, which is a finding of its own.
     Gone,
-    /// This finding says it all.
+    /// This finding explains it.
     Found(Box<Finding>),
-    /// It would have caught up, at this rate in records a second.
+    /// It was catching up, at this many records per second.
     CatchingUp(f64),
 }
 
 impl Groups {
-    /// Why what is waited for of this group has not come, if the cluster is not to blame. `waits` are of this group alone.
-    pub fn fate(
-        &self,
-        id: &GroupId,
-        waits: &[&Wait],
-        clients: &Clients,
-        (model, nodes): (&Model, &Nodes),
-        now: At,
-    ) -> Option<Fate> {
-        let workers: Vec<&WorkerGroup> = self.contracts.of_group(id).collect();
+    /// Why these waits, all of one group, were never met, if the cluster is not to blame.
+    pub fn fate(&self, id: &GroupId, waits: &[&Wait], (model, nodes): (&Model, &Nodes), now: At) -> Option<Fate> {
         let is_deserted = |wait: &&Wait| {
             let topic = match wait.on {
-                On::Group(_, Some(partition)) => model.find(partition).and_then(|partition| partition.topic),
+                On::Group(_, Some(partition)) => {
+                    model.find(partition).and_then(|of| Some(&model.topics[of.topic?].name))
+                }
                 _ => None,
             };
-            let reads = |workers: &WorkerGroup| {
-                topic.is_none_or(|topic| workers.subscription().any(|name| name == model.topics[topic].name))
-            };
-            clients.have_all_failed(
-                self.contracts
-                    .nodes_of(id)
-                    .filter(|node| self.contracts.of(*node).is_some_and(reads)),
-            )
+            let members = self.workers.members_of(id);
+            let readers =
+                members.filter(|(_, of)| topic.is_none_or(|topic| of.subscription().any(|name| name == topic)));
+            let mut readers = readers.peekable();
+            readers.peek().is_some() && readers.all(|(node, _)| model.clients.has_failed_by_itself(node))
         };
         if waits.iter().all(is_deserted) {
             return Some(Fate::Gone);
         }
-        let group = &self.list[self.named(&id.0)?];
-        let found = |check: Check, shape: &str, evidence: String| {
+        let (group, waits_for) = (self.named(&id.0)?, &waits.first()?.text);
+        let found = |check: Check, shape: &str, at: At, evidence: String| {
             Some(Fate::Found(Box::new(Finding {
                 check,
                 ruling: Ruling::Violation,
                 shape: shape.to_owned(),
-                evidence: with_way_out(evidence, check.way_out()),
-                at: now,
-                witness: group.notes.witness(Check::L7, now, &mut Evidence::default(), nodes),
+                evidence: with_way_out(format!("{evidence}; {waits_for}"), check.way_out()),
+                at,
+                witness: group.notes.witness(Check::L7, at, &mut Evidence::default(), nodes),
             })))
         };
-        let waits_for = waits.first().map_or(String::new(), |wait| wait.text.clone());
-        if group.busy.late > 1 {
-            let consumer = &workers.first()?.consumer;
-            let interval = show_duration(Duration::from_millis(consumer.max_poll_interval_ms));
-            let (late, most) = (group.busy.late, consumer.max_poll_records);
-            let evidence = format!(
-                "members of group {id} lost their place {late} times since the heal, because the work on a poll's \
-                 records took longer than max.poll.interval.ms ({interval}; a poll brings up to {most}); {waits_for}"
+        if let evictions @ [_, second, ..] = &group.utilization.slow_polls[..] {
+            let consumer = &self.workers.of_group(id).next()?.consumer;
+            let (interval, records) = (
+                show_duration(millis(consumer.max_poll_interval_ms)),
+                consumer.max_poll_records,
             );
-            let shape = "members are removed because they poll too late";
-            return found(Check::SlowPoll, shape, evidence);
+            let evidence = format!(
+                "members of group {id} were evicted {} times after the faults ended, because processing a poll of up to \
+                 {records} records took longer than max.poll.interval.ms ({interval})",
+                evictions.len()
+            );
+            return found(
+                Check::SlowPoll,
+                "members are evicted because they poll too late",
+                *second,
+                evidence,
+            );
         }
-        if !group.busy.has_begun() {
-            let evidence = format!("no member of group {id} ever began to work on a record; {waits_for}");
-            let shape = "a group processes nothing";
-            return found(Check::IdleGroup, shape, evidence);
+        if !group.utilization.has_begun {
+            return found(
+                Check::IdleGroup,
+                IDLE,
+                now,
+                format!("no member of group {id} ever started to process a record"),
+            );
         }
-        if !waits.iter().all(|wait| group.is_busy(wait, nodes, now.time)) {
-            return None;
-        }
-        // Programs of one group may read the same topics.
-        let topics: SortedSet<&str> = workers.iter().flat_map(|workers| workers.subscription()).collect();
-        let partitions: Vec<&Partition> = topics
+        // Several sets of workers in one group may read the same topics.
+        let topics: SortedSet<&str> = self.workers.of_group(id).flat_map(|of| of.subscription()).collect();
+        let all: Vec<&Partition> = topics
             .into_iter()
             .flat_map(|topic| model.partitions_of(topic))
             .collect();
-        let load = group.load(waits, &partitions, nodes);
-        let work = group
-            .busy
-            .rate(load.partitions.iter().map(|partition| partition.id), now.time);
-        let flow = Flow::to(load.partitions.iter().copied());
-        if flow.rate() <= work {
-            return Some(Fate::CatchingUp(work));
+        // A busy member shares its time between all of its partitions. Those of other members do not count.
+        let busy: SortedSet<NodeId> = waits
+            .iter()
+            .map(|wait| busy_owner(group, wait, nodes, now.time))
+            .collect::<Option<_>>()?;
+        let is_theirs = |of: &&Partition| {
+            group
+                .owners
+                .owner(nodes, of.id)
+                .is_some_and(|owner| busy.contains(&owner))
+        };
+        let theirs: Vec<&Partition> = all.iter().copied().filter(is_theirs).collect();
+        let rate = group
+            .utilization
+            .rate(theirs.iter().map(|partition| partition.id), now.time);
+        let flow = Flow::to(theirs.iter().copied());
+        if flow.rate() <= rate {
+            return Some(Fate::CatchingUp(rate));
         }
-        Some(Fate::Found(Box::new(flow.overload(&load.who, work, &waits_for, now))))
+        let who = match theirs.len() == all.len() {
+            true => id.to_string(),
+            false => busy
+                .iter()
+                .map(|node| nodes.named(*node).to_string())
+                .collect::<Vec<_>>()
+                .join(", "),
+        };
+        Some(Fate::Found(Box::new(flow.overload(&who, rate, waits_for, now))))
     }
 }
 
-/// A member that gets none of the records that come in for this long is judged to get none at all.
-const LONG: Duration = Duration::from_secs(10);
+/// The owner of the partition that is waited for, if it works all the time and makes progress.
+fn busy_owner(group: &Group, wait: &Wait, nodes: &Nodes, now: SimTime) -> Option<NodeId> {
+    let (On::Group(_, Some(partition)), Check::L8 | Check::L9) = (&wait.on, wait.check) else {
+        return None;
+    };
+    let (owner, utilization) = (group.owners.owner(nodes, *partition)?, &group.utilization);
+    let makes_progress = utilization.makes_progress(*partition, now)
+        || (group.owners.all(nodes)).any(|(other, of)| of.node == owner && utilization.may_be_in_one_fetch(other, now));
+    (makes_progress && utilization.share(owner, now) >= BUSY).then_some(owner)
+}
 
-impl Groups {
-    /// idle-group, for groups of which nobody has said that they drain their topics: what has come in since the
-    /// environment let go of everything, and after the member had its partition, would have been polled.
-    pub fn check_idle(&self, scene: &mut Scene<'_>, model: &Model, quiet_since: At) {
-        for group in &self.list {
-            let is_reported = self.contracts.of_group(&group.id).next().is_some();
-            if is_reported || group.has_polled || group.busy.has_begun() {
+/// A group of user-defined programs need not drain its topics, but it polls something of what is written to its
+/// partitions after the last fault.
+#[derive(Default)]
+pub(crate) struct IdleGroups {
+    /// When a fault last began or ended.
+    quiet_since: At,
+}
+
+impl Rule for IdleGroups {
+    const EVIDENCE: Tier = Tier::Clients;
+
+    #[inline]
+    fn before_entry(&mut self, scene: &mut Scene<'_>, _: &Model, entry: &Entry) {
+        match &entry.what {
+            What::Environment(Environment::Started) if scene.nodes.down_since(scene.node).is_none() => {}
+            What::Environment(Environment::Ended | Environment::Healed) => {}
+            What::Environment(_) => self.quiet_since = scene.at,
+            _ => {}
+        }
+    }
+
+    fn finish(&mut self, scene: &mut Scene<'_>, model: &Model, end: &Finish<'_>) {
+        let (nodes, until) = (scene.nodes, scene.ago(slack::RECOVERY));
+        for group in model
+            .groups
+            .list()
+            .iter()
+            .filter(|group| !group.work.is_reported && !group.work.has_polled)
+        {
+            let missed = group.owners.all(nodes).filter_map(|(partition, owner)| {
+                let partition = model.find(partition)?;
+                let count = Flow::between(partition, owner.since.max(self.quiet_since), until);
+                (count > 0).then_some((count, partition, owner))
+            });
+            let missed: Vec<_> = missed.collect();
+            let Some((_, partition, owner)) = missed.first().filter(|_| end.cut_off.is_none()) else {
                 continue;
-            }
-            let (mut count, mut first) = (0, None);
-            for (partition, node, since) in group.owners.now(scene.nodes) {
-                let Some(partition) = model.find(partition) else {
-                    continue;
-                };
-                let (from, to) = (
-                    since.max(quiet_since),
-                    scene.at.time.0.saturating_sub(LONG.as_nanos() as u64),
-                );
-                let missed = Flow::between(partition, from, SimTime(to));
-                if missed > 0 {
-                    count += missed;
-                    first.get_or_insert((node, &partition.label, since));
-                }
-            }
-            let Some((node, label, since)) = first else { continue };
-            let (id, name, since) = (&group.id, scene.nodes.named(node).to_string(), since.time.seconds());
-            scene.violation(Check::IdleGroup, "a group processes nothing", &group.notes, || {
-                let said = format!(
-                    "no member of group {id} ever got a record, though {count} came in for it: {name} has owned {label} \
-                     since {since:.1} s"
-                );
-                with_way_out(said, Check::IdleGroup.way_out())
+            };
+            scene.violation(Check::IdleGroup, IDLE, &group.notes, || {
+                let records = Unit::Records.show(missed.iter().map(|(count, ..)| count).sum());
+                let (id, name, label, since) = (&group.id, nodes.named(owner.node), &partition.label, owner.since.time);
+                let text = format!("group {id} received none of the {records} written to its partitions, although {name} has owned {label} since {since}");
+                with_way_out(text, Check::IdleGroup.way_out())
             });
         }
-    }
-}
-
-/// The members that have too much to do.
-struct Load<'a> {
-    /// As people call them: the group, if they have all of its partitions.
-    who: String,
-    /// All that they own.
-    partitions: Vec<&'a Partition>,
-}
-
-impl Group {
-    /// Whose work is waited for. A member shares its time between its partitions, so that all of them count; those of
-    /// the other members do not.
-    fn load<'a>(&self, waits: &[&Wait], partitions: &[&'a Partition], nodes: &Nodes) -> Load<'a> {
-        let owner = |partition| self.owners.owner(nodes, partition);
-        let late = waits.iter().filter_map(|wait| match &wait.on {
-            On::Group(_, Some(partition)) => owner(*partition),
-            _ => None,
-        });
-        let late: SortedSet<NodeId> = late.collect();
-        let is_theirs = |partition: &&&Partition| owner(partition.id).is_some_and(|owner| late.contains(&owner));
-        let theirs: Vec<&Partition> = partitions.iter().filter(is_theirs).copied().collect();
-        let who = match theirs.len() == partitions.len() {
-            true => self.id.to_string(),
-            false => {
-                let names: Vec<String> = late.iter().map(|node| nodes.named(*node).to_string()).collect();
-                names.join(", ")
-            }
-        };
-        Load {
-            who,
-            partitions: theirs,
-        }
-    }
-
-    /// Whether it waits for nothing but the work of a partition's owner, who works all the time and gets on.
-    fn is_busy(&self, wait: &Wait, nodes: &Nodes, now: SimTime) -> bool {
-        let On::Group(_, Some(partition)) = &wait.on else {
-            return false;
-        };
-        if wait.check == Check::L7 {
-            return false;
-        }
-        let owner = self.owners.owner(nodes, *partition);
-        let busy = &self.busy;
-        let is_first = |(other, node, _)| Some(node) == owner && busy.may_be_in_one_fetch(other, now);
-        (busy.gets_on(*partition, now) || self.owners.now(nodes).any(is_first))
-            && owner.is_some_and(|owner| busy.share(owner, now) >= BUSY)
     }
 }

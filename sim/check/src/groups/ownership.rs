@@ -1,190 +1,159 @@
-//! Who owns what, as the members themselves state it: overlapping-owners, and stale-owner-commit of former owners.
+//! A partition has one owner in a group, the one that it was assigned to, and only that consumes it and commits for it:
+//! overlapping-owners, stale-owner-commit and G2.
 
+use broker_core::digest::digest_of;
+use broker_core::protocol::{Request, Response};
 use broker_core::sorted::SortedMap;
-use broker_core::trace::{OffsetCommitted, PartitionsAssigned};
-use broker_core::types::{MemberId, NodeId, TopicPartition};
+use broker_core::trace::{Event, OffsetCommitted, PartitionsAssigned};
+use broker_core::types::{GroupEpoch, NodeId, TopicPartition};
 
-use super::Group;
-use crate::history::{At, PolledRecord};
-use crate::model::nodes::Nodes;
-use crate::model::witness::Evidence;
+use super::{after_state_loss, fencing};
+use crate::history::PolledRecord;
+use crate::model::groups::Group;
+use crate::model::groups::coordinators::Term;
+use crate::model::reads::Poll;
+use crate::model::witness::{Evidence, Notes};
 use crate::model::{Model, Scene};
-use crate::verdict::{Check, Clause};
+use crate::rule::{Rule, Tier};
+use crate::verdict::{Check, Clause, Count, Ruling, Unit};
 
-/// The owners of a group's partitions.
 #[derive(Default)]
-pub(super) struct Owners {
-    owners: SortedMap<TopicPartition, Vec<Owner>>,
-    began: Option<At>,
+pub(crate) struct Ownership {
+    /// The generation that each static member last joined.
+    static_joins: SortedMap<NodeId, GroupEpoch>,
 }
 
-/// A member that owns a partition.
-struct Owner {
-    node: NodeId,
-    /// The run of its process.
-    life: usize,
-    member: MemberId,
-    since: At,
-}
+impl Rule for Ownership {
+    const EVIDENCE: Tier = Tier::Clients;
 
-impl Owner {
-    fn is_alive(&self, nodes: &Nodes) -> bool {
-        nodes.is_in_run(self.node, self.life)
-    }
-}
-
-impl Owners {
-    /// The newest owner whose process runs.
-    pub fn owner(&self, nodes: &Nodes, partition: TopicPartition) -> Option<NodeId> {
-        self.alive(nodes, partition).last().map(|owner| owner.node)
+    fn group_response_received(&mut self, scene: &mut Scene<'_>, _: &Model, request: &Request, response: &Response) {
+        if let (Response::JoinGroup(body), Request::JoinGroup(join)) = (response, request)
+            && join.instance.is_some()
+            && body.error.is_ok()
+        {
+            self.static_joins.insert(scene.node, body.generation);
+        }
     }
 
-    /// The same as a member.
-    pub fn member<'a>(&'a self, nodes: &'a Nodes, partition: TopicPartition) -> Option<&'a MemberId> {
-        self.alive(nodes, partition).last().map(|owner| &owner.member)
+    fn group_fact(&mut self, scene: &mut Scene<'_>, model: &Model, group: &Group, term: Option<Term>, event: &Event) {
+        match event {
+            Event::PartitionsAssigned(fact) => {
+                for partition in &fact.partitions {
+                    self.assigned(scene, model, group, fact, *partition);
+                }
+            }
+            Event::OffsetCommitted(fact) if term.is_some_and(|term| term.is_newest) => {
+                committed(scene, model, group, fact)
+            }
+            _ => {}
+        }
     }
 
-    /// Each partition with the newest owner whose process runs, and since when it owns that.
-    pub fn now<'a>(&'a self, nodes: &'a Nodes) -> impl Iterator<Item = (TopicPartition, NodeId, At)> + 'a {
-        self.owners.keys().filter_map(|partition| {
-            let owner = self.alive(nodes, *partition).last()?;
-            Some((*partition, owner.node, owner.since))
-        })
-    }
-
-    /// How many owners' processes run.
-    pub fn count(&self, nodes: &Nodes, partition: TopicPartition) -> usize {
-        self.alive(nodes, partition).count()
-    }
-
-    /// When anybody first owned anything.
-    pub fn began(&self) -> Option<At> {
-        self.began
-    }
-
-    /// Whether the node owns the partition.
-    pub fn owns(&self, nodes: &Nodes, node: NodeId, partition: TopicPartition) -> bool {
-        self.alive(nodes, partition).any(|owner| owner.node == node)
-    }
-
-    fn alive<'a>(&'a self, nodes: &'a Nodes, partition: TopicPartition) -> impl Iterator<Item = &'a Owner> {
-        let owners = self.owners.get(&partition).map_or(&[][..], |owners| owners);
-        owners.iter().filter(|owner| owner.is_alive(nodes))
-    }
-}
-
-/// A consumer owns these from now on, as that member in that epoch. G2 and overlapping-owners.
-pub(super) fn assigned(scene: &mut Scene<'_>, model: &Model, group: &mut Group, fact: &PartitionsAssigned) {
-    let PartitionsAssigned {
-        member,
-        epoch,
-        partitions,
-        ..
-    } = fact;
-    let Group {
-        id,
-        members,
-        owners,
-        lanes,
-        notes,
-        log,
-        assignments,
-        ..
-    } = group;
-    owners.began.get_or_insert(scene.at);
-    for partition in partitions {
-        lanes.owner_changed(*partition);
-        if !members.was_given(model, member, *epoch, *partition) {
-            let (node, at) = (scene.name(), model.label(*partition));
-            let shape = "a member owns what no coordinator gave it";
-            scene.violation(Check::G2, shape, notes, || {
-                let text =
-                    format!("{node} owns {at} of group {id} in epoch {epoch}, which no coordinator gave it then");
-                Evidence::from(text).on(*partition)
+    fn polled(&mut self, scene: &mut Scene<'_>, model: &Model, records: &[PolledRecord], _: &Poll) {
+        // Programs other than Trial's workers may leave their group and keep reading.
+        let Some(workers) = model.groups.workers.of(scene.node) else {
+            return;
+        };
+        let (group, partition) = (model.groups.of_member(scene.node), records[0].partition);
+        if !group.is_some_and(|group| group.owns(scene.nodes, scene.node, partition)) {
+            let (node, none, shape) = (
+                scene.name(),
+                Notes::default(),
+                "a member consumed a partition that it does not own",
+            );
+            let (notes, count) = (
+                group.map_or(&none, |group| &group.notes),
+                Count::id(digest_of(&partition)),
+            );
+            scene.rule_counting(Check::OverlappingOwners, Ruling::Violation, shape, notes, count, || {
+                let (records, label) = (Unit::Records.show(records.len() as u64), model.label(partition));
+                let text = format!(
+                    "{node} of group {} received {records} from {label}, which it does not own",
+                    workers.group
+                );
+                Evidence::from(text).on(partition)
             });
         }
-        let owners = owners.owners.entry(*partition).or_default();
-        owners.retain(|owner| owner.node != scene.node && owner.is_alive(scene.nodes));
-        for other in owners.iter() {
-            let (ruling, shape) = match members.removal(&other.member).or_else(|| members.removal(member)) {
-                Some(_) => (
+    }
+}
+
+impl Ownership {
+    fn assigned(
+        &self,
+        scene: &mut Scene<'_>,
+        model: &Model,
+        group: &Group,
+        fact: &PartitionsAssigned,
+        partition: TopicPartition,
+    ) {
+        let (id, members, node, nodes) = (&group.id, &group.members, scene.node, scene.nodes);
+        let evidence = |rest: String| {
+            let (node, label) = (nodes.named(node), model.label(partition));
+            Evidence::from(format!("{node} took ownership of {label} in group {id}{rest}")).on(partition)
+        };
+        // The classic protocol assigns topics by name, which may be that of a deleted topic or of its successor.
+        let is_by_name = || members.is_classic && model.find(partition).is_some_and(|of| model.was_ever_deleted(of));
+        if !members.was_assigned(&fact.member, fact.epoch, partition) && !is_by_name() {
+            scene.violation(
+                Check::G2,
+                "a member owns a partition that it was not assigned",
+                &group.notes,
+                || evidence(format!(", but no coordinator assigned it that in epoch {}", fact.epoch)),
+            );
+        }
+        for other in group.owners.live(nodes, partition).filter(|other| other.node != node) {
+            let (ruling, shape) = if members.was_removed(&other.member) || members.was_removed(&fact.member) {
+                (
                     Clause::RemovedMember.into(),
-                    "a member that was removed has not learned of it yet",
-                ),
-                None if assignments.has_missed(other.node, *epoch) => (
+                    "a removed member has not learned of its removal yet",
+                )
+            } else if self
+                .static_joins
+                .get(&other.node)
+                .is_some_and(|joined| *joined < fact.epoch)
+            {
+                (
                     Clause::StaticMemberMissedRebalance.into(),
                     "a static member has not learned of a rebalance yet",
-                ),
-                None => (
-                    log.forgotten(model, other.since, scene.at),
+                )
+            } else {
+                (
+                    after_state_loss(model, group, other.since, scene.at),
                     "two live members own one partition",
-                ),
+                )
             };
-            let (node, since) = (scene.name(), other.since.time);
-            let rival = scene.nodes.named(other.node);
-            scene.rule(Check::OverlappingOwners, ruling, shape, notes, || {
-                let label = model.label(*partition);
-                let text = format!("{node} owns {label} of group {id}, which {rival} has owned since {since}");
-                Evidence::from(text).on(*partition)
+            let count = Count::id(digest_of(&partition));
+            scene.rule_counting(Check::OverlappingOwners, ruling, shape, &group.notes, count, || {
+                evidence(format!(
+                    ", which {} has owned since {}",
+                    nodes.named(other.node),
+                    other.since.time
+                ))
             });
         }
-        owners.push(Owner {
-            node: scene.node,
-            life: scene.nodes.life(scene.node),
-            member: member.clone(),
-            since: scene.at,
-        });
     }
 }
 
-/// A member got records: all of partitions that it owns? overlapping-owners.
-pub(super) fn check_polled(scene: &mut Scene<'_>, model: &Model, group: &Group, records: &[PolledRecord]) {
-    for of_one in records.chunk_by(|one, next| one.partition == next.partition) {
-        let partition = of_one[0].partition;
-        if group.owners.owns(scene.nodes, scene.node, partition) {
-            continue;
-        }
-        let (id, node) = (&group.id, scene.name());
-        let shape = "a member got records of a partition that it does not own";
-        scene.violation(Check::OverlappingOwners, shape, &group.notes, || {
-            let (count, label) = (of_one.len(), model.label(partition));
-            let text = format!("{node} of group {id} got {count} records of {label}, which it does not own");
+/// The committer has not given up the partition to another member.
+fn committed(scene: &mut Scene<'_>, model: &Model, group: &Group, fact: &OffsetCommitted) {
+    let (nodes, partition) = (scene.nodes, fact.partition);
+    let owners = group.owners.live(nodes, partition);
+    if let Some(committer) = fact.member.as_ref().and_then(|member| group.owners.node_of(member))
+        && !group.owns(nodes, committer, partition)
+        && let Some(owner) = owners.filter(|owner| !group.members.was_removed(&owner.member)).last()
+    {
+        let (ruling, request) = (
+            after_state_loss(model, group, owner.since, scene.at),
+            Count::id(scene.at.step),
+        );
+        let shape = "a commit was accepted from a former owner";
+        scene.rule_counting(Check::StaleOwnerCommit, ruling, shape, &group.notes, request, || {
+            let (committer, since, owner) = (nodes.named(committer), owner.since.time, nodes.named(owner.node));
+            let text = format!(
+                "{} from {committer}, but {owner} has owned it since {since}",
+                fencing::accepted(model, fact)
+            );
             Evidence::from(text).on(partition)
         });
-    }
-}
-
-/// A coordinator took a position from a member: has that given the partition up, and another taken it? stale-owner-commit.
-pub(super) fn check_committed(scene: &mut Scene<'_>, model: &Model, group: &Group, commit: &OffsetCommitted) {
-    let (owners, nodes, partition) = (&group.owners, scene.nodes, commit.partition);
-    let committer = commit.member.as_ref().and_then(|member| group.of_members.node(member));
-    let Some(committer) = committer.filter(|committer| !owners.owns(nodes, *committer, partition)) else {
-        return;
-    };
-    let members = owners
-        .alive(nodes, partition)
-        .filter(|owner| group.members.removal(&owner.member).is_none());
-    let Some(owner) = members.last() else {
-        return;
-    };
-    let ruling = group.log.forgotten(model, owner.since, scene.at);
-    let shape = "a commit was accepted from a former owner";
-    scene.rule(Check::StaleOwnerCommit, ruling, shape, &group.notes, || {
-        let (committer, label, offset) = (nodes.named(committer), model.label(partition), commit.offset);
-        let (owner, since, id) = (nodes.named(owner.node), owner.since.time, &group.id);
-        let text = format!(
-            "group {id} took position {offset} of {label} from {committer}, though {owner} has owned it since {since}"
-        );
-        Evidence::from(text).on(partition)
-    });
-}
-
-/// A consumer owns these no longer.
-pub(super) fn released(scene: &Scene<'_>, group: &mut Group, partitions: &[TopicPartition]) {
-    for partition in partitions {
-        group.lanes.owner_changed(*partition);
-        if let Some(owners) = group.owners.owners.get_mut(partition) {
-            owners.retain(|owner| owner.node != scene.node);
-        }
     }
 }

@@ -1,189 +1,141 @@
-//! What healed groups must reach: L7, L8, L9, L11.
+//! What groups must reach once the faults have ended: L7, L8, L9.
 
 use broker_core::config::AutoOffsetReset;
 use broker_core::types::{GroupId, TopicPartition};
 
-use super::{Group, Groups};
-use crate::client::reads::{Reads, Stream};
 use crate::history::At;
 use crate::liveness::wait::{On, Wait};
+use crate::model::groups::{Group, Groups};
 use crate::model::nodes::Nodes;
+use crate::model::reads::Stream;
 use crate::model::witness::Evidence;
-use crate::model::{Model, Partition, Scene};
+use crate::model::{Model, Partition};
 use crate::scenario::{CommitMode, WorkerGroup, WorkerProgram};
 use crate::verdict::Check;
 use crate::words;
 
 impl Groups {
-    /// Why a group is not where it should be: what became of its commits and its members.
+    /// The witness of a group that is not where it should be: what became of its commits and its members.
     pub fn why(
         &self,
         model: &Model,
         nodes: &Nodes,
         (check, at): (Check, At),
-        (group, partition): (&GroupId, Option<TopicPartition>),
+        (id, partition): (&GroupId, Option<TopicPartition>),
     ) -> Vec<String> {
-        let Some(group) = self.named(&group.0).map(|place| &self.list[place]) else {
+        let Some(group) = self.named(&id.0) else {
             return Vec::new();
         };
         let mut evidence = Evidence::default();
         if let Some(partition) = partition {
-            evidence = evidence.on(partition).and(group.positions.line(model, partition, at));
+            evidence = evidence.on(partition).and(group.offsets.line(model, partition, at));
         }
         group.notes.witness(check, at, &mut evidence, nodes)
     }
 
-    /// Whether workers have still to work a partition off: what trials wait for longest, and found out sooner than all of [`Groups::waits`].
-    pub fn is_any_behind(&self, nodes: &Nodes, model: &Model, reads: &Reads) -> bool {
-        let mut waits = Vec::new();
-        for workers in self.contracts.workers() {
-            let Some(place) = self.named(&workers.group).filter(|_| self.contracts.stays(workers)) else {
+    /// Whether some workers lag. Trials wait longest for this, and it is cheaper to find out than all of [`Groups::waits`].
+    pub fn is_any_behind(&self, nodes: &Nodes, model: &Model) -> bool {
+        self.staying().any(|workers| {
+            let group = self.named(&workers.group);
+            group.is_some_and(|group| {
+                inputs(model, workers).any(|(_, of)| lag(model, nodes, group, workers, of).is_some())
+            })
+        })
+    }
+
+    /// Adds what is still waited for.
+    pub fn waits(&self, nodes: &Nodes, model: &Model, waits: &mut Vec<Wait>) {
+        for workers in self.staying() {
+            let (id, before) = (&workers.group, waits.len());
+            let wait = |check, partition, text| Wait::new(check, On::Group(id.as_str().into(), partition), text);
+            let Some(group) = self.named(id) else {
+                waits.push(wait(Check::L7, None, format!("group {id} has no members")));
                 continue;
             };
-            let partitions = workers.topics.iter().flat_map(|topic| model.partitions_of(topic));
-            for partition in partitions.filter(|partition| partition.deleted.is_none()) {
-                partition_waits(
-                    &self.list[place],
-                    workers,
-                    (Check::L8, partition),
-                    (nodes, model, reads),
-                    &mut waits,
+            for (check, partition) in inputs(model, workers) {
+                let owners = group.owners.live(nodes, partition.id).count();
+                if owners != 1 {
+                    let text = format!("{} has {owners} owners in group {id}", partition.label);
+                    waits.push(wait(Check::L7, Some(partition.id), text));
+                }
+                waits.extend(
+                    lag(model, nodes, group, workers, partition).map(|text| wait(check, Some(partition.id), text)),
                 );
-                if !waits.is_empty() {
-                    return true;
-                }
             }
-        }
-        false
-    }
-
-    /// What is still waited for, and by which check.
-    pub fn waits(&self, nodes: &Nodes, model: &Model, reads: &Reads, waits: &mut Vec<Wait>) {
-        let is_there = |partition: &&Partition| partition.deleted.is_none();
-        for workers in self.contracts.workers() {
-            if !self.contracts.stays(workers) {
-                continue;
-            }
-            let id = &workers.group;
-            let Some(place) = self.named(id) else {
-                waits.push(Wait::new(
-                    Check::L7,
-                    On::Group(id.as_str().into(), None),
-                    format!("group {id} has no members"),
-                ));
-                continue;
-            };
-            let group = &self.list[place];
-            let before = waits.len();
-            for topic in &workers.topics {
-                for partition in model.partitions_of(topic).filter(is_there) {
-                    partition_waits(group, workers, (Check::L8, partition), (nodes, model, reads), waits);
-                }
-            }
-            if let WorkerProgram::RetryTopic { retry_topic, .. } = &workers.program {
-                for partition in model.partitions_of(retry_topic).filter(is_there) {
-                    partition_waits(group, workers, (Check::L9, partition), (nodes, model, reads), waits);
-                }
-            }
-            // A program that is stuck at a record does not take part in rebalances either: that it is behind says it
-            // all, as long as every partition has its owner.
-            let of_group = &waits[before..];
-            let is_stuck = !of_group.is_empty() && of_group.iter().all(|wait| wait.check != Check::L7);
+            // An application that is stuck on a record takes no part in rebalances either. Its lag says it all, as long
+            // as every partition has an owner.
+            let is_stuck = waits.len() > before && waits[before..].iter().all(|wait| wait.check != Check::L7);
             if !group.members.may_be_stable() && !is_stuck {
-                let state = group.members.state().map_or("in no known state", words::group_state);
-                waits.push(Wait::new(
-                    Check::L7,
-                    On::Group(group.id.clone(), None),
-                    format!("group {id} is not stable ({state})"),
-                ));
+                let state = group.members.last_state.map_or("unknown", words::group_state);
+                waits.push(wait(Check::L7, None, format!("group {id} is not stable ({state})")));
             }
-            // Somebody may wait for ever to be let in, while the others go on without it.
-            let awake = self.contracts.nodes_of(&group.id).filter(|node| nodes.is_awake(*node));
-            let awake = awake.count();
-            if let Some(count) = group
-                .members
-                .count()
-                .filter(|count| waits.len() == before && *count < awake)
+            // A consumer may wait forever to join while the others carry on.
+            let running = self
+                .workers
+                .members_of(&group.id)
+                .filter(|(node, _)| nodes.is_awake(*node))
+                .count();
+            if let Some(members) = group
+                .member_count()
+                .filter(|members| waits.len() == before && *members < running)
             {
-                waits.push(Wait::new(
+                waits.push(wait(
                     Check::L7,
-                    On::Group(group.id.clone(), None),
-                    format!("group {id} has {count} members, and {awake} workers run"),
+                    None,
+                    format!("group {id} has {members} of its {running} running workers as members"),
                 ));
             }
         }
     }
 
-    /// L11: how many rebalances a group may need once everything is healed: each worker may join, leave and have its
-    /// partitions moved in two steps.
-    pub fn check_rest(&self, scene: &mut Scene<'_>) {
-        for group in self.list() {
-            let of_group = self.contracts.of_group(&group.id);
-            let workers: u64 = of_group.map(|workers| u64::from(workers.count)).sum();
-            let (count, most) = (group.members.rebalances_since_heal, 10 + 4 * workers);
-            if count > most {
-                let id = &group.id;
-                let shape = "a group rebalanced too often after the heal";
-                scene.violation(Check::L11, shape, &group.notes, || {
-                    format!("group {id} was rebalanced {count} times after the heal, more than {most} times")
-                });
-            }
-        }
+    fn staying(&self) -> impl Iterator<Item = &WorkerGroup> {
+        self.workers.all.iter().filter(|workers| self.workers.stays(workers))
     }
 }
 
-/// L7: one owner; L8 or L9: everything is processed and its position committed.
-fn partition_waits(
-    group: &Group,
-    workers: &WorkerGroup,
-    (check, partition): (Check, &Partition),
-    (nodes, model, reads): (&Nodes, &Model, &Reads),
-    waits: &mut Vec<Wait>,
-) {
-    let (id, label) = (&group.id, &partition.label);
-    let count = group.owners.count(nodes, partition.id);
-    if count != 1 {
-        waits.push(Wait::new(
-            Check::L7,
-            On::Group(id.clone(), Some(partition.id)),
-            format!("{label} has {count} owners in group {id}"),
-        ));
-    }
-    let committed = group.positions.last(partition.id);
-    if committed.is_some_and(|position| partition.is_worked_off(position)) {
-        return;
-    }
-    let stream = group
-        .owners
-        .owner(nodes, partition.id)
-        .and_then(|owner| reads.find(owner, model.place_of(partition.id)?));
-    // A group that has got nothing has nothing to commit.
-    let has_got_nothing = committed.is_none() && stream.is_none_or(Stream::is_unread);
-    let by_reading = has_got_nothing || workers.commit == CommitMode::None;
-    let read = stream.and_then(Stream::next);
-    // Nor has one that had committed everything once.
-    let had_finished = || {
-        partition.ledger.versions.is_empty()
-            && group
-                .positions
-                .given_up(partition.id)
-                .is_some_and(|highest| partition.is_worked_off(highest))
+/// The partitions that these workers must drain, each with the check that demands it.
+fn inputs<'a>(model: &'a Model, workers: &'a WorkerGroup) -> impl Iterator<Item = (Check, &'a Partition)> {
+    let retry = match &workers.program {
+        WorkerProgram::RetryTopic { retry_topic, .. } => Some((Check::L9, retry_topic)),
+        _ => None,
     };
-    if read.is_some_and(|next| partition.is_worked_off(next)) && (by_reading || had_finished()) {
-        return;
+    let topics = workers.topics.iter().map(|topic| (Check::L8, topic)).chain(retry);
+    let partitions = topics.flat_map(|(check, topic)| model.partitions_of(topic).map(move |of| (check, of)));
+    partitions.filter(|(_, partition)| partition.deleted.is_none())
+}
+
+/// Where a group is in a partition, unless it has processed and committed everything.
+fn lag(model: &Model, nodes: &Nodes, group: &Group, workers: &WorkerGroup, partition: &Partition) -> Option<String> {
+    let is_end = |offset: Option<_>| offset.is_some_and(|offset| partition.is_worked_off(offset));
+    let committed = group.position(partition.id);
+    if is_end(committed) {
+        return None;
     }
-    // Without a position to begin at, a program with this setting has to seek to one itself.
-    if committed.or(read).is_none() && workers.consumer.auto_offset_reset == AutoOffsetReset::None {
-        return;
-    }
-    let end = partition.ledger.end();
-    let stands = match committed.filter(|_| !by_reading).or(read) {
-        Some(position) => format!("stands at {position} of {end}"),
-        None => format!("has no position, of {end}"),
+    let owner = group.owners.owner(nodes, partition.id);
+    let stream = owner.and_then(|owner| model.reads.find(owner, model.place_of(partition.id)?));
+    let position = stream.and_then(Stream::next);
+    // A group that has received nothing has nothing to commit.
+    let owes_no_commit =
+        committed.is_none() && stream.is_none_or(Stream::is_unread) || workers.commit == CommitMode::None;
+    // Nor has one that once committed everything, before a late commit or an expiry undid that.
+    let highest = || {
+        group
+            .offsets
+            .of(partition.id)
+            .iter()
+            .filter_map(|commit| commit.offset)
+            .max()
     };
-    waits.push(Wait::new(
-        check,
-        On::Group(id.clone(), Some(partition.id)),
-        format!("group {id} {stands} in {label}"),
-    ));
+    if is_end(position) && (owes_no_commit || partition.ledger.versions.is_empty() && is_end(highest())) {
+        return None;
+    }
+    let (id, label, end) = (&group.id, &partition.label, partition.ledger.end());
+    let state = match (committed.filter(|_| !owes_no_commit), position) {
+        (Some(committed), _) => format!("has committed offset {committed}"),
+        (None, Some(position)) => format!("is at offset {position}"),
+        // With this setting the application has to seek to its first position.
+        _ if committed.is_none() && workers.consumer.auto_offset_reset == AutoOffsetReset::None => return None,
+        (None, None) => "has no position".to_owned(),
+    };
+    Some(format!("group {id} {state} in {label}, which ends at {end}"))
 }

@@ -6,9 +6,6 @@ use crate::model::witness::{Line, shown};
 use crate::units::show_small;
 use crate::verdict::{Check, Clause, Finding};
 
-/// Who works for less of the time is not held up by work.
-pub(crate) const BUSY: f64 = 0.75;
-
 /// What came into topics.
 pub(crate) struct Flow {
     records: u64,

@@ -37,17 +37,17 @@ impl Checks {
                 ..Wait::new(check, On::Partition(place), text)
             }));
         }
-        if let Some(oldest) = self.sends.oldest_pending() {
-            let text = format!("{} sends have not ended", self.sends.pending());
+        if let Some(oldest) = self.model.sends.oldest_pending() {
+            let text = format!("{} sends have not ended", self.model.sends.pending());
             waits.push(Wait {
-                since: self.sends.sends[oldest].invoked,
+                since: self.model.sends.sends[oldest].invoked,
                 ..Wait::new(Check::L5, On::Send(oldest), text)
             });
         }
-        let unreached = self.sends.unreached(&self.nodes);
+        let unreached = self.model.sends.unreached(&self.nodes);
         waits.extend(unreached.map(|(text, send)| Wait::new(Check::L5, On::Send(send), text)));
         self.consumer_waits(&mut waits);
-        self.groups.waits(&self.nodes, &self.model, &self.reads, &mut waits);
+        self.model.groups.waits(&self.nodes, &self.model, &mut waits);
         waits
     }
 
@@ -122,6 +122,7 @@ impl Checks {
                 continue;
             };
             let streams = self
+                .model
                 .reads
                 .streams()
                 .iter()
@@ -147,7 +148,7 @@ impl Checks {
     pub(crate) fn fate_of_reader(&self, place: usize, waits_for: &str) -> Option<(NodeId, Fate)> {
         let partition = &self.model.partitions[place];
         let streams = || {
-            let streams = self.reads.streams().iter();
+            let streams = self.model.reads.streams().iter();
             streams.filter(|stream| stream.life == self.nodes.life(stream.node))
         };
         let behind = streams()
@@ -157,8 +158,8 @@ impl Checks {
             let name = self.nodes.named(stream.node).to_string();
             let (of, _) = name.rsplit_once('/')?;
             let reader = self.readers.iter().find(|reader| reader.name == of)?;
-            let work = self.clients.busy_rate(stream.node, reader.processing, self.now)?;
-            if !self.clients.gets_on(stream.node, partition.id, self.now) {
+            let work = self.model.clients.busy_rate(stream.node, reader.processing, self.now)?;
+            if !self.model.clients.gets_on(stream.node, partition.id, self.now) {
                 return None;
             }
             if slowest.as_ref().is_none_or(|(rate, ..)| work < *rate) {
@@ -189,9 +190,9 @@ impl Checks {
             }
             On::Partition(place) | On::Reader(place) => of(&self.model.partitions[*place].notes, Evidence::default()),
             On::Send(place) => {
-                let send = &self.sends.sends[*place];
-                let (sender, record) = (self.sends.sender(send, nodes), self.sends.record(send));
-                let topic = &*self.sends.topic(send).0;
+                let send = &self.model.sends.sends[*place];
+                let (sender, record) = (self.model.sends.sender(send, nodes), self.model.sends.record(send));
+                let topic = &*self.model.sends.topic(send).0;
                 let sent = format!("{sender} sent {record} to {topic}");
                 let mut lines = vec![Line {
                     at: send.invoked,
@@ -204,9 +205,11 @@ impl Checks {
                 }
                 crate::model::witness::shown(lines)
             }
-            On::Group(group, partition) => self
-                .groups
-                .why(&self.model, nodes, (wait.check, at), (group, *partition)),
+            On::Group(group, partition) => {
+                self.model
+                    .groups
+                    .why(&self.model, nodes, (wait.check, at), (group, *partition))
+            }
         }
     }
 }

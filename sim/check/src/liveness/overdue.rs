@@ -22,7 +22,7 @@ impl Checks {
     /// What never came after the heal: L1, L2, L5, L7, L8, L9, and what takes their place when the cluster is not to
     /// blame. True if that explains all of it.
     pub(crate) fn judge_progress(&mut self, end: &Finish) -> bool {
-        if !self.sends.are_healed() {
+        if !self.model.sends.are_healed() {
             return false;
         }
         let mut waits = self.waits();
@@ -32,7 +32,7 @@ impl Checks {
         }
         let of_load = |wait: &Wait| matches!(wait.on, On::Send(_) | On::Reader(_) | On::Group(..));
         // Who cannot send somewhere at all is not only late.
-        let are_late = self.sends.is_behind(BEHIND) && self.sends.unreached(&self.nodes).next().is_none();
+        let are_late = self.model.sends.is_behind(BEHIND) && self.model.sends.unreached(&self.nodes).next().is_none();
         if !end.settled && are_late && waits.iter().all(of_load) {
             for wait in &waits {
                 let reason = "producers were still sending what was due before: raise `settle`, or lower `rate`";
@@ -87,7 +87,7 @@ impl Checks {
                 let of_group = |wait: &&Wait| matches!(&wait.on, On::Group(of, _) if of == id);
                 let of_group: Vec<&Wait> = waits.iter().filter(of_group).collect();
                 let seen = (&self.model, &self.nodes);
-                let fate = self.groups.fate(id, &of_group, &self.clients, seen, self.now);
+                let fate = self.model.groups.fate(id, &of_group, seen, self.now);
                 fates.insert(id.clone(), fate);
             }
         }

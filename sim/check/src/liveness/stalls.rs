@@ -11,9 +11,9 @@ use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{GroupEpoch, MemberId, NodeId, Offset};
 
 use crate::Checks;
-use crate::client::reads::Stream;
 use crate::deadline::{Deadline, Excuses, Obligations, Who, slack};
 use crate::history::{At, SimTime};
+use crate::model::reads::Stream;
 use crate::model::witness::Notes;
 use crate::model::{Partition, Scene};
 use crate::verdict::Check;
@@ -56,10 +56,10 @@ impl Checks {
         let (mut stalls, now) = (core::mem::take(&mut self.stalls), at.time);
         let mut held_up = self.wire.held_up(now, &self.nodes, &self.model.config);
         for node in &held_up {
-            self.groups.held_up.insert(*node, now);
+            self.model.groups.held_up.insert(*node, now);
         }
         held_up.extend(hindered.iter().copied());
-        let oldest_sends = self.sends.oldest_of_each();
+        let oldest_sends: SortedMap<NodeId, usize> = self.model.sends.oldest_of_each().collect();
         let mut findings = core::mem::take(&mut self.findings);
         let scene = &mut Scene {
             at,
@@ -84,7 +84,9 @@ impl Checks {
             look.at_groups();
             for (stall, budget) in look.list {
                 let who = match stall {
-                    Stall::Send(send) => Who::ServersAnd(self.sends.nodes[self.sends.sends[send].program as usize]),
+                    Stall::Send(send) => {
+                        Who::ServersAnd(self.model.sends.nodes[self.model.sends.sends[send].program as usize])
+                    }
                     Stall::Metadata(node, _)
                     | Stall::Reader(_, node, _)
                     | Stall::Uncommitted(_, node, _)
@@ -105,7 +107,7 @@ impl Checks {
 
     /// Whatever is wrong, a send ends when it has waited for metadata and for its delivery (KIP-91).
     fn check_deadline(&self, scene: &mut Scene<'_>, node: NodeId, send: usize) {
-        let (Some(config), send) = (self.wire.libraries.producers.get(&node), &self.sends.sends[send]) else {
+        let (Some(config), send) = (self.wire.libraries.producers.get(&node), &self.model.sends.sends[send]) else {
             return;
         };
         if scene.is_overdue(Deadline::timer(
@@ -113,7 +115,7 @@ impl Checks {
             send.invoked.time,
             millis(config.max_block_ms) + millis(config.delivery_timeout_ms) + slack::PROGRESS,
         )) {
-            let (record, sender) = (self.sends.record(send), self.nodes.named(node));
+            let (record, sender) = (self.model.sends.record(send), self.nodes.named(node));
             scene.finds(Check::L5, "a producer does not expire a batch in time", || {
                 format!("{record}, which {sender} sent at {}, has not ended", send.invoked.time)
             });
@@ -142,7 +144,7 @@ impl Checks {
             Stall::Rebalance(..) => (Check::L7, "a rebalance does not end although no program holds it up"),
             Stall::Silent(..) => (Check::G6, "a member that is silent stays in its group"),
         };
-        let (partitions, groups, none) = (&self.model.partitions, self.groups.list(), Notes::default());
+        let (partitions, groups, none) = (&self.model.partitions, self.model.groups.list(), Notes::default());
         let (who, notes) = match stall {
             Stall::Leader(place) | Stall::PreferredLeader(place) => {
                 (partitions[*place].label.clone(), &partitions[*place].notes)
@@ -159,12 +161,12 @@ impl Checks {
                 (self.nodes.named(*node).to_string(), &none)
             }
             Stall::Send(place) => {
-                let send = &self.sends.sends[*place];
+                let send = &self.model.sends.sends[*place];
                 (
                     format!(
                         "{} of {}",
-                        self.sends.record(send),
-                        self.sends.sender(send, &self.nodes)
+                        self.model.sends.record(send),
+                        self.model.sends.sender(send, &self.nodes)
                     ),
                     &none,
                 )
@@ -277,14 +279,8 @@ impl Look<'_, '_> {
     }
 
     fn at_clients(&mut self, oldest_sends: &SortedMap<NodeId, usize>) {
-        let Checks {
-            model,
-            nodes,
-            sends,
-            reads,
-            wire,
-            ..
-        } = self.checks;
+        let Checks { model, nodes, wire, .. } = self.checks;
+        let (sends, reads) = (&model.sends, &model.reads);
         let libraries = &wire.libraries;
         // Any broker may be asked for metadata.
         let is_behind = |node: &NodeId| nodes.is_awake(*node) && !wire.applied.is_current(self.scene, *node);
@@ -334,11 +330,11 @@ impl Look<'_, '_> {
         let Checks {
             model,
             nodes,
-            groups,
             wire,
             readers,
             ..
         } = self.checks;
+        let groups = &model.groups;
         let (node, place, partition) = (stream.node, stream.partition, &model.partitions[stream.partition]);
         let (Some(consumer), Some(timing)) = (wire.libraries.consumers.get(&node), wire.libraries.timing(node)) else {
             return;
@@ -385,13 +381,8 @@ impl Look<'_, '_> {
     }
 
     fn at_groups(&mut self) {
-        let Checks {
-            model,
-            nodes,
-            groups,
-            wire,
-            ..
-        } = self.checks;
+        let Checks { model, nodes, wire, .. } = self.checks;
+        let groups = &model.groups;
         for (place, group) in groups.list().iter().enumerate() {
             if !group.log(model).is_some_and(|log| self.works(log)) {
                 continue;

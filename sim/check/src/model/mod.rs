@@ -7,16 +7,20 @@ mod apply;
 mod apply_log;
 mod apply_replication;
 mod change;
+pub(crate) mod clients;
 pub(crate) mod disks;
-pub(crate) mod found;
+pub(crate) mod groups;
 pub(crate) mod keys;
 pub(crate) mod ledger;
 pub(crate) mod mirror;
+pub(crate) mod names;
 pub(crate) mod nodes;
 mod partition;
+pub(crate) mod placement;
 pub(crate) mod places;
 pub(crate) mod promise;
 mod quorum;
+pub(crate) mod reads;
 mod recovery;
 mod replica;
 pub(crate) mod replica_set;
@@ -37,16 +41,20 @@ use crate::history::At;
 use crate::wire::Wire;
 use activity::Activity;
 pub(crate) use change::*;
+use clients::Clients;
+use groups::Groups;
 pub(crate) use ledger::{Commit, Ledger, uid_at};
 pub(crate) use mirror::{Batch, Found, Mirror, bytes, chain, count_below, originals, span};
 pub(crate) use nodes::{DiskLoss, Named, Nodes};
 pub(crate) use partition::*;
 use promise::Promise;
 pub(crate) use quorum::{Quorum, Voter};
+use reads::Reads;
 pub(crate) use recovery::Recovered;
 pub(crate) use replica::*;
 pub(crate) use replica_set::ReplicaSet;
 pub(crate) use scene::{CLOCKS, Scene, wall};
+use sends::Sends;
 pub(crate) use witness::{Evidence, Noted, Notes};
 
 /// A topic of the scenario.
@@ -78,6 +86,10 @@ pub(crate) struct Model {
     pub quorum: Quorum,
     /// What was sent over the network; filled in only while rules run.
     pub wire: Box<Wire>,
+    pub sends: Sends,
+    pub reads: Reads,
+    pub clients: Clients,
+    pub groups: Groups,
     /// What is configured.
     pub contract: Contract,
     /// The brokers' settings.
@@ -126,6 +138,10 @@ impl Model {
             round_trips: contract.round_trips,
             quorum: Quorum::new(contract),
             wire: Box::default(),
+            sends: Sends::new(contract),
+            reads: Reads::default(),
+            clients: Clients::default(),
+            groups: Groups::new(contract),
             contract: contract.clone(),
         }
     }

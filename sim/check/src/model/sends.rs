@@ -1,16 +1,15 @@
-//! Every send and how it ended. What became of it is judged at the end ([`crate::durability::judge`]), when every unknown outcome
-//! has shown itself.
+//! Every send and how it ended. Where it is in the logs is worked out at the end ([`super::placement`]).
 
 use core::time::Duration;
 use std::collections::VecDeque;
 
 use broker_core::protocol::{Acks, ErrorCode};
 use broker_core::sorted::{SortedMap, SortedSet};
-use broker_core::trace::BatchSent;
-use broker_core::types::{NodeId, Offset, TopicName, TopicPartition};
+use broker_core::types::{NodeId, Offset, TopicName};
 
 use crate::contract::Contract;
 use crate::history::{At, Entry, SendFailed, SendPromise, SendUnknown, SendsOk, SentRecord, Uid};
+use crate::model::names::error_text;
 use crate::model::nodes::{Named, Nodes};
 use crate::model::send_counts::SendCounts;
 use crate::model::sent_keys::SentKeys;
@@ -25,10 +24,10 @@ pub(crate) struct Sends {
     pub sends: Vec<Send>,
     /// An ack for each batch that took effect, with the offset of its first record.
     acks: Vec<Ack>,
-    /// When each producer that has sent batches sent one again, and for which partition.
-    retries: SortedMap<NodeId, Vec<(At, TopicPartition)>>,
+    /// How many records other than probes are committed at the end.
+    pub committed: u64,
     /// Runs of producers' programs.
-    pub programs: SortedMap<(NodeId, u32), u32>,
+    programs: SortedMap<(NodeId, u32), u32>,
     /// The node of each of them, by [`Send::program`].
     pub nodes: Vec<NodeId>,
     /// What the newest producer of each node promises; a new one has a new node or a new run.
@@ -42,7 +41,7 @@ pub(crate) struct Sends {
     topics: Vec<Topic>,
     healed: Option<At>,
     pending: u64,
-    /// For each run of a program the sends that may not have ended, the oldest first.
+    /// For each run of a program its sends from the oldest pending one on.
     open: Vec<VecDeque<u32>>,
     /// How the sends of each run of a program ended, by [`Send::program`]: all, and those since the heal.
     counts: Vec<(SendCounts, SendCounts)>,
@@ -114,8 +113,8 @@ pub(crate) struct Ack {
 }
 
 impl Sends {
-    /// No sends yet, from nodes that people call so.
-    pub fn new(contract: &Contract, names: &SortedMap<NodeId, String>) -> Sends {
+    /// No sends yet.
+    pub fn new(contract: &Contract) -> Sends {
         let topics = contract.topics.iter().map(|topic| Topic {
             name: topic.name.as_str().into(),
             partitions: topic.partitions as usize,
@@ -124,7 +123,7 @@ impl Sends {
             by_uid: Vec::new(),
             sends: Vec::with_capacity(expected(contract)),
             acks: Vec::new(),
-            retries: SortedMap::new(),
+            committed: 0,
             programs: SortedMap::new(),
             nodes: Vec::new(),
             promises: SortedMap::new(),
@@ -136,7 +135,7 @@ impl Sends {
             pending: 0,
             open: Vec::new(),
             counts: Vec::new(),
-            loads: loads(contract, names),
+            loads: loads(contract, &contract.names),
             reached: SortedMap::new(),
             unreached: SortedMap::new(),
         }
@@ -200,27 +199,6 @@ impl Sends {
         });
         self.last_program = Some((key, program));
         program
-    }
-
-    /// A producer sent a batch.
-    pub fn batch_sent(&mut self, at: At, node: NodeId, fact: &BatchSent) {
-        self.retries
-            .entry(node)
-            .or_default()
-            .extend((fact.attempt > 1).then_some((at, fact.partition)));
-    }
-
-    /// When the producer of a send last sent a batch for this partition again, between the send and `until`. The outer `None`: the
-    /// history does not have its batches.
-    pub fn retry(&self, send: &Send, partition: TopicPartition, until: At) -> Option<Option<At>> {
-        let retries = self.retries.get(&self.nodes[send.program as usize])?;
-        let before = retries[..retries.partition_point(|(at, _)| *at <= until)].iter().rev();
-        Some(
-            before
-                .take_while(|(at, _)| *at >= send.invoked)
-                .find(|(_, of)| *of == partition)
-                .map(|(at, _)| *at),
-        )
     }
 
     /// The sends of a batch took effect.
@@ -295,6 +273,13 @@ impl Sends {
                 add(since_heal, send);
             }
         }
+        let open = &mut self.open[send.program as usize];
+        while open
+            .front()
+            .is_some_and(|oldest| self.sends[*oldest as usize].outcome != Outcome::Pending)
+        {
+            open.pop_front();
+        }
         if is_healed {
             self.ended_after_heal(place);
         }
@@ -331,15 +316,16 @@ impl Sends {
         Some(&self.sends[self.place_of(uid)?])
     }
 
-    /// Every send to these topics, with the node that sent it.
-    pub fn in_topics(&self, topics: &[&str]) -> impl Iterator<Item = (NodeId, &Send)> {
-        let is_wanted: Vec<bool> = self
-            .topics
-            .iter()
-            .map(|topic| topics.contains(&&*topic.name.0))
-            .collect();
-        let wanted = self.sends.iter().filter(move |send| is_wanted[send.topic as usize]);
-        wanted.map(move |send| (self.nodes[send.program as usize], send))
+    /// Every send to these topics.
+    pub fn in_topics(&self, topics: &[&str]) -> impl Iterator<Item = &Send> {
+        let wanted: Vec<u32> = topics.iter().filter_map(|topic| self.topic_index(topic)).collect();
+        let sends = if wanted.is_empty() { &[] } else { &self.sends[..] };
+        sends.iter().filter(move |send| wanted.contains(&send.topic))
+    }
+
+    /// The [`Send::topic`] of a topic.
+    pub fn topic_index(&self, name: &str) -> Option<u32> {
+        Some(self.topics.iter().position(|topic| *topic.name.0 == *name)? as u32)
     }
 
     /// The name of a topic that something was sent to.
@@ -380,21 +366,13 @@ impl Sends {
 
     /// The place of the oldest send that has not ended.
     pub fn oldest_pending(&self) -> Option<usize> {
-        if self.pending == 0 {
-            return None;
-        }
-        self.sends.iter().position(|send| send.outcome == Outcome::Pending)
+        self.oldest_of_each().map(|(_, send)| send).min()
     }
 
     /// The same for each producer that has one.
-    pub fn oldest_of_each(&mut self) -> SortedMap<NodeId, usize> {
-        let oldest = self.nodes.iter().zip(&mut self.open).filter_map(|(node, open)| {
-            while self.sends[*open.front()? as usize].outcome != Outcome::Pending {
-                open.pop_front();
-            }
-            Some((*node, open[0] as usize))
-        });
-        oldest.collect()
+    pub fn oldest_of_each(&self) -> impl Iterator<Item = (NodeId, usize)> {
+        let open = self.nodes.iter().zip(&self.open);
+        open.filter_map(|(node, open)| Some((*node, *open.front()? as usize)))
     }
 
     /// Whether its program does nothing but send, and leaves partitions to its producer.
@@ -442,12 +420,12 @@ impl Sends {
         self.unreached.iter().map(move |((node, _), place)| {
             let send = &self.sends[*place];
             let how = match send.outcome {
-                Outcome::Failed(error) => format!("failed with {error:?}"),
+                Outcome::Failed(error) => format!("failed with {}", error_text(error)),
                 _ => "ended with an unknown outcome".to_owned(),
             };
             let (node, record, topic) = (nodes.named(*node), self.record(send), self.topic(send));
             (
-                format!("{node} cannot send: {record}, sent to {topic} after the heal, {how}"),
+                format!("{node} cannot send: {record}, sent to {topic} after the faults ended, {how}"),
                 *place,
             )
         })

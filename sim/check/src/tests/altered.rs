@@ -330,7 +330,7 @@ const BROKEN_UNDER_FAULTS: &[(Altered, Check, &str)] = &[
             }
         }),
         Check::G2,
-        "nothing to assign",
+        "without causing a rebalance",
     ),
     (
         Altered::Returned(|seen| {

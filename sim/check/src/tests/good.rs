@@ -526,7 +526,8 @@ fn the_cluster_has_settled_when_nothing_is_waited_for() {
         ("heal", ""),
         (
             "send c\nfail c",
-            "p/1 cannot send: uid 99, sent to orders after the heal, failed with MessageTooLarge",
+            "p/1 cannot send: uid 99, sent to orders after the faults ended, failed with MESSAGE_TOO_LARGE (the record or \
+             batch exceeds max.request.size, buffer.memory or max.message.bytes)",
         ),
         ("send d\nok d@1", ""),
         (

@@ -202,10 +202,11 @@ fn a_refused_commit_is_why_a_group_stays_behind() {
     let judged = judge(&format!("{BEGIN}{script}"), AT_LEAST_ONCE);
     let behind = judged.findings.kept().iter();
     let behind: Vec<_> = behind
-        .filter(|finding| finding.check == Check::L8 && finding.evidence.contains("group g stands"))
+        .filter(|finding| finding.check == Check::L8 && finding.evidence.contains("group g has committed"))
         .collect();
     assert_eq!(behind.len(), 1, "{:#?}", judged.findings.kept());
-    let refused = "a commit of w/1 was not taken (IllegalGeneration): orders/0 4";
+    let refused =
+        "w/1 failed to commit offset 4 of orders/0: ILLEGAL_GENERATION (the member's generation or epoch is stale)";
     assert!(
         behind[0].witness.iter().any(|line| line.ends_with(refused)),
         "{:#?}",
@@ -262,4 +263,43 @@ fn overlapping_owners_show_how_each_came_to_own() {
         w2 owns 0"
     );
     insta::assert_snapshot!(first(&script, AT_LEAST_ONCE, Check::OverlappingOwners));
+}
+
+/// `b` (uid 98) is committed at offset 1 and lost, and `c` (uid 99) takes its offset before the ack of `b` arrives.
+#[test]
+fn a_lost_record_is_not_confused_with_the_one_that_took_its_offset() {
+    let script = "
+        send a b c
+        commit a
+        ok a@0
+        commit b
+        power 1 2 3
+        start 1 2 3
+        1 recovers 1
+        2 recovers 1
+        3 recovers 1
+        elect 2 isr 1,2,3
+        2 leads
+        1 follows
+        3 follows
+        commit c
+        ok b@1
+        ok c@1";
+    let lost = first(script, PLAIN, Check::LostWrite);
+    assert!(
+        lost.contains("broker 1 appended uid 98 at offset 1 of orders/0 in leader epoch 0"),
+        "{lost}"
+    );
+    assert!(!lost.contains("broker 2 appended"), "{lost}");
+    insta::assert_snapshot!(lost + &first(script, PLAIN, Check::InconsistentOffset));
+}
+
+#[test]
+fn failed_sends_state_their_error_and_date_from_the_first() {
+    let script = "
+        send a b c
+        fail a
+        wait 10
+        fail b c";
+    insta::assert_snapshot!(first(script, PLAIN, Check::FailedSends));
 }

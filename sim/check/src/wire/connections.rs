@@ -49,7 +49,7 @@ pub(super) struct Connection {
 
 /// A request whose answer has not returned.
 pub(super) struct Exchange {
-    id: RequestId,
+    pub id: RequestId,
     pub sent: SimTime,
     /// The server can have begun with it then: it takes the requests of a connection one after the other.
     pub turn: SimTime,

@@ -14,13 +14,7 @@ use crate::verdict::Check;
 impl Wire {
     /// A node states a fact, which the other checks have yet to see.
     #[inline]
-    pub fn fact(
-        &mut self,
-        scene: &mut Scene<'_>,
-        (model, quorum): (&Model, &Quorum),
-        sends: &mut Sends,
-        event: &Event,
-    ) {
+    pub fn fact(&mut self, scene: &mut Scene<'_>, (model, quorum): (&Model, &Quorum), sends: &Sends, event: &Event) {
         match event {
             Event::ProduceAnswered(fact) if fact.acks == Acks::None && !fact.error.is_ok() => {
                 self.disconnects.refused(scene.node)
@@ -56,14 +50,14 @@ impl Wire {
         }
     }
 
-    fn batch_failed(&self, scene: &mut Scene<'_>, model: &Model, sends: &mut Sends, fact: &BatchCompleted) {
+    fn batch_failed(&self, scene: &mut Scene<'_>, model: &Model, sends: &Sends, fact: &BatchCompleted) {
         if model
             .find(fact.partition)
             .is_some_and(|of| of.deleted.is_none() && !of.has_refused_large)
-            && let Some(oldest) = sends.oldest_of_each().get(&scene.node)
+            && let Some((_, oldest)) = sends.oldest_of_each().find(|(node, _)| *node == scene.node)
         {
             self.libraries
-                .batch_failed(scene, fact.error, fact.attempts, sends.sends[*oldest].invoked.time);
+                .batch_failed(scene, fact.error, fact.attempts, sends.sends[oldest].invoked.time);
         }
     }
 

@@ -43,9 +43,9 @@ use broker_core::protocol::{ApiKey, Request, Response};
 use broker_core::sorted::SortedSet;
 use broker_core::types::NodeId;
 
-use crate::groups::Groups;
 use crate::history::{Link, SimTime, Traffic};
 use crate::model::Quorum;
+use crate::model::groups::sessions::GroupExchange;
 use crate::model::nodes::Nodes;
 use crate::model::{Model, Scene};
 
@@ -83,12 +83,30 @@ pub(super) struct Wire {
 }
 
 impl Wire {
+    /// A request other than Produce and Fetch that waits for its response, and whether its connection is still open.
+    pub fn exchange(&mut self, link: Link, id: RequestId) -> Option<(GroupExchange<'_>, bool)> {
+        let connection = self.connections.get(link);
+        let exchange = connection.exchanges.iter().find(|exchange| exchange.id == id)?;
+        let Asked::Other(request) = &exchange.asked else {
+            return None;
+        };
+        let (server, sent, turn) = (link.server, exchange.sent, exchange.turn);
+        Some((
+            GroupExchange {
+                server,
+                sent,
+                turn,
+                request,
+            },
+            connection.is_open,
+        ))
+    }
+
     /// Something happened on a connection; the scene's node is its client.
     pub fn traffic(
         &mut self,
         scene: &mut Scene<'_>,
         (model, quorum): (&Model, &Quorum),
-        groups: &mut Groups,
         link: Link,
         traffic: Traffic<'_>,
     ) {
@@ -101,7 +119,7 @@ impl Wire {
                 }
                 self.connections.open(scene, link);
             }
-            Traffic::Asked(id, request) => self.asked(scene, model, groups, link, (id, request)),
+            Traffic::Asked(id, request) => self.asked(scene, model, link, (id, request)),
             Traffic::Received(id) => match self.connections.get(link).received(now, id) {
                 Some(Asked::Fetch(fetch)) if fetch.is_of_metadata => self.voters.fetched(now, link),
                 Some(Asked::Other(request)) if request.api_key() == ApiKey::BrokerHeartbeat => {
@@ -110,8 +128,8 @@ impl Wire {
                 Some(Asked::Other(request)) => self.voters.received(now, link.server, request),
                 _ => {}
             },
-            Traffic::Answered(id, response) => self.answered(scene, (model, quorum), groups, link, (id, response)),
-            Traffic::Returned(id, response) => self.returned(scene, model, groups, link, (id, response)),
+            Traffic::Answered(id, response) => self.answered(scene, (model, quorum), link, (id, response)),
+            Traffic::Returned(id, response) => self.returned(scene, model, link, (id, response)),
             Traffic::HungUp => {
                 let connection = self.connections.get(link);
                 self.disconnects.hung_up(scene, &model.config, connection);
@@ -133,14 +151,7 @@ impl Wire {
         }
     }
 
-    fn asked(
-        &mut self,
-        scene: &mut Scene<'_>,
-        model: &Model,
-        groups: &mut Groups,
-        link: Link,
-        (id, request): (RequestId, &Request),
-    ) {
+    fn asked(&mut self, scene: &mut Scene<'_>, model: &Model, link: Link, (id, request): (RequestId, &Request)) {
         let connection = self.connections.get(link);
         connection.asked(scene.at.time, id, request);
         self.libraries.asked(scene, connection, request);
@@ -174,7 +185,6 @@ impl Wire {
                         self.positions.sends_commit(scene, model, commit);
                     }
                 }
-                groups.asked(scene, request);
             }
         }
     }
@@ -183,7 +193,6 @@ impl Wire {
         &mut self,
         scene: &mut Scene<'_>,
         (model, quorum): (&Model, &Quorum),
-        groups: &mut Groups,
         link: Link,
         (id, response): (RequestId, &Response),
     ) {
@@ -218,20 +227,12 @@ impl Wire {
                     .answered(scene, model, link, exchange.sent, request, response);
                 self.voters
                     .answered(scene, quorum, link.server, exchange.sent, response);
-                groups.answered(scene, link.server, (exchange.sent, exchange.turn), request, response);
             }
             _ => {}
         }
     }
 
-    fn returned(
-        &mut self,
-        scene: &mut Scene<'_>,
-        model: &Model,
-        groups: &mut Groups,
-        link: Link,
-        (id, response): (RequestId, &Response),
-    ) {
+    fn returned(&mut self, scene: &mut Scene<'_>, model: &Model, link: Link, (id, response): (RequestId, &Response)) {
         let connection = self.connections.get(link);
         let Some(exchange) = connection.returned(scene.at.time, id) else {
             return;
@@ -252,10 +253,9 @@ impl Wire {
                 self.lifecycles.ended(scene, exchange.sent);
                 self.heartbeats.returned(scene, exchange.sent, response);
             }
-            (Asked::Other(request), _) => {
+            (Asked::Other(_), _) => {
                 self.libraries.returned(scene, link.server, exchange.sent, response);
                 self.positions.returned(scene, response);
-                groups.returned(scene, request, response);
             }
             _ => {}
         }

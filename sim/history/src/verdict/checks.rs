@@ -88,7 +88,7 @@ checks! {
     FailedSends = "failed-sends", Sends: "none of a producer's sends succeeded, in the whole trial or since the faults ended";
     ThrownOut = "thrown-out", Consumers: "a consumer has no valid position, auto.offset.reset is none, and the application did not seek";
     DeadWorker = "dead-worker", Consumers: "a consumer cannot rejoin its group: it is fenced, the group is full, or there is no common assignor";
-    SlowPoll = "slow-poll", Evictions: "members are evicted repeatedly because processing takes longer than max.poll.interval.ms";
+    SlowPoll = "slow-poll", Groups: "members are evicted repeatedly because processing takes longer than max.poll.interval.ms";
     IdleGroup = "idle-group", Groups: "a group with records to read never processes any";
     Overload = "overload", Times: "records arrive faster than busy consumers process them";
     FullDisk = "full-disk", Times: "a node halted because its disk is full: the topics retain more than fits";

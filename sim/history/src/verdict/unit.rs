@@ -18,7 +18,6 @@ pub enum Unit {
     Requests,
     Partitions,
     Consumers,
-    Evictions,
     Groups,
 }
 
@@ -51,7 +50,6 @@ impl Unit {
             Unit::Requests => ("request", "requests"),
             Unit::Partitions => ("partition", "partitions"),
             Unit::Consumers => ("consumer", "consumers"),
-            Unit::Evictions => ("eviction", "evictions"),
             Unit::Groups => ("group", "groups"),
         }
     }

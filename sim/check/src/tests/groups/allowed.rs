@@ -10,6 +10,14 @@ fn what_the_contract_allows_is_no_violation() {
             BEFORE,
             "w1 commits 0 2 1
              w1 does a@0 b@1",
+            "",
+        ),
+        (
+            "a worker dies between the commit and the processing",
+            BEFORE,
+            "w1 commits 0 2 1
+             w1 does a@0
+             kill 301",
             "(skipped-processing)",
         ),
         (
@@ -40,6 +48,15 @@ fn what_the_contract_allows_is_no_violation() {
              w1 does b@1
              w1 commits 0 2 1
              w1 done a@0",
+            "",
+        ),
+        (
+            "a pool dies with a record in progress below its committed offset",
+            POOL,
+            "w1 works a@0
+             w1 does b@1
+             w1 commits 0 2 1
+             kill 301",
             "(skipped-processing)",
         ),
         (

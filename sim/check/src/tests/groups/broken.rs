@@ -17,6 +17,21 @@ pub(in crate::tests) const BROKEN: &[GroupStory] = &[
         "skipped-processing",
     ),
     (
+        "a commit passes a record that is processed only later",
+        AFTER,
+        "w1 commits 0 2 1
+             w1 does a@0 b@1",
+        "skipped-processing",
+    ),
+    (
+        "a commit passes the end of the log",
+        AFTER,
+        "w1 polls c@2 d@3
+             w1 does a@0 b@1 c@2 d@3
+             w1 commits 0 9000000000000 1",
+        "skipped-processing",
+    ),
+    (
         "a process gets a record twice",
         AFTER,
         "w1 does a@0 b@1
@@ -392,7 +407,7 @@ pub(in crate::tests) const BROKEN: &[GroupStory] = &[
              w1 gives 0
              w1 joins 0 0
              w1 does a@0",
-        "(skipped-processing) reprocessed",
+        "reprocessed",
     ),
     (
         "a member begins again before the position that its predecessor had committed",

@@ -2,6 +2,7 @@
 
 mod allowed;
 mod broken;
+mod counts;
 mod good;
 
 use broker_core::config::{AutoOffsetReset, GroupProtocol};
@@ -88,10 +89,10 @@ fn after_one(rest: &str) -> String {
 fn groups_have_settled_when_nothing_is_waited_for() {
     // Each line is what happens next, and what is waited for then.
     let story = [
-        ("meta 1 leader 1", "group g stands at 2 of 4 in orders/0"),
+        ("meta 1 leader 1", "group g is at offset 2 in orders/0, which ends at 4"),
         (
             "w1 does a@0 b@1\nw1 commits 0 2 1",
-            "group g stands at 2 of 4 in orders/0",
+            "group g has committed offset 2 in orders/0, which ends at 4",
         ),
         ("w1 polls c@2 d@3\nw1 does c@2 d@3\nw1 commits 0 4 1", ""),
         ("w1 gives 0", "orders/0 has 0 owners in group g"),
@@ -100,7 +101,7 @@ fn groups_have_settled_when_nothing_is_waited_for() {
             "orders/0 has 0 owners in group g; group g is not stable (Reconciling)",
         ),
         ("w1 owns 0\ngroup Stable 2 2", ""),
-        ("group Stable 3 1", "group g has 1 members, and 2 workers run"),
+        ("group Stable 3 1", "group g has 1 of its 2 running workers as members"),
         ("group Stable 4 2", ""),
         ("w2 owns 0", "orders/0 has 2 owners in group g"),
         ("kill 302\nstart 302", ""),
@@ -129,12 +130,12 @@ fn a_retry_topic_is_drained_by_who_reads_it_to_its_end_without_commits() {
              w1 does b@1 c@2 d@3
              member w1 1 0,r
              w1 joins r -",
-            "group g stands at 0 of 1 in retry/0",
+            "group g is at offset 0 in retry/0, which ends at 1",
         ),
         // It came before its time: the program goes back to it and waits.
         ("w1 polls x@r0", ""),
-        ("w1 seeks r 0", "group g stands at 0 of 1 in retry/0"),
-        ("w1 moves r 1 0", "group g stands at 0 of 1 in retry/0"),
+        ("w1 seeks r 0", "group g is at offset 0 in retry/0, which ends at 1"),
+        ("w1 moves r 1 0", "group g is at offset 0 in retry/0, which ends at 1"),
         ("w1 polls x@r0", ""),
     ];
     check_waits(none, &story);
@@ -147,7 +148,7 @@ fn a_group_that_cannot_begin_by_itself_is_not_waited_for() {
     let waits = |contract| watch(&steps(&script, contract), contract).settled();
     assert_eq!(
         waits(AFTER),
-        Err(vec!["group g has no position, of 4 in orders/0".to_owned()])
+        Err(vec!["group g has no position in orders/0, which ends at 4".to_owned()])
     );
     assert_eq!(waits(NOWHERE), Ok(()));
 }

@@ -1,0 +1,127 @@
+//! Clients that fail for good: thrown-out, dead-worker and failed-sends.
+
+use broker_core::protocol::ErrorCode;
+
+use crate::Finish;
+use crate::deadline::{Excuses, Who};
+use crate::history::{At, ConsumerFailure};
+use crate::model::names::error_text;
+use crate::model::send_counts::Bad;
+use crate::model::witness::{Evidence, Notes};
+use crate::model::{Model, Scene};
+use crate::rule::{Rule, Tier};
+use crate::verdict::{Check, Clause, Count, Ruling, Unit, way_out_of, with_way_out};
+use crate::words::error_name;
+
+/// Every consumer can continue, or its application deals with the error.
+#[derive(Default)]
+pub(crate) struct FailedConsumers;
+
+impl Rule for FailedConsumers {
+    const EVIDENCE: Tier = Tier::Clients;
+
+    fn finish(&mut self, scene: &mut Scene<'_>, model: &Model, end: &Finish<'_>) {
+        let nodes = scene.nodes;
+        for (&node, failed) in &model.clients.failed {
+            if end.cut_off.is_some() || failed.is_early && (nodes.is_up(node) || nodes.was_stopped(node)) {
+                continue;
+            }
+            let thrown_out = |shape: &str, what: String| {
+                let text = format!(
+                    "{what}; with auto.offset.reset=none poll returned an error, and the application did not seek"
+                );
+                (Check::ThrownOut, shape.to_owned(), text, Check::ThrownOut.way_out())
+            };
+            let name = nodes.named(node);
+            let (check, shape, text, way_out) = match &failed.failure {
+                ConsumerFailure::NoPosition(partition) => thrown_out(
+                    "a consumer has no valid position",
+                    format!("{name} has no valid position in {}", model.label(*partition)),
+                ),
+                ConsumerFailure::LogCut(partition, position) => thrown_out(
+                    "the log was truncated below a consumer's position",
+                    format!(
+                        "{} was truncated below offset {position}, the position of {name}",
+                        model.label(*partition)
+                    ),
+                ),
+                ConsumerFailure::NoPlace(group, error) => (
+                    Check::DeadWorker,
+                    format!("a consumer cannot rejoin its group ({})", error_name(*error)),
+                    format!("{name} is out of group {group} for good: {}", error_text(*error)),
+                    way_out_of(*error),
+                ),
+            };
+            let ruling = if failed.is_self_fenced {
+                Clause::FencedByEarlierJoin.into()
+            } else {
+                Ruling::Violation
+            };
+            scene
+                .earlier(failed.at)
+                .rule(check, ruling, &shape, &Notes::default(), || {
+                    Evidence::from(with_way_out(text.clone(), way_out)).because(failed.at, text)
+                });
+        }
+    }
+}
+
+/// Some send of every producer succeeds, also after the faults have ended.
+#[derive(Default)]
+pub(crate) struct FailedSends;
+
+impl Rule for FailedSends {
+    const EVIDENCE: Tier = Tier::Clients;
+
+    fn finish(&mut self, scene: &mut Scene<'_>, model: &Model, end: &Finish<'_>) {
+        /// Fewer sends with an unknown outcome, or after the faults, may be chance.
+        const MANY: u64 = 5;
+        let nodes = scene.nodes;
+        let disturbances = &nodes.disturbances;
+        let was_server_down =
+            |sent: At, ended: At| disturbances.was_disturbed(Who::Servers, Excuses::Downtime, sent.time, ended.time);
+        // From the first to the last, the sends timed out in an outage, which may be several crashes in a row.
+        let is_outage = |bad: Bad| {
+            bad.error == ErrorCode::RequestTimedOut
+                && (disturbances.was_outage(bad.first.time, bad.last.time)
+                    || was_server_down(bad.first_sent, bad.first) && was_server_down(bad.last_sent, bad.last))
+        };
+        for (node, (ever, since_heal)) in model.sends.counts().iter().filter(|_| end.cut_off.is_none()) {
+            let (counts, when) =
+                if ever.ok == 0 && (ever.failed > 0 || ever.unknown >= MANY) && !ever.bad.is_some_and(is_outage) {
+                    (ever, "")
+                } else if since_heal.ok == 0 && since_heal.failed + since_heal.unknown >= MANY {
+                    (since_heal, " after the faults ended")
+                } else {
+                    continue;
+                };
+            let Some(bad) = counts.bad else { continue };
+            let (name, count) = (nodes.named(*node), counts.failed + counts.unknown);
+            let shape = format!("no send of a producer succeeds ({})", error_name(bad.error));
+            let scene = &mut scene.earlier(bad.first);
+            scene.rule_counting(
+                Check::FailedSends,
+                Ruling::Violation,
+                &shape,
+                &Notes::default(),
+                Count::Plus(count),
+                || {
+                    let to = bad
+                        .topic
+                        .map_or_else(String::new, |topic| format!(" to {}", model.sends.topic_at(topic)));
+                    let (sends, error) = (Unit::Sends.show(count), error_text(bad.error));
+                    let mut text =
+                        format!("no send from {name}{to} succeeded{when}: {sends} failed, the last with {error}");
+                    if counts.unknown > 0 {
+                        text += &format!(
+                            "; {} may have been stored nonetheless",
+                            Unit::Records.show(counts.unknown)
+                        );
+                    }
+                    Evidence::from(with_way_out(text, way_out_of(bad.error)))
+                        .because(bad.first, format!("the first of these sends from {name} failed"))
+                },
+            );
+        }
+    }
+}

@@ -1,0 +1,204 @@
+//! A consumer returns committed records in order, without gaps, from where its application put it.
+
+use broker_core::trace::{PositionReset, ResetCause};
+use broker_core::types::{LeaderEpoch, Offset};
+
+use crate::history::PolledRecord;
+use crate::model::names::record_name;
+use crate::model::reads::Poll;
+use crate::model::{Model, Partition, Scene};
+use crate::rule::{Rule, Tier};
+use crate::verdict::{Check, Count, Ruling, Unit};
+use crate::words;
+
+/// uncommitted-read, poll-skip, nonmonotonic-poll and paused-poll.
+#[derive(Default)]
+pub(crate) struct Polls;
+
+impl Rule for Polls {
+    const EVIDENCE: Tier = Tier::Clients;
+
+    fn polled(&mut self, scene: &mut Scene<'_>, model: &Model, records: &[PolledRecord], poll: &Poll) {
+        let (partition, node) = (&model.partitions[poll.partition], scene.name());
+        let (label, notes) = (&partition.label, &partition.notes);
+        if poll.is_paused {
+            let (shape, count) = (
+                "poll returned records of a paused partition",
+                Count::records(records.iter().filter_map(|of| of.uid)),
+            );
+            scene.rule_counting(Check::PausedPoll, Ruling::Violation, shape, notes, count, || {
+                format!(
+                    "{node} received offset {} of {label}, which the application had paused",
+                    records[0].offset
+                )
+            });
+        }
+        for &(due, offset) in &poll.jumps {
+            let text = || format!("{node} received offset {offset} of {label} when offset {due} was next");
+            if offset < due {
+                scene.violation(Check::NonmonotonicPoll, "a consumer went backwards", notes, text);
+                continue;
+            }
+            let uids: Vec<_> = partition
+                .due(due, offset)
+                .filter(|of| !of.is_probe)
+                .filter_map(|of| of.uid)
+                .collect();
+            let skipped = Unit::Records.show(uids.len().max(1) as u64);
+            let count = if uids.is_empty() {
+                Count::ONE
+            } else {
+                Count::records(uids)
+            };
+            scene.rule_counting(
+                Check::PollSkip,
+                Ruling::Violation,
+                "a consumer skipped records",
+                notes,
+                count,
+                || format!("{}, skipping {skipped}", text()),
+            );
+        }
+        for record in &poll.uncommitted {
+            let (shape, there) = match partition.ledger.at(record.offset) {
+                Some(there) => (
+                    "a consumer received a record that differs from the committed one",
+                    format!("{} of leader epoch {}", record_name(there.uid), there.epoch),
+                ),
+                None => (
+                    "a consumer received a record above the high watermark",
+                    "nothing".to_owned(),
+                ),
+            };
+            scene.violation(Check::UncommittedRead, shape, notes, || {
+                let (name, epoch, offset) = (record_name(record.uid), record.leader_epoch, record.offset);
+                format!("{node} received {name} of leader epoch {epoch} at offset {offset} of {label}, where {there} is committed")
+            });
+        }
+    }
+}
+
+/// unexplained-reset: after a seek to the beginning, the end or a timestamp, a consumer goes where a leader says that is.
+#[derive(Default)]
+pub(crate) struct Seeks;
+
+impl Rule for Seeks {
+    const EVIDENCE: Tier = Tier::Clients;
+
+    fn polled(&mut self, scene: &mut Scene<'_>, model: &Model, records: &[PolledRecord], poll: &Poll) {
+        let Some((spec, _)) = poll.before.lookup else { return };
+        let (partition, node) = (&model.partitions[poll.partition], scene.name());
+        scene.violation(
+            Check::UnexplainedReset,
+            "a consumer kept its old position after a seek",
+            &partition.notes,
+            || {
+                format!(
+                    "{node} received offset {} of {} after a seek {}",
+                    records[0].offset,
+                    partition.label,
+                    words::edge(spec)
+                )
+            },
+        );
+    }
+
+    fn position_reset(&mut self, scene: &mut Scene<'_>, model: &Model, fact: &PositionReset) {
+        if let Some((partition, cursor)) = model.cursor_before(scene, fact)
+            && let (ResetCause::Seek, Some((spec, asked))) = (fact.cause, cursor.lookup)
+            && !(partition.listed.iter()).any(|of| (of.spec, of.offset) == (spec, fact.to) && of.at.step > asked.step)
+        {
+            let (node, shape) = (scene.name(), "a consumer moved to an offset that it was not asked for");
+            scene.violation(Check::UnexplainedReset, shape, &partition.notes, || {
+                let (to, label, target) = (fact.to, &partition.label, words::edge(spec));
+                format!("{node} moved to offset {to} of {label} after a seek {target}, but no leader has returned that offset since")
+            });
+        }
+    }
+}
+
+/// A consumer notices when the log was truncated below its position, and resumes where the logs diverge (KIP-320).
+#[derive(Default)]
+pub(crate) struct TruncationDetection;
+
+impl Rule for TruncationDetection {
+    const EVIDENCE: Tier = Tier::Clients;
+
+    fn polled(&mut self, scene: &mut Scene<'_>, model: &Model, records: &[PolledRecord], poll: &Poll) {
+        let partition = &model.partitions[poll.partition];
+        if let Some((offset, epoch)) = poll.before.resumed.filter(|(offset, _)| *offset == records[0].offset) {
+            check_epoch(
+                scene,
+                partition,
+                offset,
+                epoch,
+                "a consumer resumed beyond a truncation",
+            );
+        }
+        if partition.ledger.versions.is_empty() {
+            return;
+        }
+        let mut previous = poll
+            .before
+            .position
+            .zip(poll.before.epoch)
+            .filter(|_| !poll.pending_reset.0);
+        for record in records {
+            let committed = partition.ledger.at(record.offset);
+            if let Some((offset, epoch)) = previous.filter(|(position, _)| *position == record.offset)
+                && committed.is_some_and(|of| (of.uid, of.epoch) == (record.uid, record.leader_epoch))
+            {
+                check_epoch(
+                    scene,
+                    partition,
+                    offset,
+                    epoch,
+                    "a consumer continued after records that were truncated",
+                );
+            }
+            previous = (!poll.pending_reset.1).then_some((record.offset.next(), record.leader_epoch));
+        }
+    }
+
+    fn position_reset(&mut self, scene: &mut Scene<'_>, model: &Model, fact: &PositionReset) {
+        let (ResetCause::Truncated, Some(_)) = (fact.cause, fact.from) else {
+            return;
+        };
+        let Some((partition, Some(epoch))) = model.cursor_before(scene, fact).map(|(of, cursor)| (of, cursor.epoch))
+        else {
+            return;
+        };
+        let leaders = partition.replicas.iter().filter(|replica| replica.leading.is_some());
+        let epoch_ends = leaders.map(|leader| {
+            let log = leader.mirror.kept();
+            log[..log.partition_point(|batch| batch.epoch <= epoch)]
+                .last()
+                .map_or(Offset::ZERO, |last| last.next)
+        });
+        if let Some(end) = epoch_ends.min().filter(|end| fact.to < *end) {
+            let (node, shape) = (scene.name(), "a consumer did not resume where the log was truncated");
+            scene.violation(Check::UnexplainedReset, shape, &partition.notes, || {
+                let (to, label) = (fact.to, &partition.label);
+                format!("{node} went back to offset {to} of {label}, although leader epoch {epoch}, which it had read, ends at {end}")
+            });
+        }
+    }
+}
+
+/// The record before `position`, which the consumer knows to be of `epoch`, has not been replaced by one of a later epoch.
+fn check_epoch(scene: &mut Scene<'_>, partition: &Partition, position: Offset, epoch: LeaderEpoch, shape: &str) {
+    // A leader knows no epochs of what it has deleted.
+    let below = partition
+        .ledger
+        .at(position.plus(-1))
+        .filter(|_| position > partition.deleted_below);
+    if let Some(below) = below.filter(|below| below.epoch > epoch) {
+        let (node, label) = (scene.name(), &partition.label);
+        scene.violation(Check::UndetectedTruncation, shape, &partition.notes, || {
+            format!(
+                "{node} continued at offset {position} of {label} after a record of leader epoch {epoch}, but the log has leader epoch {} there",
+                below.epoch
+            )
+        });
+    }
+}

@@ -1,0 +1,123 @@
+//! Every request gets its response, in order, and a producer reports only what a leader acknowledged.
+
+use core::time::Duration;
+
+use broker_core::protocol::{Acks, ApiKey};
+use broker_core::sorted::SortedMap;
+use broker_core::trace::{BatchCompleted, Event};
+use broker_core::types::{NodeId, Offset, TopicPartition};
+
+use crate::deadline::{Excuses, Who, slack};
+use crate::history::Neglect;
+use crate::model::witness::Notes;
+use crate::model::{Model, Scene};
+use crate::rule::{Rule, Tier};
+use crate::units::show_seconds;
+use crate::verdict::Check;
+
+/// unfounded-ack.
+#[derive(Default)]
+pub(crate) struct ProducerAcks {
+    /// The base offsets that leaders acknowledged and that no producer has reported yet.
+    acked: SortedMap<TopicPartition, Vec<Offset>>,
+}
+
+impl Rule for ProducerAcks {
+    const EVIDENCE: Tier = Tier::Clients;
+
+    #[inline]
+    fn fact(&mut self, scene: &mut Scene<'_>, model: &Model, event: &Event) {
+        match event {
+            Event::ProduceAnswered(fact) if fact.error.is_ok() && fact.acks != Acks::None => {
+                self.acked
+                    .entry(fact.partition)
+                    .or_default()
+                    .extend(fact.offsets.map(|(first, _)| first));
+            }
+            Event::BatchCompleted(fact) if fact.error.is_ok() => self.completed(scene, model, fact),
+            _ => {}
+        }
+    }
+}
+
+impl ProducerAcks {
+    fn completed(&mut self, scene: &mut Scene<'_>, model: &Model, fact: &BatchCompleted) {
+        if model
+            .sends
+            .promise_of(scene.node)
+            .is_none_or(|promise| promise.acks == Acks::None)
+        {
+            return;
+        }
+        let acked = self.acked.entry(fact.partition).or_default();
+        if let Some(index) = acked.iter().rposition(|first| Some(*first) == fact.base_offset) {
+            acked.remove(index);
+            return;
+        }
+        let (node, none, shape) = (
+            scene.name(),
+            Notes::default(),
+            "a producer reported a batch as stored that no leader acknowledged",
+        );
+        let notes = model.find(fact.partition).map_or(&none, |partition| &partition.notes);
+        scene.violation(Check::UnfoundedAck, shape, notes, || {
+            let at = fact
+                .base_offset
+                .map_or_else(String::new, |base| format!(" at offset {base}"));
+            format!(
+                "{node} reported a batch as stored{at} in {}, but no leader acknowledged it",
+                model.label(fact.partition)
+            )
+        });
+    }
+}
+
+/// answer-order and unanswered.
+#[derive(Default)]
+pub(crate) struct Responses;
+
+impl Rule for Responses {
+    const EVIDENCE: Tier = Tier::Requests;
+
+    fn neglected(&mut self, scene: &mut Scene<'_>, _: &Model, client: NodeId, how: Neglect) {
+        let (node, name) = (scene.name(), scene.nodes.named(client));
+        match how {
+            // Kafka's clients match each response with their oldest request.
+            Neglect::Overtaken => scene.finds(
+                Check::AnswerOrder,
+                "responses on one connection are out of order",
+                || format!("{node} responded to a request from {name} before an earlier one on the same connection"),
+            ),
+            Neglect::GivenUpEarly(api, waited, timeout) => {
+                scene.finds(Check::Unanswered, "a request timed out too early", || {
+                    let (waited, timeout) = (show_seconds(waited), show_seconds(timeout));
+                    format!(
+                        "{node} timed out a {api:?} request from {name} after {waited}, but its timeout is {timeout}"
+                    )
+                })
+            }
+            Neglect::Unanswered(api, waited) if is_owed(scene, client, api, waited) => {
+                scene.finds(Check::Unanswered, "a request got no response", || {
+                    format!(
+                        "{node} had not responded to a {api:?} request from {name} when the client gave up after {}",
+                        show_seconds(waited)
+                    )
+                });
+            }
+            Neglect::Unanswered(..) => {}
+        }
+    }
+}
+
+fn is_owed(scene: &Scene<'_>, client: NodeId, api: ApiKey, waited: Duration) -> bool {
+    // Members wait for each other, producers for followers, and consumers for records.
+    let may_wait = matches!(
+        api,
+        ApiKey::JoinGroup | ApiKey::SyncGroup | ApiKey::Produce | ApiKey::Fetch
+    );
+    // A broker that is gone stays in the ISR until its session has expired and the cluster has recovered from that.
+    let needed = waited + slack::RECOVERY * 3;
+    !may_wait
+        && waited >= slack::PROGRESS * 2
+        && scene.undisturbed_for(Who::ServersAnd(client), Excuses::AnyFault) > Some(needed)
+}

@@ -1,0 +1,179 @@
+//! A producer backs off between attempts (KIP-580; L11), expires a batch after `delivery.timeout.ms` (KIP-91), and gives
+//! up only for a cause (L5).
+
+use core::time::Duration;
+
+use broker_core::config::millis;
+use broker_core::sorted::SortedMap;
+use broker_core::trace::{BatchCompleted, BatchSent, Event};
+use broker_core::types::{NodeId, Sequence, TopicPartition};
+
+use crate::deadline::{Excuses, Who, slack};
+use crate::history::SimTime;
+use crate::model::names::error_text;
+use crate::model::{Model, Partition, Scene};
+use crate::rule::{Rule, Tier};
+use crate::units::show_seconds;
+use crate::verdict::Check;
+
+/// A single retry without a back-off may have a cause, such as the same leader in a new epoch. This many in a row have none.
+const HASTY: u32 = 4;
+
+#[derive(Default)]
+pub(crate) struct Retries {
+    /// The batches with sequence numbers that were retried and have not completed.
+    retried: SortedMap<(NodeId, TopicPartition), Vec<Retried>>,
+    /// When each producer last sent any batch.
+    last_sent: SortedMap<NodeId, SimTime>,
+}
+
+struct Retried {
+    sequence: Sequence,
+    attempts: u32,
+    first_retry: SimTime,
+    /// When it was last sent, and to whom.
+    last: (SimTime, NodeId),
+    /// How often in a row it was sent too soon.
+    hasty: u32,
+}
+
+impl Rule for Retries {
+    const EVIDENCE: Tier = Tier::Clients;
+
+    #[inline]
+    fn fact(&mut self, scene: &mut Scene<'_>, model: &Model, event: &Event) {
+        match event {
+            Event::BatchSent(fact) => {
+                self.last_sent.insert(scene.node, scene.at.time);
+                if fact.attempt > 1 && fact.base_sequence != Sequence::NONE {
+                    self.retried(scene, model, fact);
+                }
+            }
+            Event::BatchCompleted(fact) => self.completed(scene, model, fact),
+            _ => {}
+        }
+    }
+}
+
+impl Retries {
+    fn retried(&mut self, scene: &mut Scene<'_>, model: &Model, fact: &BatchSent) {
+        let (now, node, attempt) = (scene.at.time, scene.name(), fact.attempt);
+        let batches = self.retried.entry((scene.node, fact.partition)).or_default();
+        batches.retain(|batch| batch.first_retry >= scene.nodes.started_at(scene.node).time);
+        // A sequence number may be assigned again.
+        let Some(batch) = batches
+            .iter_mut()
+            .rfind(|of| (of.sequence, of.attempts + 1) == (fact.base_sequence, attempt))
+        else {
+            return batches.push(Retried {
+                sequence: fact.base_sequence,
+                attempts: attempt,
+                first_retry: now,
+                last: (now, fact.to),
+                hasty: 0,
+            });
+        };
+        let (last, to) = core::mem::replace(&mut batch.last, (now, fact.to));
+        batch.attempts = attempt;
+        let Some(promise) = model.sends.promise_of(scene.node) else {
+            return;
+        };
+        let [pause, age] = [last, batch.first_retry].map(|since| scene.nodes.clocks.elapsed(scene.node, since, now));
+        let is_hasty = to == fact.to && pause < promise.least_pause(attempt - 1);
+        batch.hasty = if is_hasty { batch.hasty + 1 } else { 0 };
+        if batch.hasty == HASTY {
+            let to = scene.nodes.named(to);
+            scene.finds(
+                Check::L11,
+                "a producer retries a batch sooner than its back-off allows",
+                || {
+                    format!(
+                        "{node} sent attempt {attempt} of a batch to {to} only {} after the previous one",
+                        show_seconds(pause)
+                    )
+                },
+            );
+        }
+        // After a pause a producer sends what is ready before it checks its timers, as Kafka's sender does.
+        let has_just_resumed = scene.undisturbed_for(Who::Node(scene.node), Excuses::Downtime) <= Some(Duration::ZERO);
+        if age > promise.within + slack::PROGRESS && !has_just_resumed {
+            scene.finds(Check::L5, "a producer does not expire a batch in time", || {
+                let (age, timeout) = (show_seconds(age), promise.within.as_millis());
+                format!("{node} sent attempt {attempt} of a batch after {age}, but delivery.timeout.ms is {timeout}")
+            });
+        }
+    }
+
+    fn completed(&mut self, scene: &mut Scene<'_>, model: &Model, fact: &BatchCompleted) {
+        // A busy producer may expire batches that it never got round to.
+        let is_idle = || {
+            scene
+                .at
+                .time
+                .since(self.last_sent.get(&scene.node).copied().unwrap_or_default())
+                > slack::RECOVERY
+        };
+        if fact.error.is_retriable()
+            && (fact.attempts >= 2 || is_idle())
+            && let Some(promise) = model.sends.promise_of(scene.node)
+        {
+            gave_up(scene, model, fact, promise.within);
+        }
+        if let Some(batches) = self
+            .retried
+            .get_mut(&(scene.node, fact.partition))
+            .filter(|_| fact.attempts > 0)
+        {
+            // After a failure, later batches may get its sequence numbers.
+            batches.retain(|batch| fact.error.is_ok() && batch.attempts != fact.attempts);
+        }
+    }
+}
+
+/// A producer gave up on a batch for which it had `timeout`.
+fn gave_up(scene: &mut Scene<'_>, model: &Model, fact: &BatchCompleted, timeout: Duration) {
+    let (producer, node, config) = (scene.node, scene.name(), &model.config);
+    let text = |why: String| {
+        format!(
+            "{node} gave up on a batch for {} with {}, although {why}",
+            model.label(fact.partition),
+            error_text(fact.error)
+        )
+    };
+    // A restarted broker waits for its old session to expire, and again after each change of controller.
+    let session = millis(config.broker_session_timeout_ms + 2 * config.broker_heartbeat_interval_ms);
+    let recovery = slack::RECOVERY.max(session + slack::PROGRESS);
+    if let Some(calm) = scene.undisturbed_for(Who::ServersAnd(producer), Excuses::AnyFault) {
+        if calm.min(scene.at.time.since(model.quorum.led_since())) > recovery.max(timeout / 2) {
+            scene.finds(Check::L5, "a producer gave up on a batch without a cause", || {
+                text(format!("there had been no fault for {}", show_seconds(calm)))
+            });
+        }
+        return;
+    }
+    // Some brokers are down. Requests wait behind those for other partitions of the same leader.
+    let Some((partition, available)) = model
+        .find(fact.partition)
+        .and_then(|of| Some((of, of.works_for(scene, producer)?)))
+    else {
+        return;
+    };
+    let leader = |of: &Partition| Some(of.replicas[of.state.as_ref()?.leader?].node);
+    let mut neighbours = model
+        .partitions
+        .iter()
+        .filter(|of| of.deleted.is_none() && leader(of) == leader(partition));
+    if neighbours.all(|of| of.works_for(scene, producer) > Some(timeout * 2 + recovery)) {
+        scene.violation(
+            Check::L5,
+            "a producer does not find the leader of a partition",
+            &partition.notes,
+            || {
+                text(format!(
+                    "the partition had had a leader for {}",
+                    show_seconds(available)
+                ))
+            },
+        );
+    }
+}

@@ -1,0 +1,97 @@
+//! key-moved and wrong-partition: the records of a key are in one partition, the one that the partitioner chooses.
+
+use broker_core::config::Partitioner;
+
+use super::{Site, partitioners};
+use crate::model::placement::PlacedBatch;
+use crate::model::{Model, Scene};
+use crate::rule::{Rule, Tier};
+use crate::verdict::{Check, Clause, Count, Ruling};
+
+#[derive(Default)]
+pub(crate) struct KeyPlacement {
+    /// For each send the index of its key among all distinct keys, and how many those are.
+    keys: (Vec<u32>, usize),
+    /// The partitioner of each program, if it partitions by key.
+    partitioners: Vec<Option<Partitioner>>,
+    /// By topic, key and partitioner: the partition of the key's last record.
+    homes: Vec<Vec<[Option<u32>; 3]>>,
+}
+
+impl Rule for KeyPlacement {
+    const EVIDENCE: Tier = Tier::Clients;
+
+    fn batch_placed(&mut self, scene: &mut Scene<'_>, model: &Model, placed: &PlacedBatch) {
+        let (partition, sends, here) = (
+            &model.partitions[placed.partition],
+            &model.sends,
+            placed.partition as u32,
+        );
+        if self.homes.is_empty() {
+            self.keys = sends.keys.places();
+            self.partitioners = sends
+                .nodes
+                .iter()
+                .map(|node| model.groups.workers.partitioner(*node))
+                .collect();
+            self.homes = vec![Vec::new(); sends.topic_count()];
+        }
+        for record in placed.records.iter().filter(|record| record.earlier.is_none()) {
+            let Some((index, send)) = record.send.map(|index| (index, &sends.sends[index])) else {
+                continue;
+            };
+            let Some(partitioner) = self.partitioners[send.program as usize].filter(|_| send.has_key) else {
+                continue;
+            };
+            let (homes, key) = (&mut self.homes[send.topic as usize], self.keys.0[index]);
+            homes.resize(self.keys.1, [None; 3]);
+            let homes = &mut homes[key as usize];
+            let previous = homes[partitioner as usize].replace(here);
+            let report = |scene: &mut Scene<'_>, kind, why: String| {
+                let site = Site {
+                    model,
+                    partition,
+                    offset: record.offset,
+                    uid: Some(send.uid),
+                };
+                let (at, count) = (
+                    partition.ledger.commits[placed.batch].at,
+                    Count::id(u64::from(send.topic) << 32 | u64::from(key)),
+                );
+                site.report_counting(scene, at, kind, count, || {
+                    format!("the key of {} {why}", sends.record(send))
+                });
+            };
+            if previous.is_none()
+                && !send.is_probe
+                && sends.is_of_load(send)
+                && let Some(count) = partition.topic.and_then(|topic| model.topics[topic].partitions)
+                && let right = partitioners::partition(partitioner, sends.keys.get(index), count)
+                && right as i32 != partition.id.partition.0
+                && !model.was_raised(partition.id.topic)
+            {
+                let kind = (
+                    Check::WrongPartition,
+                    Ruling::Violation,
+                    "a key is not in the partition of its hash",
+                );
+                report(scene, kind, format!("belongs to partition {right} of {count}"));
+            }
+            let is_elsewhere = |home: &u32| *home != here && model.partitions[*home as usize].deleted.is_none();
+            let own = previous.filter(is_elsewhere);
+            if let Some(home) = own.or_else(|| homes.iter().flatten().copied().find(is_elsewhere)) {
+                let ruling = match own {
+                    _ if model.was_raised(partition.id.topic) => Clause::PartitionsAdded.into(),
+                    None => Clause::DifferentPartitioners.into(),
+                    Some(_) => Ruling::Violation,
+                };
+                let kind = (Check::KeyMoved, ruling, "records of one key are in two partitions");
+                report(
+                    scene,
+                    kind,
+                    format!("also has records in {}", model.partitions[home as usize].label),
+                );
+            }
+        }
+    }
+}

@@ -1,0 +1,158 @@
+//! duplicate and nonmonotonic-send: a producer's records are in the log once, and in the order in which it sent them.
+
+use broker_core::protocol::Acks;
+use broker_core::sorted::SortedMap;
+use broker_core::trace::Event;
+use broker_core::types::{NodeId, Offset, TopicPartition};
+
+use super::Site;
+use crate::history::At;
+use crate::model::ledger::Commit;
+use crate::model::placement::PlacedBatch;
+use crate::model::sends::{Outcome, Send};
+use crate::model::witness::{Evidence, Line};
+use crate::model::{Model, Partition, Scene};
+use crate::rule::{Rule, Tier};
+use crate::verdict::{Check, Clause, Ruling};
+
+#[derive(Default)]
+pub(crate) struct SendOrder {
+    /// When each producer that has sent batches retried one, and for which partition.
+    retries: SortedMap<NodeId, Vec<(At, TopicPartition)>>,
+    /// By partition and program: the latest send that is in the log so far.
+    latest: Vec<Vec<usize>>,
+}
+
+impl Rule for SendOrder {
+    const EVIDENCE: Tier = Tier::Clients;
+
+    #[inline]
+    fn fact(&mut self, scene: &mut Scene<'_>, _: &Model, event: &Event) {
+        if let Event::BatchSent(fact) = event {
+            let retries = self.retries.entry(scene.node).or_default();
+            retries.extend((fact.attempt > 1).then_some((scene.at, fact.partition)));
+        }
+    }
+
+    fn batch_placed(&mut self, scene: &mut Scene<'_>, model: &Model, placed: &PlacedBatch) {
+        let (partition, sends) = (&model.partitions[placed.partition], &model.sends);
+        let commit = &partition.ledger.commits[placed.batch];
+        self.latest
+            .resize_with(model.partitions.len(), || vec![0; sends.nodes.len()]);
+        for record in &placed.records {
+            let Some(index) = record.send else { continue };
+            let (send, site) = (
+                &sends.sends[index],
+                Site {
+                    model,
+                    partition,
+                    offset: record.offset,
+                    uid: record.record.uid,
+                },
+            );
+            let latest = &mut self.latest[placed.partition][send.program as usize];
+            match (record.earlier, *latest) {
+                (Some((of, first)), _) if of == placed.partition => self.duplicate(scene, site, send, first, commit),
+                // A copy in another partition is corruption.
+                (Some(_), _) => {}
+                (None, later) if later > index => self.overtaken(scene, site, send, &sends.sends[later], commit),
+                (None, _) => *latest = index,
+            }
+        }
+    }
+}
+
+impl SendOrder {
+    /// Whether the producer may have retried the send before `until`, and its last retry for that partition.
+    fn retry(&self, scene: &Scene<'_>, site: Site<'_>, send: &Send, until: At) -> (bool, Option<Line>) {
+        let node = site.model.sends.nodes[send.program as usize];
+        let Some(retries) = self.retries.get(&node) else {
+            return (true, None);
+        };
+        let before = retries[..retries.partition_point(|(at, _)| *at <= until)].iter().rev();
+        let last = before
+            .take_while(|(at, _)| *at >= send.invoked)
+            .find(|(_, of)| *of == site.partition.id);
+        let text = || {
+            format!(
+                "{} retried a batch for {}",
+                scene.nodes.named(node),
+                site.partition.label
+            )
+        };
+        (last.is_some(), last.map(|&(at, _)| Line { at, text: text() }))
+    }
+
+    #[cold]
+    fn duplicate(&self, scene: &mut Scene<'_>, site: Site<'_>, send: &Send, first: Offset, commit: &Commit) {
+        let (partition, sends, nodes) = (site.partition, &site.model.sends, scene.nodes);
+        let (may_be_retry, retry) = self.retry(scene, site, send, commit.at);
+        let append = || partition.append_of_record(send.uid, site.offset);
+        let ruling = if !may_be_retry {
+            Ruling::Violation
+        } else if !commit.idempotent && sends.promise(send).is_some_and(|promise| promise.may_double) {
+            Clause::RetryWithoutIdempotence.into()
+        } else if append().is_some_and(|append| partition.began_behind(append.slot as usize, first, append.at)) {
+            Clause::ProducerStateDeleted.into()
+        } else {
+            let since = renumbered_since(partition, first, site.offset).unwrap_or(send.invoked);
+            partition.ruling_of_loss_between(since.min(send.invoked).time, commit.at.time)
+        };
+        site.report(
+            scene,
+            commit.at,
+            (Check::Duplicate, ruling, "one record is at two offsets"),
+            || {
+                let text = format!("{} is already committed at offset {first}", sends.record(send));
+                let first = Site { offset: first, ..site };
+                Evidence::from(text)
+                    .and(first.append(nodes))
+                    .and(first.commit(nodes))
+                    .and(retry)
+            },
+        );
+    }
+
+    #[cold]
+    fn overtaken(&self, scene: &mut Scene<'_>, site: Site<'_>, send: &Send, later: &Send, commit: &Commit) {
+        let (partition, sends, nodes) = (site.partition, &site.model.sends, scene.nodes);
+        let (may_be_retry, retry) = self.retry(scene, site, send, commit.at);
+        let may_reorder = sends.promise(send).is_some_and(|promise| {
+            promise.may_reorder && may_be_retry || promise.may_reorder_parts && partition.has_refused_large
+        });
+        let had_no_ack = matches!(send.outcome, Outcome::Unknown | Outcome::Pending)
+            || sends.ack(send).is_some_and(|ack| ack.acks == Acks::None);
+        let ruling = match commit.idempotent {
+            false if may_reorder => Clause::InFlightWithoutIdempotence.into(),
+            false if had_no_ack => Clause::LateRequest.into(),
+            _ => partition.ruling_of_loss_between(send.invoked.time, commit.at.time),
+        };
+        let shape = "records are not in the order in which they were sent";
+        site.report(scene, commit.at, (Check::NonmonotonicSend, ruling, shape), || {
+            let text = format!(
+                "{} was sent before {}, which precedes it in the log",
+                sends.record(send),
+                sends.record(later)
+            );
+            let later = later.place.map(|(_, offset)| Site {
+                offset,
+                uid: Some(later.uid),
+                ..site
+            });
+            Evidence::from(text)
+                .and(later.into_iter().flat_map(|later| later.history(nodes)))
+                .and(retry)
+        });
+    }
+}
+
+/// When the leader of the first copy started to append, if the second copy has another producer epoch. A producer learns
+/// of a loss only from the next leader, which may be after the send.
+fn renumbered_since(partition: &Partition, first: Offset, second: Offset) -> Option<At> {
+    let [first, second] = [first, second].map(|offset| &partition.ledger.batches[partition.ledger.count_below(offset)]);
+    let began = partition
+        .leader_appends
+        .iter()
+        .find(|append| append.epoch == first.epoch)?;
+    (first.numbered?.epoch != second.numbered?.epoch).then_some(began.at)
+}

@@ -1,0 +1,387 @@
+//! G7: an assignment has the properties that its assignor guarantees (KIP-54, KIP-429, KIP-848). No code is shared with the
+//! core's assignors. G2: it leaves out no topic that the same members shared before.
+
+use broker_core::protocol::consumer_protocol::{Assignment, Subscription};
+use broker_core::protocol::{JoinGroupRequest, JoinGroupResponse, Request, Response, SyncGroupRequest};
+use broker_core::sorted::{SortedMap, SortedSet};
+use broker_core::trace::{Event, GroupState};
+use broker_core::types::{GroupEpoch, MemberId, NodeId, PartitionIndex, TopicId, TopicName, TopicPartition};
+
+use crate::history::{At, Effect, SimTime};
+use crate::model::groups::Group;
+use crate::model::groups::coordinators::Term;
+use crate::model::{Model, Scene};
+use crate::rule::{Rule, Tier};
+use crate::verdict::Check;
+
+const UNSUBSCRIBED: &str = "a member was assigned a topic that it does not subscribe to";
+
+#[derive(Default)]
+pub(crate) struct Assignors(SortedMap<usize, OfGroup>);
+
+#[derive(Default)]
+struct OfGroup {
+    /// The JoinGroup responses of leaders that have not sent their assignment yet.
+    leaders: SortedMap<NodeId, JoinGroupResponse>,
+    /// The topics with which each classic member last joined.
+    topics: SortedMap<NodeId, Vec<TopicName>>,
+    last: (GroupEpoch, SortedMap<MemberId, Partitions>),
+    /// The generations in which a partition that a member claimed was assigned to nobody.
+    withholding: SortedSet<GroupEpoch>,
+    /// Who shared which topics when the group was last stable.
+    shared: (SortedSet<MemberId>, SortedSet<TopicId>),
+}
+
+type Partitions = SortedSet<(TopicName, PartitionIndex)>;
+
+/// A member's part in an assignment.
+struct Share {
+    member: MemberId,
+    topics: SortedSet<TopicName>,
+    /// What it had in the previous epoch, as far as the assignor knows.
+    had: Partitions,
+    gets: Partitions,
+}
+
+impl Rule for Assignors {
+    const EVIDENCE: Tier = Tier::Brokers;
+
+    fn group_request_sent(&mut self, scene: &mut Scene<'_>, model: &Model, request: &Request) {
+        if let Request::SyncGroup(sync) = request
+            && let Some(group) = model.groups.named(&sync.group.0)
+        {
+            self.of(group).leader_assigned(scene, group, sync);
+        }
+    }
+
+    fn group_response_received(
+        &mut self,
+        scene: &mut Scene<'_>,
+        model: &Model,
+        request: &Request,
+        response: &Response,
+    ) {
+        match (request, response) {
+            (Request::JoinGroup(join), Response::JoinGroup(body)) => {
+                let Some(group) = model.groups.named(&join.group.0) else {
+                    return;
+                };
+                self.of(group).joined(scene, group, join, body);
+            }
+            (Request::SyncGroup(sync), Response::SyncGroup(body)) => {
+                if let Some(group) = model.groups.named(&sync.group.0)
+                    && let Some(topics) = self.of(group).topics.get(&scene.node)
+                    && let Ok(given) = Assignment::decode(&body.assignment)
+                    && let Some((topic, _)) = given.partitions.iter().find(|(topic, _)| !topics.contains(topic))
+                {
+                    let member = scene.name();
+                    scene.violation(Check::G7, UNSUBSCRIBED, &group.notes, || {
+                        format!(
+                            "{member} of group {} was assigned {topic} without subscribing to it",
+                            group.id
+                        )
+                    });
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn group_fact(&mut self, _: &mut Scene<'_>, _: &Model, group: &Group, term: Option<Term>, event: &Event) {
+        // If an assignment was already computed for this epoch, it was never committed.
+        if let (Event::GroupChanged(fact), Some(Term { is_newest: true, .. })) = (event, term)
+            && matches!(fact.state, GroupState::Assigning | GroupState::Reconciling)
+            && fact.epoch <= self.of(group).last.0
+        {
+            self.of(group).last.1.clear();
+        }
+    }
+
+    fn group_settled(&mut self, scene: &mut Scene<'_>, model: &Model, group: &Group, at: At, epoch: GroupEpoch) {
+        let scene = &mut scene.earlier(at);
+        self.of(group).check_topics(scene, model, group, epoch);
+        self.of(group).coordinator_assigned(scene, model, group, epoch);
+    }
+}
+
+impl Assignors {
+    fn of(&mut self, group: &Group) -> &mut OfGroup {
+        self.0.entry(group.index).or_default()
+    }
+}
+
+impl OfGroup {
+    fn joined(&mut self, scene: &mut Scene<'_>, group: &Group, join: &JoinGroupRequest, response: &JoinGroupResponse) {
+        self.leaders.remove(&scene.node);
+        let Some(chosen) = response.protocol.as_ref().filter(|_| response.error.is_ok()) else {
+            return;
+        };
+        if join.protocols.iter().all(|(name, _)| name != chosen) {
+            let (member, shape) = (scene.name(), "a group chose an assignor that a member does not support");
+            scene.violation(Check::G7, shape, &group.notes, || {
+                format!("group {} chose {chosen}, which {member} did not list", group.id)
+            });
+        }
+        let subscription = join
+            .protocols
+            .first()
+            .and_then(|(_, bytes)| Subscription::decode(bytes).ok());
+        self.topics
+            .insert(scene.node, subscription.map(|of| of.topics).unwrap_or_default());
+        if !response.members.is_empty() && !response.skip_assignment {
+            self.leaders.insert(scene.node, response.clone());
+        }
+    }
+
+    /// The classic protocol: a member syncs, and if it is the leader it sends the assignment.
+    fn leader_assigned(&mut self, scene: &mut Scene<'_>, group: &Group, sync: &SyncGroupRequest) {
+        let Some(joined) = self.leaders.remove(&scene.node) else {
+            return;
+        };
+        let (mut shares, mut claimed) = (Vec::new(), Partitions::new());
+        for member in &joined.members {
+            let given = sync.assignments.iter().find(|(id, _)| *id == member.member);
+            let given = Assignment::decode(given.map_or(&[][..], |(_, bytes)| bytes));
+            let (Ok(subscription), Ok(given)) = (Subscription::decode(&member.metadata), given) else {
+                return;
+            };
+            claimed.extend(flatten(subscription.owned));
+            shares.push(Share {
+                member: member.member.clone(),
+                topics: subscription.topics.into_iter().collect(),
+                had: match subscription.generation == self.last.0 {
+                    true => self.had(&member.member, sync.generation),
+                    false => Partitions::new(),
+                },
+                gets: flatten(given.partitions),
+            });
+        }
+        // A partition that moves in a cooperative rebalance is assigned to nobody until the next one.
+        let is_complete = claimed
+            .iter()
+            .all(|claim| shares.iter().any(|share| share.gets.contains(claim)));
+        if !is_complete {
+            self.withholding.insert(sync.generation);
+        }
+        let assignor = joined
+            .protocol
+            .as_ref()
+            .filter(|_| is_complete)
+            .map_or("", |name| &name.0);
+        if assignor == "cooperative-sticky" {
+            for share in &mut shares {
+                share.had.retain(|partition| claimed.contains(partition));
+            }
+        }
+        self.check(scene, group, assignor, sync.generation, shares);
+    }
+
+    /// The consumer protocol: the group is stable with what the coordinator assigned.
+    fn coordinator_assigned(&mut self, scene: &mut Scene<'_>, model: &Model, group: &Group, epoch: GroupEpoch) {
+        let by_name = |partition: &TopicPartition| {
+            let name = &model.topics[model.find(*partition)?.topic?].name;
+            let was_never_deleted = model.partitions_of(name).take(1).all(|first| first.deleted.is_none());
+            was_never_deleted.then(|| (name.as_str().into(), partition.partition))
+        };
+        let mut assignors = SortedSet::new();
+        let shares = group.members.certain().map(|(id, member)| {
+            let session = group.sessions.get(id)?;
+            assignors.insert(session.assignor.as_ref().map_or("uniform", |name| &name.0));
+            Some(Share {
+                member: id.clone(),
+                topics: session.topics.as_ref()?.iter().cloned().collect(),
+                had: self.had(id, epoch),
+                gets: member.assigned.iter().map(by_name).collect::<Option<_>>()?,
+            })
+        });
+        if let Some(shares) = shares.collect() {
+            let assignor = assignors.first().filter(|_| assignors.len() == 1);
+            self.check(scene, group, assignor.unwrap_or(&""), epoch, shares);
+        }
+    }
+
+    /// What a member had in the epoch before this one.
+    fn had(&self, member: &MemberId, epoch: GroupEpoch) -> Partitions {
+        let (last, shares) = &self.last;
+        shares
+            .get(member)
+            .filter(|_| last.0 + 1 == epoch.0)
+            .cloned()
+            .unwrap_or_default()
+    }
+
+    /// An empty `assignor` is held to what all of them guarantee.
+    fn check(&mut self, scene: &mut Scene<'_>, group: &Group, assignor: &str, epoch: GroupEpoch, shares: Vec<Share>) {
+        if let Some(shape) = flaw(assignor, &shares) {
+            scene.violation(Check::G7, shape, &group.notes, || {
+                let label = |(topic, index): &(TopicName, PartitionIndex)| format!("{topic}/{index}");
+                let list = |share: &Share| share.gets.iter().map(label).collect::<Vec<_>>().join(" ");
+                let lists = shares.iter().take(8).map(list).collect::<Vec<_>>().join("], [");
+                let assignor = format!("{assignor} assignor");
+                format!(
+                    "in epoch {epoch} the {} of group {} assigned [{lists}]",
+                    assignor.trim(),
+                    group.id
+                )
+            });
+        }
+        self.last = (
+            epoch,
+            shares.into_iter().map(|share| (share.member, share.gets)).collect(),
+        );
+    }
+
+    /// The same members, or some of them, still share the topics that all of them subscribe to.
+    fn check_topics(&mut self, scene: &mut Scene<'_>, model: &Model, group: &Group, epoch: GroupEpoch) {
+        let members: SortedSet<MemberId> = group.members.certain().map(|(id, _)| id.clone()).collect();
+        let assigned = group.members.certain().flat_map(|(_, member)| &member.assigned);
+        // A whole topic may be moving from one member to another.
+        let moving = self.shared.1.iter().filter(|_| self.withholding.contains(&epoch));
+        let topics = assigned
+            .map(|partition| partition.topic)
+            .chain(moving.copied())
+            .collect();
+        let (had_members, had_topics) = core::mem::replace(&mut self.shared, (members, topics));
+        // A classic leader assigns what its metadata has.
+        let mut faults = scene.nodes.disturbances.faults(SimTime(0), scene.at.time);
+        let may_not_know = group.members.is_classic && faults.any(|(.., effect)| *effect == Effect::WrongMetadata);
+        if may_not_know || !self.shared.0.is_subset(&had_members) {
+            return;
+        }
+        for topic in had_topics.difference(&self.shared.1) {
+            // A topic's only partition may be moving as well.
+            let second = model
+                .find(TopicPartition::new(*topic, 1))
+                .filter(|of| !model.was_ever_deleted(of));
+            let Some(name) = second.and_then(|second| Some(&model.topics[second.topic?].name)) else {
+                continue;
+            };
+            let mut workers = model.groups.workers.of_group(&group.id).peekable();
+            if workers.peek().is_some() && workers.all(|of| of.subscription().any(|topic| topic == name)) {
+                scene.violation(Check::G2, "a topic is assigned to nobody", &group.notes, || {
+                    format!(
+                        "group {} became stable in epoch {epoch} without {name}, which its members had before",
+                        group.id
+                    )
+                });
+            }
+        }
+    }
+}
+
+fn flatten(topics: Vec<(TopicName, Vec<PartitionIndex>)>) -> Partitions {
+    let of_topic = |(topic, indexes): (TopicName, Vec<PartitionIndex>)| {
+        indexes.into_iter().map(move |index| (topic.clone(), index))
+    };
+    topics.into_iter().flat_map(of_topic).collect()
+}
+
+fn flaw(assignor: &str, shares: &[Share]) -> Option<&'static str> {
+    if shares
+        .iter()
+        .any(|share| share.gets.iter().any(|(topic, _)| !share.topics.contains(topic)))
+    {
+        return Some(UNSUBSCRIBED);
+    }
+    let all: Partitions = shares.iter().flat_map(|share| share.gets.iter().cloned()).collect();
+    let follows_gap = |(topic, index): &(TopicName, PartitionIndex)| {
+        index.0 > 0 && !all.contains(&(topic.clone(), PartitionIndex(index.0 - 1)))
+    };
+    if !assignor.is_empty() && all.iter().any(follows_gap) {
+        return Some("an assignor left a partition out");
+    }
+    let are_alike = shares.iter().all(|share| share.topics == shares[0].topics);
+    let is_sticky = matches!(assignor, "sticky" | "cooperative-sticky" | "uniform");
+    let is_even = |topic: &TopicName| {
+        let of_topic = |share: &Share| share.gets.iter().filter(|(of, _)| of == topic).count();
+        let load = |share: &Share| match assignor {
+            "range" => of_topic(share),
+            "roundrobin" if !are_alike => of_topic(share),
+            _ => share.gets.len(),
+        };
+        let least = shares
+            .iter()
+            .filter(|share| share.topics.contains(topic))
+            .map(load)
+            .min();
+        let most = shares.iter().filter(|share| of_topic(share) > 0).map(load).max();
+        most <= least.map(|least| least + 1)
+    };
+    let topics: SortedSet<&TopicName> = all.iter().map(|(topic, _)| topic).collect();
+    if !assignor.is_empty() && !topics.into_iter().all(is_even) {
+        return Some("a member has two partitions more than another that could take one");
+    }
+    let swaps = |share: &Share| {
+        !share.gets.is_subset(&share.had)
+            && share
+                .had
+                .iter()
+                .any(|had| all.contains(had) && !share.gets.contains(had))
+    };
+    // With other subscriptions a member may trade one topic for another, but two members never a partition of the same.
+    let passes = |from: &Share, to: &Share, topic: &TopicName| {
+        from.had.iter().any(|had| had.0 == *topic && to.gets.contains(had))
+    };
+    let exchanges = |one: &Share| {
+        shares.iter().any(|other| {
+            other.member != one.member
+                && one
+                    .topics
+                    .iter()
+                    .any(|topic| passes(one, other, topic) && passes(other, one, topic))
+        })
+    };
+    (is_sticky
+        && shares
+            .iter()
+            .any(|share| swaps(share) && (are_alike || exchanges(share))))
+    .then_some("a sticky assignor took a partition from a member and gave it another")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// `topics:had:gets` for each member, where `a0` is partition 0 of topic `a`.
+    fn shares(text: &str) -> Vec<Share> {
+        let partitions = |text: &str| {
+            text.split_terminator(',')
+                .map(|of| (of[..1].into(), PartitionIndex(of[1..].parse().unwrap())))
+                .collect()
+        };
+        let share = |text: &str| {
+            let parts: Vec<&str> = text.split(':').collect();
+            Share {
+                member: text.into(),
+                topics: parts[0].split(',').map(Into::into).collect(),
+                had: partitions(parts[1]),
+                gets: partitions(parts[2]),
+            }
+        };
+        text.split(' ').map(share).collect()
+    }
+
+    #[test]
+    fn each_assignor_is_held_to_its_own_promise() {
+        for (assignor, text, found) in [
+            ("range", "a,b::a0,b0 a,b::", None),
+            ("roundrobin", "a,b::a0,b0 a,b::", Some("two partitions more")),
+            ("range", "a::a0,a1 a::", Some("two partitions more")),
+            ("uniform", "a::a0,a1,a2 b::b0", None),
+            ("uniform", "a::a0,a1,a2 a,b::b0", Some("two partitions more")),
+            ("", "a::b0", Some("does not subscribe")),
+            ("", "a::a1,a2 a::", None),
+            ("sticky", "a::a0 a::a2", Some("left a partition out")),
+            ("sticky", "a:a0,a1:a0 a::a1", None),
+            ("sticky", "a:a0:a1 a:a1:a0", Some("gave it another")),
+            ("range", "a:a0:a1 a:a1:a0", None),
+        ] {
+            let flaw = flaw(assignor, &shares(text));
+            assert_eq!(flaw.is_some(), found.is_some(), "{assignor} {text}: {flaw:?}");
+            assert!(
+                flaw.unwrap_or_default().contains(found.unwrap_or_default()),
+                "{assignor} {text}: {flaw:?}"
+            );
+        }
+    }
+}

@@ -1,0 +1,203 @@
+//! A group's epoch follows the protocol (G2), and the group rebalances when it must (G2) and only then (L11).
+
+use core::time::Duration;
+
+use broker_core::config::MigrationPolicy;
+use broker_core::sorted::{SortedMap, SortedSet};
+use broker_core::trace::{Event, GroupChanged, GroupState, RemovalCause};
+use broker_core::types::{GroupEpoch, MemberId, NodeId, TopicPartition};
+
+use super::after_state_loss;
+use crate::Finish;
+use crate::deadline::{Excuses, Who, slack};
+use crate::history::{At, SimTime};
+use crate::model::groups::Group;
+use crate::model::groups::coordinators::Term;
+use crate::model::groups::members::Status;
+use crate::model::{Model, Scene};
+use crate::rule::{Rule, Tier};
+use crate::verdict::{Check, Ruling};
+use crate::words::group_state;
+
+/// The transitions of a group's state and epoch.
+#[derive(Default)]
+pub(crate) struct GroupEpochs;
+
+impl Rule for GroupEpochs {
+    const EVIDENCE: Tier = Tier::Brokers;
+
+    fn group_fact(&mut self, scene: &mut Scene<'_>, model: &Model, group: &Group, term: Option<Term>, event: &Event) {
+        use GroupState as S;
+        let (Event::GroupChanged(fact), Some(Term { is_newest: true, .. })) = (event, term) else {
+            return;
+        };
+        let (id, members, state, epoch) = (&group.id, &group.members, group_state(fact.state), fact.epoch);
+        if fact.members == 0 && matches!(fact.state, S::CompletingRebalance | S::Stable) {
+            scene.violation(Check::G2, "a group without members is not empty", &group.notes, || {
+                format!("group {id} is {state} in epoch {epoch} without members")
+            });
+        }
+        if let Some(before) = members.status.filter(|before| !is_legal(before, fact)) {
+            let shape = "a group's epoch did not change as the protocol requires";
+            scene.violation(Check::G2, shape, &group.notes, || {
+                let from = format!(
+                    "{} (epoch {}, members: {})",
+                    group_state(before.state),
+                    before.epoch,
+                    before.members
+                );
+                format!(
+                    "group {id} went from {from} to {state} (epoch {epoch}, members: {})",
+                    fact.members
+                )
+            });
+        }
+        let policy = model.config.group_consumer_migration_policy;
+        let is_downgrade = fact.state == S::PreparingRebalance && !members.is_classic && group.member_count() > Some(0);
+        if is_downgrade && matches!(policy, MigrationPolicy::Upgrade | MigrationPolicy::Disabled) {
+            scene.setting_not_kept("group.consumer.migration.policy", || {
+                format!("group {id} went back to the classic protocol while it had members")
+            });
+        }
+        let starts_over = fact.state == S::Dead || matches!(members.last_state, None | Some(S::Empty | S::Dead));
+        let (floor, node) = (members.epoch_floor(), scene.name());
+        if epoch < floor && !starts_over {
+            // A coordinator cannot have lost what it traced itself.
+            let ruling = match members.status.is_some_and(|before| epoch < before.epoch) {
+                true => Ruling::Violation,
+                false => after_state_loss(model, group, members.received.1, scene.at),
+            };
+            scene.rule(Check::G2, ruling, "a group's epoch decreased", &group.notes, || {
+                format!("{node} moved group {id} from epoch {floor} back to epoch {epoch}")
+            });
+        }
+    }
+}
+
+/// Each join phase ends in the next generation, which the sync phase keeps. In the consumer protocol every change of
+/// membership raises the epoch (KIP-848).
+fn is_legal(before: &Status, next: &GroupChanged) -> bool {
+    use GroupState as S;
+    match (before.state, next.state) {
+        (S::PreparingRebalance, S::CompletingRebalance) => next.epoch.0 == before.epoch.0 + 1,
+        (S::CompletingRebalance, S::Stable | S::PreparingRebalance) => next.epoch == before.epoch,
+        (S::Assigning | S::Reconciling | S::Stable, S::Assigning | S::Reconciling | S::Stable) => {
+            next.members == before.members || next.epoch > before.epoch
+        }
+        _ => true,
+    }
+}
+
+/// When groups rebalance.
+#[derive(Default)]
+pub(crate) struct Rebalances {
+    /// Stable groups that have lost a member, and when.
+    orphaned: SortedMap<usize, SimTime>,
+    /// When and in which epoch each group first settled with its present members and partitions.
+    settled: SortedMap<usize, (Shape, SimTime, GroupEpoch)>,
+    since_heal: SortedMap<usize, u64>,
+}
+
+/// The coordinator's term, the members and the partitions that they share.
+type Shape = (u32, SortedSet<MemberId>, SortedSet<TopicPartition>);
+
+impl Rule for Rebalances {
+    const EVIDENCE: Tier = Tier::Brokers;
+
+    fn group_fact(&mut self, scene: &mut Scene<'_>, model: &Model, group: &Group, term: Option<Term>, event: &Event) {
+        self.check_orphaned(scene, model);
+        let is_newest = term.is_some_and(|term| term.is_newest);
+        match event {
+            Event::MemberRemoved(fact) if is_newest => {
+                self.settled.remove(&group.index);
+                if group.members.in_state(GroupState::Stable).is_some() && fact.cause != RemovalCause::Replaced {
+                    self.orphaned.entry(group.index).or_insert(scene.at.time);
+                }
+            }
+            Event::GroupChanged(fact) => {
+                if is_newest {
+                    self.orphaned.remove(&group.index);
+                }
+                if model.groups.is_healed && group.members.epoch != Some(fact.epoch) {
+                    self.count_after_heal(scene, model, group);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn group_settled(&mut self, scene: &mut Scene<'_>, _: &Model, group: &Group, at: At, epoch: GroupEpoch) {
+        let members: SortedSet<MemberId> = group.members.certain().map(|(id, _)| id.clone()).collect();
+        let partitions = group
+            .members
+            .certain()
+            .flat_map(|(_, member)| member.assigned.iter().copied());
+        let (count, shape) = (
+            members.len() as i32,
+            (group.members.term, members, partitions.collect()),
+        );
+        let first = self.settled.remove(&group.index).filter(|first| first.0 == shape);
+        let (shape, since, first_epoch) = first.unwrap_or((shape, at.time, epoch));
+        // Members learn of topics one by one, and each may trigger a rebalance then.
+        if epoch.0 - first_epoch.0 <= count {
+            self.settled.insert(group.index, (shape, since, first_epoch));
+            return;
+        }
+        let now = scene.at.time;
+        let needed = (now.since(since) + group.longest_session()).min(Duration::from_nanos(now.0));
+        if scene.undisturbed_for(Who::Everyone, Excuses::AnyFault) >= Some(needed) && !group.has_never_had_members() {
+            scene.violation(Check::L11, "a group rebalanced without a reason", &group.notes, || {
+                let id = &group.id;
+                format!("group {id} became stable in epoch {epoch} with the same members and partitions as at {since}")
+            });
+        }
+    }
+
+    fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
+        self.check_orphaned(scene, model);
+    }
+
+    fn finish(&mut self, scene: &mut Scene<'_>, model: &Model, _: &Finish<'_>) {
+        self.check_orphaned(scene, model);
+    }
+}
+
+impl Rebalances {
+    /// A coordinator starts the rebalance in the same step as the removal, so no fault excuses a delay.
+    fn check_orphaned(&mut self, scene: &mut Scene<'_>, model: &Model) {
+        self.orphaned.retain(|index, since| {
+            let (group, is_late) = (&model.groups.list()[*index], scene.at.time.since(*since) > slack::TICK);
+            if is_late {
+                scene.violation(
+                    Check::G2,
+                    "a member was removed without a rebalance",
+                    &group.notes,
+                    || {
+                        format!(
+                            "group {} lost a member at {since} and did not reassign its partitions",
+                            group.id
+                        )
+                    },
+                );
+            }
+            !is_late
+        });
+    }
+
+    /// Once the faults have ended, each worker may join, leave and have its partitions moved in two steps.
+    fn count_after_heal(&mut self, scene: &mut Scene<'_>, model: &Model, group: &Group) {
+        let workers = model.groups.workers.of_group(&group.id);
+        let most = 10 + 4 * workers.map(|workers| u64::from(workers.count)).sum::<u64>();
+        let count = self.since_heal.entry(group.index).or_default();
+        *count += 1;
+        if *count == most + 1 {
+            let shape = "a group kept rebalancing after the faults ended";
+            scene.violation(Check::L11, shape, &group.notes, || {
+                format!(
+                    "group {} rebalanced more than {most} times after the faults ended",
+                    group.id
+                )
+            });
+        }
+    }
+}

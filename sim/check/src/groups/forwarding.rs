@@ -1,0 +1,242 @@
+//! Copies in retry and dead-letter topics: hop-before-commit, duplicate-hop, provenance and early-retry.
+
+use std::collections::BTreeMap;
+
+use broker_core::types::Offset;
+
+use super::skipping::early_commit_clause;
+use crate::Finish;
+use crate::history::{Entry, Processing, What};
+use crate::model::groups::Group;
+use crate::model::groups::copies::Copied;
+use crate::model::groups::work::Flags;
+use crate::model::sends::Outcome;
+use crate::model::witness::{Evidence, Notes};
+use crate::model::{Model, Scene};
+use crate::rule::{Rule, Tier};
+use crate::scenario::{WorkerGroup, WorkerProgram};
+use crate::verdict::{Check, Clause, Count, Ruling};
+
+#[derive(Default)]
+pub(crate) struct Forwarding;
+
+impl Rule for Forwarding {
+    const EVIDENCE: Tier = Tier::Clients;
+
+    #[inline]
+    fn process_begun(&mut self, scene: &mut Scene<'_>, model: &Model, _: &Group, processing: &Processing) {
+        if let Some(copy) = processing.uid.and_then(|uid| model.groups.copies.get(uid))
+            && let Some(due) = copy.hop.not_before.filter(|due| scene.at.time < *due)
+        {
+            let (node, attempt, now) = (scene.name(), processing.attempt, scene.at.time);
+            let shape = "a record was retried before its back-off had elapsed";
+            report(
+                scene,
+                model,
+                copy,
+                (Check::EarlyRetry, Ruling::Violation, shape),
+                || {
+                    Evidence::from(format!(
+                        "{node} started attempt {attempt} at {now}, but it was not due before {due}"
+                    ))
+                    .alone()
+                },
+            );
+        }
+    }
+
+    #[inline]
+    fn entry(&mut self, scene: &mut Scene<'_>, model: &Model, entry: &Entry) {
+        if let What::SendsOk(ok) = &entry.what
+            && !model.groups.copies.is_empty()
+        {
+            for copy in ok.uids.iter().filter_map(|uid| model.groups.copies.get(*uid)) {
+                check_acked(scene, model, copy);
+            }
+        }
+    }
+
+    fn finish(&mut self, scene: &mut Scene<'_>, model: &Model, _: &Finish<'_>) {
+        let (sends, copies) = (&model.sends, &model.groups.copies);
+        let mut stored: Vec<&Copied> = copies
+            .all()
+            .filter(|copy| sends.find(copy.uid).is_some_and(|send| send.place.is_some()))
+            .collect();
+        stored.sort_by_key(|copy| copy.at);
+        let mut attempts = BTreeMap::new();
+        for copy in stored {
+            let scene = &mut scene.earlier(copy.at);
+            if let Some(flaw) = flaw(model, copy) {
+                report(
+                    scene,
+                    model,
+                    copy,
+                    (
+                        Check::Provenance,
+                        Ruling::Violation,
+                        "a copy does not match its headers",
+                    ),
+                    || flaw.into(),
+                );
+            }
+            // After a loss another record may be read from the same offset, so the origin is part of the key.
+            if let Some(first) = attempts.insert((copy.group, copy.hop.from, copy.hop.origin, copy.hop.attempts), copy)
+            {
+                report_duplicate(scene, model, first, copy);
+            }
+        }
+        let topics: Vec<&str> = model.groups.workers.all.iter().flat_map(copy_topics).collect();
+        for send in sends
+            .in_topics(&topics)
+            .filter(|send| !send.is_probe && send.place.is_some() && copies.get(send.uid).is_none())
+        {
+            let (shape, count) = (
+                "a record in a retry or dead-letter topic is not a copy",
+                Count::record(send.uid),
+            );
+            scene.earlier(send.invoked).rule_counting(
+                Check::Provenance,
+                Ruling::Violation,
+                shape,
+                &Notes::default(),
+                count,
+                || {
+                    format!(
+                        "uid {} in {} has no headers that name its origin",
+                        send.uid.0,
+                        sends.topic(send)
+                    )
+                },
+            );
+        }
+    }
+}
+
+/// The topics that these workers forward records to.
+pub(super) fn copy_topics(workers: &WorkerGroup) -> Vec<&str> {
+    match &workers.program {
+        WorkerProgram::RetryTopic { .. } | WorkerProgram::BlockingRetry { .. } => workers.program.output_topics(),
+        _ => Vec::new(),
+    }
+}
+
+/// The flags of the record that a copy was made from.
+fn source_flags(group: &Group, copy: &Copied) -> Flags {
+    let (partition, offset): (_, Offset) = copy.hop.from;
+    let mark = group.work.of(partition).and_then(|progress| progress.mark(offset));
+    mark.map_or(Flags::default(), |mark| mark.flags)
+}
+
+/// A copy is acknowledged before its source's offset is committed.
+fn check_acked(scene: &mut Scene<'_>, model: &Model, copy: &Copied) {
+    let group = copy.group.map(|group| &model.groups.list()[group]);
+    let Some(group) = group.filter(|group| source_flags(group, copy).has(Flags::COMMITTED_EARLY)) else {
+        return;
+    };
+    let ruling = early_commit_clause(model.groups.workers.of(scene.node)).map_or(Ruling::Violation, Ruling::from);
+    let (at, sender, shape) = (
+        scene.at,
+        scene.name(),
+        "an offset was committed before the record's copy was acknowledged",
+    );
+    report(scene, model, copy, (Check::HopBeforeCommit, ruling, shape), || {
+        Evidence::from(format!(
+            "group {} committed past that offset before the copy was acknowledged",
+            group.id
+        ))
+        .and(group.offsets.line(model, copy.hop.from.0, at))
+        .because(at, format!("{sender} received the ack for uid {}", copy.uid.0))
+    });
+}
+
+fn report_duplicate(scene: &mut Scene<'_>, model: &Model, first: &Copied, copy: &Copied) {
+    let group = copy.group.map(|group| &model.groups.list()[group]);
+    let ruling = if first.by != copy.by || group.is_none_or(|group| source_flags(group, copy).has(Flags::REPROCESSED)) {
+        Clause::Rebalance.into()
+    } else if model
+        .sends
+        .find(first.uid)
+        .is_some_and(|send| matches!(send.outcome, Outcome::Ok(..)))
+    {
+        Ruling::Violation
+    } else {
+        Clause::ForwardUnacknowledged.into()
+    };
+    let nodes = scene.nodes;
+    report(
+        scene,
+        model,
+        copy,
+        (Check::DuplicateHop, ruling, "one attempt was forwarded twice"),
+        || Evidence::from(format!("uid {} is a copy of the same attempt", first.uid.0)).and([first.line(nodes)]),
+    );
+}
+
+/// How a copy contradicts its headers, if it does.
+fn flaw(model: &Model, copy: &Copied) -> Option<String> {
+    let (hop, attempts, copies) = (&copy.hop, copy.hop.attempts, &model.groups.copies);
+    let Some(origin) = model.sends.find(hop.origin) else {
+        return Some("its origin was never sent".to_owned());
+    };
+    // After a loss it is unknown which record was read at the source offset.
+    let log = model.find(hop.from.0).filter(|log| log.ledger.versions.is_empty());
+    let source = log.map(|log| {
+        let uid = log.ledger.at(hop.from.1)?.uid?;
+        Some(
+            copies
+                .get(uid)
+                .map_or((uid, 0), |source| (source.hop.origin, source.hop.attempts)),
+        )
+    });
+    let (limit, is_one_by_one) = match model.groups.workers.of(copy.by.0).map(|workers| &workers.program) {
+        Some(WorkerProgram::RetryTopic { attempts, .. }) => (Some(*attempts), true),
+        Some(WorkerProgram::BlockingRetry { attempts, .. }) => (Some(*attempts), false),
+        _ => (None, false),
+    };
+    Some(match (source, copy.attempt, limit) {
+        _ if copies.get(hop.origin).is_some() => "its origin is a copy itself".to_owned(),
+        _ if origin.payload != model.sends.find(copy.uid)?.payload => {
+            "its payload differs from the original's".to_owned()
+        }
+        (Some(None), ..) => "there is no record at that offset".to_owned(),
+        (Some(Some((other, _))), ..) if other != hop.origin => {
+            format!("the record at that offset belongs to uid {}", other.0)
+        }
+        (Some(Some((_, before))), ..) if attempts <= before || is_one_by_one && attempts != before + 1 => {
+            format!("its attempt count is {attempts}, and that of its source is {before}")
+        }
+        (_, Some(attempt), _) if attempt != attempts => {
+            format!("its attempt count is {attempts}, but its sender was at attempt {attempt}")
+        }
+        (.., Some(limit)) if hop.dead_letter != (attempts >= limit) => {
+            let fate = if hop.dead_letter {
+                "dead-lettered"
+            } else {
+                "sent for another retry"
+            };
+            format!("it was {fate} after {attempts} of {limit} attempts")
+        }
+        _ => return None,
+    })
+}
+
+/// Reports a finding about a copy. It counts for the original record.
+fn report(
+    scene: &mut Scene<'_>,
+    model: &Model,
+    copy: &Copied,
+    (check, ruling, shape): (Check, Ruling, &str),
+    evidence: impl FnOnce() -> Evidence,
+) {
+    let (nodes, none, (from, offset)) = (scene.nodes, Notes::default(), copy.hop.from);
+    let notes = copy.group.map_or(&none, |group| &model.groups.list()[group].notes);
+    scene.rule_counting(check, ruling, shape, notes, Count::record(copy.hop.origin), || {
+        let mut evidence = evidence();
+        let (uid, origin, label) = (copy.uid.0, copy.hop.origin.0, model.label(from));
+        evidence.text = format!(
+            "uid {uid}, a copy of uid {origin} from offset {offset} of {label}: {}",
+            evidence.text
+        );
+        evidence.on(from).and([copy.line(nodes)])
+    });
+}

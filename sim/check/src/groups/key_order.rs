@@ -1,0 +1,118 @@
+//! retry-key-order: a group processes the records of each key in order.
+
+use broker_core::types::{NodeId, Offset, TopicPartition};
+
+use super::after_record_loss;
+use crate::history::{At, ProcessEnded, ProcessOutcome};
+use crate::model::groups::Group;
+use crate::model::groups::work::Flags;
+use crate::model::places::Places;
+use crate::model::witness::Evidence;
+use crate::model::{Model, Scene};
+use crate::rule::{Rule, Tier};
+use crate::scenario::{CommitMode, WorkerProgram};
+use crate::verdict::{Check, Clause, Count};
+
+#[derive(Default)]
+pub(crate) struct KeyOrder {
+    /// Gives each group, topic and key an index into `latest`.
+    indexes: Places,
+    latest: Vec<Latest>,
+}
+
+/// The latest record of a key that a group has processed.
+struct Latest {
+    partition: TopicPartition,
+    offset: Offset,
+    send: usize,
+    by: NodeId,
+    stint: u32,
+    at: At,
+}
+
+impl Rule for KeyOrder {
+    const EVIDENCE: Tier = Tier::Clients;
+
+    fn process_ended(&mut self, scene: &mut Scene<'_>, model: &Model, group: &Group, ended: &ProcessEnded) {
+        let (processing, sends, copies) = (&ended.processing, &model.sends, &model.groups.copies);
+        let (Some(uid), ProcessOutcome::Processed) = (processing.uid, ended.outcome) else {
+            return;
+        };
+        let (original, (partition, offset)) = copies.original(uid, (processing.partition, processing.offset));
+        let Some(index) = sends.place_of(original).filter(|index| sends.sends[*index].has_key) else {
+            return;
+        };
+        let mut flags = group.work.flags(processing.partition, processing.offset, uid);
+        if !copies.is_empty() {
+            flags.add(copies.flags(group.index, original));
+            flags.add(group.work.flags(partition, offset, original));
+        }
+        if flags.has(Flags::PROCESSED) {
+            return;
+        }
+        let (send, stint) = (
+            &sends.sends[index],
+            group.work.of(partition).map_or(0, |progress| progress.stint),
+        );
+        let this = Latest {
+            partition,
+            offset,
+            send: index,
+            by: scene.node,
+            stint,
+            at: scene.at,
+        };
+        let key = self.indexes.place(&(group.index, send.topic, sends.keys.get(index)));
+        let Some(latest) = self.latest.get_mut(key) else {
+            return self.latest.push(this);
+        };
+        let is_late = match latest.partition == partition {
+            true => offset < latest.offset,
+            // Across partitions only one producer's own order says which came first.
+            false => index < latest.send && sends.sends[latest.send].program == send.program,
+        };
+        if !is_late {
+            *latest = this;
+            return;
+        }
+        let ruling = match model
+            .groups
+            .workers
+            .of(scene.node)
+            .map(|workers| (&workers.program, workers.commit))
+        {
+            _ if latest.partition != partition && !model.was_raised(partition.topic) => return,
+            _ if latest.partition != partition => Clause::PartitionsAdded.into(),
+            Some((WorkerProgram::RetryTopic { .. }, _)) => Clause::RetryTopic.into(),
+            Some((_, CommitMode::AsyncPool { .. })) => Clause::WorkerPool.into(),
+            _ if latest.by != scene.node => Clause::Rebalance.into(),
+            _ if latest.stint != stint => Clause::PositionReset.into(),
+            _ => after_record_loss(model, partition, latest.offset),
+        };
+        let (nodes, shape) = (scene.nodes, "records of one key were processed out of order");
+        scene.rule_counting(
+            Check::RetryKeyOrder,
+            ruling,
+            shape,
+            &group.notes,
+            Count::record(original),
+            || {
+                let [this_record, later] = [&this, &*latest].map(|of| {
+                    format!(
+                        "uid {} at offset {} of {}",
+                        sends.sends[of.send].uid.0,
+                        of.offset,
+                        model.label(of.partition)
+                    )
+                });
+                let (node, other) = (nodes.named(this.by), nodes.named(latest.by));
+                Evidence::from(format!(
+                    "{node} processed {this_record} after a later record with the same key, {later}"
+                ))
+                .on(partition)
+                .because(latest.at, format!("{other} processed {later}"))
+                .because(this.at, format!("{node} processed {this_record}"))
+            },
+        );
+    }
+}

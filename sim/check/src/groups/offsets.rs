@@ -1,0 +1,219 @@
+//! Committed offsets are durable (lost-committed-offset), and expire only when Kafka says so (G5).
+
+use core::time::Duration;
+
+use broker_core::protocol::ErrorCode;
+use broker_core::trace::{Event, OffsetsFetched};
+use broker_core::types::{Offset, TopicPartition};
+
+use super::{after_state_loss, fencing, show_offset};
+use crate::deadline::slack;
+use crate::history::CommitEnded;
+use crate::model::groups::Group;
+use crate::model::groups::coordinators::Term;
+use crate::model::witness::Evidence;
+use crate::model::{Model, Scene};
+use crate::rule::{Rule, Tier};
+use crate::units::{show_duration, show_seconds};
+use crate::verdict::Check;
+
+/// A coordinator returns the last committed offset, once it is replicated.
+#[derive(Default)]
+pub(crate) struct FetchedOffsets;
+
+impl Rule for FetchedOffsets {
+    const EVIDENCE: Tier = Tier::Brokers;
+
+    fn group_fact(&mut self, scene: &mut Scene<'_>, model: &Model, group: &Group, term: Option<Term>, event: &Event) {
+        let Event::OffsetsFetched(OffsetsFetched { partitions, .. }) = event else {
+            return;
+        };
+        let (node, id, at) = (scene.name(), &group.id, scene.at);
+        if let Some((log, leading)) = group
+            .log(model)
+            .and_then(|log| log.led_by(scene.node, at.time, scene.nodes))
+            && log.high_watermark < leading.start
+        {
+            let shape = "a coordinator responded before what it had loaded was replicated";
+            scene.violation(Check::LostCommittedOffset, shape, &group.notes, || {
+                let (loaded, replicated) = (leading.start, log.high_watermark);
+                format!(
+                    "{node} loaded the log of group {id} up to offset {loaded}, but its high watermark is {replicated}"
+                )
+            });
+        }
+        for &(partition, offset) in partitions {
+            let Some(valid) = valid_offsets(scene, model, group, term, partition) else {
+                continue;
+            };
+            let shape = match offset {
+                None if !valid.contains(&offset) => "a coordinator returned no offset although one was committed",
+                Some(_) if !valid.contains(&offset) => {
+                    "a coordinator returned an offset other than the last committed one"
+                }
+                Some(offset) if !is_replicated(model, group, partition, offset) => {
+                    "a coordinator returned an offset before its commit was replicated"
+                }
+                _ => continue,
+            };
+            scene.violation(Check::LostCommittedOffset, shape, &group.notes, || {
+                let (returned, label) = (show_offset(offset), model.label(partition));
+                let why = match valid.contains(&offset) {
+                    true => "that commit is not replicated yet".to_owned(),
+                    false => format!("{} is committed", show_offset(valid[0])),
+                };
+                let text = format!("{node} returned {returned} for {label} to group {id}, but {why}");
+                Evidence::from(text)
+                    .on(partition)
+                    .and(group.offsets.lines(model, partition, at).take(3))
+            });
+        }
+    }
+}
+
+/// What a coordinator may return now: the newest offset in its own log, then those that were replaced only recently,
+/// since a response may wait for replication. `None` if that is unknown.
+pub(super) fn valid_offsets(
+    scene: &Scene<'_>,
+    model: &Model,
+    group: &Group,
+    term: Option<Term>,
+    partition: TopicPartition,
+) -> Option<Vec<Option<Offset>>> {
+    let Some(term) = term else {
+        return Some(vec![group.position(partition)]);
+    };
+    let mut valid = Vec::new();
+    for commit in group.offsets.of(partition).iter().rev() {
+        if commit.term != term.number {
+            // Whether its log has a removal by another coordinator is not traced.
+            commit.offset?;
+            if !commit.is_on(model, term.node) {
+                continue;
+            }
+        }
+        valid.push(commit.offset);
+        if scene.at.time.since(commit.at.time) > slack::RECOVERY {
+            return Some(valid);
+        }
+    }
+    valid.push(None);
+    (!group.offsets.is_incomplete(partition)).then_some(valid)
+}
+
+fn is_replicated(model: &Model, group: &Group, partition: TopicPartition, offset: Offset) -> bool {
+    let mut commits = group.offsets.of(partition).iter().rev();
+    group.offsets.is_incomplete(partition) || commits.any(|of| of.offset == Some(offset) && of.is_replicated(model))
+}
+
+/// A coordinator stores what consumers commit and nothing else (G3), and replicates it before it acknowledges it.
+#[derive(Default)]
+pub(crate) struct CommittedOffsets;
+
+impl Rule for CommittedOffsets {
+    const EVIDENCE: Tier = Tier::Clients;
+
+    fn group_fact(&mut self, scene: &mut Scene<'_>, model: &Model, group: &Group, _: Option<Term>, event: &Event) {
+        if let Event::OffsetCommitted(fact) = event
+            && !group.offsets.may_be_requested(fact.partition, fact.offset)
+        {
+            scene.violation(
+                Check::G3,
+                "an offset was stored that nobody had committed",
+                &group.notes,
+                || format!("{}, which no consumer had requested", fencing::accepted(model, fact)),
+            );
+        }
+    }
+
+    fn commit_ended(&mut self, scene: &mut Scene<'_>, model: &Model, group: &Group, commit: &CommitEnded) {
+        for &(partition, offset) in &commit.offsets {
+            // A deleted topic does not keep the offsets of other topics from being stored.
+            let is_owed = commit.error.is_ok()
+                || commit.error == ErrorCode::UnknownTopicOrPartition
+                    && model.find(partition).is_some_and(|of| !model.was_ever_deleted(of));
+            if is_owed && !is_replicated(model, group, partition, offset) {
+                let (node, at, shape) = (
+                    scene.name(),
+                    scene.at,
+                    "a commit was acknowledged before it was replicated",
+                );
+                scene.violation(Check::LostCommittedOffset, shape, &group.notes, || {
+                    let (id, label) = (&group.id, model.label(partition));
+                    let text = format!(
+                        "{node} of group {id} completed its commit of offset {offset} of {label}, which is not replicated in the offsets topic"
+                    );
+                    Evidence::from(text).on(partition).and(group.offsets.lines(model, partition, at).take(3))
+                });
+            }
+        }
+    }
+}
+
+/// An offset is removed only with its topic, or after it was unused for `offsets.retention.minutes`.
+#[derive(Default)]
+pub(crate) struct OffsetExpiry;
+
+impl Rule for OffsetExpiry {
+    const EVIDENCE: Tier = Tier::Brokers;
+
+    fn group_fact(&mut self, scene: &mut Scene<'_>, model: &Model, group: &Group, term: Option<Term>, event: &Event) {
+        let at = scene.at;
+        let evidence = |partition, why: &str| {
+            let text = format!(
+                "group {} lost its committed offset of {} {why}",
+                group.id,
+                model.label(partition)
+            );
+            Evidence::from(text)
+                .on(partition)
+                .and(group.offsets.line(model, partition, at))
+        };
+        let partition = match event {
+            Event::OffsetExpired(fact) => fact.partition,
+            Event::OffsetDeleted(fact) if !model.is_deleted(fact.partition) => {
+                let shape = "an offset was deleted although its topic exists";
+                return scene.violation(Check::G5, shape, &group.notes, || {
+                    evidence(fact.partition, "although the topic exists")
+                });
+            }
+            _ => return,
+        };
+        let mut commits = group.offsets.of(partition).iter().rev();
+        let commit = commits.find(|commit| commit.is_on(model, scene.node));
+        // The consumer protocol counts from each commit, the classic one from when the group became empty.
+        let empty_since = group.members.empty_since.filter(|_| group.members.is_classic);
+        let used = commit.map(|commit| commit.at.max(empty_since.unwrap_or_default()));
+        // One coordinator stamps a commit, and another may expire it.
+        let replicas = group
+            .log(model)
+            .into_iter()
+            .flat_map(|log| &log.replicas)
+            .map(|replica| replica.node);
+        let clocks = scene
+            .nodes
+            .clocks
+            .error(replicas, used.unwrap_or_default().time, at.time);
+        let tolerance = slack::TICK + Duration::from_millis(clocks.spread().cast_unsigned());
+        let retention = Duration::from_secs(model.config.offsets_retention_minutes.saturating_mul(60));
+        if let Some(used) = used.filter(|used| at.time.since(used.time) + tolerance < retention) {
+            // If the newest commit was lost, an older one has expired.
+            let ruling = after_state_loss(model, group, used, at);
+            scene.rule(Check::G5, ruling, "an offset expired too early", &group.notes, || {
+                let (age, retention) = (show_seconds(at.time.since(used.time)), show_duration(retention));
+                evidence(
+                    partition,
+                    &format!("{age} after its last use, but the retention is {retention}"),
+                )
+            });
+        } else if term.is_none_or(|term| term.is_newest)
+            && (group.owners.live(scene.nodes, partition).last())
+                .is_some_and(|owner| !group.members.was_removed(&owner.member))
+        {
+            let shape = "an offset expired while it was in use";
+            scene.violation(Check::G5, shape, &group.notes, || {
+                evidence(partition, "while a member owned the partition")
+            });
+        }
+    }
+}

@@ -1,0 +1,211 @@
+//! A record is processed again only if its offset could not be committed: reprocessed and unexplained-reprocess.
+
+use broker_core::protocol::ErrorCode;
+use broker_core::sorted::SortedMap;
+use broker_core::types::{NodeId, TopicPartition};
+
+use super::{after_record_loss, after_state_loss};
+use crate::deadline::{Excuses, Who, slack};
+use crate::history::{At, CommitEnded, Processing};
+use crate::model::groups::Group;
+use crate::model::groups::work::Mark;
+use crate::model::names::{error_text, record_name};
+use crate::model::nodes::Nodes;
+use crate::model::witness::{Evidence, Line, Note, Noted, OfGroup};
+use crate::model::{Model, Scene};
+use crate::rule::{Rule, Tier};
+use crate::scenario::CommitMode;
+use crate::verdict::{Check, Clause, Count, Ruling};
+
+#[derive(Default)]
+pub(crate) struct Reprocessing {
+    /// The error with which each consumer's commit of each partition last failed.
+    errors: SortedMap<(NodeId, TopicPartition), ErrorCode>,
+}
+
+impl Rule for Reprocessing {
+    const EVIDENCE: Tier = Tier::Clients;
+
+    fn commit_ended(&mut self, scene: &mut Scene<'_>, _: &Model, _: &Group, commit: &CommitEnded) {
+        for (partition, _) in commit.offsets.iter().filter(|_| !commit.error.is_ok()) {
+            self.errors.insert((scene.node, *partition), commit.error);
+        }
+    }
+
+    #[inline]
+    fn process_begun(&mut self, scene: &mut Scene<'_>, model: &Model, group: &Group, processing: &Processing) {
+        let mark = group.work.mark(processing.partition, processing.offset, processing.uid);
+        if let Some(first) = mark.filter(|mark| mark.flags.is_finished()) {
+            self.report(scene, model, group, processing, first);
+        }
+    }
+}
+
+impl Reprocessing {
+    #[cold]
+    fn report(&self, scene: &mut Scene<'_>, model: &Model, group: &Group, processing: &Processing, first: &Mark) {
+        let (
+            Processing {
+                partition, offset, uid, ..
+            },
+            now,
+            node,
+            nodes,
+        ) = (processing, scene.at, scene.node, scene.nodes);
+        let (partition, offset) = (*partition, *offset);
+        let Some(progress) = group.work.of(partition) else {
+            return;
+        };
+        let between = Between::new(group, partition, first, node);
+        let cause = between.cause();
+        // A consumer receives a record twice only if its position moved or it was assigned the partition twice.
+        let is_explained =
+            (first.node, first.stint) != (node, progress.stint) || progress.was_polled_twice(node, offset);
+        let calm = scene.undisturbed_for(Who::Everyone, Excuses::AnyFault);
+        let is_calm = calm >= Some(now.time.since(first.ended.time) + slack::RECOVERY);
+        let mode = model.groups.workers.of(node).map(|workers| workers.commit);
+        // A commit that was given up on may arrive after its successors and move the offset back.
+        let moved_back = || {
+            let mut pairs = group.offsets.of(partition).windows(2);
+            pairs.any(|pair| pair[0].offset > Some(offset) && pair[1].offset.is_some_and(|later| later <= offset))
+        };
+        let was_committed = match mode {
+            Some(CommitMode::Before) => offset < progress.acked.0 && cause != Clause::OffsetExpired,
+            // These commit what they have processed when they revoke a partition.
+            Some(CommitMode::After | CommitMode::Auto) if is_calm && between.was_handed_over() => true,
+            _ => offset < progress.acked.1 && between.had_committed_offset() && (is_calm || !moved_back()),
+        };
+        // A loss may have removed the record, and its producer may have brought it back to the same offset.
+        let ruling = match after_record_loss(model, partition, offset) {
+            _ if is_explained && !was_committed => cause.into(),
+            // Only a commit before processing can have been lost before processing finished.
+            Ruling::Violation if is_explained => match mode {
+                Some(CommitMode::After) | None => after_state_loss(model, group, first.ended, now),
+                Some(_) => after_state_loss(model, group, At::default(), now),
+            },
+            ruling => ruling,
+        };
+        let (check, shape) = match is_explained {
+            true => (Check::Reprocessed, "a record was processed twice"),
+            false => (
+                Check::UnexplainedReprocess,
+                "a record was processed again without a cause",
+            ),
+        };
+        scene.rule_counting(check, ruling, shape, &group.notes, Count::record(*uid), || {
+            let (name, by, label) = (nodes.named(node), nodes.named(first.node), model.label(partition));
+            let why = match (cause, self.errors.get(&(first.node, partition))) {
+                _ if !is_explained => "neither its position nor its assignment had changed".to_owned(),
+                _ if was_committed => "its offset was committed or should have been".to_owned(),
+                (Clause::CommitFailed, Some(error)) => format!("the commit of {by} failed with {}", error_text(*error)),
+                (Clause::OffsetExpired, _) => "the committed offset had expired".to_owned(),
+                (Clause::Seek, _) => "the application called seek".to_owned(),
+                (Clause::ConsumerCrash, _) => format!("{by} stopped before it committed"),
+                (Clause::Rebalance, _) => format!("the partition was reassigned before {by} committed"),
+                _ => "its position was reset".to_owned(),
+            };
+            let record = format!("{} at offset {offset} of {label}", record_name(*uid));
+            let commit = group.offsets.of(partition).last().and_then(|commit| {
+                let committed = commit.offset.filter(|committed| *committed <= offset)?;
+                let text = format!("committed offset {committed} of {label} does not cover record {offset}");
+                Some(Line { at: commit.at, text })
+            });
+            Evidence::from(format!(
+                "{name} of group {} reprocessed {record}, which {by} had finished: {why}",
+                group.id
+            ))
+            .because(first.ended, format!("{by} finished {record}"))
+            .because(now, format!("{name} started to process it again"))
+            .and(between.lines(group, nodes))
+            .and(commit.or_else(|| group.offsets.line(model, partition, now)))
+            .alone()
+        });
+    }
+}
+
+/// What happened to a partition since a record of it was finished.
+struct Between<'a> {
+    events: Vec<(&'a Note, OfGroup)>,
+    /// Who finished the record, and who processes it now.
+    first: NodeId,
+    second: NodeId,
+}
+
+impl<'a> Between<'a> {
+    fn new(group: &'a Group, partition: TopicPartition, first: &Mark, second: NodeId) -> Between<'a> {
+        let notes = group
+            .notes
+            .since(first.ended)
+            .filter(|note| note.what.is_about(partition));
+        let events = notes.filter_map(|note| match note.what {
+            Noted::OfGroup { what, .. } => Some((note, what)),
+            _ => None,
+        });
+        Between {
+            events: events.collect(),
+            first: first.node,
+            second,
+        }
+    }
+
+    /// The events of these kinds, of one node or of any.
+    fn of(&self, node: Option<NodeId>, kinds: &'static [OfGroup]) -> impl Iterator<Item = &(&'a Note, OfGroup)> {
+        let events = self.events.iter();
+        events.filter(move |(note, what)| kinds.contains(what) && node.is_none_or(|node| node == note.node))
+    }
+
+    fn has(&self, node: Option<NodeId>, kinds: &'static [OfGroup]) -> bool {
+        self.of(node, kinds).next().is_some()
+    }
+
+    /// The most specific reason why the committed offset did not cover the record.
+    fn cause(&self) -> Clause {
+        use OfGroup::{Died, Expired, Lost, Owns, Refused, Released, Sought};
+        let causes: [(_, &[OfGroup], _); 5] = [
+            (None, &[Expired], Clause::OffsetExpired),
+            (None, &[Sought], Clause::Seek),
+            (Some(self.first), &[Refused], Clause::CommitFailed),
+            (Some(self.first), &[Died], Clause::ConsumerCrash),
+            (None, &[Owns, Released, Lost], Clause::Rebalance),
+        ];
+        let cause = causes.into_iter().find(|(node, kinds, _)| self.has(*node, kinds));
+        cause.map_or(Clause::PositionReset, |(.., clause)| clause)
+    }
+
+    /// Whether the second consumer started from the committed offset.
+    fn had_committed_offset(&self) -> bool {
+        use OfGroup::{Expired, Owns, Reset, Sought};
+        self.has(Some(self.second), &[Owns]) && !self.has(None, &[Expired, Sought, Reset])
+    }
+
+    /// Whether every owner revoked the partition gracefully and no commit failed.
+    fn was_handed_over(&self) -> bool {
+        use OfGroup::{Died, Loaded, Lost, Owns, Refused, Released, Removed};
+        // A consumer that had lost the partition before it finished the record has nothing to revoke.
+        let change = self.of(Some(self.first), &[Owns, Released, Lost]).next();
+        matches!(change, Some((_, Released)))
+            && self.had_committed_offset()
+            && !self.has(None, &[Lost, Refused, Died, Removed, Loaded])
+    }
+
+    /// Up to five events: what became of the offset and the first consumer, and how the second one started.
+    fn lines(&self, group: &Group, nodes: &Nodes) -> Vec<Line> {
+        use OfGroup::{Died, Expired, Lost, Moved, Owns, Refused, Released, Reset, Sought};
+        let (first, second) = (Some(self.first), Some(self.second));
+        let events = [
+            self.of(None, &[Expired]).next(),
+            self.of(first, &[Refused]).next(),
+            self.of(first, &[Died]).next(),
+            self.of(first, &[Released, Lost]).next(),
+            self.of(second, &[Sought]).last(),
+            self.of(second, &[Owns]).last(),
+            self.of(second, &[Moved, Reset]).last(),
+        ];
+        events
+            .into_iter()
+            .flatten()
+            .take(5)
+            .map(|(note, _)| group.notes.line(note, nodes))
+            .collect()
+    }
+}

@@ -1,0 +1,118 @@
+//! A consumer moves its position only for a true cause (unexplained-reset), and what a group misses by starting at the end
+//! is reported (poll-skip).
+
+use broker_core::sorted::SortedMap;
+use broker_core::trace::{Event, PositionReset, ResetCause};
+use broker_core::types::{NodeId, Offset, TopicPartition};
+
+use super::offsets::valid_offsets;
+use super::show_offset;
+use crate::model::groups::Group;
+use crate::model::groups::coordinators::Term;
+use crate::model::witness::{Evidence, Notes};
+use crate::model::{Model, Partition, Scene};
+use crate::rule::{Rule, Tier};
+use crate::verdict::{Check, Clause, Count, Unit};
+
+#[derive(Default)]
+pub(crate) struct PositionResets {
+    /// The offsets that coordinators returned to each consumer since it last moved, and whether each was valid.
+    fetched: SortedMap<(NodeId, TopicPartition), Vec<(Option<Offset>, bool)>>,
+}
+
+impl Rule for PositionResets {
+    const EVIDENCE: Tier = Tier::Clients;
+
+    fn group_fact(&mut self, scene: &mut Scene<'_>, model: &Model, group: &Group, term: Option<Term>, event: &Event) {
+        let Event::OffsetsFetched(fact) = event else { return };
+        for &(partition, offset) in &fact.partitions {
+            let is_valid =
+                valid_offsets(scene, model, group, term, partition).is_none_or(|valid| valid.contains(&offset));
+            let fetched = self.fetched.entry((fact.client, partition)).or_default();
+            if fetched.len() < 64 {
+                fetched.push((offset, is_valid));
+            }
+        }
+    }
+
+    fn position_reset(&mut self, scene: &mut Scene<'_>, model: &Model, fact: &PositionReset) {
+        let (node, at, partition) = (scene.name(), scene.at, fact.partition);
+        let fetched = self.fetched.remove(&(scene.node, partition)).unwrap_or_default();
+        let group = model
+            .groups
+            .of_member(scene.node)
+            .filter(|group| group.owns(scene.nodes, scene.node, partition));
+        let why = match (fact.cause, group) {
+            (ResetCause::OutOfRange | ResetCause::Truncated, _)
+                if model
+                    .find(partition)
+                    .zip(fact.from)
+                    .is_some_and(|(log, from)| is_in_every_log(log, from)) =>
+            {
+                "as if its position were out of range, although every leader's log has it".to_owned()
+            }
+            (ResetCause::Committed, Some(_)) if !fetched.iter().any(|(offset, _)| *offset == Some(fact.to)) => {
+                "as the committed offset, which no coordinator had returned".to_owned()
+            }
+            (ResetCause::NoPosition, Some(group)) if fetched.contains(&(None, true)) => {
+                return report_skipped(scene, model, group, fact);
+            }
+            (ResetCause::NoPosition, Some(_)) => match fetched.last() {
+                None => "without having fetched the committed offset".to_owned(),
+                Some((None, _)) => "because a coordinator wrongly returned no committed offset".to_owned(),
+                Some((Some(offset), _)) => format!("although the coordinator had returned committed offset {offset}"),
+            },
+            _ => return,
+        };
+        let none = Notes::default();
+        let notes = group.map_or(&none, |group| &group.notes);
+        scene.violation(
+            Check::UnexplainedReset,
+            "a position was reset without a valid cause",
+            notes,
+            || {
+                let (from, to, label) = (show_offset(fact.from), fact.to, model.label(partition));
+                let committed = group.and_then(|group| group.offsets.line(model, partition, at));
+                Evidence::from(format!("{node} moved from {from} to offset {to} of {label} {why}"))
+                    .on(partition)
+                    .and(committed)
+            },
+        );
+    }
+}
+
+/// Whether no leader's log can have started after a position, ended before it or differed below it.
+fn is_in_every_log(partition: &Partition, position: Offset) -> bool {
+    partition.ledger.versions.is_empty()
+        && (partition.deleted_below..=partition.ledger.end()).contains(&position)
+        && partition
+            .leaders
+            .values()
+            .all(|slot| partition.replicas[*slot].mirror.end() >= position)
+}
+
+/// A member without a committed offset started after records that were written while its group existed.
+fn report_skipped(scene: &mut Scene<'_>, model: &Model, group: &Group, fact: &PositionReset) {
+    let (Some(partition), Some(began)) = (model.find(fact.partition), group.owners.began) else {
+        return;
+    };
+    let ledger = &partition.ledger;
+    let first_new = ledger
+        .batches
+        .get(ledger.commits.partition_point(|commit| commit.at <= began));
+    let reach = group
+        .work
+        .of(fact.partition)
+        .map_or(Offset::ZERO, |progress| progress.reach());
+    let from = first_new.map_or(fact.to, |batch| batch.base.max(reach));
+    let skipped = partition.due(from, fact.to).filter(|record| !record.is_probe);
+    let uids: Vec<_> = skipped.filter_map(|record| record.uid).collect();
+    let (node, records) = (scene.name(), Unit::Records.show(uids.len() as u64));
+    let shape = "a group without a committed offset skipped records";
+    let (ruling, count) = (Clause::ResetToLatest.into(), Count::records(uids));
+    scene.rule_counting(Check::PollSkip, ruling, shape, &group.notes, count, || {
+        let (id, to, label) = (&group.id, fact.to, &partition.label);
+        let text = format!("{node} of group {id} started at offset {to} of {label}, skipping {records} written after the group had started");
+        Evidence::from(text).on(fact.partition)
+    });
+}

@@ -1,0 +1,296 @@
+//! Every record below a group's committed offset was processed or forwarded: skipped-processing and terminal-outcome.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use broker_core::protocol::Acks;
+use broker_core::trace::Event;
+use broker_core::types::{NodeId, Offset, TopicPartition};
+
+use super::after_record_loss;
+use super::forwarding::copy_topics;
+use crate::Finish;
+use crate::durability::blame;
+use crate::history::{At, Uid};
+use crate::model::groups::Group;
+use crate::model::groups::coordinators::Term;
+use crate::model::groups::copies::Copied;
+use crate::model::groups::work::Flags;
+use crate::model::witness::{Evidence, Line};
+use crate::model::{Model, Partition, Scene};
+use crate::rule::{Rule, Tier};
+use crate::scenario::{CommitMode, WorkerGroup, WorkerProgram};
+use crate::verdict::{Check, Clause, Count, Ruling, Unit};
+
+/// The clause by which these workers may commit a record's offset before they are finished with it.
+pub(super) fn early_commit_clause(workers: Option<&WorkerGroup>) -> Option<Clause> {
+    match (&workers?.program, workers?.commit) {
+        (WorkerProgram::RetryTopic { copy_first: false, .. }, _) => Some(Clause::CommitBeforeForwarding),
+        (_, CommitMode::Before) => Some(Clause::CommitBeforeProcessing),
+        (_, CommitMode::AsyncPool { .. }) => Some(Clause::WorkerPool),
+        (_, CommitMode::After | CommitMode::Async | CommitMode::Auto | CommitMode::None) => None,
+    }
+}
+
+/// Collects the commits that cover unfinished records, and at the end reports the records that were never finished. If
+/// there are none, such commits are still a violation unless the contract allows them: a crash would have lost the records.
+#[derive(Default)]
+pub(crate) struct SkippedProcessing {
+    early: BTreeMap<(usize, TopicPartition), Vec<EarlyCommit>>,
+}
+
+struct EarlyCommit {
+    at: At,
+    requested: Option<At>,
+    coordinator: NodeId,
+    offset: Offset,
+    unfinished: Vec<(Offset, Option<Uid>)>,
+    clause: Option<Clause>,
+}
+
+impl Rule for SkippedProcessing {
+    const EVIDENCE: Tier = Tier::Clients;
+
+    fn group_fact(&mut self, scene: &mut Scene<'_>, model: &Model, group: &Group, _: Option<Term>, event: &Event) {
+        let Event::OffsetCommitted(fact) = event else { return };
+        let Some(progress) = group.work.of(fact.partition).filter(|_| group.work.is_reported) else {
+            return;
+        };
+        let unfinished: Vec<_> = progress.unfinished(model.find(fact.partition), fact.offset).collect();
+        if unfinished.is_empty() {
+            return;
+        }
+        let clause = early_commit_clause(model.groups.workers.of_group(&group.id).next());
+        // What those workers lose is reported as terminal-outcome.
+        if clause != Some(Clause::CommitBeforeForwarding) {
+            self.early
+                .entry((group.index, fact.partition))
+                .or_default()
+                .push(EarlyCommit {
+                    at: scene.at,
+                    requested: group.offsets.requested_at(fact.partition, fact.offset),
+                    coordinator: scene.node,
+                    offset: fact.offset,
+                    unfinished,
+                    clause,
+                });
+        }
+    }
+
+    fn finish(&mut self, scene: &mut Scene<'_>, model: &Model, _: &Finish<'_>) {
+        let (mut is_any_violated, groups) = (false, model.groups.list());
+        for (&(group, partition), commits) in &self.early {
+            let group = &groups[group];
+            let Some(progress) = group.work.of(partition) else {
+                continue;
+            };
+            let is_open = |&(offset, uid): &(Offset, Option<Uid>)| {
+                group
+                    .work
+                    .mark(partition, offset, uid)
+                    .is_some_and(|mark| !mark.flags.is_finished())
+            };
+            // A duplicate of the record may have been processed at another offset.
+            let open = commits
+                .iter()
+                .flat_map(|commit| &commit.unfinished)
+                .filter(|record| is_open(record));
+            let mut never: BTreeSet<Option<Uid>> = open.map(|(_, uid)| *uid).collect();
+            for mark in progress
+                .marks()
+                .iter()
+                .filter(|mark| mark.flags.is_finished() && mark.uid.is_some())
+            {
+                never.remove(&mark.uid);
+            }
+            for commit in commits {
+                let skipped = commit
+                    .unfinished
+                    .iter()
+                    .filter(|record| is_open(record) && never.contains(&record.1));
+                let skipped: Vec<_> = skipped.copied().collect();
+                is_any_violated |= commit.clause.is_none() && !skipped.is_empty();
+                commit.report(scene, model, (group, partition), &skipped, true);
+            }
+        }
+        for (&(group, partition), commits) in self.early.iter().filter(|_| !is_any_violated) {
+            for commit in commits.iter().filter(|commit| commit.clause.is_none()) {
+                commit.report(scene, model, (&groups[group], partition), &commit.unfinished, false);
+            }
+        }
+    }
+}
+
+impl EarlyCommit {
+    fn report(
+        &self,
+        scene: &mut Scene<'_>,
+        model: &Model,
+        (group, partition): (&Group, TopicPartition),
+        records: &[(Offset, Option<Uid>)],
+        is_lost: bool,
+    ) {
+        let Some(&(first, uid)) = records.first() else { return };
+        let count = match uid {
+            Some(_) => Count::records(records.iter().filter_map(|(_, uid)| *uid)),
+            None => Count::ONE,
+        };
+        let ruling = self.clause.map_or(Ruling::Violation, Ruling::from);
+        let (shape, coordinator) = (
+            "an offset was committed past unprocessed records",
+            scene.nodes.named(self.coordinator),
+        );
+        scene.earlier(self.at).rule_counting(Check::SkippedProcessing, ruling, shape, &group.notes, count, || {
+            let (id, offset, label) = (&group.id, self.offset, model.label(partition));
+            let were = if records.len() == 1 { "was" } else { "were" };
+            let fate = match is_lost {
+                true => format!("{were} never processed"),
+                false => format!("{were} still unprocessed, and a crash would have skipped that work"),
+            };
+            let records = Unit::Records.show(records.len() as u64);
+            let text = format!("group {id} committed offset {offset} of {label}, but {records} from offset {first} {fate}");
+            let requested = self.requested.map(|at| Line {
+                at,
+                text: format!("a member requested the commit of offset {offset} of {label} before offset {first} was processed"),
+            });
+            Evidence::from(text).on(partition).and(requested).because(self.at, format!("{coordinator} accepted the commit"))
+        });
+    }
+}
+
+/// In a group that forwards what it cannot process, each committed record has one outcome or waits for it.
+#[derive(Default)]
+pub(crate) struct TerminalOutcomes;
+
+impl Rule for TerminalOutcomes {
+    const EVIDENCE: Tier = Tier::Clients;
+
+    fn finish(&mut self, scene: &mut Scene<'_>, model: &Model, _: &Finish<'_>) {
+        let mut copies: BTreeMap<(Option<usize>, Uid), Vec<&Copied>> = BTreeMap::new();
+        for copy in model.groups.copies.all() {
+            copies.entry((copy.group, copy.hop.origin)).or_default().push(copy);
+        }
+        for workers in model
+            .groups
+            .workers
+            .all
+            .iter()
+            .filter(|workers| !copy_topics(workers).is_empty())
+        {
+            let Some(group) = model.groups.named(&workers.group) else {
+                continue;
+            };
+            for partition in workers.topics.iter().flat_map(|topic| model.partitions_of(topic)) {
+                let Some((progress, end)) = group.work.of(partition.id).zip(group.position(partition.id)) else {
+                    continue;
+                };
+                for offset in (progress.start().0..end.min(partition.ledger.end()).0).map(Offset) {
+                    let record = partition.ledger.at(offset).filter(|record| record.is_for_programs());
+                    if let Some(uid) = record
+                        .and_then(|record| record.uid)
+                        .filter(|_| !progress.was_jumped(offset))
+                    {
+                        let copies = copies.get(&(Some(group.index), uid)).map_or(&[][..], |copies| copies);
+                        check_outcome(scene, model, (group, workers), (partition, offset, uid), copies);
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn check_outcome(
+    scene: &mut Scene<'_>,
+    model: &Model,
+    (group, workers): (&Group, &WorkerGroup),
+    (partition, offset, uid): (&Partition, Offset, Uid),
+    copies: &[&Copied],
+) {
+    let mut flags = group.work.flags(partition.id, offset, uid);
+    flags.add(model.groups.copies.flags(group.index, uid));
+    let place = |copy: &Copied| model.sends.find(copy.uid)?.place;
+    let is_pending = |copy: &&Copied| {
+        let is_open = |(log, offset): (usize, _)| {
+            !group
+                .work
+                .flags(model.partitions[log].id, offset, copy.uid)
+                .is_finished()
+        };
+        !copy.hop.dead_letter && place(copy).is_some_and(is_open)
+    };
+    let (clause, shape, what) = match (flags.has(Flags::PROCESSED), flags.has(Flags::DEAD_LETTERED)) {
+        (false, false) if !flags.has(Flags::SKIPPED) && !copies.iter().any(is_pending) => (
+            early_commit_clause(Some(workers)),
+            "a record has no outcome",
+            "was neither processed nor forwarded",
+        ),
+        (true, true) => {
+            let stored = copies.iter().filter(|copy| place(copy).is_some());
+            let attempts: BTreeSet<_> = stored.clone().map(|copy| (copy.hop.from, copy.hop.attempts)).collect();
+            let was_repeated = flags.has(Flags::REPROCESSED) || attempts.len() < stored.count();
+            (
+                was_repeated.then_some(Clause::Rebalance),
+                "a record has two outcomes",
+                "was both processed and dead-lettered",
+            )
+        }
+        _ => return,
+    };
+    let losses = copies.iter().map(|copy| after_lost_send(model, copy.uid));
+    let mut losses = losses.chain([after_record_loss(model, partition.id, offset)]);
+    let ruling = clause
+        .map(Ruling::from)
+        .or_else(|| losses.find(|ruling| *ruling != Ruling::Violation));
+    let (nodes, label) = (scene.nodes, &partition.label);
+    let mark = group
+        .work
+        .mark(partition.id, offset, Some(uid))
+        .filter(|mark| mark.flags.is_finished());
+    let commit = group
+        .offsets
+        .of(partition.id)
+        .iter()
+        .find(|commit| commit.offset > Some(offset));
+    let steps = copies.iter().map(|copy| copy.at).chain(mark.map(|mark| mark.ended));
+    let at = steps.chain(commit.map(|commit| commit.at)).max().unwrap_or(scene.at);
+    let ruling = ruling.unwrap_or(Ruling::Violation);
+    scene.earlier(at).rule_counting(
+        Check::TerminalOutcome,
+        ruling,
+        shape,
+        &group.notes,
+        Count::record(uid),
+        || {
+            let record = format!("uid {} at offset {offset} of {label}", uid.0);
+            let work = mark.map(|mark| Line {
+                at: mark.ended,
+                text: format!("{} finished its attempt at {record}", nodes.named(mark.node)),
+            });
+            Evidence::from(format!(
+                "{record} is below the committed offset of group {} but {what}",
+                group.id
+            ))
+            .on(partition.id)
+            .and(work)
+            .and(copies.iter().take(3).map(|copy| copy.line(nodes)))
+            .and(group.offsets.line(model, partition.id, at))
+        },
+    );
+}
+
+/// The ruling on something that follows from the loss of a record that the group sent.
+fn after_lost_send(model: &Model, uid: Uid) -> Ruling {
+    let Some(send) = model.sends.find(uid).filter(|send| send.place.is_none()) else {
+        return Ruling::Violation;
+    };
+    match (send.lost.as_deref(), model.sends.ack(send)) {
+        (Some(&(partition, version, offset)), _) => {
+            let partition = &model.partitions[partition];
+            partition.after_loss(partition.ledger.versions[version].ruling(offset))
+        }
+        (None, Some(ack)) if ack.acks != Acks::All => {
+            let partition = &model.partitions[ack.partition];
+            partition.after_loss(&blame::uncommitted_loss(partition, ack.acks, ack.offset, ack.at))
+        }
+        _ => Ruling::Violation,
+    }
+}

@@ -1,0 +1,141 @@
+//! Which consumers cannot continue, and how much each has read since the faults ended.
+
+use core::time::Duration;
+
+use broker_core::protocol::ErrorCode;
+use broker_core::sorted::SortedMap;
+use broker_core::types::{NodeId, TopicPartition};
+
+use crate::history::{At, ConsumerFailure, PolledRecord, SimTime};
+
+/// A consumer that works for a smaller share of the time is not held up by its work.
+pub(crate) const BUSY: f64 = 0.75;
+
+#[derive(Default)]
+pub(crate) struct Clients {
+    pub failed: SortedMap<NodeId, Failed>,
+    /// How many records each consumer received from each partition, and when the last.
+    read: SortedMap<NodeId, SortedMap<TopicPartition, (u64, SimTime)>>,
+    healed: Option<SimTime>,
+}
+
+/// A consumer that cannot continue by itself.
+pub(crate) struct Failed {
+    pub at: At,
+    pub failure: ConsumerFailure,
+    /// It is a static member that came back before its previous session had ended, and may try again.
+    pub is_early: bool,
+    /// An earlier JoinGroup of its own fenced it.
+    pub is_self_fenced: bool,
+}
+
+impl Clients {
+    /// A consumer failed. It may be known that no other has its instance id, and that one of its joins got no response.
+    pub fn fail(
+        &mut self,
+        at: At,
+        node: NodeId,
+        failure: &ConsumerFailure,
+        has_own_instance: bool,
+        has_stray_join: bool,
+    ) {
+        let failed = self.failed.entry(node).or_insert_with(|| Failed {
+            at,
+            failure: failure.clone(),
+            is_early: false,
+            is_self_fenced: false,
+        });
+        if let ConsumerFailure::NoPlace(_, error) = failure {
+            (failed.at, failed.failure) = (at, failure.clone());
+            failed.is_early |= has_own_instance && *error == ErrorCode::UnreleasedInstanceId;
+            failed.is_self_fenced |= has_own_instance && has_stray_join && *error == ErrorCode::FencedInstanceId;
+        }
+    }
+
+    /// A consumer has a position in this partition again.
+    pub fn has_position(&mut self, node: NodeId, partition: TopicPartition) {
+        if let Some(ConsumerFailure::NoPosition(of) | ConsumerFailure::LogCut(of, _)) =
+            self.failed.get(&node).map(|failed| &failed.failure)
+            && *of == partition
+        {
+            self.failed.remove(&node);
+        }
+    }
+
+    /// A poll returned this run of records of one partition.
+    pub fn polled(&mut self, node: NodeId, records: &[PolledRecord], now: SimTime) {
+        if self.healed.is_some() {
+            let (count, last) = self
+                .read
+                .entry(node)
+                .or_default()
+                .entry(records[0].partition)
+                .or_default();
+            (*count, *last) = (*count + records.len() as u64, now);
+        }
+    }
+
+    pub fn healed(&mut self, now: SimTime) {
+        self.healed = Some(now);
+    }
+
+    /// How many records a consumer reads per second, if it spends most of its time processing them.
+    pub fn busy_rate(&self, node: NodeId, processing: Duration, now: At) -> Option<f64> {
+        let read = self.read.get(&node)?.values().map(|(count, _)| count).sum::<u64>() as f64;
+        let seconds = now.time.since(self.healed?).as_secs_f64();
+        (read * processing.as_secs_f64() >= BUSY * seconds).then_some(read / seconds)
+    }
+
+    /// Whether a consumer has received records from a partition in the later half of the time since the faults ended.
+    pub fn gets_on(&self, node: NodeId, partition: TopicPartition, now: At) -> bool {
+        let read = self.read.get(&node).and_then(|read| read.get(&partition));
+        read.zip(self.healed)
+            .is_some_and(|((_, last), healed)| last.since(healed) >= now.time.since(healed) / 2)
+    }
+
+    /// Whether a consumer failed through no fault of the cluster. One that is fenced may have a coordinator that forgot it.
+    pub fn has_failed_by_itself(&self, node: NodeId) -> bool {
+        self.failed.get(&node).is_some_and(|failed| {
+            failed.is_self_fenced || !matches!(failed.failure, ConsumerFailure::NoPlace(_, ErrorCode::FencedInstanceId))
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use broker_core::types::{LeaderEpoch, Offset, TopicId};
+
+    use super::*;
+
+    #[test]
+    fn a_consumer_gets_on_where_it_has_had_records_lately() {
+        let node = NodeId(201);
+        let of = |index| TopicPartition::new(TopicId(100), index);
+        let record = |index| PolledRecord {
+            partition: of(index),
+            offset: Offset(0),
+            leader_epoch: LeaderEpoch(0),
+            uid: None,
+            fingerprint: 0,
+            is_probe: false,
+        };
+        let time = |seconds: u64| SimTime(seconds * 1_000_000_000);
+        let now = At {
+            step: 9,
+            time: time(30),
+        };
+        let mut clients = Clients::default();
+        clients.polled(node, &[record(0)], time(5));
+        clients.healed(time(10));
+        assert!(
+            !clients.gets_on(node, of(0), now),
+            "what was before the heal does not count"
+        );
+        clients.polled(node, &[record(0), record(0)], time(15));
+        clients.polled(node, &[record(1)], time(15));
+        clients.polled(node, &[record(1)], time(22));
+        assert!(!clients.gets_on(node, of(0), now) && clients.gets_on(node, of(1), now));
+        let rate = |seconds| clients.busy_rate(node, Duration::from_secs(seconds), now);
+        assert_eq!((rate(5), rate(1)), (Some(0.2), None), "four records in twenty seconds");
+    }
+}

@@ -1,0 +1,237 @@
+//! How facts and history entries change the groups.
+//!
+//! A fact takes two steps, [`Model::observe_group_fact`] and [`Model::apply_group_fact`]. Rules run between them, so they
+//! compare the fact with the state before it, and their witnesses can show it.
+
+use core::time::Duration;
+
+use broker_core::trace::{Event, ResetCause};
+use broker_core::types::{GroupEpoch, GroupId, LeaderEpoch, NodeId, TopicPartition};
+
+use super::Groups;
+use super::coordinators::Term;
+use super::offsets::OffsetCommit;
+use crate::history::{
+    At, CommitEnded, CommitInvoked, PolledRecord, ProcessEnded, ProcessOutcome, Processing, SimTime, Sought,
+};
+use crate::model::names::error_text;
+use crate::model::witness::OfGroup;
+use crate::model::{Model, Scene};
+
+/// The group that a fact names.
+pub(crate) fn group_of(event: &Event) -> Option<&GroupId> {
+    Some(match event {
+        Event::GroupChanged(fact) => &fact.group,
+        Event::MemberChanged(fact) => &fact.group,
+        Event::MemberRemoved(fact) => &fact.group,
+        Event::HeartbeatTaken(fact) => &fact.group,
+        Event::HeartbeatRefused(fact) => &fact.group,
+        Event::OffsetCommitted(fact) => &fact.group,
+        Event::CommitRefused(fact) => &fact.group,
+        Event::OffsetsFetched(fact) => &fact.group,
+        Event::OffsetExpired(fact) => &fact.group,
+        Event::OffsetDeleted(fact) => &fact.group,
+        Event::PartitionsAssigned(fact) => &fact.group,
+        Event::PartitionsRevoked(fact) => &fact.group,
+        Event::PartitionsLost(fact) => &fact.group,
+        _ => return None,
+    })
+}
+
+impl Model {
+    /// Notes a fact about a group. Returns the term of the scene's node, if that is a coordinator of the group.
+    pub(crate) fn observe_group_fact(&mut self, scene: &Scene<'_>, index: usize, event: &Event) -> Option<Term> {
+        if let Some((what, partitions, words)) = self.describe(scene, &self.groups.list[index], event) {
+            self.note(scene, index, what, partitions, words);
+        }
+        let group = &mut self.groups.list[index];
+        let term = self.groups.coordinators.term(scene, group.log)?;
+        let is_newest = group.members.enter(term);
+        Some(Term { is_newest, ..term })
+    }
+
+    pub(crate) fn apply_group_fact(&mut self, scene: &Scene<'_>, index: usize, term: Option<Term>, event: &Event) {
+        let (at, is_newest) = (scene.at, term.is_some_and(|term| term.is_newest));
+        let commit = |offset, stored_at| OffsetCommit {
+            at,
+            offset,
+            stored_at,
+            term: term.map_or(0, |term| term.number),
+            epoch: term.map_or(LeaderEpoch::NONE, |term| term.leader_epoch),
+        };
+        let log = match event {
+            Event::OffsetCommitted(fact) => self.place_of(fact.partition).map(|log| &self.partitions[log]),
+            _ => None,
+        };
+        let group = &mut self.groups.list[index];
+        let mut release = |partitions: &[TopicPartition]| {
+            for partition in partitions {
+                group.work.owner_changed(*partition);
+                group.owners.released(scene.node, *partition);
+            }
+        };
+        match event {
+            Event::PartitionsRevoked(fact) => release(&fact.partitions),
+            Event::PartitionsLost(fact) => release(&fact.partitions),
+            Event::PartitionsAssigned(fact) => {
+                release(&fact.partitions);
+                group.owners.assigned(scene, fact);
+                group.members.received = group.members.received.max((fact.epoch, at));
+                self.groups.of_node.insert(scene.node, index);
+            }
+            Event::PositionReset(fact) if group.owns(scene.nodes, scene.node, fact.partition) => {
+                group
+                    .work
+                    .moved(fact.partition, fact.to, fact.cause != ResetCause::Committed);
+            }
+            Event::GroupChanged(fact) => {
+                group.members.rebalances += u64::from(group.members.epoch.replace(fact.epoch) != Some(fact.epoch));
+                if is_newest {
+                    group.members.group_changed(at, fact);
+                }
+            }
+            Event::MemberChanged(fact) => {
+                let assigned = group.members.assigned.entry((fact.member.clone(), fact.epoch));
+                assigned.or_default().extend(fact.assigned.iter().copied());
+                if is_newest {
+                    group.members.member_changed(at.time, fact);
+                }
+            }
+            Event::MemberRemoved(fact) => {
+                if is_newest {
+                    group.members.member_removed(fact);
+                }
+                if let Some(node) = group
+                    .owners
+                    .node_of(&fact.member)
+                    .filter(|node| scene.nodes.is_up(*node))
+                    && let Some(workers) = self.groups.workers.of(node)
+                {
+                    let poll_interval = Duration::from_millis(workers.consumer.max_poll_interval_ms);
+                    group.utilization.evicted(node, poll_interval, at);
+                }
+            }
+            Event::OffsetCommitted(fact) => {
+                group
+                    .offsets
+                    .push(fact.partition, commit(Some(fact.offset), Some(fact.at)));
+                group.work.committed(log, fact.partition, fact.offset);
+            }
+            Event::OffsetExpired(fact) => group.offsets.push(fact.partition, commit(None, None)),
+            Event::OffsetDeleted(fact) => group.offsets.push(fact.partition, commit(None, None)),
+            _ => {}
+        }
+    }
+
+    pub(crate) fn process_ended(&mut self, scene: &Scene<'_>, index: usize, ended: &ProcessEnded) {
+        let ProcessEnded { processing, outcome } = ended;
+        let log = self.place_of(processing.partition).map(|log| &self.partitions[log]);
+        let (group, totals) = (&mut self.groups.list[index], &mut self.groups.totals);
+        match outcome {
+            ProcessOutcome::WillRetry => {}
+            ProcessOutcome::Processed => totals.processed += 1,
+            ProcessOutcome::Retried(_) => totals.retried += 1,
+            ProcessOutcome::DeadLettered(_) => totals.dead_lettered += 1,
+            ProcessOutcome::Skipped => totals.skipped += 1,
+        }
+        let flags = group.work.ended((scene.at, scene.node), log, processing, *outcome);
+        group
+            .utilization
+            .ended(scene.node, processing.partition, scene.at.time, flags.is_some());
+        if let Some((uid, flags)) = processing.uid.zip(flags) {
+            self.groups.copies.finished(index, uid, flags);
+        }
+    }
+
+    pub(crate) fn commit_invoked(&mut self, at: At, commit: &CommitInvoked) {
+        let index = self.groups.index(&commit.group);
+        for &(partition, offset) in &commit.offsets {
+            let log = self.place_of(partition).map(|log| &self.partitions[log]);
+            let group = &mut self.groups.list[index];
+            group.offsets.requested(at, partition, offset);
+            if let Some(progress) = group
+                .work
+                .partitions
+                .get_mut(&partition)
+                .filter(|_| group.work.is_reported)
+            {
+                progress.advance(log);
+            }
+        }
+    }
+
+    pub(crate) fn commit_ended(&mut self, scene: &Scene<'_>, index: usize, commit: &CommitEnded) {
+        if commit.error.is_ok() {
+            for &(partition, offset) in &commit.offsets {
+                if let Some(progress) = self.groups.list[index].work.partitions.get_mut(&partition) {
+                    progress.acked = (progress.acked.0.max(offset), offset);
+                }
+            }
+            return;
+        }
+        let describe = |(partition, offset): &(_, _)| format!("offset {offset} of {}", self.label(*partition));
+        let offsets = commit.offsets.iter().map(describe).collect::<Vec<_>>().join(", ");
+        let words = format!(
+            "{} failed to commit {offsets}: {}",
+            scene.name(),
+            error_text(commit.error)
+        );
+        let partitions: Vec<TopicPartition> = commit.offsets.iter().map(|(partition, _)| *partition).collect();
+        self.note(scene, index, OfGroup::Refused, &partitions, words);
+    }
+
+    pub(crate) fn member_sought(&mut self, scene: &Scene<'_>, &Sought { partition, to }: &Sought) {
+        let Some(&index) = self.groups.of_node.get(&scene.node) else {
+            return;
+        };
+        self.groups.list[index].work.moved(partition, to, true);
+        let words = format!(
+            "{} called seek to offset {to} of {}",
+            scene.name(),
+            self.label(partition)
+        );
+        self.note(scene, index, OfGroup::Sought, &[partition], words);
+    }
+
+    /// The process of the scene's node ended.
+    pub(crate) fn member_stopped(&mut self, scene: &Scene<'_>) {
+        let Some(&index) = self.groups.of_node.get(&scene.node) else {
+            return;
+        };
+        self.groups.list[index].utilization.stopped(scene.node);
+        self.note(
+            scene,
+            index,
+            OfGroup::Died,
+            &[],
+            format!("the process of {} ended", scene.name()),
+        );
+    }
+}
+
+impl Groups {
+    pub fn process_begun(&mut self, scene: &Scene<'_>, index: usize, processing: &Processing) {
+        let group = &mut self.list[index];
+        group.utilization.begun(scene.node, scene.at.time);
+        group.work.begun(scene.node, processing);
+    }
+
+    /// A poll returned this run of records of one partition.
+    pub fn polled(&mut self, node: NodeId, now: SimTime, records: &[PolledRecord]) {
+        let Some(&index) = self.of_node.get(&node) else { return };
+        self.list[index].work.polled(node, records);
+        self.list[index].utilization.polled(node, now);
+    }
+
+    /// When a group became stable and in which epoch, once every fact of that step, which is before `step`, is known.
+    pub fn take_settled(&mut self, index: usize, step: u64) -> Option<(At, GroupEpoch)> {
+        self.list[index].members.take_settled(step)
+    }
+
+    pub fn healed(&mut self, now: SimTime) {
+        self.is_healed = true;
+        for group in &mut self.list {
+            group.utilization.healed(now);
+        }
+    }
+}

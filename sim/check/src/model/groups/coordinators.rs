@@ -1,0 +1,112 @@
+//! Which nodes coordinate each partition of the offsets topic.
+
+use broker_core::config::BrokerConfig;
+use broker_core::sorted::SortedMap;
+use broker_core::types::{GroupId, LeaderEpoch, NodeId, PartitionIndex};
+
+use crate::model::Scene;
+
+pub(crate) struct Coordinators {
+    partitions: u32,
+    running: SortedMap<(NodeId, PartitionIndex), Running>,
+    /// The newest epoch in which each partition was loaded.
+    newest: SortedMap<PartitionIndex, LeaderEpoch>,
+    terms: u32,
+}
+
+/// A coordinator's time between loading a partition and losing it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Term {
+    /// Counts all terms from 1.
+    pub number: u32,
+    pub node: NodeId,
+    pub leader_epoch: LeaderEpoch,
+    /// No other coordinator has replaced it.
+    pub is_newest: bool,
+}
+
+struct Running {
+    number: u32,
+    leader_epoch: LeaderEpoch,
+    is_loaded: bool,
+    life: usize,
+}
+
+impl Coordinators {
+    pub(super) fn new(config: &BrokerConfig) -> Coordinators {
+        Coordinators {
+            partitions: config.offsets_topic_num_partitions.max(1),
+            running: SortedMap::new(),
+            newest: SortedMap::new(),
+            terms: 0,
+        }
+    }
+
+    /// The partition of the offsets topic that stores a group: the absolute value of Java's hash of its id, modulo the
+    /// number of partitions.
+    pub fn partition_of(&self, group: &GroupId) -> PartitionIndex {
+        let units = group.0.encode_utf16();
+        let hash = units.fold(0i32, |hash, unit| hash.wrapping_mul(31).wrapping_add(i32::from(unit)));
+        PartitionIndex((hash.checked_abs().unwrap_or(0).unsigned_abs() % self.partitions) as i32)
+    }
+
+    /// The term of the scene's node, if it has loaded the partition.
+    pub fn term(&self, scene: &Scene<'_>, partition: PartitionIndex) -> Option<Term> {
+        let running = self.running(scene, partition).filter(|running| running.is_loaded)?;
+        Some(Term {
+            number: running.number,
+            node: scene.node,
+            leader_epoch: running.leader_epoch,
+            is_newest: self.newest.get(&partition) <= Some(&running.leader_epoch),
+        })
+    }
+
+    /// Whether the scene's node is loading the partition.
+    pub fn is_loading(&self, scene: &Scene<'_>, partition: PartitionIndex) -> bool {
+        self.running(scene, partition).is_some_and(|running| !running.is_loaded)
+    }
+
+    fn running(&self, scene: &Scene<'_>, partition: PartitionIndex) -> Option<&Running> {
+        let running = self.running.get(&(scene.node, partition))?;
+        (running.life == scene.nodes.life(scene.node)).then_some(running)
+    }
+
+    /// The scene's node started to load a partition, or finished.
+    pub fn load(&mut self, scene: &Scene<'_>, partition: PartitionIndex, leader_epoch: LeaderEpoch, is_loaded: bool) {
+        let started = self.running(scene, partition);
+        let started = started.filter(|running| is_loaded && running.leader_epoch == leader_epoch);
+        let number = started.map_or(self.terms + 1, |running| running.number);
+        self.terms = self.terms.max(number);
+        let life = scene.nodes.life(scene.node);
+        self.running.insert(
+            (scene.node, partition),
+            Running {
+                number,
+                leader_epoch,
+                is_loaded,
+                life,
+            },
+        );
+        if is_loaded {
+            let newest = self.newest.entry(partition).or_insert(leader_epoch);
+            *newest = leader_epoch.max(*newest);
+        }
+    }
+
+    pub fn unload(&mut self, node: NodeId, partition: PartitionIndex) {
+        self.running.remove(&(node, partition));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn groups_belong_to_the_partitions_of_kafka() {
+        let coordinators = Coordinators::new(&BrokerConfig::default());
+        let groups = ["group", "my-group", "console-consumer-1", "test", "benchGroup"];
+        let partitions = groups.map(|group| coordinators.partition_of(&group.into()).0);
+        assert_eq!(partitions, [47, 12, 24, 48, 29]);
+    }
+}

@@ -1,0 +1,177 @@
+//! Consumer groups: their coordinators, members, committed offsets and owners, and what applications did with each record.
+//!
+//! A deposed coordinator may keep tracing facts until it learns that it was replaced. Only the newest coordinator of a
+//! group is believed; what an earlier one said is kept, but may never have been committed.
+
+mod apply;
+pub(crate) mod coordinators;
+pub(crate) mod copies;
+pub(crate) mod members;
+pub(crate) mod offsets;
+pub(crate) mod owners;
+pub(crate) mod sessions;
+mod timeline;
+mod utilization;
+pub(crate) mod work;
+pub(crate) mod workers;
+
+use broker_core::sorted::SortedMap;
+use broker_core::types::{GroupEpoch, GroupId, NodeId, Offset, PartitionIndex, TopicPartition};
+use reports::record::GroupTotals;
+
+use crate::contract::Contract;
+use crate::history::SimTime;
+use crate::model::nodes::Nodes;
+use crate::model::witness::Notes;
+use crate::model::{Model, Partition};
+pub(crate) use apply::group_of;
+use coordinators::Coordinators;
+use copies::Copies;
+use members::Members;
+use offsets::Offsets;
+use owners::Owners;
+use sessions::Sessions;
+use utilization::Utilization;
+use work::Work;
+use workers::Workers;
+
+/// All consumer groups.
+pub(crate) struct Groups {
+    pub workers: Workers,
+    pub coordinators: Coordinators,
+    pub copies: Copies,
+    pub is_healed: bool,
+    /// When each node was last seen to wait for one that is slow or gone.
+    pub held_up: SortedMap<NodeId, SimTime>,
+    list: Vec<Group>,
+    indexes: SortedMap<GroupId, usize>,
+    /// The index that was looked up last.
+    last: usize,
+    /// The group in which each node was last assigned partitions.
+    of_node: SortedMap<NodeId, usize>,
+    /// How many JoinGroup requests without a member id each node has sent without getting a response.
+    open_joins: SortedMap<NodeId, u32>,
+    totals: GroupTotals,
+}
+
+/// One group.
+pub(crate) struct Group {
+    pub id: GroupId,
+    /// Its index in [`Groups::list`].
+    pub index: usize,
+    /// Its partition of the offsets topic.
+    log: PartitionIndex,
+    pub members: Members,
+    pub sessions: Sessions,
+    pub offsets: Offsets,
+    pub owners: Owners,
+    pub work: Work,
+    pub utilization: Utilization,
+    pub notes: Notes,
+}
+
+impl Groups {
+    pub fn new(contract: &Contract) -> Groups {
+        Groups {
+            workers: Workers::new(contract),
+            coordinators: Coordinators::new(&contract.config),
+            copies: Copies::default(),
+            is_healed: false,
+            held_up: SortedMap::new(),
+            list: Vec::new(),
+            indexes: SortedMap::new(),
+            last: 0,
+            of_node: SortedMap::new(),
+            open_joins: SortedMap::new(),
+            totals: GroupTotals::default(),
+        }
+    }
+
+    /// Every group that was ever named.
+    pub fn list(&self) -> &[Group] {
+        &self.list
+    }
+
+    /// The group in which a consumer has owned partitions.
+    pub fn of_member(&self, node: NodeId) -> Option<&Group> {
+        Some(&self.list[*self.of_node.get(&node)?])
+    }
+
+    /// The group of this name, if any event has named it.
+    pub fn named(&self, name: &str) -> Option<&Group> {
+        self.list.iter().find(|group| *group.id.0 == *name)
+    }
+
+    /// The index of a group, which is added if it is new.
+    pub fn index(&mut self, id: &GroupId) -> usize {
+        if self.list.get(self.last).is_some_and(|group| group.id == *id) {
+            return self.last;
+        }
+        self.last = *self.indexes.entry(id.clone()).or_insert_with(|| {
+            let index = self.list.len();
+            self.list.push(Group {
+                id: id.clone(),
+                index,
+                log: self.coordinators.partition_of(id),
+                members: Members::default(),
+                sessions: Sessions::default(),
+                offsets: Offsets::default(),
+                owners: Owners::default(),
+                work: Work::new(self.workers.of_group(id).next().is_some()),
+                utilization: Utilization::default(),
+                notes: Notes::about(&format!("group {id}")),
+            });
+            index
+        });
+        self.last
+    }
+
+    /// The indexes of the groups that are stored in a partition of the offsets topic.
+    pub fn stored_in(&self, partition: PartitionIndex) -> Vec<usize> {
+        let stored = self.list.iter().filter(|group| group.log == partition);
+        stored.map(|group| group.index).collect()
+    }
+
+    /// Whether a JoinGroup of this node may still arrive, which would replace it as a static member (KIP-345).
+    pub fn has_stray_join(&self, node: NodeId) -> bool {
+        self.open_joins.get(&node).is_some_and(|open| *open > 0)
+    }
+
+    pub fn totals(&self) -> GroupTotals {
+        GroupTotals {
+            rebalances: self.list.iter().map(|group| group.members.rebalances).sum(),
+            ..self.totals
+        }
+    }
+}
+
+impl Group {
+    /// Its partition of the offsets topic.
+    pub fn log<'a>(&self, model: &'a Model) -> Option<&'a Partition> {
+        model.find(TopicPartition::new(model.offsets_topic?, self.log.0))
+    }
+
+    /// Whether a consumer believes that it owns a partition.
+    pub fn owns(&self, nodes: &Nodes, node: NodeId, partition: TopicPartition) -> bool {
+        self.owners.live(nodes, partition).any(|owner| owner.node == node)
+    }
+
+    /// The committed offset. A deposed coordinator may accept later commits, which never count.
+    pub fn position(&self, partition: TopicPartition) -> Option<Offset> {
+        self.offsets
+            .of(partition)
+            .iter()
+            .max_by_key(|commit| commit.epoch)?
+            .offset
+    }
+
+    /// Its epoch, while it is rebalancing.
+    pub fn rebalance(&self) -> Option<GroupEpoch> {
+        self.members.epoch.filter(|_| !self.members.may_be_stable())
+    }
+
+    /// How many members it has, if its newest coordinator has said so.
+    pub fn member_count(&self) -> Option<usize> {
+        self.members.status.map(|status| status.members as usize)
+    }
+}

@@ -1,0 +1,119 @@
+//! A group's offset commits. A committed offset is a register: the last commit counts, even if it is lower.
+
+use std::collections::BTreeMap;
+
+use broker_core::sorted::SortedMap;
+use broker_core::types::{LeaderEpoch, NodeId, Offset, TopicPartition};
+
+use crate::history::At;
+use crate::model::Model;
+use crate::model::mirror::{Batch, count_below};
+use crate::model::witness::Line;
+
+/// At least this many commits and requests are kept for each partition.
+const KEPT: usize = 512;
+
+#[derive(Default)]
+pub(crate) struct Offsets {
+    commits: SortedMap<TopicPartition, Vec<OffsetCommit>>,
+    requests: SortedMap<TopicPartition, Requests>,
+}
+
+/// A commit that a coordinator accepted, or the removal of the offset.
+#[derive(Clone, Copy)]
+pub(crate) struct OffsetCommit {
+    pub at: At,
+    /// `None` if it expired or its topic was deleted.
+    pub offset: Option<Offset>,
+    /// Where it is in the offsets topic; unknown for a removal.
+    pub stored_at: Option<(TopicPartition, Offset)>,
+    /// The coordinator's term and leader epoch; 0 and none if it had not loaded the group.
+    pub term: u32,
+    pub epoch: LeaderEpoch,
+}
+
+#[derive(Default)]
+struct Requests {
+    /// When each offset was last requested.
+    offsets: BTreeMap<Offset, At>,
+    /// Requests up to this offset may have been dropped.
+    dropped: Option<Offset>,
+}
+
+impl OffsetCommit {
+    /// Whether the replica of the offsets topic on `node` has it.
+    pub fn is_on(&self, model: &Model, node: NodeId) -> bool {
+        let log = self.stored_at.and_then(|(log, _)| model.find(log));
+        let replica = log.and_then(|log| log.replicas.iter().find(|replica| replica.node == node));
+        replica.is_some_and(|replica| self.is_among(replica.mirror.batches()))
+    }
+
+    /// Whether it is below the high watermark of the offsets topic, or may have been before a loss.
+    pub fn is_replicated(&self, model: &Model) -> bool {
+        let log = self.stored_at.and_then(|(log, _)| model.find(log));
+        log.is_some_and(|log| self.is_among(&log.ledger.batches) || !log.ledger.versions.is_empty())
+    }
+
+    fn is_among(&self, batches: &[Batch]) -> bool {
+        self.stored_at.is_some_and(|(_, offset)| {
+            let batch = batches.get(count_below(batches, offset));
+            batch.is_some_and(|batch| batch.base <= offset && batch.epoch == self.epoch)
+        })
+    }
+}
+
+impl Offsets {
+    /// The commits of a partition, oldest first.
+    pub fn of(&self, partition: TopicPartition) -> &[OffsetCommit] {
+        self.commits.get(&partition).map_or(&[], |commits| commits)
+    }
+
+    /// Whether old commits of a partition may have been dropped.
+    pub fn is_incomplete(&self, partition: TopicPartition) -> bool {
+        self.of(partition).len() >= KEPT
+    }
+
+    /// When a consumer last asked to commit this offset.
+    pub fn requested_at(&self, partition: TopicPartition, offset: Offset) -> Option<At> {
+        self.requests.get(&partition)?.offsets.get(&offset).copied()
+    }
+
+    /// Whether a consumer may have asked to commit this offset.
+    pub fn may_be_requested(&self, partition: TopicPartition, offset: Offset) -> bool {
+        let requests = self.requests.get(&partition);
+        requests.is_some_and(|requests| requests.offsets.contains_key(&offset) || Some(offset) <= requests.dropped)
+    }
+
+    /// The commits of a partition up to `until` as witness lines, newest first.
+    pub fn lines(&self, model: &Model, partition: TopicPartition, until: At) -> impl Iterator<Item = Line> {
+        let label = model.label(partition);
+        let commits = self.of(partition).iter().rev().filter(move |commit| commit.at <= until);
+        commits.filter_map(move |commit| {
+            let text = format!("offset {} of {label} was committed for the group", commit.offset?);
+            Some(Line { at: commit.at, text })
+        })
+    }
+
+    /// The newest of these lines.
+    pub fn line(&self, model: &Model, partition: TopicPartition, until: At) -> Option<Line> {
+        self.lines(model, partition, until).next()
+    }
+
+    pub(super) fn push(&mut self, partition: TopicPartition, commit: OffsetCommit) {
+        let commits = self.commits.entry(partition).or_default();
+        if commits.len() == 2 * KEPT {
+            commits.drain(..KEPT);
+        }
+        commits.push(commit);
+    }
+
+    pub(super) fn requested(&mut self, at: At, partition: TopicPartition, offset: Offset) {
+        let requests = self.requests.entry(partition).or_default();
+        requests.offsets.insert(offset, at);
+        if requests.offsets.len() > KEPT {
+            requests.dropped = requests
+                .dropped
+                .max(requests.offsets.pop_first().map(|(offset, _)| offset));
+        }
+    }
+}

@@ -1,0 +1,93 @@
+//! Who owns each partition of a group, as the consumers themselves trace it.
+
+use broker_core::sorted::SortedMap;
+use broker_core::trace::PartitionsAssigned;
+use broker_core::types::{MemberId, NodeId, TopicPartition};
+
+use crate::history::At;
+use crate::model::Scene;
+use crate::model::nodes::Nodes;
+
+#[derive(Default)]
+pub(crate) struct Owners {
+    owners: SortedMap<TopicPartition, Vec<Owner>>,
+    /// The node behind each member id, and the run of its process unless it has given up the id.
+    nodes: SortedMap<MemberId, (NodeId, Option<usize>)>,
+    /// When the first partition was assigned.
+    pub began: Option<At>,
+}
+
+pub(crate) struct Owner {
+    pub node: NodeId,
+    pub member: MemberId,
+    pub since: At,
+    life: usize,
+}
+
+impl Owners {
+    /// The owners of a partition whose processes are running, oldest first.
+    pub fn live<'a>(&'a self, nodes: &'a Nodes, partition: TopicPartition) -> impl Iterator<Item = &'a Owner> {
+        let owners = self.owners.get(&partition).into_iter().flatten();
+        owners.filter(|owner| nodes.is_in_run(owner.node, owner.life))
+    }
+
+    /// The node of the newest of them.
+    pub fn owner(&self, nodes: &Nodes, partition: TopicPartition) -> Option<NodeId> {
+        self.live(nodes, partition).last().map(|owner| owner.node)
+    }
+
+    /// Each owned partition with its newest owner.
+    pub fn all<'a>(&'a self, nodes: &'a Nodes) -> impl Iterator<Item = (TopicPartition, &'a Owner)> {
+        let partitions = self.owners.keys().copied();
+        partitions.filter_map(|partition| Some((partition, self.live(nodes, partition).last()?)))
+    }
+
+    /// The node of a member that was ever assigned partitions.
+    pub fn node_of(&self, member: &MemberId) -> Option<NodeId> {
+        self.nodes.get(member).map(|(node, _)| *node)
+    }
+
+    /// Whether the process that was this member is running and still uses the id.
+    pub fn is_running(&self, nodes: &Nodes, member: &MemberId) -> bool {
+        let run = self.nodes.get(member);
+        run.is_some_and(|(node, life)| nodes.is_awake(*node) && Some(nodes.life(*node)) == *life)
+    }
+
+    /// A member's display name, such as `billing/1`, or the start of its id if its node is unknown.
+    pub fn name(&self, nodes: &Nodes, member: &MemberId) -> String {
+        match self.node_of(member) {
+            Some(node) => nodes.named(node).to_string(),
+            None => format!("member {:.24}", &*member.0),
+        }
+    }
+
+    pub(super) fn assigned(&mut self, scene: &Scene<'_>, fact: &PartitionsAssigned) {
+        let (node, life) = (scene.node, scene.nodes.life(scene.node));
+        self.nodes.insert(fact.member.clone(), (node, Some(life)));
+        self.began.get_or_insert(scene.at);
+        for partition in &fact.partitions {
+            let owners = self.owners.entry(*partition).or_default();
+            owners.retain(|owner| owner.node != node && scene.nodes.is_in_run(owner.node, owner.life));
+            let (member, since) = (fact.member.clone(), scene.at);
+            owners.push(Owner {
+                node,
+                member,
+                since,
+                life,
+            });
+        }
+    }
+
+    pub(super) fn released(&mut self, node: NodeId, partition: TopicPartition) {
+        if let Some(owners) = self.owners.get_mut(&partition) {
+            owners.retain(|owner| owner.node != node);
+        }
+    }
+
+    /// A consumer joins without a member id, so it is none of the members that it was.
+    pub(super) fn forget_member_ids(&mut self, node: NodeId) {
+        for (_, life) in self.nodes.values_mut().filter(|(of, _)| *of == node) {
+            *life = None;
+        }
+    }
+}

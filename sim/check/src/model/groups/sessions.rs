@@ -1,0 +1,158 @@
+//! What the members of a group have sent to their coordinator, and how it responded.
+
+use core::time::Duration;
+
+use broker_core::protocol::{ErrorCode, Request, Response};
+use broker_core::sorted::SortedMap;
+use broker_core::types::{AssignorName, GroupEpoch, GroupId, MemberId, NodeId, TopicName};
+
+use super::{Group, Groups};
+use crate::history::SimTime;
+
+pub(crate) type Sessions = SortedMap<MemberId, Session>;
+
+#[derive(Default)]
+pub(crate) struct Session {
+    pub timeout: Duration,
+    /// When the member last sent a request that may renew the session.
+    pub last_request: SimTime,
+    /// The coordinator that last renewed it for certain, and when that request was sent.
+    pub renewed: Option<(NodeId, SimTime)>,
+    /// Classic protocol: the generation in its last JoinGroup response.
+    pub joined: Option<GroupEpoch>,
+    /// Classic protocol: it has its assignment and has not been asked to rejoin.
+    pub is_synced: bool,
+    /// Consumer protocol: the topics that it subscribes to by name, if it has never changed them.
+    pub topics: Option<Vec<TopicName>>,
+    has_resubscribed: bool,
+    /// Consumer protocol: whether it ever sent a heartbeat to leave.
+    pub has_left: Option<bool>,
+    pub rebalance_timeout: Duration,
+    pub assignor: Option<AssignorName>,
+}
+
+/// A request that a server is responding to.
+#[derive(Clone, Copy)]
+pub(crate) struct GroupExchange<'a> {
+    pub server: NodeId,
+    pub sent: SimTime,
+    /// When the server could start on it, after the earlier requests of its connection.
+    pub turn: SimTime,
+    pub request: &'a Request,
+}
+
+/// The group and the member that a request is from.
+fn sender(request: &Request) -> Option<(&GroupId, Option<&MemberId>)> {
+    Some(match request {
+        Request::JoinGroup(body) => (&body.group, body.member.as_ref()),
+        Request::SyncGroup(body) => (&body.group, Some(&body.member)),
+        Request::Heartbeat(body) => (&body.group, Some(&body.member)),
+        Request::ConsumerGroupHeartbeat(body) => (&body.group, Some(&body.member)),
+        Request::OffsetCommit(body) => (&body.group, body.member.as_ref()),
+        _ => return None,
+    })
+}
+
+impl Groups {
+    /// A client sent a request. `timeout` is `group.consumer.session.timeout.ms`.
+    pub fn request_sent(&mut self, now: SimTime, client: NodeId, request: &Request, timeout: Duration) {
+        let Some((id, member)) = sender(request) else { return };
+        let index = self.index(id);
+        let group = &mut self.list[index];
+        let Some(member) = member else {
+            if let Request::JoinGroup(_) = request {
+                group.owners.forget_member_ids(client);
+                *self.open_joins.entry(client).or_default() += 1;
+            }
+            return;
+        };
+        let session = group.sessions.entry(member.clone()).or_default();
+        session.last_request = now;
+        match request {
+            Request::JoinGroup(join) => (session.timeout, session.is_synced) = (join.session_timeout, false),
+            Request::ConsumerGroupHeartbeat(heartbeat) => {
+                session.timeout = timeout;
+                session.has_left = Some(session.has_left == Some(true) || heartbeat.member_epoch < GroupEpoch::ZERO);
+                session.rebalance_timeout = heartbeat.rebalance_timeout.unwrap_or(session.rebalance_timeout);
+                if let Some(topics) = &heartbeat.subscribed_topics {
+                    // After a change it is unknown which subscription an assignment was computed from.
+                    session.has_resubscribed |= session.topics.as_ref().is_some_and(|before| before != topics);
+                    session.topics = (!topics.is_empty() && !session.has_resubscribed).then(|| topics.clone());
+                }
+                session.assignor = heartbeat.server_assignor.clone().or(session.assignor.take());
+            }
+            _ => {}
+        }
+    }
+
+    /// A server responded to a request.
+    pub fn response_sent(&mut self, exchange: GroupExchange<'_>, response: &Response) {
+        let (coordinator, sent, request) = (exchange.server, exchange.sent, exchange.request);
+        let Some((id, member)) = sender(request) else { return };
+        let index = self.index(id);
+        let group = &mut self.list[index];
+        let is_same_generation = group.members.generation_since(coordinator, sent).is_some();
+        let (member, error) = match response {
+            Response::JoinGroup(body) => (body.member.as_ref(), body.error),
+            Response::SyncGroup(body) => (member, body.error),
+            Response::Heartbeat(body) => (member, body.error),
+            Response::OffsetCommit(body) if is_same_generation && body.partitions.iter().all(|of| of.1.is_ok()) => {
+                (member, ErrorCode::None)
+            }
+            Response::ConsumerGroupHeartbeat(body) if body.member_epoch >= GroupEpoch::ZERO => (member, body.error),
+            _ => return,
+        };
+        let Some(member) = member else { return };
+        let session = group.sessions.entry(member.clone()).or_default();
+        match request {
+            Request::JoinGroup(join) => (session.timeout, session.is_synced) = (join.session_timeout, false),
+            Request::SyncGroup(_) => session.is_synced = error.is_ok() && session.last_request == sent,
+            _ => session.is_synced &= error.is_ok(),
+        }
+        let renews = match response {
+            // A response that is only repeated renews nothing.
+            Response::JoinGroup(body) if error.is_ok() => {
+                session.joined.replace(body.generation) != Some(body.generation) && !is_same_generation
+            }
+            Response::Heartbeat(_) => error.is_ok() || error == ErrorCode::RebalanceInProgress,
+            _ => error.is_ok(),
+        };
+        if renews {
+            session.renewed = Some((coordinator, sent));
+        }
+    }
+
+    /// A client received the response to a request.
+    pub fn response_received(&mut self, client: NodeId, request: &Request) {
+        if let Request::JoinGroup(join) = request
+            && let Some(open) = self.open_joins.get_mut(&client).filter(|_| join.member.is_none())
+        {
+            *open = open.saturating_sub(1);
+        }
+    }
+}
+
+impl Group {
+    /// The members that have sent nothing for a second: since when, and their session timeouts.
+    pub fn silent(&self, now: SimTime) -> impl Iterator<Item = (&MemberId, SimTime, Duration)> {
+        self.members.certain().filter_map(move |(id, _)| {
+            let session = self.sessions.get(id)?;
+            let is_silent = now.since(session.last_request).as_secs() > 0 && !self.members.is_joining();
+            is_silent.then_some((id, session.last_request, session.timeout))
+        })
+    }
+
+    /// How long the group may wait for a member that is gone.
+    pub fn longest_session(&self) -> Duration {
+        self.sessions
+            .values()
+            .map(|session| session.timeout)
+            .max()
+            .unwrap_or_default()
+    }
+
+    /// Whether it only stores offsets.
+    pub fn has_never_had_members(&self) -> bool {
+        self.sessions.is_empty()
+    }
+}

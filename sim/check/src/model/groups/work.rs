@@ -1,0 +1,269 @@
+//! What a group's applications did with each record.
+
+use core::ops::Range;
+
+use broker_core::sorted::{SortedMap, SortedSet};
+use broker_core::types::{NodeId, Offset, TopicPartition};
+
+use crate::history::{At, PolledRecord, ProcessOutcome, Processing, Uid};
+use crate::model::Partition;
+
+pub(crate) struct Work {
+    pub(super) partitions: SortedMap<TopicPartition, Progress>,
+    /// Whether the group's applications report what they process.
+    pub is_reported: bool,
+    /// Whether a member ever received a record other than a probe.
+    pub has_polled: bool,
+}
+
+/// A group's work on one partition.
+#[derive(Default)]
+pub(crate) struct Progress {
+    /// The offset of the first mark.
+    base: Offset,
+    marks: Vec<Mark>,
+    /// Every record below is finished, committed, or not meant for this group.
+    frontier: Offset,
+    /// Counts changes of owner and position. Between two of them a consumer receives each record once.
+    pub stint: u32,
+    /// The runs of records that each consumer received within one stint.
+    polled: Vec<(NodeId, u32, Range<Offset>)>,
+    /// The probes among them. A deposed leader may have served some that no committed log has.
+    probes: SortedSet<Offset>,
+    /// The highest and the latest offset whose commit was acknowledged.
+    pub acked: (Offset, Offset),
+    /// What the group legitimately jumped over: up to its first position, and by seeks and resets.
+    jumps: Vec<Range<Offset>>,
+}
+
+/// What became of one record.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Mark {
+    /// After a loss, another record may take the same offset.
+    pub uid: Option<Uid>,
+    /// Who processed it last, in which stint and attempt.
+    pub node: NodeId,
+    pub stint: u32,
+    pub attempt: u32,
+    /// When processing last finished.
+    pub ended: At,
+    pub flags: Flags,
+}
+
+/// A set of things that happened to a record.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+pub(crate) struct Flags(u8);
+
+impl Flags {
+    pub const PROCESSED: Flags = Flags(1);
+    pub const RETRIED: Flags = Flags(2);
+    pub const DEAD_LETTERED: Flags = Flags(4);
+    pub const SKIPPED: Flags = Flags(8);
+    /// Processing started again after it had finished.
+    pub const REPROCESSED: Flags = Flags(16);
+    /// Its offset was committed before processing finished.
+    pub const COMMITTED_EARLY: Flags = Flags(32);
+
+    pub fn has(self, flag: Flags) -> bool {
+        self.0 & flag.0 != 0
+    }
+
+    pub fn add(&mut self, flags: Flags) {
+        self.0 |= flags.0;
+    }
+
+    /// Whether processing has finished, one way or another.
+    pub fn is_finished(self) -> bool {
+        self.0 & (Flags::REPROCESSED.0 - 1) != 0
+    }
+}
+
+impl Progress {
+    /// The group's first position.
+    pub fn start(&self) -> Offset {
+        self.jumps.first().map_or(self.base, |jump| jump.end)
+    }
+
+    /// The offset after the last record that the group has dealt with.
+    pub fn reach(&self) -> Offset {
+        self.frontier.max(self.base.plus(self.marks.len() as i64))
+    }
+
+    /// Whether the group legitimately jumped over an offset.
+    pub fn was_jumped(&self, offset: Offset) -> bool {
+        self.jumps.iter().any(|jump| jump.contains(&offset))
+    }
+
+    pub fn marks(&self) -> &[Mark] {
+        &self.marks
+    }
+
+    /// The mark at an offset, whichever record it is of.
+    pub fn mark(&self, offset: Offset) -> Option<&Mark> {
+        self.marks.get(usize::try_from(offset.0 - self.base.0).ok()?)
+    }
+
+    /// Whether a consumer received an offset in more than one stint.
+    pub fn was_polled_twice(&self, node: NodeId, offset: Offset) -> bool {
+        let runs = self.polled.iter().rev();
+        let mut runs = runs.filter(|(by, _, offsets)| *by == node && offsets.contains(&offset));
+        let newest = runs.next().map(|(_, stint, _)| stint);
+        runs.any(|(_, stint, _)| Some(stint) != newest)
+    }
+
+    /// The unfinished records that a commit of `end` would be the first to cover. All that is beyond the log counts as one.
+    pub fn unfinished(&self, log: Option<&Partition>, end: Offset) -> impl Iterator<Item = (Offset, Option<Uid>)> {
+        let log_end = log.map_or(Offset::ZERO, |log| log.ledger.ever_end);
+        let offsets = (self.frontier.0..end.min(log_end.max(self.reach()).next()).0).map(Offset);
+        offsets
+            .filter(move |offset| !self.is_finished(log, *offset))
+            .map(move |offset| (offset, log.and_then(|log| log.ledger.at(offset)?.uid)))
+    }
+
+    fn is_finished(&self, log: Option<&Partition>, offset: Offset) -> bool {
+        self.mark(offset).is_some_and(|mark| mark.flags.is_finished())
+            || log
+                .and_then(|log| log.ledger.at(offset))
+                .is_some_and(|record| !record.is_for_programs())
+            || self.probes.contains(&offset)
+    }
+
+    pub(super) fn advance(&mut self, log: Option<&Partition>) {
+        while self.is_finished(log, self.frontier) {
+            self.frontier = self.frontier.next();
+        }
+    }
+
+    fn mark_mut(&mut self, offset: Offset) -> &mut Mark {
+        if self.marks.is_empty() {
+            self.base = offset;
+        }
+        if offset < self.base {
+            let missing = (self.base.0 - offset.0) as usize;
+            self.marks.splice(..0, core::iter::repeat_n(Mark::default(), missing));
+            self.base = offset;
+        }
+        let index = (offset.0 - self.base.0) as usize;
+        if index >= self.marks.len() {
+            self.marks.resize(index + 1, Mark::default());
+        }
+        &mut self.marks[index]
+    }
+
+    fn mark_of_mut(&mut self, offset: Offset, uid: Option<Uid>) -> &mut Mark {
+        let mark = self.mark_mut(offset);
+        if mark.uid != uid {
+            *mark = Mark { uid, ..Mark::default() };
+        }
+        mark
+    }
+}
+
+impl Work {
+    pub(super) fn new(is_reported: bool) -> Work {
+        Work {
+            partitions: SortedMap::new(),
+            is_reported,
+            has_polled: false,
+        }
+    }
+
+    pub fn of(&self, partition: TopicPartition) -> Option<&Progress> {
+        self.partitions.get(&partition)
+    }
+
+    /// The mark of this very record.
+    pub fn mark(&self, partition: TopicPartition, offset: Offset, uid: Option<Uid>) -> Option<&Mark> {
+        self.of(partition)?.mark(offset).filter(|mark| mark.uid == uid)
+    }
+
+    /// Its flags; none without a mark.
+    pub fn flags(&self, partition: TopicPartition, offset: Offset, uid: Uid) -> Flags {
+        self.mark(partition, offset, Some(uid))
+            .map_or(Flags::default(), |mark| mark.flags)
+    }
+
+    pub(super) fn owner_changed(&mut self, partition: TopicPartition) {
+        if let Some(progress) = self.partitions.get_mut(&partition) {
+            progress.stint += 1;
+        }
+    }
+
+    /// An owner's position moved. After a seek or a reset (`is_jump`) the group no longer owes what lies below.
+    pub(super) fn moved(&mut self, partition: TopicPartition, to: Offset, is_jump: bool) {
+        let is_first = !self.partitions.contains_key(&partition);
+        let progress = self.partitions.entry(partition).or_default();
+        progress.stint += 1;
+        if (is_first || is_jump) && to >= progress.frontier {
+            progress.jumps.push(progress.frontier..to);
+            progress.frontier = to;
+        }
+    }
+
+    /// A poll returned this run of records of one partition.
+    pub(super) fn polled(&mut self, node: NodeId, records: &[PolledRecord]) {
+        self.has_polled |= records.iter().any(|record| !record.is_probe);
+        let Some(progress) = self.partitions.get_mut(&records[0].partition) else {
+            return;
+        };
+        let probes = records.iter().filter(|record| record.is_probe);
+        progress.probes.extend(probes.map(|record| record.offset));
+        let offsets = records[0].offset..records[records.len() - 1].offset.next();
+        match progress.polled.last_mut() {
+            Some((by, stint, last)) if (*by, *stint) == (node, progress.stint) && last.end <= offsets.start => {
+                last.end = offsets.end;
+            }
+            _ => progress.polled.push((node, progress.stint, offsets)),
+        }
+    }
+
+    pub(super) fn begun(&mut self, node: NodeId, processing: &Processing) {
+        self.is_reported = true;
+        let progress = self.partitions.entry(processing.partition).or_insert_with(|| Progress {
+            frontier: processing.offset,
+            ..Progress::default()
+        });
+        let stint = progress.stint;
+        let mark = progress.mark_of_mut(processing.offset, processing.uid);
+        (mark.attempt, mark.node, mark.stint) = (processing.attempt, node, stint);
+        if mark.flags.is_finished() {
+            mark.flags.add(Flags::REPROCESSED);
+        }
+    }
+
+    /// An attempt ended. Returns the record's flags, unless it will be tried again.
+    pub(super) fn ended(
+        &mut self,
+        (at, node): (At, NodeId),
+        log: Option<&Partition>,
+        processing: &Processing,
+        outcome: ProcessOutcome,
+    ) -> Option<Flags> {
+        let flag = match outcome {
+            ProcessOutcome::WillRetry => return None,
+            ProcessOutcome::Processed => Flags::PROCESSED,
+            ProcessOutcome::Retried(_) => Flags::RETRIED,
+            ProcessOutcome::DeadLettered(_) => Flags::DEAD_LETTERED,
+            ProcessOutcome::Skipped => Flags::SKIPPED,
+        };
+        let progress = self.partitions.entry(processing.partition).or_default();
+        let mark = progress.mark_of_mut(processing.offset, processing.uid);
+        (mark.node, mark.ended) = (node, at);
+        mark.flags.add(flag);
+        let flags = mark.flags;
+        progress.advance(log);
+        Some(flags)
+    }
+
+    /// A coordinator accepted a commit.
+    pub(super) fn committed(&mut self, log: Option<&Partition>, partition: TopicPartition, end: Offset) {
+        let Some(progress) = self.partitions.get_mut(&partition).filter(|_| self.is_reported) else {
+            return;
+        };
+        let unfinished: Vec<_> = progress.unfinished(log, end).collect();
+        for (offset, uid) in unfinished {
+            progress.mark_of_mut(offset, uid).flags.add(Flags::COMMITTED_EARLY);
+        }
+        progress.frontier = progress.frontier.max(end);
+    }
+}

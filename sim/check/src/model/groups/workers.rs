@@ -1,0 +1,88 @@
+//! What the contract says about Trial's own workers and producers, by node and by group.
+
+use core::time::Duration;
+
+use broker_core::config::Partitioner;
+use broker_core::sorted::SortedMap;
+use broker_core::types::{GroupId, NodeId};
+
+use crate::contract::Contract;
+use crate::scenario::WorkerGroup;
+
+pub(crate) struct Workers {
+    pub all: Vec<WorkerGroup>,
+    /// How long load and faults last.
+    duration: Duration,
+    clients: SortedMap<NodeId, Client>,
+}
+
+struct Client {
+    /// The program that it is part of, such as `billing/1`.
+    program: String,
+    /// The index of its workers in [`Workers::all`].
+    workers: Option<usize>,
+    /// It is the program's first client, which for a worker is the consumer.
+    is_first: bool,
+    partitioner: Option<Partitioner>,
+}
+
+impl Workers {
+    /// A node's name is `<workers>/<number>`, followed by a space and its role if it is not the program's first client.
+    pub(super) fn new(contract: &Contract) -> Workers {
+        let client = |name: &str| {
+            let program = name.split(' ').next().unwrap_or(name);
+            let group = program.rsplit_once('/').map(|(group, _)| group);
+            let producers = contract.producers.iter().map(|of| (&of.name, &of.config));
+            let mut producers = producers.chain(contract.workers.iter().map(|of| (&of.name, &of.producer)));
+            let by_key = producers.find(|(name, config)| group == Some(name) && !config.partitioner_ignore_keys);
+            Client {
+                program: program.to_owned(),
+                workers: contract.workers.iter().position(|of| group == Some(&of.name)),
+                is_first: program == name,
+                partitioner: by_key.map(|(_, config)| config.partitioner_class),
+            }
+        };
+        Workers {
+            all: contract.workers.clone(),
+            duration: contract.duration,
+            clients: contract
+                .names
+                .iter()
+                .map(|(node, name)| (*node, client(name)))
+                .collect(),
+        }
+    }
+
+    /// The workers that a node is part of.
+    pub fn of(&self, node: NodeId) -> Option<&WorkerGroup> {
+        Some(&self.all[self.clients.get(&node)?.workers?])
+    }
+
+    /// The workers that make up a group.
+    pub fn of_group<'a>(&'a self, id: &'a GroupId) -> impl Iterator<Item = &'a WorkerGroup> {
+        self.all.iter().filter(|workers| *workers.group == *id.0)
+    }
+
+    /// The consumers of a group that run until the end, with their workers.
+    pub fn members_of<'a>(&'a self, id: &'a GroupId) -> impl Iterator<Item = (NodeId, &'a WorkerGroup)> {
+        self.clients.iter().filter_map(|(node, client)| {
+            let workers = &self.all[client.workers?];
+            (client.is_first && *workers.group == *id.0 && self.stays(workers)).then_some((*node, workers))
+        })
+    }
+
+    /// Whether these workers run until the end.
+    pub fn stays(&self, workers: &WorkerGroup) -> bool {
+        workers.count > 0 && workers.start < self.duration && workers.stop.is_none()
+    }
+
+    pub fn is_one_program(&self, one: NodeId, other: NodeId) -> bool {
+        let program = |node| self.clients.get(&node).map(|client| &client.program);
+        one == other || program(one).is_some() && program(one) == program(other)
+    }
+
+    /// The partitioner of a node's producer, if it partitions by key.
+    pub fn partitioner(&self, node: NodeId) -> Option<Partitioner> {
+        self.clients.get(&node)?.partitioner
+    }
+}

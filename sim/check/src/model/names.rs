@@ -1,0 +1,20 @@
+//! How findings name records and errors.
+
+use broker_core::protocol::ErrorCode;
+
+use crate::history::Uid;
+use crate::verdict::cause_of;
+use crate::words::error_name;
+
+/// `uid 7`, or `a record without a uid`.
+pub(crate) fn record_name(uid: Option<Uid>) -> String {
+    uid.map_or_else(|| "a record without a uid".to_owned(), |uid| format!("uid {}", uid.0))
+}
+
+/// An error code with its cause.
+pub(crate) fn error_text(error: ErrorCode) -> String {
+    match cause_of(error) {
+        Some(cause) => format!("{} ({cause})", error_name(error)),
+        None => error_name(error),
+    }
+}

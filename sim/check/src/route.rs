@@ -1,0 +1,192 @@
+//! Hands the events of clients and groups to the model and the rules.
+//!
+//! The rules see a group's event before the model applies it, so that they can compare it with the state before.
+
+use broker_core::config::millis;
+use broker_core::trace::Event;
+use broker_core::types::NodeId;
+
+use crate::Checks;
+use crate::history::{At, Entry, Environment, Link, SendPromise, Traffic, What};
+use crate::model::groups::group_of;
+use crate::model::placement::PlacedBatch;
+
+impl Checks {
+    #[inline]
+    pub(crate) fn route_fact(&mut self, at: At, node: NodeId, event: &Event) {
+        let (scene, model) = (&mut scene!(self, at, node), &mut self.model);
+        let moved = match event {
+            Event::PartitionsAssigned(fact) => &fact.partitions[..],
+            Event::PartitionsRevoked(fact) => &fact.partitions,
+            Event::PartitionsLost(fact) => &fact.partitions,
+            Event::PositionReset(fact) => {
+                self.rules.position_reset(scene, model, fact);
+                model.stream(scene, fact.partition).reset(fact);
+                model.clients.has_position(node, fact.partition);
+                if let Some(group) = model.groups.of_member(node).map(|group| group.index) {
+                    self.route_group_fact(at, node, group, event);
+                }
+                return;
+            }
+            Event::CoordinatorLoading(fact) => {
+                return model
+                    .groups
+                    .coordinators
+                    .load(scene, fact.partition.partition, fact.leader_epoch, false);
+            }
+            Event::CoordinatorLoaded(fact) => {
+                model
+                    .groups
+                    .coordinators
+                    .load(scene, fact.partition.partition, fact.leader_epoch, true);
+                for group in model.groups.stored_in(fact.partition.partition) {
+                    self.route_group_fact(at, node, group, event);
+                }
+                return;
+            }
+            Event::CoordinatorUnloaded(fact) => {
+                return model.groups.coordinators.unload(node, fact.partition.partition);
+            }
+            _ => &[],
+        };
+        for partition in moved {
+            model.stream(scene, *partition).restart();
+        }
+        if let Some(id) = group_of(event) {
+            let group = model.groups.index(id);
+            self.route_group_fact(at, node, group, event);
+        }
+    }
+
+    fn route_group_fact(&mut self, at: At, node: NodeId, group: usize, event: &Event) {
+        self.settle_group(at, group, at.step);
+        let (scene, model) = (&mut scene!(self, at, node), &mut self.model);
+        let term = model.observe_group_fact(scene, group, event);
+        self.rules
+            .group_fact(scene, model, &model.groups.list()[group], term, event);
+        model.apply_group_fact(scene, group, term, event);
+    }
+
+    /// Shows the rules the groups that have become stable. Call it between two steps.
+    pub(crate) fn settle_groups(&mut self, at: At) {
+        for group in 0..self.model.groups.list().len() {
+            self.settle_group(at, group, u64::MAX);
+        }
+    }
+
+    fn settle_group(&mut self, at: At, group: usize, before_step: u64) {
+        if let Some((stable_at, epoch)) = self.model.groups.take_settled(group, before_step) {
+            let (scene, model) = (&mut scene!(self, at, NodeId::default()), &self.model);
+            self.rules
+                .group_settled(scene, model, &model.groups.list()[group], stable_at, epoch);
+        }
+    }
+
+    #[inline]
+    pub(crate) fn route_entry(&mut self, entry: &Entry) {
+        let (at, node) = (entry.at, entry.process);
+        let (scene, model, rules) = (&mut scene!(self, at, node), &mut self.model, &mut self.rules);
+        match &entry.what {
+            What::ProducerOpened(config) => model.sends.opened(node, SendPromise::of(config)),
+            What::SendInvoked(record) => {
+                model.sends.invoked(entry, record);
+                if let Some(hop) = &record.hop {
+                    model.copy_sent(entry, record.uid, hop);
+                }
+            }
+            What::SendsOk(ok) => {
+                let partition = model.place(ok.partition);
+                model.sends.ok(at, partition, ok);
+            }
+            What::SendFailed(failed) => model.sends.failed(at, failed),
+            What::SendUnknown(unknown) => model.sends.unknown(at, unknown),
+            What::Polled(records) => {
+                for run in records.chunk_by(|one, next| one.partition == next.partition) {
+                    let poll = model.poll(scene, entry, run);
+                    rules.polled(scene, model, run, &poll);
+                }
+            }
+            What::Sought(sought) => {
+                model.stream(scene, sought.partition).seek(sought.to);
+                model.clients.has_position(node, sought.partition);
+                model.member_sought(scene, sought);
+            }
+            What::SoughtTo(sought) => {
+                model.stream(scene, sought.partition).cursor.lookup = Some((sought.spec, at));
+                model.clients.has_position(node, sought.partition);
+            }
+            What::Paused(paused) => model.stream(scene, paused.partition).is_paused = paused.is_paused,
+            What::ConsumerFailed(failure) => {
+                let has_own_instance = self.wire.libraries.has_own_instance(node);
+                model
+                    .clients
+                    .fail(at, node, failure, has_own_instance, model.groups.has_stray_join(node));
+            }
+            What::ProcessBegun(processing) => {
+                let Some(id) = &processing.group else { return };
+                let group = model.groups.index(id);
+                rules.process_begun(scene, model, &model.groups.list()[group], processing);
+                model.groups.process_begun(scene, group, processing);
+            }
+            What::ProcessEnded(ended) => {
+                let Some(id) = &ended.processing.group else { return };
+                let group = model.groups.index(id);
+                rules.process_ended(scene, model, &model.groups.list()[group], ended);
+                model.process_ended(scene, group, ended);
+            }
+            What::CommitInvoked(commit) => model.commit_invoked(at, commit),
+            What::CommitEnded(commit) => {
+                let group = model.groups.index(&commit.group);
+                rules.commit_ended(scene, model, &model.groups.list()[group], commit);
+                model.commit_ended(scene, group, commit);
+            }
+            What::Environment(Environment::Started) => drop(model.clients.failed.remove(&node)),
+            What::Environment(Environment::Healed) => {
+                model.sends.healed(at);
+                model.groups.healed(at.time);
+                model.clients.healed(at.time);
+            }
+            _ => {}
+        }
+    }
+
+    pub(crate) fn route_group_traffic(&mut self, at: At, link: Link, traffic: Traffic<'_>) {
+        let (scene, model) = (&mut scene!(self, at, link.client), &mut self.model);
+        match traffic {
+            Traffic::Asked(_, request) => {
+                let timeout = millis(model.config.group_consumer_session_timeout_ms);
+                model.groups.request_sent(at.time, link.client, request, timeout);
+                self.rules.group_request_sent(scene, model, request);
+            }
+            Traffic::Answered(id, response) => {
+                let Some((exchange, _)) = self.wire.exchange(link, id) else {
+                    return;
+                };
+                self.rules.group_response_sent(scene, model, exchange, response);
+                model.groups.response_sent(exchange, response);
+            }
+            Traffic::Returned(id, response) => {
+                let Some((exchange, true)) = self.wire.exchange(link, id) else {
+                    return;
+                };
+                model.groups.response_received(link.client, exchange.request);
+                self.rules
+                    .group_response_received(scene, model, exchange.request, response);
+            }
+            _ => {}
+        }
+    }
+
+    /// Matches the committed logs with the sends, batch by batch, while both are in the processor's cache.
+    pub(crate) fn place_sends(&mut self, is_drained: bool) {
+        let (scene, model) = (&mut scene!(self, self.now, NodeId::default()), &mut self.model);
+        let mut placed = PlacedBatch::default();
+        for (_, partition, batch) in model.batches_by_commit() {
+            (placed.partition, placed.batch) = (partition, batch);
+            model.place_batch(&mut placed);
+            self.rules.batch_placed(scene, model, &placed);
+        }
+        model.place_lost();
+        self.rules.sends_placed(scene, model, is_drained);
+    }
+}
