@@ -16,6 +16,7 @@ mod catalogue;
 mod ci;
 mod endings;
 mod place;
+mod released;
 mod replays;
 mod runs;
 mod selection;
@@ -44,6 +45,7 @@ fn main() -> ExitCode {
         capacity::TESTS,
         selection::TESTS,
         ci::TESTS,
+        released::TESTS,
     ];
     let trials = rooms.into_iter().flatten().map(|(name, test)| {
         Trial::test(*name, move || {

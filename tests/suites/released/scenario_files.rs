@@ -1,0 +1,74 @@
+//! The scenario files of the release still load, and mean the same.
+//!
+//! `data/scenario-files.json.gz` has the text of each file, and the scenario that the release made of it for its first seed,
+//! with includes, draws and defaults resolved.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::path::Path;
+
+use flate2::Compression;
+use flate2::read::GzDecoder;
+use flate2::write::GzEncoder;
+use serde::{Deserialize, Serialize};
+use sim::scenario::{files, write};
+use tests::json::assert_keeps_values;
+
+use crate::data;
+
+const ARCHIVE: &str = "scenario-files.json.gz";
+/// A folder of scenarios to write the archive from.
+const FREEZE: &str = "TRIAL_FREEZE_SCENARIOS";
+
+#[derive(Serialize, Deserialize)]
+struct Frozen {
+    text: String,
+    resolved: String,
+}
+
+#[test]
+fn every_scenario_file_means_the_same() {
+    if let Some(folder) = std::env::var_os(FREEZE) {
+        freeze(Path::new(&folder));
+    }
+    let archive = GzDecoder::new(File::open(data(ARCHIVE)).expect("a fixture"));
+    let frozen: BTreeMap<String, Frozen> = serde_json::from_reader(std::io::BufReader::new(archive)).expect("JSON");
+    assert!(frozen.len() >= 255, "only {} files", frozen.len());
+
+    // Files include each other, so all are unpacked first.
+    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("released-scenarios");
+    let path = |name: &str| folder.join(format!("{name}.toml"));
+    for (name, file) in &frozen {
+        fs::create_dir_all(path(name).parent().expect("a folder")).expect("a new folder");
+        fs::write(path(name), &file.text).expect("a new file");
+    }
+    for (name, file) in &frozen {
+        println!("{name}");
+        assert_keeps_values(&as_json(&file.resolved), &as_json(&resolve(&path(name))));
+        // Users keep the resolved `scenario.toml` of a failed trial, too.
+        fs::write(path("resolved"), &file.resolved).expect("a new file");
+        assert_keeps_values(&as_json(&file.resolved), &as_json(&resolve(&path("resolved"))));
+    }
+    fs::remove_dir_all(folder).expect("it was written");
+}
+
+fn resolve(path: &Path) -> String {
+    let loaded = files::load_one(path).unwrap_or_else(|error| panic!("{}", error.render(false)));
+    write::to_toml(&loaded.scenario.case(loaded.scenario.seeds.start))
+}
+
+fn as_json(text: &str) -> serde_json::Value {
+    serde_json::to_value(text.parse::<toml::Table>().expect("TOML")).expect("TOML without dates is JSON")
+}
+
+fn freeze(folder: &Path) {
+    let mut frozen = BTreeMap::new();
+    for found in files::find(&[folder.to_owned()]).expect("a folder of scenarios") {
+        let path = folder.join(format!("{}.toml", found.name));
+        let (text, resolved) = (fs::read_to_string(&path).expect("text"), resolve(&path));
+        frozen.insert(found.name, Frozen { text, resolved });
+    }
+    let mut archive = GzEncoder::new(File::create(data(ARCHIVE)).expect("a new file"), Compression::best());
+    serde_json::to_writer(&mut archive, &frozen).expect("it is written");
+    archive.finish().expect("it is written");
+}
