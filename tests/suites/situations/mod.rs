@@ -1,5 +1,8 @@
 //! Situations from public bug reports, one test a file: the verdict and the words of each, as a user reads them. The
-//! first line of a file has its source and what is right; what Trial does not model yet must say so.
+//! first line of a file has its source and what is right; what Trial does not model yet must say so. A verdict of `pass`
+//! cannot show that the situation came about, so [`occurrence`] checks that.
+
+mod occurrence;
 
 use std::fmt::Write as _;
 use std::fs;
@@ -55,6 +58,7 @@ fn describe(name: &str, text: &str) -> String {
         false,
     );
     let outcome = run(&scenario, scenario.seeds.start, Wanted::default());
+    occurrence::assert_occurred(name, &scenario, &outcome);
     describe_outcome(&outcome, &mut description);
     description
 }
