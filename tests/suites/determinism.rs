@@ -1,7 +1,7 @@
 //! One seed, one digest: in two processes, on any number of threads, in any order of seeds, in any build profile.
 //!
-//! The test is its own second process: started with [`CHILD`] set it prints digests instead of testing. The digests of
-//! a few trials are also pinned in this file, so that a debug and a release run of the suite compare with each other.
+//! The test is its own second process: started with [`CHILD`] set, it prints digests instead of testing.
+//! `determinism.digests` pins the same digests for each version of Trial.
 
 #![allow(
     clippy::disallowed_methods,
@@ -9,116 +9,112 @@
     reason = "the leaks that are planted here are the point"
 )]
 
-use std::collections::{HashMap, hash_map::RandomState};
-use std::hash::BuildHasher;
+use std::collections::{BTreeSet, HashMap};
 use std::path::Path;
 use std::process::Command;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, LazyLock};
 use std::thread;
 use std::time::SystemTime;
 
 use libtest_mimic::{Failed, Trial};
-use sim::scenario::Scenario;
-use sim::scenario::files;
-use sim::trial::{Wanted, run, run_with_leak};
+use sim::faults::registry;
+use sim::program::{ProducerConfig, ProducerRecord};
+use sim::scenario::{Scenario, files};
+use sim::trial::{Keep, Wanted, run, run_with_leak};
 
-/// Set in the second process: which leak to plant, or `none`.
+/// Set in the second process: the leak to plant, or `none`.
 const CHILD: &str = "TRIAL_DETERMINISM_CHILD";
+const VERSION: &str = env!("CARGO_PKG_VERSION");
 const SEEDS: [u64; 4] = [0, 1, 2, 3];
-/// Scenarios that between them use every kind of fault.
-const SCENARIOS: [&str; 5] = [
-    "durability/nemesis",
-    "ordering/retries-with-idempotence",
-    "durability/power-loss-lazy-flush",
-    "groups/nemesis-classic",
-    "groups/nemesis-consumer-protocol",
+const EVERY_FAULT: &str = "tests/suites/determinism";
+const SCENARIOS: [&str; 6] = [
+    "scenarios/durability/nemesis",
+    "scenarios/ordering/retries-with-idempotence",
+    "scenarios/durability/power-loss-lazy-flush",
+    "scenarios/groups/nemesis-classic",
+    "scenarios/groups/nemesis-consumer-protocol",
+    EVERY_FAULT,
 ];
 
-/// Something that a seed does not decide.
-type Leak = fn() -> u64;
+/// The digests of all trials, one after the other on one thread.
+static DIGESTS: LazyLock<Vec<String>> = LazyLock::new(|| all_trials().into_iter().map(digest).collect());
 
-/// What must never decide anything: each gives another number in another process, thread or run.
-const LEAKS: [(&str, Leak); 5] = [
-    ("a randomly seeded map", || {
-        let map: HashMap<u64, u64> = (0..64).map(|key| (key, key)).collect();
-        *map.keys().next().expect("it has keys")
+/// Called outside the trial, it returns a function that a program calls inside it.
+type Leak = fn() -> Box<dyn Fn() -> u64 + Send + Sync>;
+
+/// State from outside the trial that the seed does not decide. Inside a trial, maps and clocks are simulated.
+const LEAKS: [(&str, Leak); 4] = [
+    ("the order of a randomly seeded map", || {
+        let map: HashMap<u64, ()> = (0..64).map(|key| (key, ())).collect();
+        Box::new(move || map.keys().fold(0, |hash, key| hash.wrapping_mul(67).wrapping_add(*key)))
     }),
-    ("a random hasher", || RandomState::new().hash_one(1)),
     ("the wall clock", || {
-        let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
-        since.expect("it is later than 1970").as_nanos() as u64
+        let start = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
+        let start = start.expect("it is later than 1970");
+        Box::new(move || start.as_nanos() as u64)
     }),
-    ("a counter of the process", || {
-        static RUNS: AtomicU64 = AtomicU64::new(0);
-        RUNS.fetch_add(1, Ordering::Relaxed) + u64::from(std::process::id())
+    ("a static", || {
+        static CALLS: AtomicU64 = AtomicU64::new(0);
+        Box::new(|| CALLS.fetch_add(1, Ordering::Relaxed))
     }),
-    ("an address", || {
-        let here = Box::new(0_u8);
-        &raw const *here as u64
-    }),
+    ("the process id", || Box::new(|| std::process::id().into())),
 ];
+
+/// The same sources, used inside the trial.
+const SIMULATED: Leak = || {
+    Box::new(|| {
+        let map: HashMap<u64, ()> = (0..64).map(|key| (key, ())).collect();
+        let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
+        map.keys().next().expect("it has keys") + now.expect("it is later than 1970").as_nanos() as u64
+    })
+};
 
 /// Prints the digests if this is the second process, and returns whether it is.
 pub fn run_if_child() -> bool {
-    let Ok(leak) = std::env::var(CHILD) else {
+    let Ok(wanted) = std::env::var(CHILD) else {
         return false;
     };
-    let leak = LEAKS.iter().find(|(name, _)| *name == leak).map(|(_, leak)| *leak);
-    println!("{}", all_digests(leak).join(" "));
+    match LEAKS.iter().find(|(name, _)| *name == wanted) {
+        Some((_, leak)) => println!("{}", digest_with(*leak)),
+        None => println!("{}", DIGESTS.join("\n")),
+    }
     true
 }
 
 pub fn trials() -> Vec<Trial> {
-    let mut trials = vec![
-        Trial::test("determinism::the same in another process", the_same_in_another_process),
-        Trial::test("determinism::the same on two threads at once", the_same_on_two_threads),
-        Trial::test(
-            "determinism::the order of seeds does not matter",
-            the_order_does_not_matter,
-        ),
-        Trial::test(
-            "determinism::another seed is another trial",
-            another_seed_is_another_trial,
-        ),
-        Trial::test(
-            "determinism::the same in every build profile",
-            the_same_in_every_profile,
-        ),
+    let tests: [(&str, fn() -> Result<(), Failed>); 7] = [
+        ("every kind of fault takes effect", every_kind_of_fault_takes_effect),
+        ("the same in another process", the_same_in_another_process),
+        ("the same on two threads in reverse order", the_same_on_two_threads),
+        ("another seed is another trial", another_seed_is_another_trial),
+        ("the digests are those of this version", the_digests_are_pinned),
+        ("caught: faults moved by a nanosecond", moved_faults_are_caught),
+        ("simulated maps and clocks do not leak", simulated_sources_do_not_leak),
     ];
-    for (name, leak) in LEAKS {
-        trials.push(Trial::test(format!("determinism::caught: {name}"), move || {
-            is_caught(name, leak)
-        }));
-    }
-    trials
+    let tests = tests.map(|(name, test)| Trial::test(format!("determinism::{name}"), test));
+    let leaks =
+        LEAKS.map(|(name, leak)| Trial::test(format!("determinism::caught: {name}"), move || is_caught(name, leak)));
+    tests.into_iter().chain(leaks).collect()
 }
 
 fn load(name: &str) -> Scenario {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios");
-    files::load_one(&root.join(format!("{name}.toml")))
-        .expect("it is shipped")
-        .scenario
+    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../{name}.toml"));
+    files::load_one(&file).expect("it is valid").scenario
 }
 
-fn digest(scenario: &Scenario, seed: u64, leak: Option<Leak>) -> String {
-    let outcome = match leak {
-        None => run(scenario, seed, Wanted::default()),
-        Some(leak) => run_with_leak(scenario, seed, leak),
-    };
-    assert!(
-        outcome.events > 10_000,
-        "a trial of {} events compares too little",
-        outcome.events
-    );
+fn all_trials() -> Vec<(&'static str, u64)> {
+    let of_scenario = |name| SEEDS.map(|seed| (name, seed));
+    SCENARIOS.into_iter().flat_map(of_scenario).collect()
+}
+
+fn digest((name, seed): (&str, u64)) -> String {
+    let outcome = run(&load(name), seed, Wanted::default());
+    assert!(outcome.events > 10_000, "{name} has only {} events", outcome.events);
+    if name == EVERY_FAULT {
+        assert_eq!(outcome.idle_faults, [""; 0], "faults without effect at seed {seed}");
+    }
     format!("{:016x}", outcome.digest)
-}
-
-fn all_digests(leak: Option<Leak>) -> Vec<String> {
-    let scenarios = SCENARIOS.map(load);
-    let all = scenarios
-        .iter()
-        .flat_map(|scenario| SEEDS.map(|seed| digest(scenario, seed, leak)));
-    all.collect()
 }
 
 fn in_another_process(leak: &str) -> Result<Vec<String>, Failed> {
@@ -126,57 +122,92 @@ fn in_another_process(leak: &str) -> Result<Vec<String>, Failed> {
     if !output.status.success() {
         return Err(String::from_utf8_lossy(&output.stderr).into_owned().into());
     }
-    let text = String::from_utf8(output.stdout)?;
-    Ok(text.split_whitespace().map(str::to_owned).collect())
+    Ok(String::from_utf8(output.stdout)?.lines().map(str::to_owned).collect())
+}
+
+fn every_kind_of_fault_takes_effect() -> Result<(), Failed> {
+    let scenario = load(EVERY_FAULT);
+    let kinds = scenario.faults.iter().map(|planned| planned.fault.entry().key.name);
+    assert_eq!(kinds.collect::<BTreeSet<_>>(), BTreeSet::from(registry::NAMES));
+    // Panics if a fault has no effect.
+    digest((EVERY_FAULT, SEEDS[0]));
+    Ok(())
 }
 
 fn the_same_in_another_process() -> Result<(), Failed> {
-    assert_eq!(in_another_process("none")?, all_digests(None));
+    assert_eq!(in_another_process("none")?, *DIGESTS);
     Ok(())
 }
 
 fn the_same_on_two_threads() -> Result<(), Failed> {
-    let alone = all_digests(None);
-    let both = thread::scope(|scope| {
-        let threads = [(); 2].map(|()| scope.spawn(|| all_digests(None)));
+    let trials = all_trials();
+    let (first, second) = trials.split_at(trials.len() / 2);
+    let halves = thread::scope(|scope| {
+        let reversed = |half: &[_]| half.iter().rev().copied().map(digest).collect::<Vec<_>>();
+        let threads = [second, first].map(|half| scope.spawn(move || reversed(half)));
         threads.map(|thread| thread.join().expect("no trial panics"))
     });
-    assert_eq!(both, [alone.clone(), alone]);
-    Ok(())
-}
-
-fn the_order_does_not_matter() -> Result<(), Failed> {
-    let scenario = load(SCENARIOS[0]);
-    let forwards: Vec<String> = SEEDS.iter().map(|seed| digest(&scenario, *seed, None)).collect();
-    let mut backwards: Vec<String> = SEEDS.iter().rev().map(|seed| digest(&scenario, *seed, None)).collect();
-    backwards.reverse();
-    assert_eq!(forwards, backwards);
+    let mut digests = halves.concat();
+    digests.reverse();
+    assert_eq!(digests, *DIGESTS);
     Ok(())
 }
 
 fn another_seed_is_another_trial() -> Result<(), Failed> {
-    let mut digests = all_digests(None);
-    digests.sort();
-    digests.dedup();
-    assert_eq!(digests.len(), SCENARIOS.len() * SEEDS.len());
+    assert_eq!(DIGESTS.iter().collect::<BTreeSet<_>>().len(), DIGESTS.len());
     Ok(())
 }
 
-fn the_same_in_every_profile() -> Result<(), Failed> {
-    let pinned: Vec<&str> = include_str!("determinism.digests").split_whitespace().collect();
-    assert_eq!(
-        all_digests(None),
-        pinned,
-        "if a change of behaviour is meant, pin the new digests"
-    );
+/// A record names its version, and a version has one set of digests, whatever the build profile.
+fn the_digests_are_pinned() -> Result<(), Failed> {
+    let lines = include_str!("determinism.digests").lines();
+    let lines = lines.filter(|line| !line.starts_with('#'));
+    let pinned: Vec<(&str, &str)> = lines.filter_map(|line| line.split_once(' ')).collect();
+    let versions: BTreeSet<&str> = pinned.iter().map(|(version, _)| *version).collect();
+    assert_eq!(versions.len(), pinned.len(), "a version is pinned twice");
+    let digests = DIGESTS.join(" ");
+    if pinned.last() == Some(&(VERSION, &digests)) {
+        return Ok(());
+    }
+    let advice = match versions.contains(VERSION) {
+        true => "the digests have changed. If that is intended, raise the version in Cargo.toml, and append it",
+        false => "this version has no digests yet. Append it",
+    };
+    Err(format!("{advice} to determinism.digests with these:\n{digests}").into())
+}
+
+/// The digest of a trial whose program sends what `leak` returns as its key. Its timing does not depend on the leak.
+fn digest_with(leak: Leak) -> String {
+    let source = Arc::new(leak());
+    let scenario = "duration = \"3s\"\ncluster = { brokers = 1 }\ntopics = [{ name = \"orders\" }]";
+    let trial = sim::trial::Trial::from_toml(scenario).program("app", move |env| {
+        let source = Arc::clone(&source);
+        async move {
+            let producer = env.producer(ProducerConfig::default());
+            let record = ProducerRecord::to("orders").key(source().to_be_bytes());
+            producer.send(record).await.expect("there are no faults");
+        }
+    });
+    format!("{:016x}", trial.keep(Keep::Nothing).run(0).assert_pass().digest)
+}
+
+fn simulated_sources_do_not_leak() -> Result<(), Failed> {
+    assert_eq!(digest_with(SIMULATED), digest_with(SIMULATED));
     Ok(())
 }
 
-/// A leak that reached the World shows as another digest: in a second run, or in a second process.
-fn is_caught(name: &str, leak: Leak) -> Result<(), Failed> {
+fn moved_faults_are_caught() -> Result<(), Failed> {
     let scenario = load(SCENARIOS[0]);
-    let runs = [(); 2].map(|()| digest(&scenario, 0, Some(leak)));
-    let is_distinguished = runs[0] != runs[1] || in_another_process(name)? != all_digests(Some(leak));
-    assert!(is_distinguished, "{name} went unnoticed");
+    let [unmoved, moved] = [|| 0, || 1].map(|by| format!("{:016x}", run_with_leak(&scenario, SEEDS[0], by).digest));
+    assert_eq!(unmoved, digest((SCENARIOS[0], SEEDS[0])));
+    assert_ne!(moved, unmoved);
+    Ok(())
+}
+
+/// A leak changes the digest: of a second run, or in a second process.
+fn is_caught(name: &str, leak: Leak) -> Result<(), Failed> {
+    let first = digest_with(leak);
+    let is_caught = digest_with(leak) != first || in_another_process(name)? != [first];
+    assert!(is_caught, "{name} went unnoticed");
     Ok(())
 }
