@@ -3,9 +3,9 @@
 #![allow(clippy::disallowed_methods, reason = "that it is refused is the point")]
 
 use std::fs;
-use std::net::TcpStream;
+use std::net::{TcpListener, TcpStream};
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::thread;
 use std::time::Duration;
@@ -15,18 +15,28 @@ use sim::trial::{Keep, Trial};
 const STAGE: &str =
     "duration = \"3s\"\ncluster = { brokers = 1 }\ntopics = [{ name = \"orders\", replication_factor = 1 }]";
 
-fn trial(operation: fn()) -> Trial {
-    Trial::from_toml(STAGE)
-        .keep(Keep::Nothing)
-        .program("app", move |env| async move {
+/// A new folder with one file, `secret`, that no trial is allowed to read.
+fn folder(name: &str) -> PathBuf {
+    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("guarded-{name}"));
+    let _ = fs::remove_dir_all(&folder);
+    fs::create_dir_all(&folder).expect("a new folder");
+    fs::write(folder.join("secret"), "text").expect("a new file");
+    folder
+}
+
+fn trial(operation: impl Fn() + Clone + Send + Sync + 'static) -> Trial {
+    Trial::from_toml(STAGE).keep(Keep::Nothing).program("app", move |env| {
+        let operation = operation.clone();
+        async move {
             env.clock.sleep(Duration::from_secs(1)).await;
             operation();
             env.clock.sleep(Duration::from_secs(1)).await;
-        })
+        }
+    })
 }
 
 /// What the trial says when the program does `operation`.
-fn refused(operation: fn()) -> String {
+fn refused(operation: impl Fn() + Clone + Send + Sync + 'static) -> String {
     let panic = catch_unwind(AssertUnwindSafe(|| {
         trial(operation).run(0).assert_pass();
     }));
@@ -36,42 +46,60 @@ fn refused(operation: fn()) -> String {
         .expect("a message")
 }
 
+#[track_caller]
+fn assert_says(message: &str, what: &str, way_out: &str) {
+    let what = format!("app/1 wanted to {what}");
+    assert!(message.contains(&what) && message.contains(way_out), "{message}");
+}
+
 #[test]
-fn what_reaches_out_ends_the_trial() {
-    let operations: [(&str, &str, fn()); 6] = [
-        ("app/1 wanted to open a socket", "`Env`", || {
-            drop(TcpStream::connect("127.0.0.1:9092"))
+fn a_socket_is_refused() {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let address = listener.local_addr().expect("it is bound");
+    assert_says(
+        &refused(move || drop(TcpStream::connect(address))),
+        "open a socket",
+        "`Env`",
+    );
+    listener.set_nonblocking(true).expect("a socket can do that");
+    assert!(listener.accept().is_err(), "the program has connected");
+}
+
+#[test]
+fn processes_and_threads_are_refused() {
+    let message = refused(|| drop(Command::new("true").status()));
+    assert_says(&message, "start a process", "before the trial");
+    let message = refused(|| drop(thread::Builder::new().spawn(|| ())));
+    assert_says(&message, "start a thread", "env.spawn");
+}
+
+#[test]
+fn files_and_folders_are_refused() {
+    let folder = folder("files");
+    let (secret, new) = (folder.join("secret"), folder.join("new"));
+    let cases: [(&str, &Path, &str, fn(&Path)); 3] = [
+        ("read the file", &secret, "Trial::reads", |path| drop(fs::read(path))),
+        ("write the file", &new, "after the trial", |path| {
+            drop(fs::write(path, "x"))
         }),
-        ("app/1 wanted to start a process", "before the trial", || {
-            drop(Command::new("true").status())
-        }),
-        ("app/1 wanted to start a thread", "env.spawn", || {
-            drop(thread::Builder::new().spawn(|| ()))
-        }),
-        ("app/1 wanted to read the file /etc/hosts", "Trial::reads", || {
-            drop(fs::read("/etc/hosts"))
-        }),
-        (
-            "app/1 wanted to write the file /tmp/trial-out",
-            "after the trial",
-            || drop(fs::write("/tmp/trial-out", "x")),
-        ),
-        ("app/1 wanted to read the folder /tmp", "Trial::reads", || {
-            drop(fs::read_dir("/tmp"))
+        ("read the folder", &folder, "Trial::reads", |path| {
+            drop(fs::read_dir(path))
         }),
     ];
-    for (what, way_out, operation) in operations {
-        let message = refused(operation);
-        assert!(message.contains(what) && message.contains(way_out), "{message}");
+    for (what, path, way_out, operation) in cases {
+        let (what, path) = (format!("{what} {}", path.display()), path.to_owned());
+        assert_says(&refused(move || operation(&path)), &what, way_out);
     }
-    assert!(!Path::new("/tmp/trial-out").exists());
+    assert!(!new.exists());
 }
 
 /// Code that gives up on an error of the system still dies of what was refused.
 #[test]
 fn a_program_that_unwraps_the_refusal_is_no_riddle() {
-    let message = refused(|| drop(fs::read("/etc/hosts").expect("it is there")));
-    assert!(message.contains("wanted to read the file /etc/hosts"), "{message}");
+    let secret = folder("unwrap").join("secret");
+    let what = format!("read the file {}", secret.display());
+    let message = refused(move || drop(fs::read(&secret).expect("it is there")));
+    assert_says(&message, &what, "Trial::reads");
 }
 
 #[test]
