@@ -5,23 +5,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
-/// The crates whose modules are looked at.
-const CRATES: [&str; 5] = [
-    "broker-core/codecs/src",
-    "broker-core/src",
-    "reports/src",
-    "sim/guard/src",
-    "sim/src",
-];
-
 /// A module by its names from the crate's root: `world`, `faults`.
 type Module = Vec<String>;
 
 #[test]
 fn modules_import_each_other_in_one_direction() {
-    for root in CRATES {
+    let workspace: toml::Table = include_str!("../../Cargo.toml").parse().expect("a manifest");
+    for member in workspace["workspace"]["members"].as_array().expect("a list of crates") {
+        let root = format!("{}/src", member.as_str().expect("a path"));
         let mut files = Vec::new();
-        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(root);
+        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(&root);
         read(&folder, "", &mut files);
         assert!(!files.is_empty(), "{root} has no modules");
         let found = circles(&files);
