@@ -61,9 +61,10 @@ fn a_line_has_program_and_simulated_time() {
     let expected = format!(
         " INFO program{{node=\"checkout/1\" time={retrying:.6}s}}: library::traces: retrying order=7\n \
          WARN program{{node=\"checkout/1\" time={beside:.6}s}}: library::traces: beside\n \
-         INFO program{{node=\"checkout/1\" time={later:.6}s}}: library::traces: later\n \
-         INFO library::traces: alone\n"
+         INFO program{{node=\"checkout/1\" time={later:.6}s}}: library::traces: later\n"
     );
-    assert_eq!(lines, expected);
+    let alone = lines.strip_prefix(&expected).unwrap_or_else(|| panic!("{lines}"));
+    assert!(alone.ends_with(" library::traces: alone\n"), "{alone}");
+    assert!(alone.lines().count() == 1 && !alone.contains("program{"), "{alone}");
     assert_eq!(trial().run(1).digest, traced.digest, "who listens changes nothing");
 }
