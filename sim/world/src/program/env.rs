@@ -3,6 +3,7 @@
 use core::ops::Range;
 use core::time::Duration;
 use std::future::{Future, poll_fn};
+use std::pin::pin;
 use std::sync::Arc;
 use std::task::Poll;
 
@@ -66,6 +67,7 @@ impl Env {
     #[must_use]
     pub fn producer(&self, config: ProducerConfig) -> ProducerClient {
         let client = self.open(|new| new.producer(&config));
+        self.shared.lock().programs[self.program].has_produced = true;
         ProducerClient::new(self.shared.clone(), client, &config)
     }
 
@@ -78,7 +80,10 @@ impl Env {
     pub fn consumer(&self, config: ConsumerConfig) -> ConsumerClient {
         let group = config.group_id.as_deref().map(Into::into);
         let client = self.open(|new| new.consumer(config));
-        self.shared.lock().clients[client].consuming.group = group;
+        let mut station = self.shared.lock();
+        station.clients[client].consuming.group = group;
+        station.programs[self.program].has_consumed = true;
+        drop(station);
         ConsumerClient::new(self.shared.clone(), client)
     }
 
@@ -126,19 +131,45 @@ impl Env {
         self.clock.sleep(duration).await;
     }
 
-    /// Whether the program was asked to shut down gracefully, as by SIGTERM. It ends when its function returns, and is
-    /// started again when the scenario says so.
+    /// Whether the scenario's `duration` is over. Faults end then and the scenario's producers stop. A program that
+    /// generates load should stop too, because the trial ends only when everything sent has been consumed.
     #[must_use]
-    pub fn is_stopping(&self) -> bool {
-        self.shared.lock().programs[self.program].is_stopping
+    pub fn is_past_duration(&self) -> bool {
+        let station = self.shared.lock();
+        station.at.time >= station.end_of_duration
     }
 
-    /// Waits until the program is asked to end.
+    /// Waits until the scenario's `duration` is over.
+    pub async fn past_duration(&self) {
+        let end = self.shared.lock().end_of_duration;
+        self.clock.sleep_until(end).await;
+    }
+
+    /// Whether the program was asked to shut down gracefully, as by SIGTERM. It ends when its function returns.
+    ///
+    /// A `stop` fault asks for this, and restarts the program when the fault ends. So does a trial that has not settled
+    /// halfway through its `settle` time, but it asks only programs that have opened a producer and never a consumer, and
+    /// does not restart them. That ends a load generator, and leaves an outbox relay time to catch up first. To stop at
+    /// the end of `duration`, use [`Env::is_past_duration`].
+    #[must_use]
+    pub fn is_stopping(&self) -> bool {
+        self.shared.lock().should_stop(self.program)
+    }
+
+    /// Waits until [`Env::is_stopping`] is true.
     pub async fn stopping(&self) {
         let (shared, program) = (&self.shared, self.program);
-        poll_fn(|context| match shared.lock().is_stopping(program, context.waker()) {
-            true => Poll::Ready(()),
-            false => Poll::Pending,
+        let deadline = shared.lock().producers_stop_at;
+        let mut deadline = pin!(self.clock.sleep_until(deadline));
+        poll_fn(|context| {
+            if shared.lock().is_stopping(program, context.waker()) {
+                return Poll::Ready(());
+            }
+            if !shared.lock().programs[program].has_consumed {
+                // Only to be woken: whether the deadline applies is decided then.
+                _ = deadline.as_mut().poll(context);
+            }
+            Poll::Pending
         })
         .await;
     }

@@ -79,6 +79,10 @@ pub(crate) struct Station {
     pub(crate) clients: Vec<Client>,
     /// All programs, by their places in the cast.
     pub(crate) programs: Vec<Running>,
+    /// The end of the scenario's `duration`.
+    pub(crate) end_of_duration: SimTime,
+    /// When programs that only produce are asked to stop, so that the trial can settle.
+    pub(crate) producers_stop_at: SimTime,
     /// What programs call besides the cluster.
     pub(crate) services: Vec<ServiceState>,
     /// Defects that clients are to have.
@@ -181,6 +185,8 @@ impl Station {
         station.clients = clients;
         station.programs = programs;
         station.services = running::services(scenario);
+        station.end_of_duration = SimTime::after(scenario.duration);
+        station.producers_stop_at = station.end_of_duration + scenario.settle / 2;
         station.quirks = scenario.quirk_set;
         station.brokers = scenario.cluster.brokers;
         let hardware = &scenario.cluster.hardware;
@@ -199,6 +205,8 @@ impl Station {
             at: At::default(),
             clients: Vec::new(),
             programs: Vec::new(),
+            end_of_duration: SimTime::default(),
+            producers_stop_at: SimTime::default(),
             services: Vec::new(),
             quirks: Quirks::default(),
             record_costs: RecordCosts::default(),

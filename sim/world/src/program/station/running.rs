@@ -17,6 +17,10 @@ pub(crate) struct Running {
     pub(crate) is_stopping: bool,
     /// Whether it is to be started again when it ends.
     pub(crate) is_restarting: bool,
+    /// Whether any of its runs has opened a producer.
+    pub(crate) has_produced: bool,
+    /// Whether any of its runs has opened a consumer.
+    pub(crate) has_consumed: bool,
     /// How many times as long its work takes, for each fault that slows it.
     pub(crate) slowness: Vec<f64>,
     awaiting_stop: Vec<Waker>,
@@ -40,6 +44,8 @@ impl Running {
             opened: 0,
             is_stopping: false,
             is_restarting: false,
+            has_produced: false,
+            has_consumed: false,
             slowness: Vec::new(),
             awaiting_stop: Vec::new(),
         }
@@ -69,13 +75,20 @@ impl Station {
         }
     }
 
-    /// Whether a program was asked to end; if not, `waker` is woken when it is.
+    /// Whether a fault has asked a program to end, or it only produces and its time is up.
+    pub(crate) fn should_stop(&self, program: usize) -> bool {
+        let running = &self.programs[program];
+        let only_produces = running.has_produced && !running.has_consumed;
+        running.is_stopping || (only_produces && self.at.time >= self.producers_stop_at)
+    }
+
+    /// Whether a program should stop; if not, `waker` is woken when a fault asks it to.
     pub(crate) fn is_stopping(&mut self, program: usize, waker: &Waker) -> bool {
-        let running = &mut self.programs[program];
-        if !running.is_stopping {
-            running.awaiting_stop.push(waker.clone());
+        let should_stop = self.should_stop(program);
+        if !should_stop {
+            self.programs[program].awaiting_stop.push(waker.clone());
         }
-        running.is_stopping
+        should_stop
     }
 
     /// The service of this name.
