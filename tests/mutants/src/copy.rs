@@ -17,36 +17,59 @@ pub fn files(root: &Path) -> Vec<String> {
     existing.map(str::to_owned).collect()
 }
 
-/// Builds the runner in `copy`, and drops the mutants that do not compile. A mutant's switch is its place in what is left.
+/// The runner's manifest. It needs neither the command nor plots, which take longer to build than the simulator's core.
+const MANIFEST: &str = r#"[package]
+name = "runner"
+edition.workspace = true
+
+[dependencies]
+broker-core.workspace = true
+mimalloc.workspace = true
+sim = { path = "../sim", default-features = false }
+"#;
+
+/// Builds the runner in `copy`, and drops the mutants that do not compile. A mutant's switch is its index in what is left.
+///
+/// Only files that have changed are written, so a later run rebuilds the workspace's crates at most.
 pub fn build(root: &Path, copy: &Path, mutants: &mut Vec<Site>) -> PathBuf {
     let read = |name: String| (fs::read(root.join(&name)).expect("the file is there"), name);
     let files: Vec<(Vec<u8>, String)> = files(root).into_iter().map(read).collect();
-    write_if_new(
-        &copy.join("broker-core/src/switch.rs"),
-        include_bytes!("../planted/switch.rs"),
-    );
+    remove_stale(copy, files.iter().map(|(_, name)| name.as_str()).collect());
+    let runner = include_str!("../planted/runner.rs").replace("pub mod switch;", "use broker_core::switch;");
+    for (name, text) in [
+        ("broker-core/src/switch.rs", include_str!("../planted/switch.rs")),
+        ("runner/Cargo.toml", MANIFEST),
+        ("runner/src/main.rs", &runner),
+    ] {
+        write_if_new(&copy.join(name), text.as_bytes());
+    }
     loop {
         for (text, name) in &files {
             write_if_new(&copy.join(name), &planted(name, text, mutants));
         }
         let mut cargo = Command::new("cargo");
-        cargo.args([
-            "build",
-            "--release",
-            "--message-format",
-            "short",
-            "--target-dir",
-            "build",
-        ]);
+        cargo.args(["build", "--release", "--package", "runner"]);
+        cargo.args(["--message-format", "short", "--target-dir", "build"]);
         let cargo = cargo.current_dir(copy).output().expect("cargo is there");
         if cargo.status.success() {
-            return copy.join("build/release/trial");
+            return copy.join("build/release/runner");
         }
         let messages = String::from_utf8_lossy(&cargo.stderr);
         let wrong: BTreeSet<String> = messages.lines().filter_map(|line| blamed(line, mutants)).collect();
         assert!(!wrong.is_empty(), "the mutants do not compile:\n{messages}");
         mutants.retain(|site| !wrong.contains(&site.id));
     }
+}
+
+/// Removes the files that the last run copied and the repository no longer has.
+fn remove_stale(copy: &Path, names: Vec<&str>) {
+    let list = copy.join("copied.txt");
+    for name in fs::read_to_string(&list).unwrap_or_default().lines() {
+        if !names.contains(&name) {
+            let _ = fs::remove_file(copy.join(name));
+        }
+    }
+    write_if_new(&list, names.join("\n").as_bytes());
 }
 
 /// The mutant that is nearest to an error of the compiler.
@@ -60,10 +83,10 @@ fn blamed(message: &str, mutants: &[Site]) -> Option<String> {
 
 /// A file of the repository as it is built.
 fn planted(name: &str, text: &[u8], mutants: &[Site]) -> Vec<u8> {
-    if name == "sim/src/main.rs" {
-        let runner = include_str!("../planted/runner.rs");
-        return runner
-            .replace("pub mod switch;", "use broker_core::switch;")
+    if name == "Cargo.toml" {
+        let manifest = String::from_utf8_lossy(text);
+        return manifest
+            .replacen("\nmembers = [", "\nmembers = [\"runner\",", 1)
             .into_bytes();
     }
     let Some(file) = name.strip_prefix("broker-core/src/") else {

@@ -32,6 +32,9 @@ struct Arguments {
     /// How many trials each gets at most
     #[arg(long, default_value_t = 500)]
     trials: usize,
+    /// How many more seeds each short swarm scenario gets
+    #[arg(long, default_value_t = 300)]
+    swarm_seeds: u64,
     /// Only those with these ids, among the same
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
@@ -55,7 +58,7 @@ fn main() {
     scenarios.retain(|name| name.starts_with("scenarios/") && name.ends_with(".toml"));
     scenarios.retain(|name| LEFT_OUT.iter().all(|part| !name.contains(part)));
     let runner = Runner { program, folder };
-    let survey = runner.survey(&scenarios);
+    let survey = runner.survey(&scenarios, arguments.swarm_seeds);
     let is_wanted = |site: &Site| arguments.only.is_empty() || arguments.only.contains(&site.id);
     let wanted = mutants.iter().enumerate().filter(|(_, site)| is_wanted(site));
     let judged = wanted.par_bridge().map(|(switch, site)| {

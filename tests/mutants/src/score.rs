@@ -36,9 +36,10 @@ pub fn table(ends: &[(&Site, End)]) -> String {
     for (module, counts) in modules.into_iter().chain([("all".to_owned(), all)]) {
         text += &format!("| {module} | {} |\n", counts.map(|count| count.to_string()).join(" | "));
     }
-    let (found, harmful) = (all[0], all[0] + all[1]);
+    let share = |of: usize| format!("{} of {of} ({} %)", all[0], all[0] * 100 / of.max(1));
     text + &format!(
-        "\n{found} of {harmful} that do harm are found ({} %)",
-        found * 100 / harmful.max(1)
+        "\nunadjusted: {} found\nadjusted:   {}, without those that survivors.txt lists as harmless",
+        share(ends.len()),
+        share(all[0] + all[1])
     )
 }

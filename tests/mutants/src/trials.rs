@@ -1,14 +1,15 @@
 //! The trials that judge mutants: all of them once without a mutant, then under each the few that reach it.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
+use std::fs;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
 use rayon::prelude::*;
+use twox_hash::XxHash3_64;
 
-/// Seeds of the scenarios in [`SWARM`] besides their own.
-const MORE_SEEDS: Range<u64> = 1000..1300;
+/// The first of the seeds that the scenarios in [`SWARM`] get besides their own.
+const FIRST_EXTRA_SEED: u64 = 1000;
 /// The scenarios whose trials are short, and differ most from seed to seed.
 const SWARM: &str = "scenarios/swarm/short-";
 /// Each of them gets so many times the share of another scenario.
@@ -48,12 +49,29 @@ pub enum End {
 
 impl Runner {
     /// Runs the trials of these files without a mutant. One that fails by itself can judge none, and is left out.
-    pub fn survey(&self, files: &[String]) -> Vec<Trial> {
+    ///
+    /// The results are kept until the runner or a scenario changes, so a second run of the same draw starts at once.
+    pub fn survey(&self, files: &[String], swarm_seeds: u64) -> Vec<Trial> {
+        let read = |path: PathBuf| fs::read(path).expect("the file is there");
+        let inputs = files
+            .iter()
+            .map(|file| self.folder.join(file))
+            .chain([self.program.clone()]);
+        let key = inputs.fold(0, |key, path| XxHash3_64::oneshot_with_seed(key, &read(path)));
         let of_file = |file: &String| {
-            let more = MORE_SEEDS
-                .filter(|_| file.starts_with(SWARM))
-                .map(|seed| format!("{file}:{seed}"));
-            self.run("-", [file.clone()].into_iter().chain(more))
+            let seeds = (FIRST_EXTRA_SEED..FIRST_EXTRA_SEED + swarm_seeds).filter(|_| file.starts_with(SWARM));
+            let header = format!("{key:016x} {swarm_seeds}\n");
+            let cache = self.folder.join(format!("{file}.survey"));
+            let cached = fs::read_to_string(&cache).ok().filter(|text| text.starts_with(&header));
+            let text = cached.unwrap_or_else(|| {
+                let trials = [file.clone()]
+                    .into_iter()
+                    .chain(seeds.map(|seed| format!("{file}:{seed}")));
+                let text = header + &self.output("-", trials);
+                fs::write(&cache, &text).expect("the copy can be written to");
+                text
+            });
+            text.lines().filter_map(Trial::read).collect::<Vec<_>>()
         };
         let trials = files.par_iter().with_max_len(1).flat_map_iter(of_file);
         let (good, bad): (Vec<Trial>, Vec<Trial>) = trials.partition(|trial| trial.failure.is_empty());
@@ -94,12 +112,15 @@ impl Runner {
     }
 
     fn run(&self, mutant: &str, trials: impl Iterator<Item = String>) -> Vec<Trial> {
+        self.output(mutant, trials).lines().filter_map(Trial::read).collect()
+    }
+
+    fn output(&self, mutant: &str, trials: impl Iterator<Item = String>) -> String {
         let mut shell = Command::new("sh");
         shell.args(["-c", &format!("ulimit -v {MEMORY}; exec \"$0\" \"$@\"")]);
         shell.arg(&self.program).arg(mutant).args(trials);
         let output = shell.current_dir(&self.folder).stderr(Stdio::null()).output();
-        let text = String::from_utf8(output.expect("it was built").stdout).expect("it prints text");
-        text.lines().filter_map(Trial::read).collect()
+        String::from_utf8(output.expect("it was built").stdout).expect("it prints text")
     }
 }
 
