@@ -26,6 +26,8 @@ fn a_crate_made_by_the_steps_of_the_readme_passes_its_test() {
     for (name, text) in [("own_program.rs", steps.program), ("own_program.toml", steps.stage)] {
         fs::write(own.join("tests").join(name), text).expect("a new file");
     }
+    let released = include_str!("released/user_crate.rs");
+    fs::write(own.join("tests/released.rs"), released).expect("a new file");
     // The versions of this workspace are the ones that are there without a network.
     fs::copy(root.join("Cargo.lock"), own.join("Cargo.lock")).expect("a copy");
 
@@ -34,6 +36,17 @@ fn a_crate_made_by_the_steps_of_the_readme_passes_its_test() {
         ran.contains("test billing_survives_the_death_of_an_instance ... ok"),
         "{ran}"
     );
+    assert!(ran.contains("test a_pipeline_passes ... ok"), "{ran}");
+
+    // Unoptimised, trials are about 30 times slower.
+    let calls = fs::read_to_string(place.target.join("rustc-calls")).expect("the wrapper has written it");
+    for name in ["broker_core", "sim_world", "sim_check", "sim"] {
+        let mut builds = calls
+            .lines()
+            .filter(|call| call.contains(&format!("--crate-name {name} ")));
+        let build = builds.rfind(|call| call.contains("link")).expect(name);
+        assert!(build.contains("opt-level=2"), "{name} is not optimised: {build}");
+    }
 
     // Without the flag, the first thing that a person reads is which flag, and where to.
     fs::remove_dir_all(own.join(".cargo")).expect("the README makes it");
@@ -101,10 +114,9 @@ impl Place {
         let folder = std::env::temp_dir().join(format!("trial-own-crate{name}"));
         let _ = fs::remove_dir_all(&folder);
         fs::create_dir_all(&folder).expect("a folder for temporary files");
-        Place {
-            folder,
-            target: Path::new(env!("CARGO_TARGET_TMPDIR")).join("own-crate"),
-        }
+        let target = Path::new(env!("CARGO_TARGET_TMPDIR")).join("own-crate");
+        fs::create_dir_all(&target).expect("a folder for the build");
+        Place { folder, target }
     }
 
     /// Runs commands as the user's shell would, but without a network, and returns what they print.
@@ -137,6 +149,10 @@ impl Place {
             shell.env_remove(name);
         }
         shell.env("CARGO_TARGET_DIR", &self.target);
+        shell.env(
+            "RUSTC_WRAPPER",
+            concat!(env!("CARGO_MANIFEST_DIR"), "/suites/own_crate_rustc.sh"),
+        );
         shell.env("CARGO_NET_OFFLINE", "true");
         shell.env("CARGO_TERM_COLOR", "never");
         shell.output().expect("a shell")
