@@ -11,8 +11,8 @@ use crate::protocol::{ApiVersionsRequest, ErrorCode, Request, Response};
 use crate::sorted::SortedMap;
 use crate::types::NodeId;
 
-/// What a client calls itself (KIP-511).
-const SOFTWARE: (&str, &str) = ("trial", env!("CARGO_PKG_VERSION"));
+/// What a client calls itself (KIP-511). Requests are part of a trial's digest, so this does not follow the crate's version.
+const SOFTWARE: (&str, &str) = ("trial", "0.1.0");
 
 /// The other end of a connection, and what the connection is for.
 pub(super) type Peer = (NodeId, Channel);
