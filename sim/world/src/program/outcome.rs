@@ -36,13 +36,13 @@ pub struct CommitError(pub ErrorCode);
 #[derive(Clone, PartialEq, Eq, Debug, Hash, thiserror::Error)]
 pub enum PollError {
     /// No position, and `auto.offset.reset=none` (NoOffsetForPartitionException, OffsetOutOfRangeException).
-    #[error("{partition} has no position, and auto.offset.reset=none names none: seek")]
+    #[error("{partition} has no committed offset and auto.offset.reset=none: seek to a position")]
     NoOffset {
         /// The partition.
         partition: TopicPartition,
     },
     /// The log was cut below the position, and `auto.offset.reset=none` (LogTruncationException).
-    #[error("the log of {partition} was cut below the position {position}, and auto.offset.reset=none: seek")]
+    #[error("{partition} was truncated below position {position} and auto.offset.reset=none: seek to a position")]
     LogTruncated {
         /// The partition.
         partition: TopicPartition,
@@ -53,6 +53,6 @@ pub enum PollError {
     },
     /// It cannot stay in its group, and will not come back by itself: FENCED_INSTANCE_ID, GROUP_MAX_SIZE_REACHED and
     /// the like. Every further poll ends so.
-    #[error("the consumer has no place in its group: {0:?}")]
+    #[error("the consumer cannot join its group: {}", crate::words::error_name(*.0))]
     Group(ErrorCode),
 }

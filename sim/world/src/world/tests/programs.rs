@@ -570,7 +570,7 @@ fn without_a_reset_policy_a_poll_ends_with_an_error_until_a_seek() {
             let partition = TopicPartition::new("orders", 0);
             assert_eq!(
                 error.to_string(),
-                "orders/0 has no position, and auto.offset.reset=none names none: seek"
+                "orders/0 has no committed offset and auto.offset.reset=none: seek to a position"
             );
             assert_eq!(
                 error,
