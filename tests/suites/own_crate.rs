@@ -1,29 +1,29 @@
-//! A crate of a user's own, outside this workspace: made from nothing but the steps of the README.
+//! A crate of a user's own, outside this workspace: made from nothing but the steps of `docs/your-code.md`.
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-const README: &str = include_str!("../../README.md");
+const GUIDE: &str = include_str!("../../docs/your-code.md");
 
 /// Each package of the library's tree that a crate of one's own could do without.
 const UNWANTED: [&str; 6] = ["clap", "indicatif", "miette", "mimalloc", "plotters", "rayon"];
 
 #[test]
-fn a_crate_made_by_the_steps_of_the_readme_passes_its_test() {
-    let steps = Steps::of_the_readme();
+fn a_crate_made_by_the_steps_of_the_guide_passes_its_test() {
+    let steps = Steps::of_the_guide();
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the workspace");
     let place = Place::new(root);
 
-    // The README has the repository beside the new crate; the rest of the line is run as it stands there.
+    // The guide has the repository beside the new crate; the rest of the line is run as it stands there.
     let beside = "../trial/sim";
     assert!(steps.make.contains(beside), "{}", steps.make);
     let make = steps.make.replace(beside, &root.join("sim").display().to_string());
     place.succeeds(&place.folder, &make);
     let own = place.folder.join("shop");
     fs::create_dir_all(own.join("tests")).expect("a new folder");
-    for (name, text) in [("own_program.rs", steps.program), ("own_program.toml", steps.stage)] {
+    for (name, text) in [("own_program.rs", steps.program), ("own_program.toml", steps.scenario)] {
         fs::write(own.join("tests").join(name), text).expect("a new file");
     }
     let released = include_str!("released/user_crate.rs");
@@ -49,7 +49,7 @@ fn a_crate_made_by_the_steps_of_the_readme_passes_its_test() {
     }
 
     // Without the flag, the first thing that a person reads is which flag, and where to.
-    fs::remove_dir_all(own.join(".cargo")).expect("the README makes it");
+    fs::remove_dir_all(own.join(".cargo")).expect("the guide makes it");
     // What madsim needs then may have to be fetched before that.
     let refused = place.run(&own, "CARGO_NET_OFFLINE=false cargo check --tests");
     let said = String::from_utf8_lossy(&refused.stderr);
@@ -67,26 +67,24 @@ fn a_crate_made_by_the_steps_of_the_readme_passes_its_test() {
     }
 }
 
-/// The commands and files that the README asks readers to type and write.
+/// The commands and files that the guide asks readers to type and write.
 struct Steps<'a> {
     make: &'a str,
-    stage: &'a str,
+    scenario: &'a str,
     program: &'a str,
     run: &'a str,
 }
 
 impl Steps<'_> {
-    fn of_the_readme() -> Steps<'static> {
-        let (_, section) = README.split_once("\n## Your own code\n").expect("the section");
-        let (section, _) = section.split_once("\n## ").expect("another section");
-        let shell: Vec<&str> = blocks(section, "sh");
+    fn of_the_guide() -> Steps<'static> {
+        let shell: Vec<&str> = blocks(GUIDE, "sh");
         let [make, run, ..] = shell[..] else {
             panic!("two blocks of commands: {shell:?}");
         };
         Steps {
             make,
-            stage: blocks(section, "toml")[0],
-            program: blocks(section, "rust")[0],
+            scenario: blocks(GUIDE, "toml")[0],
+            program: blocks(GUIDE, "rust")[0],
             run,
         }
     }
@@ -153,6 +151,7 @@ impl Place {
             "RUSTC_WRAPPER",
             concat!(env!("CARGO_MANIFEST_DIR"), "/suites/own_crate_rustc.sh"),
         );
+        shell.env("CFLAGS", "-O0");
         shell.env("CARGO_NET_OFFLINE", "true");
         shell.env("CARGO_TERM_COLOR", "never");
         shell.output().expect("a shell")

@@ -1,6 +1,6 @@
-//! A user's own program on trial. The README shows the part between the marks; the last test holds the two together.
+//! A user's own program on trial. `docs/your-code.md` shows the part between the marks; the last test holds the two together.
 
-// README begins
+// The guide begins
 use std::time::Duration;
 
 use sim::program::{AutoOffsetReset, ConsumerConfig, Env, Instances};
@@ -33,7 +33,7 @@ fn billing_survives_the_death_of_an_instance() {
         .drains("billing", &["orders"]);
     trial.sweep(0..3).assert_pass();
 }
-// README ends
+// The guide ends
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -179,18 +179,18 @@ fn a_program_may_end_and_is_started_again_only_when_it_was_stopped() {
 }
 
 #[test]
-fn the_readme_shows_this_file() {
+fn the_guide_shows_this_file() {
     let source = include_str!("own_program.rs");
-    let (_, shown) = source.split_once("// README begins\n").expect("a mark");
-    let (shown, _) = shown.split_once("// README ends\n").expect("a mark");
-    let readme = include_str!("../../README.md");
+    let (_, shown) = source.split_once("// The guide begins\n").expect("a mark");
+    let (shown, _) = shown.split_once("// The guide ends\n").expect("a mark");
+    let guide = include_str!("../../docs/your-code.md");
     assert!(
-        readme.contains(&format!("```rust\n{shown}```")),
-        "README.md does not show tests/suites/own_program.rs"
+        guide.contains(&format!("```rust\n{shown}```")),
+        "docs/your-code.md does not show tests/suites/own_program.rs"
     );
     let stage = include_str!("own_program.toml");
     assert!(
-        readme.contains(&format!("```toml\n{stage}```")),
-        "README.md does not show tests/suites/own_program.toml"
+        guide.contains(&format!("```toml\n{stage}```")),
+        "docs/your-code.md does not show tests/suites/own_program.toml"
     );
 }
