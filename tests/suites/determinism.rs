@@ -40,6 +40,8 @@ const SCENARIOS: [&str; 6] = [
 /// The digests of all trials, one after the other on one thread.
 static DIGESTS: LazyLock<Vec<String>> = LazyLock::new(|| all_trials().into_iter().map(digest).collect());
 
+type Test = fn() -> Result<(), Failed>;
+
 /// Called outside the trial, it returns a function that a program calls inside it.
 type Leak = fn() -> Box<dyn Fn() -> u64 + Send + Sync>;
 
@@ -83,7 +85,7 @@ pub fn run_if_child() -> bool {
 }
 
 pub fn trials() -> Vec<Trial> {
-    let tests: [(&str, fn() -> Result<(), Failed>); 7] = [
+    let tests: [(&str, Test); 7] = [
         ("every kind of fault takes effect", every_kind_of_fault_takes_effect),
         ("the same in another process", the_same_in_another_process),
         ("the same on two threads in reverse order", the_same_on_two_threads),

@@ -77,7 +77,8 @@ fn processes_and_threads_are_refused() {
 fn files_and_folders_are_refused() {
     let folder = folder("files");
     let (secret, new) = (folder.join("secret"), folder.join("new"));
-    let cases: [(&str, &Path, &str, fn(&Path)); 3] = [
+    type Operation = fn(&Path);
+    let cases: [(&str, &Path, &str, Operation); 3] = [
         ("read the file", &secret, "Trial::reads", |path| drop(fs::read(path))),
         ("write the file", &new, "after the trial", |path| {
             drop(fs::write(path, "x"))
