@@ -154,6 +154,8 @@ impl Log {
         let merged: Vec<Offset> = old.skip(1).map(|segment| segment.base_offset).collect();
         self.syncs.retain(|sync| !merged.contains(&sync.segment));
         self.open_indexes.clear();
+        // The tail still has the records that the cleaner removed.
+        self.tail.drop_below(group.end);
         self.replacement = Some(Replacement {
             op: replaced,
             segment: group.base_offset,

@@ -421,3 +421,20 @@ fn what_is_written_behind_a_cut_through_cleaned_batches_is_cleaned() {
     assert!(end < Offset(6), "one batch stands for several");
     assert_eq!(rig.log.cleaned_end, end);
 }
+
+#[test]
+fn removed_records_are_not_served_from_memory() {
+    let mut rig = Rig::new(LogConfig {
+        tail_cache_bytes: 1 << 20,
+        ..COMPACTED
+    });
+    for keys in ["a", "a", "b"] {
+        rig.lead(&keyed(keys), 0).expect("it is taken");
+    }
+    let is_cached = |rig: &Rig, from| matches!(rig.log.read(Offset(from), Offset(3), 1), Ok(Read::Batches(_)));
+    assert!(is_cached(&rig, 0));
+    rig.clean();
+    assert_eq!(rig.offsets(), [1, 2]);
+    assert!(!is_cached(&rig, 0), "offset 0 is read from the cleaned segment");
+    assert!(is_cached(&rig, 2), "the active segment stays in memory");
+}
