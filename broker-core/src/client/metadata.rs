@@ -270,8 +270,14 @@ impl Metadata {
         self.pause(cx, false);
     }
 
-    /// Takes an answer over; true if anything changed.
-    pub fn update(&mut self, cx: &mut Context<'_>, answer: MetadataResponse) -> bool {
+    /// Takes an answer over; true if anything changed. `is_used` says whether the client sends requests for a topic id,
+    /// and would therefore learn from an error that the topic was deleted.
+    pub fn update(
+        &mut self,
+        cx: &mut Context<'_>,
+        answer: MetadataResponse,
+        is_used: impl Fn(TopicId) -> bool,
+    ) -> bool {
         self.is_asked = false;
         self.expires = cx.now + self.max_age;
         if !answer.brokers.is_empty() {
@@ -287,7 +293,7 @@ impl Metadata {
             }
         }
         for topic in answer.topics {
-            changed |= self.update_topic(topic);
+            changed |= self.update_topic(topic, &is_used);
         }
         if self.topics.values().any(|wanted| wanted.topic.is_none()) {
             self.stale = true;
@@ -306,7 +312,7 @@ impl Metadata {
         is_news
     }
 
-    fn update_topic(&mut self, answer: MetadataTopic) -> bool {
+    fn update_topic(&mut self, answer: MetadataTopic, is_used: impl Fn(TopicId) -> bool) -> bool {
         // A topic that was dropped while the request was out.
         let Some(wanted) = self.topics.get_mut(&answer.name) else {
             return false;
@@ -324,7 +330,7 @@ impl Metadata {
         if let Some(again) = again.filter(|_| wanted.contradictions > CONTRADICTIONS)
             && wanted
                 .latest_id
-                .is_some_and(|id| self.doubted.contains(&id) || is_leaderless(id))
+                .is_some_and(|id| self.doubted.contains(&id) || is_leaderless(id) || !is_used(id))
         {
             self.replaced.remove(&again);
             self.doubted.remove(&again);

@@ -42,7 +42,8 @@ impl Consumer {
         }
         match (asked, reply) {
             (Asked::Metadata, Reply::Answer(Response::Metadata(answer))) => {
-                if self.metadata.update(&mut context!(self, now), answer) {
+                let is_assigned = |topic| self.assigned.ids().any(|id| id.topic == topic);
+                if self.metadata.update(&mut context!(self, now), answer, is_assigned) {
                     self.follow_metadata();
                 }
             }

@@ -135,7 +135,7 @@ impl Producer {
                 if self.quirks.sequence_reset_on_metadata_loss {
                     self.forget_lost_topics(&answer);
                 }
-                let is_changed = self.metadata.update(&mut context!(self, now), answer);
+                let is_changed = self.metadata.update(&mut context!(self, now), answer, |_| true);
                 if is_changed {
                     self.follow_metadata(now);
                 }

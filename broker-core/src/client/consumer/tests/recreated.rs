@@ -37,3 +37,27 @@ fn a_member_gives_up_the_old_partition_and_begins_the_new_one() {
         assert_eq!(bench.consumer.position(new), Some(Offset(2)));
     }
 }
+
+/// The member has no partition of the old topic, so no fetch error tells it that this id is the stale one.
+#[test]
+fn a_member_that_learns_the_old_id_last_still_gets_its_assignment() {
+    let mut bench = Bench::with(member_config(GroupProtocol::Consumer), 1);
+    let refresh = |bench: &mut Bench| {
+        bench.consumer.metadata.request_update();
+        bench.pass(ms(1_500));
+        bench.settle();
+    };
+    bench.consumer.subscribe(bench.now(), vec!["t".into()]);
+    bench.settle();
+    bench.topic = TopicId(50);
+    refresh(&mut bench);
+    assert!(bench.consumer.metadata.name(TopicId(50)).is_some());
+
+    bench.topic = TOPIC;
+    bench.coordinator.target = ids(0..1);
+    bench.coordinator.generation += 1;
+    for _ in 0..8 {
+        refresh(&mut bench);
+    }
+    assert_eq!(bench.poll(), [assigned(0..1)]);
+}
