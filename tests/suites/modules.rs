@@ -56,7 +56,7 @@ fn circles_are_found_however_they_come_about() {
         ),
         (
             &[
-                ("a.rs", "mod x; use crate::b::B;"),
+                ("a.rs", "mod x; use crate::b::B; fn f() -> impl Sized + use<> { g(); }"),
                 ("a/x.rs", "use super::A;"),
                 ("b.rs", "struct B;"),
             ],
@@ -239,7 +239,7 @@ impl Scan {
         while at < tokens.len() {
             if tokens[at..].starts_with(&["#", "[", "cfg", "(", "test", ")", "]"]) {
                 at = scan.skip_item(&tokens, at + 7);
-            } else if tokens[at] == "use" {
+            } else if tokens[at] == "use" && tokens.get(at + 1) != Some(&"<") {
                 at = scan.take_tree(&tokens, at + 1, &[]);
             } else if is_name(tokens[at]) {
                 let mut path = vec![tokens[at].to_owned()];
