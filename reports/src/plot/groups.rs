@@ -49,7 +49,7 @@ pub fn lag_scene(record: &RunRecord) -> Scene {
     let series: Vec<LagSeries> = record.groups.iter().flat_map(of_group).collect();
     let words = Words {
         title: "Group lag",
-        subtitle: "records past the committed offset",
+        subtitle: "past the committed offset",
         nobody: "no group committed an offset: there is no lag to show",
         no_lag: "the lag was 0 at every sample",
     };
@@ -89,13 +89,13 @@ pub fn assignment_scene(record: &RunRecord) -> Scene {
     };
     let frame = Frame::paint(&mut scene, record, &values);
     let row_of: BTreeMap<(&str, &str), usize> = rows.iter().copied().zip(0..).collect();
-    let colour_of: BTreeMap<&str, usize> = owners.iter().copied().zip(0..).collect();
+    let index_of: BTreeMap<&str, usize> = owners.iter().copied().zip(0..).collect();
     // Until when the bands so far own each row.
     let mut owned_until = vec![0.0_f64; rows.len()];
     for group in &record.groups {
         for band in &group.owners {
             let row = row_of[&(&*group.group, &*band.partition)];
-            paint_band(&mut scene, &frame, row, band, colour_of[&*band.owner], owned_until[row]);
+            paint_band(&mut scene, &frame, row, band, index_of[&*band.owner], owned_until[row]);
             owned_until[row] = owned_until[row].max(band.to);
         }
     }
@@ -232,9 +232,22 @@ fn remarks(record: &RunRecord) -> Vec<String> {
     remarks
 }
 
+/// Every other dozen is darker, since stripes cannot be seen in thin rows.
+fn colour_of(owner: usize) -> Colour {
+    let colour = OWNERS[owner % OWNERS.len()];
+    let (r, g, b) = colour.rgb;
+    match owner / OWNERS.len() % 2 {
+        0 => colour,
+        _ => Colour {
+            rgb: (r / 5 * 3, g / 5 * 3, b / 5 * 3),
+            ..colour
+        },
+    }
+}
+
 /// The colour of an owner, with as many stripes as its twelve is after the first.
 fn swatch(scene: &mut Scene, (left, upper): Point, (right, lower): Point, owner: usize) {
-    scene.rect((left, upper), (right, lower), OWNERS[owner % OWNERS.len()]);
+    scene.rect((left, upper), (right, lower), colour_of(owner));
     let stripes = owner / OWNERS.len();
     // At the lower edge, where no name stands.
     let height = (lower - upper) / 10.0;
@@ -250,7 +263,7 @@ fn paint_band(scene: &mut Scene, frame: &Frame, row: usize, band: &OwnerBand, ow
     let gap = ((lower - upper) * 0.12).min(4.0);
     let (upper, lower) = (upper + gap, lower - gap);
     let x = |seconds: f64| frame.at(seconds, 0.0).0;
-    let colour = OWNERS[owner % OWNERS.len()];
+    let colour = colour_of(owner);
     let alone_from = beside_until.clamp(band.from, band.to);
     if alone_from > band.from {
         swatch(
