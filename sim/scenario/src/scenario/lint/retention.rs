@@ -83,8 +83,8 @@ impl Lint<'_> {
         }
         let config = &scenario.cluster.config;
         let message = format!(
-            "records of `{}` expire after {}, but none does in time for a retention check within `duration`: the first is \
-             at {}, then one every {}",
+            "records of `{}` expire after {}, but are never deleted: there is no later retention check within \
+             `duration` (first at {}, then every {})",
             topic.name,
             show_duration(retention),
             show_duration(Duration::from_millis(config.log_initial_task_delay_ms)),
