@@ -124,7 +124,7 @@ impl Log {
 
     /// Behind a cut that is not durable no segment begins. A power loss could keep that and undo the cut: if the old batches
     /// ended just there, the new ones would continue them, and no leader could tell from the last epoch.
-    fn may_roll(&self) -> bool {
+    pub(super) fn may_roll(&self) -> bool {
         self.unsynced_cut
             .is_none_or(|cut| cut < self.flushed_end || cut == self.log_end_offset())
     }

@@ -25,6 +25,8 @@ pub(super) struct Deleted {
     pub(super) files: VecDeque<Offset>,
     /// After this operation so many of them are removed.
     pub(super) durable: Option<(OpId, usize)>,
+    /// A retention check found the segments below this offset due, and waits for their flush.
+    deferred: Option<Offset>,
     /// Whether there is a file that says where the log begins.
     pub(super) has_beginning: bool,
 }
@@ -32,7 +34,7 @@ pub(super) struct Deleted {
 impl Log {
     /// Deletes the oldest segments that need not be kept: those below the log's start, what `retention.bytes` has no room
     /// for, and what is older than `retention.ms`. All that goes lies below `high_watermark`; a segment goes whole or not at
-    /// all, and if it is not durable yet, at the next call. Returns whether the log's start has moved.
+    /// all. If it is not durable yet, it is flushed first: see [`Log::delete_deferred`]. Returns whether the log's start has moved.
     pub fn delete_old_segments(&mut self, ctx: &mut Context<'_>, high_watermark: Offset, role: ReplicaRole) -> bool {
         if self.is_offline() {
             return false;
@@ -66,6 +68,13 @@ impl Log {
         self.delete(ctx, too_old, role, Some(StartCause::Age));
         self.forget_batches(high_watermark);
         self.start > start
+    }
+
+    /// Finishes a retention check that waited for a flush. It deletes nothing that was written since that check. Returns
+    /// whether the log's start has moved.
+    pub fn delete_deferred(&mut self, ctx: &mut Context<'_>, high_watermark: Offset, role: ReplicaRole) -> bool {
+        let due = self.deleted.deferred.take_if(|end| *end <= self.flushed_end);
+        due.is_some_and(|end| self.delete_old_segments(ctx, high_watermark.min(end), role))
     }
 
     /// Lets the log start at `to`, if that is later than now and committed: the leader's does, or a client asked for it. What
@@ -112,6 +121,14 @@ impl Log {
         if count < due {
             ctx.out.reached(Branch::DeletionPutOff);
             self.flush(ctx);
+            if cause.is_some() {
+                self.deleted.deferred = self.deleted.deferred.max(Some(self.segments[due - 1].end));
+                // Kafka rolls an active segment that is due. Left open, it would never be durable while it is written to.
+                if due == self.segments.len() && self.may_roll() {
+                    self.begin_segment(ctx, role);
+                    self.name_end(ctx);
+                }
+            }
         }
         if count == 0 {
             return;

@@ -317,6 +317,8 @@ impl Replicas {
             if partition.log().is_offline() {
                 self.refuse_waiting(ctx, id);
                 self.stop_following_offline(id);
+            } else if moved.ackable && partition.delete_deferred(ctx) {
+                self.notify_readers(id, |_| true);
             }
         }
         self.cleaner_on_disk(ctx, op);

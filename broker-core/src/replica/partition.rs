@@ -525,11 +525,19 @@ impl Partition {
 
     /// Lets the oldest records go that need not be kept. Returns whether the log's start has moved.
     pub fn delete_old_segments(&mut self, ctx: &mut Context<'_>) -> bool {
-        let role = match self.leader {
+        self.log.delete_old_segments(ctx, self.high_watermark, self.role())
+    }
+
+    /// Deletes what the last retention check had to flush first. Returns whether the log's start has moved.
+    pub fn delete_deferred(&mut self, ctx: &mut Context<'_>) -> bool {
+        self.log.delete_deferred(ctx, self.high_watermark, self.role())
+    }
+
+    fn role(&self) -> ReplicaRole {
+        match self.leader {
             Some(_) => ReplicaRole::Leader,
             None => ReplicaRole::Follower,
-        };
-        self.log.delete_old_segments(ctx, self.high_watermark, role)
+        }
     }
 
     /// Deletes the records below `to`, or all that are committed. Returns that offset: the log begins there or later.

@@ -79,6 +79,32 @@ fn whole_segments_go_by_size_and_age() {
     }
 }
 
+/// Kafka's `deletableSegments` includes the active segment, which is rolled first.
+#[test]
+fn an_expired_active_segment_is_deleted_while_it_is_written_to() {
+    let mut rig = Rig::new(LogConfig {
+        retention_ms: Limit::at(10_000),
+        ..LAZY
+    });
+    rig.wall = Timestamp(1_000_000_000);
+    let finish = |rig: &mut Rig| {
+        let end = rig.log.log_end_offset();
+        rig.call(|log, ctx| log.delete_deferred(ctx, end, ReplicaRole::Leader))
+    };
+    for end in [1, 3, 5] {
+        assert!(rig.lead(&at(10), 0).is_ok());
+        rig.call(|log, ctx| log.delete_old_segments(ctx, Offset(end), ReplicaRole::Leader));
+        assert!(rig.lead(&at(10), 0).is_ok());
+        assert!(!finish(&mut rig), "it is not durable yet");
+        rig.answer_all();
+        assert!(finish(&mut rig));
+        assert_eq!(left(&rig), (1, end), "what came after the check stays until the next");
+        rig.answer_all();
+        assert!(!finish(&mut rig));
+    }
+    assert_eq!(rig.restart()[0].base_offset(), Offset(5));
+}
+
 /// Their age is that of the last write to the segment. A process that finds them takes them for new.
 #[test]
 fn records_without_a_timestamp_have_an_age() {
