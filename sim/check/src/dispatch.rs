@@ -1,6 +1,6 @@
 //! Hands each [`Change`] of the model to the hooks that it concerns.
 
-use crate::model::{Change, Model, QuorumChange, ReplicaChange, ReplicaRef, Scene, StateChange};
+use crate::model::{Change, Model, QuorumUpdate, ReplicaRef, Scene, StateChange, Update};
 use crate::rules::Rules;
 
 impl Rules {
@@ -30,63 +30,63 @@ impl Rules {
         }
     }
 
-    fn replica(&mut self, scene: &mut Scene<'_>, replica: ReplicaRef<'_>, change: &ReplicaChange<'_>) {
+    fn replica(&mut self, scene: &mut Scene<'_>, replica: ReplicaRef<'_>, change: &Update<'_>) {
         match change {
-            ReplicaChange::Restarted(restart) => {
+            Update::Restarted(restart) => {
                 self.log_recovered(scene, replica.log(), &restart.log);
                 self.restarted(scene, replica, restart);
             }
-            ReplicaChange::Appended(append) => {
+            Update::Appended(append) => {
                 self.log_appended(scene, replica.log(), append);
                 self.appended(scene, replica, append);
             }
-            ReplicaChange::Flushed(end) => {
+            Update::Flushed(end) => {
                 self.log_flushed(scene, replica.log(), *end);
                 self.flushed(scene, replica);
             }
-            ReplicaChange::Role(change) => {
+            Update::Role(change) => {
                 self.role_changed(scene, replica, change);
                 if !change.committed.is_empty() {
                     self.committed(scene, replica, replica.epoch, &change.committed);
                 }
             }
-            ReplicaChange::HighWatermark(change) => {
+            Update::HighWatermark(change) => {
                 self.log_high_watermark(scene, replica.log(), change.fact.to);
                 self.high_watermark_changed(scene, replica, change);
                 if !change.committed.is_empty() {
                     self.committed(scene, replica, change.fact.leader_epoch, &change.committed);
                 }
             }
-            ReplicaChange::Truncated(truncation) => self.truncated(scene, replica, truncation),
-            ReplicaChange::StartRaised(fact, before) => self.start_raised(scene, replica, fact, *before),
-            ReplicaChange::SegmentCleaned(fact, removed) => self.segment_cleaned(scene, replica, fact, removed),
-            ReplicaChange::LogCleaned(from) => self.cleaning_ended(scene, replica, *from),
-            ReplicaChange::StateRebuilt(state) => self.state_rebuilt(scene, replica, state),
-            ReplicaChange::Fetched(fetch) => self.follower_fetched(scene, replica, fetch),
-            ReplicaChange::IsrProposed(new, pending) => self.isr_proposed(scene, replica, *new, *pending),
-            ReplicaChange::IsrSettled(adopted) => self.isr_settled(scene, replica, *adopted),
-            ReplicaChange::ProduceAnswered(fact) => self.produce_answered(scene, replica, fact),
+            Update::Truncated(truncation) => self.truncated(scene, replica, truncation),
+            Update::StartRaised(fact, before) => self.start_raised(scene, replica, fact, *before),
+            Update::SegmentCleaned(fact, removed) => self.segment_cleaned(scene, replica, fact, removed),
+            Update::LogCleaned(from) => self.cleaning_ended(scene, replica, *from),
+            Update::StateRebuilt(state) => self.state_rebuilt(scene, replica, state),
+            Update::Fetched(fetch) => self.follower_fetched(scene, replica, fetch),
+            Update::IsrProposed(new, pending) => self.isr_proposed(scene, replica, *new, *pending),
+            Update::IsrSettled(adopted) => self.isr_settled(scene, replica, *adopted),
+            Update::ProduceAnswered(fact) => self.produce_answered(scene, replica, fact),
         }
     }
 
-    fn quorum(&mut self, scene: &mut Scene<'_>, model: &Model, change: &QuorumChange<'_>) {
+    fn quorum(&mut self, scene: &mut Scene<'_>, model: &Model, change: &QuorumUpdate<'_>) {
         let (quorum, node) = (&model.quorum, scene.node);
         match change {
-            QuorumChange::Restarted(found) => self.log_recovered(scene, quorum.log(node), found),
-            QuorumChange::Appended(append) => {
+            QuorumUpdate::Restarted(found) => self.log_recovered(scene, quorum.log(node), found),
+            QuorumUpdate::Appended(append) => {
                 self.log_appended(scene, quorum.log(node), append);
                 self.metadata_appended(scene, quorum, append);
             }
-            QuorumChange::HighWatermark(change) => {
+            QuorumUpdate::HighWatermark(change) => {
                 self.log_high_watermark(scene, quorum.log(node), change.fact.to);
                 self.metadata_high_watermark(scene, model, change);
             }
-            QuorumChange::Flushed(end) => self.log_flushed(scene, quorum.log(node), *end),
-            QuorumChange::Truncated(truncation) => self.metadata_truncated(scene, quorum, truncation),
-            QuorumChange::Role(change) => self.quorum_role_changed(scene, quorum, change),
-            QuorumChange::VoteStored(fact, before) => self.vote_stored(scene, quorum, fact, *before),
-            QuorumChange::Applied(fact) => self.metadata_applied(scene, model, fact),
-            QuorumChange::Diverged(offset) => self.metadata_diverged(scene, quorum, *offset),
+            QuorumUpdate::Flushed(end) => self.log_flushed(scene, quorum.log(node), *end),
+            QuorumUpdate::Truncated(truncation) => self.metadata_truncated(scene, quorum, truncation),
+            QuorumUpdate::Role(change) => self.quorum_role_changed(scene, quorum, change),
+            QuorumUpdate::VoteStored(fact, before) => self.vote_stored(scene, quorum, fact, *before),
+            QuorumUpdate::Applied(fact) => self.metadata_applied(scene, model, fact),
+            QuorumUpdate::Diverged(offset) => self.metadata_diverged(scene, quorum, *offset),
         }
     }
 }

@@ -36,6 +36,15 @@ pub enum Tier {
     Clients,
 }
 
+/// Reports a violation in a replica, a log, a partition or the quorum: the check, the shape that groups findings of one
+/// cause, and a format string that continues the name of the subject. It is only formatted if the finding is kept.
+macro_rules! violation {
+    ($scene:ident, $subject:expr, $check:expr => $shape:expr, $($text:tt)+) => {
+        $subject.violation($scene, $check, $shape, || format!($($text)+))
+    };
+}
+pub(crate) use violation;
+
 /// Declares each hook as a no-op method of [`Rule`], and as a method of [`Rules`] that calls it on every enabled rule.
 /// The calls are static, so a rule costs nothing for the hooks that it leaves out.
 macro_rules! hooks {
@@ -95,7 +104,7 @@ hooks! {
     fn log_flushed(log: Log<'_>, to: Offset);
     fn log_high_watermark(log: Log<'_>, to: Offset);
 
-    // The scene's node is the replica's. See `ReplicaChange` for the arguments.
+    // The scene's node is the replica's. See `Update` for the arguments.
     fn restarted(replica: ReplicaRef<'_>, before: &Restart<'_>);
     fn appended(replica: ReplicaRef<'_>, append: &Append<'_>);
     fn truncated(replica: ReplicaRef<'_>, truncation: &Truncation<'_>);
@@ -118,7 +127,7 @@ hooks! {
     /// The same for a broker's registration.
     fn broker_changed(model: &Model, fact: &BrokerChanged, before: Option<Registration>);
 
-    // The scene's node is a voter or an observer. See `QuorumChange` for the arguments.
+    // The scene's node is a voter or an observer. See `QuorumUpdate` for the arguments.
     fn quorum_role_changed(quorum: &Quorum, change: &QuorumRoleChange<'_>);
     fn vote_stored(quorum: &Quorum, fact: &VoteStored, before: LeaderEpoch);
     fn metadata_appended(quorum: &Quorum, append: &Append<'_>);

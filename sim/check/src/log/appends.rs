@@ -5,7 +5,7 @@ use broker_core::types::Offset;
 
 use super::format;
 use crate::model::{Append, Log, ReplicaRef, Scene, span};
-use crate::rule::{Rule, Tier};
+use crate::rule::{Rule, Tier, violation};
 use crate::verdict::Check;
 
 /// R2, R9: a log grows at its end, its leader epochs never decrease, and no offset that it reports is beyond its end.
@@ -18,34 +18,30 @@ impl Rule for LogOrder {
     fn log_appended(&mut self, scene: &mut Scene<'_>, log: Log<'_>, append: &Append<'_>) {
         let (batch, end) = (append.batch, append.end);
         if batch.base_offset() != end {
-            log.violation(scene, Check::R2, "a batch was not appended at the log's end", || {
-                format!("appended {} to a log that ended at {end}", span(batch))
-            });
+            violation!(scene, log, Check::R2 => "a batch was not appended at the log end offset",
+                "appended {} to a log that ended at {end}", span(batch));
         }
         if let Some(last) = append.last_epoch.filter(|last| *last > batch.leader_epoch())
             && append.compacted.is_none()
         {
-            log.violation(scene, Check::R9, "epochs decrease along a log", || {
-                format!("appended {} after a batch of leader epoch {last}", span(batch))
-            });
+            violation!(scene, log, Check::R9 => "epochs decrease along a log",
+                "appended {} after a batch of leader epoch {last}", span(batch));
         }
     }
 
     fn log_flushed(&mut self, scene: &mut Scene<'_>, log: Log<'_>, to: Offset) {
         let end = log.mirror.end();
         if to > end {
-            log.violation(scene, Check::R2, "a flushed end passed its log's end", || {
-                format!("flushed up to offset {to}, but its log ends at {end}")
-            });
+            violation!(scene, log, Check::R2 => "a flushed offset is beyond the log end offset",
+                "flushed up to offset {to}, but its log ends at {end}");
         }
     }
 
     fn log_high_watermark(&mut self, scene: &mut Scene<'_>, log: Log<'_>, to: Offset) {
         let end = log.mirror.end();
         if to > end {
-            log.violation(scene, Check::R2, "a high watermark passed its log's end", || {
-                format!("moved its high watermark to {to}, but its log ends at {end}")
-            });
+            violation!(scene, log, Check::R2 => "a high watermark is beyond the log end offset",
+                "moved its high watermark to {to}, but its log ends at {end}");
         }
     }
 }
@@ -75,18 +71,15 @@ impl Rule for BatchFormat {
         }
         let codec = replica.partition.promise.codec;
         if let Some(codec) = codec.filter(|codec| *codec as i16 != append.batch.compression()) {
-            let shape = "a leader stored a batch without the codec of compression.type";
-            replica.violation(scene, Check::D3, shape, || {
-                format!("appended {} without {codec:?} compression", span(append.batch))
-            });
+            violation!(scene, replica, Check::D3 => "a leader stored a batch without the codec of compression.type",
+                "appended {} without {codec:?} compression", span(append.batch));
         }
     }
 }
 
 fn report_flaw(scene: &mut Scene<'_>, log: Log<'_>, append: &Append<'_>, flaw: &str) {
-    log.violation(scene, Check::D3, "a malformed batch was appended", || {
-        format!("appended {}, but {flaw}", span(append.batch))
-    });
+    violation!(scene, log, Check::D3 => "a malformed batch was appended",
+        "appended {}, but {flaw}", span(append.batch));
 }
 
 /// setting-not-kept: batches and segments stay within their topic's limits. The first batch fits into any segment.
@@ -98,11 +91,9 @@ impl Rule for TopicLimits {
 
     fn appended(&mut self, scene: &mut Scene<'_>, replica: ReplicaRef<'_>, append: &Append<'_>) {
         let (batch, promise) = (append.batch, &replica.partition.promise);
-        let (size, time, leads) = (
-            batch.size(),
-            batch.max_timestamp().0,
-            append.role == ReplicaRole::Leader,
-        );
+        let size = batch.size();
+        let time = batch.max_timestamp().0;
+        let leads = append.role == ReplicaRole::Leader;
         let is_too_old = || {
             time > 0
                 && time.saturating_add_unsigned(promise.oldest_ms) < scene.earliest_wall(replica.node, scene.at.time)

@@ -15,7 +15,7 @@ use crate::Finish;
 use crate::deadline::{Excuses, Who};
 use crate::history::SimTime;
 use crate::model::{CLOCKS, Model, PerReplica, ReplicaRef, Restart, Scene, Truncation, bytes, count_below};
-use crate::rule::{Rule, Tier};
+use crate::rule::{Rule, Tier, violation};
 use crate::units::show_seconds;
 use crate::verdict::Check;
 use crate::words;
@@ -69,9 +69,8 @@ impl Rule for CleanerPasses {
                     _ if is_expired && record.value.is_none() => "compaction left an expired tombstone",
                     _ => continue,
                 };
-                replica.violation(scene, Check::L10, shape, || {
-                    format!("compacted its log, but kept the record at offset {}", record.offset)
-                });
+                violation!(scene, replica, Check::L10 => shape,
+                    "compacted its log, but kept the record at offset {}", record.offset);
             }
         }
     }
@@ -138,12 +137,8 @@ fn check_dirty(scene: &mut Scene<'_>, replica: ReplicaRef<'_>, budget: Duration)
     let dirty = ledger.batches.get(ledger.count_below(cleaned));
     let is_overdue = dirty.is_some_and(|dirty| dirty.base < closed && dirty.timestamp.0 < oldest);
     if is_due && (cleaned <= log.start || is_overdue) {
-        replica.violation(scene, Check::L10, "a compacted log is not cleaned", || {
-            let offsets = words::offsets(log.start.max(cleaned), closed.plus(-1));
-            format!(
-                "has not compacted {offsets} in {} without a fault",
-                show_seconds(budget)
-            )
-        });
+        let offsets = words::offsets(log.start.max(cleaned), closed.plus(-1));
+        violation!(scene, replica, Check::L10 => "a compacted log is not cleaned",
+            "has not compacted {offsets} in {} without a fault", show_seconds(budget));
     }
 }

@@ -11,7 +11,7 @@ use super::producers::is_expired;
 use crate::history::fingerprint;
 use crate::model::{Append, Batch, CLOCKS, Partition, PerReplica, ReplicaRef, Restart, Scene, Truncation};
 use crate::model::{count_below, originals, span, wall};
-use crate::rule::{Rule, Tier};
+use crate::rule::{Rule, Tier, violation};
 use crate::verdict::Check;
 
 /// C2, C3, C4: compaction cleans only closed, committed segments. It changes no record, and keeps the latest one of each
@@ -36,13 +36,9 @@ impl Rule for CompactedRecords {
         removed: &[Offset],
     ) {
         let end = fact.batches.last().map_or(Offset::ZERO, RecordBatch::next_offset);
-        let did = || {
-            format!(
-                "compacted up to offset {end} with high watermark {}",
-                replica.high_watermark
-            )
-        };
-        if end > replica.high_watermark {
+        let high_watermark = replica.high_watermark;
+        let did = || format!("compacted up to offset {end} with high watermark {high_watermark}");
+        if end > high_watermark {
             replica.violation(scene, Check::C2, "the cleaner went beyond the high watermark", did);
         } else if !replica.mirror.begins_segment(end) {
             let shape = "the cleaner compacted the active segment, or a part of a segment";
@@ -82,7 +78,7 @@ fn check_batch(scene: &mut Scene<'_>, replica: ReplicaRef<'_>, batch: &RecordBat
     };
     let mut offsets = (batch.base_offset().max(start).0..batch.next_offset().0).map(Offset);
     if let Some((offset, (check, shape))) = stale_timestamp.or_else(|| offsets.find_map(wrong)) {
-        replica.violation(scene, check, shape, || format!("compacted offset {offset} incorrectly"));
+        violation!(scene, replica, check => shape, "compacted offset {offset} incorrectly");
     }
 }
 
@@ -98,10 +94,8 @@ fn why_needed(scene: &Scene<'_>, partition: &Partition, offset: Offset) -> Optio
         return Some((Check::C3, "compaction removed the latest record of a key"));
     }
     // Another replica's cleaner may have set the delete horizon.
-    let (replicas, committed) = (
-        partition.replicas.iter().map(|of| of.node),
-        ledger.commits[index].at.time,
-    );
+    let replicas = partition.replicas.iter().map(|of| of.node);
+    let committed = ledger.commits[index].at.time;
     let age = wall(now).0 - wall(committed).0 + CLOCKS + scene.nodes.clocks.error(replicas, committed, now).spread();
     // A record that was lost and has come back is older than its commit.
     let is_young = age < promise.delete_retention_ms.cast_signed() && !ledger.was_committed(index, batch);
@@ -130,13 +124,8 @@ impl Rule for DeleteHorizons {
             };
             let first = *self.0.of(replica).entry(batch.base_offset()).or_insert(horizon);
             if first != horizon {
-                replica.violation(scene, Check::C4, "compaction gave a tombstone more time", || {
-                    format!(
-                        "moved the delete horizon of {} by {} ms",
-                        span(batch),
-                        horizon.0 - first.0
-                    )
-                });
+                violation!(scene, replica, Check::C4 => "compaction moved a tombstone's delete horizon",
+                    "moved the delete horizon of {} by {} ms", span(batch), horizon.0 - first.0);
             }
         }
     }
@@ -165,17 +154,8 @@ impl Rule for LastProducerBatch {
                 producer.is_some_and(|id| is_last_of(id) && !is_expired(scene, replica.partition, log, id))
             };
             if let Some(last) = originals(log, gap).unwrap_or(&[]).iter().find(is_last) {
-                replica.violation(
-                    scene,
-                    Check::C5,
-                    "compaction removed the newest batch of a producer",
-                    || {
-                        format!(
-                            "removed the batch at offset {}, which is its producer's last",
-                            last.base
-                        )
-                    },
-                );
+                violation!(scene, replica, Check::C5 => "compaction removed the newest batch of a producer",
+                    "removed the batch at offset {}, which is its producer's last", last.base);
             }
         }
     }

@@ -7,7 +7,7 @@ use broker_core::types::{LeaderEpoch, ProducerEpoch, ProducerId, Sequence};
 
 use crate::model::mirror::Numbered;
 use crate::model::{ReplicaRef, RoleChange, Scene, grown};
-use crate::rule::{Rule, Tier};
+use crate::rule::{Rule, Tier, violation};
 use crate::verdict::Check;
 
 /// S1, S2: the committed batches of a producer have consecutive sequence numbers (KIP-98).
@@ -55,11 +55,8 @@ impl Rule for Sequences {
                     },
                     offset,
                 ) = (numbered, batches[index].base);
-                partition.violation(scene, check, shape, || {
-                    format!(
-                        "offset {offset} has producer id {producer}, producer epoch {epoch} and base sequence {first}"
-                    )
-                });
+                violation!(scene, partition, check => shape,
+                    "offset {offset} has producer id {producer}, producer epoch {epoch} and base sequence {first}");
             }
         }
     }

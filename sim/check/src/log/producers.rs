@@ -7,7 +7,7 @@ use broker_core::types::{LeaderEpoch, NodeId, Offset, ProducerEpoch, ProducerId}
 use crate::history::SimTime;
 use crate::model::mirror::Batch;
 use crate::model::{CLOCKS, Model, Partition, ReplicaRef, RoleChange, Scene, wall};
-use crate::rule::{Rule, Tier};
+use crate::rule::{Rule, Tier, violation};
 use crate::verdict::Check;
 
 /// How many batches of a producer a log remembers (KIP-98).
@@ -38,12 +38,8 @@ impl Rule for LogStates {
         begin_at(log.start, &mut epochs);
         // A log that restarted without a record has no earlier epoch.
         if state.epochs != epochs && !(kept.is_empty() && epochs.get(1..) == Some(&state.epochs)) {
-            return replica.violation(scene, Check::S3, "a log's epochs are not those of its batches", || {
-                format!(
-                    "has the leader epoch cache {:?}, but its batches give {epochs:?}",
-                    state.epochs
-                )
-            });
+            return violation!(scene, replica, Check::S3 => "a leader epoch cache does not match its log",
+                "has the leader epoch cache {:?}, but its batches give {epochs:?}", state.epochs);
         }
         if state.producers == producers || replica.may_lack_producers() {
             return;
@@ -60,17 +56,8 @@ impl Rule for LogStates {
             &replay(remembered, None).producers,
             may_forget,
         ) {
-            replica.violation(
-                scene,
-                Check::S3,
-                "a log's producers are not those of its batches",
-                || {
-                    format!(
-                        "has the producer state {:?}, but its batches give {producers:?}",
-                        state.producers
-                    )
-                },
-            );
+            violation!(scene, replica, Check::S3 => "a producer state does not match its log",
+                "has the producer state {:?}, but its batches give {producers:?}", state.producers);
         }
     }
 }

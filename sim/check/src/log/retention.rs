@@ -8,7 +8,7 @@ use crate::Finish;
 use crate::deadline::slack;
 use crate::history::SimTime;
 use crate::model::{Batch, Model, PerReplica, ReplicaRef, Scene, bytes, count_below};
-use crate::rule::{Rule, Tier};
+use crate::rule::{Rule, Tier, violation};
 use crate::units::show_seconds;
 use crate::verdict::Check;
 use crate::words;
@@ -47,7 +47,7 @@ impl Rule for RetentionLimits {
         let (check, shape) = match cause {
             _ if from != before || to <= before => (
                 Check::LogStartRegression,
-                "a log's start moved from an offset that it was not at",
+                "a log start offset did not move forward from its last value",
             ),
             _ if to > high_watermark => (Check::C1, "retention deleted what was not committed"),
             StartCause::Leader if peers.all(|peer| peer.mirror.start < to) => {
@@ -56,7 +56,7 @@ impl Rule for RetentionLimits {
             StartCause::Leader | StartCause::Request => return,
             _ if !log.begins_segment(to) => (Check::C1, "retention deleted a part of a segment"),
             StartCause::Age if is_young => (Check::C1, "retention deleted records too early"),
-            StartCause::Size if has_room() => (Check::C1, "retention deleted records for which there was room"),
+            StartCause::Size if has_room() => (Check::C1, "retention deleted records within retention.bytes"),
             StartCause::Age | StartCause::Size => return,
         };
         let why = match cause {
@@ -65,9 +65,8 @@ impl Rule for RetentionLimits {
             StartCause::Leader => "to follow its leader",
             StartCause::Request => "for DeleteRecords",
         };
-        replica.violation(scene, check, shape, || {
-            format!("moved its log start offset from {from} to {to} {why}, with high watermark {high_watermark}")
-        });
+        violation!(scene, replica, check => shape,
+            "moved its log start offset from {from} to {to} {why}, with high watermark {high_watermark}");
     }
 }
 
@@ -88,10 +87,8 @@ impl Rule for RetentionProgress {
         if !matches!(event, Event::Branch(Branch::DeletionPutOff)) {
             return;
         }
-        let (replicas, now) = (
-            model.partitions.iter().flat_map(|of| of.live(scene.nodes)),
-            scene.at.time,
-        );
+        let replicas = model.partitions.iter().flat_map(|of| of.live(scene.nodes));
+        let now = scene.at.time;
         for replica in replicas.filter(|replica| replica.node == scene.node) {
             let (log, end) = (&replica.mirror, replica.mirror.oldest_end());
             let deferred = self.deferred.of(replica);
@@ -120,10 +117,9 @@ impl Rule for RetentionProgress {
                 .map(|(_, end)| (TOO_OLD, end))
                 .or_else(|| overdue(scene, replica, since))
             {
-                replica.violation(scene, Check::L10, shape, || {
-                    let (offsets, budget) = (words::offsets(start, end.plus(-1)), show_seconds(budget));
-                    format!("has not deleted {offsets} in {budget} without a fault")
-                });
+                let (offsets, budget) = (words::offsets(start, end.plus(-1)), show_seconds(budget));
+                violation!(scene, replica, Check::L10 => shape,
+                    "has not deleted {offsets} in {budget} without a fault");
             }
         }
     }
@@ -186,10 +182,8 @@ impl Rule for Deletions {
             && let Some(replica) = in_sync.find(|replica| replica.mirror.start < fact.low_watermark)
         {
             let (leader, start, to) = (scene.name(), replica.mirror.start, fact.low_watermark);
-            let shape = "records were reported as deleted but a replica still has them";
-            replica.violation(scene, Check::L10, shape, || {
-                format!("has log start offset {start}, but {leader} answered DeleteRecords with low watermark {to}")
-            });
+            violation!(scene, replica, Check::L10 => "records were reported as deleted but a replica still has them",
+                "has log start offset {start}, but {leader} answered DeleteRecords with low watermark {to}");
         }
     }
 
@@ -198,9 +192,8 @@ impl Rule for Deletions {
             let knows = |node| scene.nodes.is_awake(node) && !model.wire.applied.is_behind(scene, node);
             let mut replicas = (0..partition.replicas.len()).map(|slot| partition.replica(slot));
             if let Some(replica) = replicas.find(|of| end.logs.contains(&(of.node, partition.id)) && knows(of.node)) {
-                replica.violation(scene, Check::L10, "the log of a deleted topic stays on a disk", || {
-                    "still has its files, although the topic was deleted".to_owned()
-                });
+                violation!(scene, replica, Check::L10 => "the log of a deleted topic stays on a disk",
+                    "still has its files, although the topic was deleted");
             }
         }
     }

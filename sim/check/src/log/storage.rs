@@ -9,7 +9,7 @@ use reports::numbers::size;
 use super::format::{self, Intact};
 use crate::history::{Entry, Environment, What};
 use crate::model::{Evidence, Log, Model, Recovered, Scene};
-use crate::rule::{Rule, Tier};
+use crate::rule::{Rule, Tier, violation};
 use crate::verdict::{Check, with_way_out};
 
 /// D1: what a node treats as flushed is synced to its disk.
@@ -48,33 +48,22 @@ impl Rule for Recovery {
             log.violation(scene, Check::L10, "deleted records reappear", moved_start);
         }
         if start > before {
-            log.violation(
-                scene,
-                Check::D2,
-                "a log was recovered without its first records",
-                moved_start,
-            );
+            let shape = "a log was recovered without its first records";
+            log.violation(scene, Check::D2, shape, moved_start);
         }
         if let Some(offset) = found.foreign {
-            let shape = "a log recovered records that were never written to it";
-            log.violation(scene, Check::D2, shape, || {
-                format!("recovered other records at offset {offset} than it had written")
-            });
+            violation!(scene, log, Check::D2 => "a log recovered records that were never written to it",
+                "recovered other records at offset {offset} than it had written");
         }
         let (end, reached, flushed) = (found.kept_end, found.end_before, found.flushed_before);
         let cut = found.fact.map_or(0, |fact| fact.cut_bytes);
         if !found.may_lose && (found.is_shorter || cut > 0) {
-            log.violation(
-                scene,
-                Check::D2,
-                "a log lost records although only the process ended",
-                || format!("recovered up to offset {end} of {reached} and discarded {cut} bytes, without a power loss"),
-            );
+            violation!(scene, log, Check::D2 => "a log lost records in a restart without a power loss",
+                "recovered up to offset {end} of {reached} and discarded {cut} bytes, without a power loss");
         }
         if found.may_lose && end < flushed {
-            log.violation(scene, Check::D2, "a log lost flushed records", || {
-                format!("recovered up to offset {end}, but had flushed up to {flushed}")
-            });
+            violation!(scene, log, Check::D2 => "a log lost flushed records",
+                "recovered up to offset {end}, but had flushed up to {flushed}");
         }
     }
 }
@@ -86,23 +75,15 @@ fn compare_with_files(scene: &mut Scene<'_>, log: Log<'_>, fact: &LogRecovered) 
     let on_disk = scene.nodes.disks.intact_end(scene.node, fact.partition, first);
     // Damage that an index covers is only found when it is read.
     if let Some(intact) = on_disk.filter(|intact| *intact != end && !scene.nodes.had_damage) {
-        log.violation(
-            scene,
-            Check::D2,
-            "a recovered log differs from what its disk holds",
-            || format!("recovered up to offset {end}, but the log on its disk is intact up to {intact}"),
-        );
+        violation!(scene, log, Check::D2 => "a recovered log differs from what its disk holds",
+            "recovered up to offset {end}, but the log on its disk is intact up to {intact}");
     }
     let ((expected, rest), cut) = (format::longest_prefix(&fact.files), fact.cut_bytes);
     if cut != rest || !fact.batches.iter().map(Intact::stated).eq(expected.iter().copied()) {
         let intact = expected.last().map_or(fact.log_start_offset, |last| last.next);
-        let shape = "a recovered log differs from the files that were read";
-        log.violation(scene, Check::D2, shape, || {
-            format!(
-                "recovered up to offset {end} and discarded {cut} bytes, but its files are intact up to {intact}, \
-                 followed by {rest} bytes"
-            )
-        });
+        violation!(scene, log, Check::D2 => "a recovered log differs from the files that were read",
+            "recovered up to offset {end} and discarded {cut} bytes, but its files are intact up to {intact}, \
+             followed by {rest} bytes");
     }
 }
 

@@ -93,7 +93,8 @@ fn old_timestamps(partition: &Partition, offset: Offset) -> Option<String> {
         .ok()
         .filter(|_| age > CLOCKS && ledger.batches[index].timestamp.0 >= 0)?;
     (age >= keeps / 2).then(|| {
-        let age = show_duration(millis(age / 1_000 * 1_000));
+        let unit = if age < 3_600_000 { 1_000 } else { 60_000 };
+        let age = show_duration(millis((age + unit / 2) / unit * unit));
         format!(
             "; their timestamps were already {age} old when they were committed, and retention.ms={keeps} counts from the \
              timestamp (check the producer's clock and units, or use message.timestamp.type=LogAppendTime)"

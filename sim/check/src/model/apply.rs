@@ -3,7 +3,7 @@
 use broker_core::trace::{BrokerChanged, Event, TopicCreated};
 use broker_core::types::{NodeId, TopicId, TopicName, TopicPartition};
 
-use super::change::{Change, ReplicaChange};
+use super::change::{Change, Update};
 use super::{Listed, Model, Noted, Partition, Promise, Registration, Scene, Topic};
 use crate::history::{At, Entry, Environment, What};
 
@@ -77,9 +77,9 @@ impl Model {
             Event::IsrChanged(fact) => replica!(fact, adopt_isr),
             Event::IsrProposalRejected(fact) => replica!(fact, withdraw_proposal),
             Event::ProduceAnswered(fact) => replica!(fact, record_answer),
-            Event::LogStateRebuilt(fact) => self.update_replica(scene, fact.partition, |_, _| {
-                Some(ReplicaChange::StateRebuilt(&fact.log))
-            }),
+            Event::LogStateRebuilt(fact) => {
+                self.update_replica(scene, fact.partition, |_, _| Some(Update::StateRebuilt(&fact.log)))
+            }
             Event::OffsetListed(fact) => self.update_replica(scene, fact.partition, |partition, _| {
                 let (at, spec, offset) = (scene.at, fact.spec, fact.offset);
                 partition.listed.push(Listed { at, spec, offset });
@@ -116,7 +116,7 @@ impl Model {
         &mut self,
         scene: &Scene<'_>,
         id: TopicPartition,
-        update: impl FnOnce(&mut Partition, usize) -> Option<ReplicaChange<'a>>,
+        update: impl FnOnce(&mut Partition, usize) -> Option<Update<'a>>,
     ) -> Change<'a> {
         let partition = self.partition(id);
         let slot = partition.slot(scene.node);

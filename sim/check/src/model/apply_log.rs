@@ -9,17 +9,12 @@ use broker_core::trace::{
 };
 use broker_core::types::{LeaderEpoch, Offset};
 
-use super::change::{Append, ReplicaChange, Restart, Truncation};
+use super::change::{Append, Restart, Truncation, Update};
 use super::{Batch, LeaderAppend, Loss, Noted, Partition, Scene, WatermarkHistory, originals, recovery};
 
-impl Partition {
+impl<'a> Partition {
     /// A new run of the node opened the log; without a fact it has no files.
-    pub(super) fn restart<'a>(
-        &mut self,
-        scene: &Scene<'_>,
-        slot: usize,
-        fact: Option<&'a LogRecovered>,
-    ) -> ReplicaChange<'a> {
+    pub(super) fn restart(&mut self, scene: &Scene<'_>, slot: usize, fact: Option<&'a LogRecovered>) -> Update<'a> {
         let (nodes, now) = (scene.nodes, scene.at.time);
         self.keep_uncommitted(slot);
         self.replicas[slot].has_new_folder = self.has_new_folder(slot, nodes);
@@ -49,10 +44,10 @@ impl Partition {
             slot,
             from,
         }));
-        ReplicaChange::Restarted(Box::new(restart))
+        Update::Restarted(Box::new(restart))
     }
 
-    pub(super) fn append<'a>(&mut self, scene: &Scene<'_>, slot: usize, fact: &'a Appended) -> ReplicaChange<'a> {
+    pub(super) fn append(&mut self, scene: &Scene<'_>, slot: usize, fact: &'a Appended) -> Update<'a> {
         let (role, batch) = (fact.role, &fact.batch);
         let leader = self.leaders.get(&self.replicas[slot].epoch).copied();
         let source = leader.map(|leader| &self.replicas[leader].mirror);
@@ -76,7 +71,7 @@ impl Partition {
             self.replicas[slot].mirror.append_originals(originals.as_slice());
             self.replicas[slot].mirror.is_cleaned = true;
             change.compacted = Some(self.ledger.compact(batch, Offset::ZERO));
-            return ReplicaChange::Appended(change);
+            return Update::Appended(change);
         }
         // A follower's batch is usually its leader's buffer, whose checksum is known.
         let source = leader.filter(|_| is_copy);
@@ -99,7 +94,7 @@ impl Partition {
                 next: batch.next_offset(),
             });
         }
-        ReplicaChange::Appended(change)
+        Update::Appended(change)
     }
 
     /// The committed batches that the cleaner made this one of, if it did.
@@ -108,7 +103,7 @@ impl Partition {
         (originals[0].epoch == batch.leader_epoch()).then(|| originals.to_vec())
     }
 
-    pub(super) fn truncate<'a>(&mut self, scene: &Scene<'_>, slot: usize, fact: &'a Truncated) -> ReplicaChange<'a> {
+    pub(super) fn truncate(&mut self, scene: &Scene<'_>, slot: usize, fact: &'a Truncated) -> Update<'a> {
         let (to, epoch, cause) = (fact.to, fact.leader_epoch, fact.cause);
         self.keep_uncommitted(slot);
         let replica = &mut self.replicas[slot];
@@ -125,7 +120,7 @@ impl Partition {
         replica.history.truncate(to);
         (replica.active, replica.lowered, replica.cut) = (None, scene.at.time, scene.at.time);
         scene.note(&mut self.notes, Noted::Truncated { from, to, epoch, cause });
-        ReplicaChange::Truncated(Truncation {
+        Update::Truncated(Truncation {
             fact,
             from,
             removed_committed,
@@ -140,49 +135,34 @@ impl Partition {
         }
     }
 
-    pub(super) fn flush(&mut self, _: &Scene<'_>, slot: usize, fact: &Flushed) -> ReplicaChange<'static> {
+    pub(super) fn flush(&mut self, _: &Scene<'_>, slot: usize, fact: &Flushed) -> Update<'a> {
         let mirror = &mut self.replicas[slot].mirror;
         mirror.flushed = fact.end.min(mirror.end());
-        ReplicaChange::Flushed(fact.end)
+        Update::Flushed(fact.end)
     }
 
-    pub(super) fn roll(&mut self, _: &Scene<'_>, slot: usize, fact: &SegmentBegun) -> Option<ReplicaChange<'static>> {
+    pub(super) fn roll(&mut self, _: &Scene<'_>, slot: usize, fact: &SegmentBegun) -> Option<Update<'a>> {
         self.replicas[slot].mirror.segment_begun(fact.base_offset);
         self.replicas[slot].active = Some((0, None));
         None
     }
 
-    pub(super) fn go_offline(
-        &mut self,
-        scene: &Scene<'_>,
-        slot: usize,
-        _: &LogWentOffline,
-    ) -> Option<ReplicaChange<'static>> {
+    pub(super) fn go_offline(&mut self, scene: &Scene<'_>, slot: usize, _: &LogWentOffline) -> Option<Update<'a>> {
         self.replicas[slot].mirror.offline = true;
         scene.note(&mut self.notes, Noted::WentOffline);
         None
     }
 
-    pub(super) fn raise_start<'a>(
-        &mut self,
-        scene: &Scene<'_>,
-        slot: usize,
-        fact: &'a LogStartRaised,
-    ) -> ReplicaChange<'a> {
+    pub(super) fn raise_start(&mut self, scene: &Scene<'_>, slot: usize, fact: &'a LogStartRaised) -> Update<'a> {
         let &LogStartRaised { from, to, .. } = fact;
         let mirror = &mut self.replicas[slot].mirror;
         mirror.start_raised = scene.at.time;
         self.deleted_below = self.deleted_below.max(to);
         scene.note(&mut self.notes, Noted::StartRaised { from, to });
-        ReplicaChange::StartRaised(fact, replace(&mut mirror.start, to))
+        Update::StartRaised(fact, replace(&mut mirror.start, to))
     }
 
-    pub(super) fn clean_segment<'a>(
-        &mut self,
-        _: &Scene<'_>,
-        slot: usize,
-        fact: &'a SegmentCleaned,
-    ) -> ReplicaChange<'a> {
+    pub(super) fn clean_segment(&mut self, _: &Scene<'_>, slot: usize, fact: &'a SegmentCleaned) -> Update<'a> {
         let is_stale = self.replica(slot).has_lost_records();
         let replica = &mut self.replicas[slot];
         (self.is_cleaned, replica.mirror.is_cleaned) = (true, true);
@@ -200,10 +180,10 @@ impl Partition {
                 self.ledger.cleaned_by_stale(batch);
             }
         }
-        ReplicaChange::SegmentCleaned(fact, removed)
+        Update::SegmentCleaned(fact, removed)
     }
 
-    pub(super) fn end_cleaning(&mut self, _: &Scene<'_>, slot: usize, fact: &LogCleaned) -> ReplicaChange<'static> {
-        ReplicaChange::LogCleaned(replace(&mut self.replicas[slot].mirror.cleaned_end, fact.end))
+    pub(super) fn end_cleaning(&mut self, _: &Scene<'_>, slot: usize, fact: &LogCleaned) -> Update<'a> {
+        Update::LogCleaned(replace(&mut self.replicas[slot].mirror.cleaned_end, fact.end))
     }
 }

@@ -10,12 +10,12 @@ use broker_core::trace::{
 };
 use broker_core::types::{LeaderEpoch, Offset};
 
-use super::change::{FollowerFetch, ReplicaChange, RoleChange, Watermark};
+use super::change::{FollowerFetch, RoleChange, Update, Watermark};
 use super::{Commit, ControllerState, Fetched, LeaderAck, Leading, Noted, Partition, Proposal, Scene, grown};
 use crate::durability::blame;
 use crate::verdict::Clause;
 
-impl Partition {
+impl<'a> Partition {
     /// The controller committed a state. Returns the previous one.
     pub(super) fn set_state(&mut self, scene: &Scene<'_>, fact: &PartitionChanged) -> Option<ControllerState> {
         let state = ControllerState {
@@ -52,7 +52,7 @@ impl Partition {
         Some(before)
     }
 
-    pub(super) fn lead<'a>(&mut self, scene: &Scene<'_>, slot: usize, fact: &'a BecameLeader) -> ReplicaChange<'a> {
+    pub(super) fn lead(&mut self, scene: &Scene<'_>, slot: usize, fact: &'a BecameLeader) -> Update<'a> {
         let (epoch, high_watermark) = (fact.leader_epoch, fact.high_watermark);
         self.leaders.entry(epoch).or_insert(slot);
         let isr = self.set(&fact.isr);
@@ -69,7 +69,7 @@ impl Partition {
         scene.note(&mut self.notes, noted);
         let ever_committed = self.ledger.ever_end;
         let has_lost = epoch >= self.newest_epoch() && self.take_over(scene, slot, epoch);
-        ReplicaChange::Role(RoleChange {
+        Update::Role(RoleChange {
             epoch_before,
             reported_end: (!was_leading || epoch_before != epoch).then_some(fact.epoch_start_offset),
             log: &fact.log,
@@ -106,10 +106,10 @@ impl Partition {
         first_lost.is_some()
     }
 
-    pub(super) fn follow<'a>(&mut self, _: &Scene<'_>, slot: usize, fact: &'a BecameFollower) -> ReplicaChange<'a> {
+    pub(super) fn follow(&mut self, _: &Scene<'_>, slot: usize, fact: &'a BecameFollower) -> Update<'a> {
         let replica = &mut self.replicas[slot];
         (replica.high_watermark, replica.leading) = (fact.high_watermark, None);
-        ReplicaChange::Role(RoleChange {
+        Update::Role(RoleChange {
             epoch_before: replace(&mut replica.epoch, fact.leader_epoch),
             reported_end: Some(fact.log_end_offset),
             log: &fact.log,
@@ -120,12 +120,12 @@ impl Partition {
         })
     }
 
-    pub(super) fn set_high_watermark<'a>(
+    pub(super) fn set_high_watermark(
         &mut self,
         scene: &Scene<'_>,
         slot: usize,
         fact: &'a HighWatermarkChanged,
-    ) -> ReplicaChange<'a> {
+    ) -> Update<'a> {
         let (role, epoch, to) = (fact.role, fact.leader_epoch, fact.to);
         let replica = &mut self.replicas[slot];
         let before = replace(&mut replica.high_watermark, to).max(fact.from);
@@ -136,7 +136,7 @@ impl Partition {
         } else if role == ReplicaRole::Leader && self.replica(slot).successor_without(epoch, to).is_none() {
             committed = self.commit(scene, slot, epoch, to);
         }
-        ReplicaChange::HighWatermark(Watermark {
+        Update::HighWatermark(Watermark {
             fact,
             before,
             committed,
@@ -183,12 +183,7 @@ impl Partition {
         committed
     }
 
-    pub(super) fn record_fetch<'a>(
-        &mut self,
-        scene: &Scene<'_>,
-        slot: usize,
-        fact: &'a FollowerFetched,
-    ) -> ReplicaChange<'a> {
+    pub(super) fn record_fetch(&mut self, scene: &Scene<'_>, slot: usize, fact: &'a FollowerFetched) -> Update<'a> {
         let (follower, end) = (self.slot(fact.follower), fact.fetch_offset);
         let replica = &mut self.replicas[slot];
         let leading = replica.leading.as_mut().filter(|_| replica.epoch == fact.leader_epoch);
@@ -210,7 +205,7 @@ impl Partition {
             };
             last.replace(fetched)
         });
-        ReplicaChange::Fetched(FollowerFetch {
+        Update::Fetched(FollowerFetch {
             fact,
             follower,
             before,
@@ -218,12 +213,7 @@ impl Partition {
         })
     }
 
-    pub(super) fn propose_isr(
-        &mut self,
-        scene: &Scene<'_>,
-        slot: usize,
-        fact: &IsrProposed,
-    ) -> Option<ReplicaChange<'static>> {
+    pub(super) fn propose_isr(&mut self, scene: &Scene<'_>, slot: usize, fact: &IsrProposed) -> Option<Update<'a>> {
         let (isr, maximal_isr) = (self.set(&fact.isr), self.set(&fact.maximal_isr));
         let leading = self.replicas[slot].leading.as_mut()?;
         leading.maximal_isr = maximal_isr;
@@ -233,10 +223,10 @@ impl Partition {
             partition_epoch,
             isr,
         };
-        Some(ReplicaChange::IsrProposed(proposal, leading.proposal.replace(proposal)))
+        Some(Update::IsrProposed(proposal, leading.proposal.replace(proposal)))
     }
 
-    pub(super) fn adopt_isr(&mut self, scene: &Scene<'_>, slot: usize, fact: &IsrChanged) -> ReplicaChange<'static> {
+    pub(super) fn adopt_isr(&mut self, scene: &Scene<'_>, slot: usize, fact: &IsrChanged) -> Update<'a> {
         let isr = self.set(&fact.isr);
         if let Some(leading) = &mut self.replicas[slot].leading {
             if replace(&mut leading.isr, isr) != isr {
@@ -244,27 +234,17 @@ impl Partition {
             }
             (leading.maximal_isr, leading.proposal) = (isr, None);
         }
-        ReplicaChange::IsrSettled(Some((fact.partition_epoch, isr)))
+        Update::IsrSettled(Some((fact.partition_epoch, isr)))
     }
 
-    pub(super) fn withdraw_proposal(
-        &mut self,
-        scene: &Scene<'_>,
-        slot: usize,
-        _: &IsrProposalRejected,
-    ) -> ReplicaChange<'static> {
+    pub(super) fn withdraw_proposal(&mut self, scene: &Scene<'_>, slot: usize, _: &IsrProposalRejected) -> Update<'a> {
         if let Some(leading) = &mut self.replicas[slot].leading {
             (leading.maximal_isr, leading.proposal, leading.rejected) = (leading.isr, None, scene.at.time);
         }
-        ReplicaChange::IsrSettled(None)
+        Update::IsrSettled(None)
     }
 
-    pub(super) fn record_answer<'a>(
-        &mut self,
-        scene: &Scene<'_>,
-        slot: usize,
-        fact: &'a ProduceAnswered,
-    ) -> ReplicaChange<'a> {
+    pub(super) fn record_answer(&mut self, scene: &Scene<'_>, slot: usize, fact: &'a ProduceAnswered) -> Update<'a> {
         self.has_refused_large |= fact.error == ErrorCode::MessageTooLarge;
         if let (Some((first, last)), Acks::Leader, ErrorCode::None) = (fact.offsets, fact.acks, fact.error) {
             self.leader_acks.push(LeaderAck {
@@ -275,6 +255,6 @@ impl Partition {
                 last,
             });
         }
-        ReplicaChange::ProduceAnswered(fact)
+        Update::ProduceAnswered(fact)
     }
 }

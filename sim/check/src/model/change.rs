@@ -18,16 +18,17 @@ pub(crate) enum Change<'a> {
     /// Nothing that has a hook of its own.
     None,
     /// A replica, by the index of its partition and its slot in it.
-    Replica(usize, usize, ReplicaChange<'a>),
+    Replica(usize, usize, Update<'a>),
     /// The node's part in the metadata quorum.
-    Quorum(QuorumChange<'a>),
+    Quorum(QuorumUpdate<'a>),
     /// The committed state of the partition with this index, and the previous one.
     Partition(usize, &'a PartitionChanged, Option<ControllerState>),
     /// A broker's registration, and the previous one.
     Broker(&'a BrokerChanged, Option<Registration>),
 }
 
-pub(crate) enum ReplicaChange<'a> {
+/// What changed in a replica.
+pub(crate) enum Update<'a> {
     Restarted(Box<Restart<'a>>),
     Appended(Append<'a>),
     Truncated(Truncation<'a>),
@@ -49,7 +50,8 @@ pub(crate) enum ReplicaChange<'a> {
     ProduceAnswered(&'a ProduceAnswered),
 }
 
-pub(crate) enum QuorumChange<'a> {
+/// What changed in a voter or an observer.
+pub(crate) enum QuorumUpdate<'a> {
     Restarted(Box<Recovered<'a>>),
     Appended(Append<'a>),
     Truncated(Truncation<'a>),
@@ -101,12 +103,10 @@ pub(crate) struct Truncation<'a> {
 impl Truncation<'_> {
     /// What the node did, in words, where the offsets below `committed` are committed.
     pub fn describe(&self, committed: Offset) -> String {
-        let (from, to, epoch, why) = (
-            self.from,
-            self.fact.to,
-            self.fact.leader_epoch,
-            words::truncation(self.fact.cause),
-        );
+        let from = self.from;
+        let to = self.fact.to;
+        let epoch = self.fact.leader_epoch;
+        let why = words::truncation(self.fact.cause);
         format!("truncated from offset {from} to {to} in epoch {epoch} {why}; offsets below {committed} are committed")
     }
 }
@@ -179,8 +179,8 @@ impl Change<'_> {
     /// other fact about that log implies one, which is a change of its own.
     pub fn is_implied(&self) -> bool {
         match self {
-            Change::Replica(_, _, ReplicaChange::Restarted(restart)) => restart.log.fact.is_none(),
-            Change::Quorum(QuorumChange::Restarted(log)) => log.fact.is_none(),
+            Change::Replica(_, _, Update::Restarted(restart)) => restart.log.fact.is_none(),
+            Change::Quorum(QuorumUpdate::Restarted(log)) => log.fact.is_none(),
             _ => false,
         }
     }

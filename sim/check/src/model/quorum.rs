@@ -10,7 +10,7 @@ use broker_core::sorted::SortedMap;
 use broker_core::trace::{Event, LogRecovered, QuorumRole, QuorumRoleChanged, ReplicaRole};
 use broker_core::types::{LeaderEpoch, NodeId, Offset};
 
-use super::change::{Append, Change, QuorumChange, QuorumRoleChange, Truncation, Watermark};
+use super::change::{Append, Change, QuorumRoleChange, QuorumUpdate, Truncation, Watermark};
 use super::{Batch, Log, Mirror, Nodes, Noted, Notes, Scene, count_below, recovery};
 use crate::contract::Contract;
 use crate::history::SimTime;
@@ -142,7 +142,7 @@ impl Quorum {
         };
         Some(match *first == digest {
             true => Change::None,
-            false => Change::Quorum(QuorumChange::Diverged(offset)),
+            false => Change::Quorum(QuorumUpdate::Diverged(offset)),
         })
     }
 
@@ -155,7 +155,7 @@ impl Quorum {
         }
         (voter.role, voter.epoch, voter.since) = (QuorumRole::Unattached, voter.durable_epoch, scene.at.time);
         (voter.hears_leader, voter.high_watermark) = (None, Offset::ZERO);
-        Change::Quorum(QuorumChange::Restarted(Box::new(log)))
+        Change::Quorum(QuorumUpdate::Restarted(Box::new(log)))
     }
 
     /// Applies any other fact about the node's metadata log or role.
@@ -173,7 +173,7 @@ impl Quorum {
                 if voter.role == QuorumRole::Follower {
                     voter.hears_leader.get_or_insert(scene.at.time);
                 }
-                QuorumChange::Appended(Append {
+                QuorumUpdate::Appended(Append {
                     role: fact.role,
                     batch: &fact.batch,
                     end,
@@ -187,7 +187,7 @@ impl Quorum {
                 let held = mirror.common(&self.committed);
                 mirror.remember_uncut(to);
                 scene.note(&mut self.notes, Noted::Truncated { from, to, epoch, cause });
-                QuorumChange::Truncated(Truncation {
+                QuorumUpdate::Truncated(Truncation {
                     fact,
                     from,
                     removed_committed: mirror.truncate(to) < held,
@@ -195,14 +195,14 @@ impl Quorum {
             }
             Event::Flushed(fact) => {
                 mirror.flushed = fact.end.min(end);
-                QuorumChange::Flushed(fact.end)
+                QuorumUpdate::Flushed(fact.end)
             }
             Event::HighWatermarkChanged(fact) => {
                 let before = replace(&mut voter.high_watermark, fact.to).max(fact.from);
                 if fact.role == ReplicaRole::Leader && fact.to != before {
                     commit(&mut self.committed, mirror, fact.to);
                 }
-                QuorumChange::HighWatermark(Watermark {
+                QuorumUpdate::HighWatermark(Watermark {
                     fact,
                     before,
                     committed: 0..0,
@@ -210,10 +210,10 @@ impl Quorum {
             }
             Event::MetadataApplied(fact) => {
                 commit(&mut self.committed, mirror, fact.end);
-                QuorumChange::Applied(fact)
+                QuorumUpdate::Applied(fact)
             }
-            Event::VoteStored(fact) => QuorumChange::VoteStored(fact, replace(&mut voter.durable_epoch, fact.epoch)),
-            Event::QuorumRoleChanged(fact) => QuorumChange::Role(self.set_role(scene, fact)),
+            Event::VoteStored(fact) => QuorumUpdate::VoteStored(fact, replace(&mut voter.durable_epoch, fact.epoch)),
+            Event::QuorumRoleChanged(fact) => QuorumUpdate::Role(self.set_role(scene, fact)),
             _ => return Change::None,
         })
     }

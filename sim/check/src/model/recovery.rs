@@ -39,10 +39,8 @@ pub(super) fn recover<'a>(
     notes: &mut Notes,
     fact: Option<&'a LogRecovered>,
 ) -> Recovered<'a> {
-    let (crashes, life) = (
-        scene.nodes.crashes_since(scene.node, mirror.life),
-        scene.nodes.life(scene.node),
-    );
+    let crashes = scene.nodes.crashes_since(scene.node, mirror.life);
+    let life = scene.nodes.life(scene.node);
     let mut may_lose = crashes.iter().any(|crash| matches!(crash, DiskLoss::Unflushed(_)));
     if let Some(fact) = fact.filter(|_| may_lose) {
         mirror.undo_cuts(fact);

@@ -5,7 +5,7 @@ use broker_core::trace::{Event, QuorumRole, VoteGranted, VoteRecovered, VoteStor
 use broker_core::types::{LeaderEpoch, NodeId, Offset};
 
 use crate::model::{Model, Quorum, QuorumRoleChange, Scene, Voter};
-use crate::rule::{Rule, Tier};
+use crate::rule::{Rule, Tier, violation};
 use crate::verdict::Check;
 
 /// Q1, Q6, Q11: epochs never decrease, a voter casts one durable vote per epoch and none for a shorter log, and the one
@@ -22,9 +22,8 @@ impl Rule for Elections {
     fn quorum_role_changed(&mut self, scene: &mut Scene<'_>, quorum: &Quorum, change: &QuorumRoleChange<'_>) {
         let (role, epoch, before, nodes) = (change.fact.role, change.fact.epoch, change.epoch_before, scene.nodes);
         if epoch < before {
-            quorum.violation(scene, Check::Q6, "a node's quorum epoch decreased", || {
-                format!("became {role:?} in epoch {epoch} after epoch {before}")
-            });
+            violation!(scene, quorum, Check::Q6 => "a node's quorum epoch decreased",
+                "became {role:?} in epoch {epoch} after epoch {before}");
         }
         let leads = (role == QuorumRole::Leader).then_some(scene.node);
         let Some(leader) = leads.or(change.fact.leader) else {
@@ -46,20 +45,15 @@ impl Rule for Elections {
             .filter(|voter| self.votes.get(&(**voter, epoch)) == Some(&leader));
         let votes = votes.count();
         if leads.is_some() && !quorum.is_majority(votes) {
-            quorum.violation(
-                scene,
-                Check::Q1,
-                "a quorum leader was not elected by a majority",
-                || format!("became leader in epoch {epoch} with {votes} of {} votes", quorum.voters),
-            );
+            violation!(scene, quorum, Check::Q1 => "a quorum leader was not elected by a majority",
+                "became leader in epoch {epoch} with {votes} of {} votes", quorum.voters);
         }
     }
 
     fn vote_stored(&mut self, scene: &mut Scene<'_>, quorum: &Quorum, fact: &VoteStored, before: LeaderEpoch) {
         if fact.epoch < before {
-            quorum.violation(scene, Check::Q6, "a durable epoch decreased", || {
-                format!("stored epoch {} after epoch {before}", fact.epoch)
-            });
+            violation!(scene, quorum, Check::Q6 => "a durable epoch decreased",
+                "stored epoch {} after epoch {before}", fact.epoch);
         }
         if let Some(candidate) = fact.voted_for {
             self.vote(scene, quorum, fact.epoch, candidate);
@@ -80,18 +74,16 @@ impl Elections {
         let first = *self.votes.entry((scene.node, epoch)).or_insert(candidate);
         if first != candidate {
             let (first, second) = (scene.nodes.named(first), scene.nodes.named(candidate));
-            quorum.violation(scene, Check::Q1, "a voter voted twice in one epoch", || {
-                format!("voted for both {first} and {second} in epoch {epoch}")
-            });
+            violation!(scene, quorum, Check::Q1 => "a voter voted twice in one epoch",
+                "voted for both {first} and {second} in epoch {epoch}");
         }
     }
 
     fn granted(&mut self, scene: &mut Scene<'_>, quorum: &Quorum, &VoteGranted { epoch, candidate }: &VoteGranted) {
         let name = scene.nodes.named(candidate);
         if !self.votes.contains_key(&(scene.node, epoch)) {
-            quorum.violation(scene, Check::Q1, "a vote was given before it was durable", || {
-                format!("voted for {name} in epoch {epoch} without persisting the vote")
-            });
+            violation!(scene, quorum, Check::Q1 => "a vote was given before it was durable",
+                "voted for {name} in epoch {epoch} without persisting the vote");
         }
         self.vote(scene, quorum, epoch, candidate);
         // The candidate's log is as it was when it asked, unless it has withdrawn or restarted.
@@ -102,10 +94,9 @@ impl Elections {
         let own = log_end(&quorum.nodes[&scene.node]);
         let theirs = quorum.nodes.get(&candidate).filter(is_unchanged).map(log_end);
         if let Some(theirs) = theirs.filter(|theirs| *theirs < own) {
-            quorum.violation(scene, Check::Q11, "a vote was given to a shorter log", || {
-                let [own, theirs] = [own, theirs].map(|(epoch, end)| format!("offset {end} of epoch {epoch}"));
-                format!("voted in epoch {epoch} for {name}, whose log ends at {theirs}, while its own ends at {own}")
-            });
+            let [own, theirs] = [own, theirs].map(|(epoch, end)| format!("offset {end} of epoch {epoch}"));
+            violation!(scene, quorum, Check::Q11 => "a vote was given to a shorter log",
+                "voted in epoch {epoch} for {name}, whose log ends at {theirs}, while its own ends at {own}");
         }
     }
 
@@ -115,9 +106,8 @@ impl Elections {
             && !scene.nodes.has_new_disk_since(scene.node, 0)
         {
             let candidate = scene.nodes.named(candidate);
-            quorum.violation(scene, Check::Q1, "a voter has forgotten its vote", || {
-                format!("restarted in epoch {epoch} without its vote for {candidate}")
-            });
+            violation!(scene, quorum, Check::Q1 => "a voter has forgotten its vote",
+                "restarted in epoch {epoch} without its vote for {candidate}");
         }
     }
 }

@@ -7,7 +7,7 @@ use broker_core::types::{LeaderEpoch, Offset};
 use crate::model::{
     Append, Model, Quorum, QuorumRoleChange, Scene, Truncation, Voter, Watermark, chain, count_below, span,
 };
-use crate::rule::{Rule, Tier};
+use crate::rule::{Rule, Tier, violation};
 use crate::verdict::Check;
 
 /// Q2, Q3, R11: only the leader of an epoch adds entries to it, logs that share an entry share all before it, and committed
@@ -35,17 +35,11 @@ impl Rule for LogMatching {
             }
             _ => {}
         }
-        let (entry, chain) = (
-            (batch.leader_epoch(), batch.base_offset()),
-            chain(voter.mirror.batches()),
-        );
+        let entry = (batch.leader_epoch(), batch.base_offset());
+        let chain = chain(voter.mirror.batches());
         if *self.chains.entry(entry).or_insert(chain) != chain {
-            quorum.violation(scene, Check::Q3, "logs differ below an entry that they share", || {
-                format!(
-                    "appended {}, but another node has a different log up to there",
-                    span(batch)
-                )
-            });
+            violation!(scene, quorum, Check::Q3 => "logs differ below an entry that they share",
+                "appended {}, but another node has a different log up to there", span(batch));
         }
     }
 
@@ -59,7 +53,7 @@ impl Rule for LogMatching {
         } else if truncation.removed_committed && is_relied_on || fact.to < voter.high_watermark {
             "committed metadata was truncated"
         } else if voter.mirror.end() != fact.to {
-            "a log was truncated to an offset where none of its batches ends"
+            "a log was truncated in the middle of a batch or beyond its end"
         } else {
             return;
         };
@@ -78,12 +72,8 @@ impl Rule for MetadataCommits {
 
     fn quorum_role_changed(&mut self, scene: &mut Scene<'_>, quorum: &Quorum, change: &QuorumRoleChange<'_>) {
         if let Some(missing) = change.missing {
-            quorum.violation(scene, Check::Q4, "a quorum leader lacks committed metadata", || {
-                format!(
-                    "became leader in epoch {} without the committed offset {missing}",
-                    change.fact.epoch
-                )
-            });
+            violation!(scene, quorum, Check::Q4 => "a quorum leader lacks committed metadata",
+                "became leader in epoch {} without the committed offset {missing}", change.fact.epoch);
         }
     }
 
@@ -100,26 +90,15 @@ impl Rule for MetadataCommits {
         };
         let flushed = quorum.nodes.values().filter(has_flushed).count();
         if !quorum.is_majority(flushed) {
-            quorum.violation(
-                scene,
-                Check::Q8,
-                "metadata was committed that no majority has flushed",
-                || {
-                    format!(
-                        "{}, but only {flushed} of {} voters had flushed up to there",
-                        moved(),
-                        quorum.voters
-                    )
-                },
-            );
+            violation!(scene, quorum, Check::Q8 => "metadata was committed that no majority has flushed",
+                "{}, but only {flushed} of {} voters had flushed up to there", moved(), quorum.voters);
         }
         if to < before {
             quorum.violation(scene, Check::Q7, "the quorum leader's high watermark decreased", moved);
         } else if log[..count].last().is_none_or(|last| last.epoch != epoch) {
-            let shape = "the quorum's high watermark moved without an entry of the leader's epoch";
-            quorum.violation(scene, Check::Q7, shape, || {
-                format!("{}, over no entry of that epoch", moved())
-            });
+            violation!(scene, quorum, Check::Q7 =>
+                "the quorum's high watermark moved without an entry of the leader's epoch",
+                "{}, over no entry of that epoch", moved());
         }
         check_committed(scene, quorum, to);
     }
@@ -133,9 +112,8 @@ impl Rule for MetadataCommits {
 fn check_committed(scene: &mut Scene<'_>, quorum: &Quorum, to: Offset) {
     let (log, committed) = (&quorum.nodes[&scene.node].mirror, &quorum.committed);
     if !log.shares(committed, count_below(committed, to)) {
-        quorum.violation(scene, Check::Q3, "an applied entry is not the committed one", || {
-            format!("committed entries below offset {to} that differ from the quorum's")
-        });
+        violation!(scene, quorum, Check::Q3 => "an applied entry is not the committed one",
+            "committed entries below offset {to} that differ from the quorum's");
     }
 }
 
@@ -161,11 +139,7 @@ impl Rule for StateMachines {
     }
 
     fn metadata_diverged(&mut self, scene: &mut Scene<'_>, quorum: &Quorum, offset: Offset) {
-        quorum.violation(
-            scene,
-            Check::Q5,
-            "two nodes applied different metadata at one offset",
-            || format!("applied a different record at offset {offset} than another node"),
-        );
+        violation!(scene, quorum, Check::Q5 => "two nodes applied different metadata at one offset",
+            "applied a different record at offset {offset} than another node");
     }
 }

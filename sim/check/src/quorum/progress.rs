@@ -9,7 +9,7 @@ use broker_core::types::NodeId;
 use crate::deadline::{Excuses, Who, slack};
 use crate::history::{Entry, Environment, SimTime, What};
 use crate::model::{Model, Quorum, QuorumRoleChange, Registration, Scene, Watermark};
-use crate::rule::{Rule, Tier};
+use crate::rule::{Rule, Tier, violation};
 use crate::units::show_seconds;
 use crate::verdict::Check;
 
@@ -42,28 +42,15 @@ impl Rule for StableLeadership {
             let undecided = now.since(*self.undecided.get_or_insert(now));
             if undecided > ELECTIONS && scene.undisturbed_for(Who::Servers, Excuses::Impairment) > Some(ELECTIONS) {
                 self.undecided = Some(now);
-                quorum.violation(scene, Check::L11, "elections of the quorum have no winner", || {
-                    format!(
-                        "became a candidate again after {} of elections without a winner",
-                        show_seconds(undecided)
-                    )
-                });
+                violation!(scene, quorum, Check::L11 => "elections of the quorum have no winner",
+                    "became a candidate again after {} of elections without a winner", show_seconds(undecided));
             }
         } else if role == QuorumRole::Leader {
             self.undecided = None;
             let steady = scene.undisturbed_for(Who::Servers, Excuses::ImpairmentExceptPartitions);
             if let Some(steady) = steady.filter(|steady| *steady > ELECTIONS && quorum.leaders.len() > 1) {
-                quorum.violation(
-                    scene,
-                    Check::L11,
-                    "the controller changes although nothing else does",
-                    || {
-                        format!(
-                            "became leader in epoch {epoch}, {} after a fault last began or ended",
-                            show_seconds(steady)
-                        )
-                    },
-                );
+                violation!(scene, quorum, Check::L11 => "the active controller changed without a fault",
+                    "became leader in epoch {epoch}, {} after a fault last began or ended", show_seconds(steady));
             }
         }
     }
@@ -84,13 +71,10 @@ fn check_pre_vote(scene: &mut Scene<'_>, quorum: &Quorum) {
     let followers = followers.filter(|since| *since < candidate.since).count();
     let leaders = with_role(QuorumRole::Leader).count();
     if leaders > 0 && !quorum.is_majority(quorum.voters.saturating_sub(leaders + followers)) {
-        let (epoch, shape) = (
-            candidate.epoch,
-            "an election began although a majority hears the quorum's leader",
-        );
-        quorum.violation(scene, Check::L11, shape, || {
-            format!("became a candidate, although {followers} other voters fetch from the leader of epoch {epoch}")
-        });
+        let epoch = candidate.epoch;
+        let shape = "an election began although a majority follows the quorum leader";
+        violation!(scene, quorum, Check::L11 => shape,
+            "became a candidate, although {followers} other voters fetch from the leader of epoch {epoch}");
     }
 }
 
@@ -113,10 +97,8 @@ impl Rule for ControllerProgress {
             return;
         }
         self.next_sample = now + slack::TICK;
-        let (leader, session) = (
-            &quorum.nodes[&controller],
-            millis(model.config.broker_session_timeout_ms),
-        );
+        let leader = &quorum.nodes[&controller];
+        let session = millis(model.config.broker_session_timeout_ms);
         if leader.role != QuorumRole::Leader {
             return;
         }
@@ -209,10 +191,8 @@ fn check_shutdown(scene: &mut Scene<'_>, model: &Model) {
         .running(nodes)
         .any(|(id, voter)| id == node && voter.role == QuorumRole::Leader)
     {
-        let shape = "a quorum leader shut down cleanly without resigning";
-        quorum.violation(scene, Check::L1, shape, || {
-            "shut down without sending EndQuorumEpoch".to_owned()
-        });
+        violation!(scene, quorum, Check::L1 => "a quorum leader shut down cleanly without resigning",
+            "shut down without sending EndQuorumEpoch");
     }
     let gave_up = nodes
         .disturbances
@@ -224,22 +204,16 @@ fn check_shutdown(scene: &mut Scene<'_>, model: &Model) {
     // A broker that is still starting has nothing to hand over.
     let is_active = !broker.fenced && broker.since > nodes.started_at(node) && !model.wire.heartbeats.is_starting(node);
     if is_active && model.config.controlled_shutdown_enable {
+        let name = scene.name();
         scene.finds(Check::L3, "a broker that shut down cleanly is not fenced", || {
-            format!(
-                "{} shut down cleanly, but the controller has not fenced it",
-                nodes.named(node)
-            )
+            format!("{name} shut down cleanly, but the controller has not fenced it")
         });
     }
     let partitions = model.partitions.iter().filter(|partition| partition.deleted.is_none());
     let mut replicas = partitions.flat_map(|partition| partition.live(nodes));
     if let Some(replica) = replicas.find(|of| of.node == node && of.mirror.flushed < of.mirror.end()) {
         let (flushed, end) = (replica.mirror.flushed, replica.mirror.end());
-        replica.violation(
-            scene,
-            Check::D1,
-            "a broker shut down cleanly before its logs were flushed",
-            || format!("shut down with log end offset {end}, but had flushed only up to {flushed}"),
-        );
+        violation!(scene, replica, Check::D1 => "a broker shut down cleanly before its logs were flushed",
+            "shut down with log end offset {end}, but had flushed only up to {flushed}");
     }
 }

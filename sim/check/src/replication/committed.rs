@@ -10,7 +10,7 @@ use crate::Finish;
 use crate::model::{
     Append, Model, PerReplica, ReplicaRef, Restart, RoleChange, Scene, StateChange, Truncation, Watermark,
 };
-use crate::rule::{Rule, Tier};
+use crate::rule::{Rule, Tier, violation};
 use crate::verdict::{Check, Ruling};
 use crate::words;
 
@@ -44,10 +44,8 @@ impl Rule for CommittedPrefix {
             let lowest = replicas().map(|replica| replica.high_watermark).min();
             for replica in replicas() {
                 if let Some(offset) = divergence(replica, lowest.unwrap_or_default()) {
-                    let shape = "replicas differ below the high watermark";
-                    replica.violation(scene, Check::ReplicaDivergence, shape, || {
-                        format!("ended with other records at offset {offset} than were committed")
-                    });
+                    violation!(scene, replica, Check::ReplicaDivergence => "replicas differ below the high watermark",
+                        "ended with other records at offset {offset} than were committed");
                 }
             }
         }
@@ -57,10 +55,8 @@ impl Rule for CommittedPrefix {
 fn check_prefix(scene: &mut Scene<'_>, replica: ReplicaRef<'_>) {
     let high_watermark = replica.high_watermark;
     if let Some(offset) = divergence(replica, high_watermark) {
-        let shape = "an entry below the high watermark is not the committed one";
-        replica.violation(scene, Check::R1, shape, || {
-            format!("has other records at offset {offset} than were committed, with high watermark {high_watermark}")
-        });
+        violation!(scene, replica, Check::R1 => "an entry below the high watermark is not the committed one",
+            "has other records at offset {offset} than were committed, with high watermark {high_watermark}");
     }
 }
 
@@ -155,12 +151,8 @@ impl IsrCompleteness {
         }
         let missing = partition.ledger.batches[replica.mirror.common(&partition.ledger.batches)].base;
         if !replica.mirror.has_lost(missing) {
-            replica.violation(
-                scene,
-                Check::R3,
-                "a running in-sync replica lacks committed records",
-                || format!("is in the ISR but lacks the committed offset {missing}"),
-            );
+            violation!(scene, replica, Check::R3 => "a running in-sync replica lacks committed records",
+                "is in the ISR but lacks the committed offset {missing}");
         }
     }
 }
@@ -180,15 +172,12 @@ impl Rule for Truncations {
             && !log.shares(leader.mirror.batches(), log.batches().len())
             && leader.mirror.life == scene.nodes.life(leader.node)
         {
-            let (name, shape) = (
-                leader.name(scene),
-                "a follower appended to a log that differs from its leader's",
-            );
-            follower.violation(scene, Check::R10, shape, || {
-                let other = log.batches().get(log.common(leader.mirror.batches()));
-                let offset = other.map_or(log.end(), |other| other.base);
-                format!("follows {name} in epoch {epoch}, but their logs diverge at offset {offset}")
-            });
+            let name = leader.name(scene);
+            let shape = "a follower appended to a log that differs from its leader's";
+            let other = log.batches().get(log.common(leader.mirror.batches()));
+            let offset = other.map_or(log.end(), |other| other.base);
+            violation!(scene, follower, Check::R10 => shape,
+                "follows {name} in epoch {epoch}, but their logs diverge at offset {offset}");
         }
     }
 
@@ -203,9 +192,9 @@ impl Rule for Truncations {
         let shape = if replica.leading.is_some() {
             "a leader truncated its own log"
         } else if leader_epoch != replica.epoch {
-            "a log was truncated on an answer from another epoch's leader"
+            "a log was truncated on a response from another leader epoch"
         } else if cause == TruncationCause::HighWatermark {
-            "a log was truncated without a leader's answer"
+            "a log was truncated without a response from the leader"
         } else if to > from && to > partition.deleted_below {
             "a log was reset past records that nobody has deleted"
         } else if cause == TruncationCause::OutOfRange && discarded_shared(scene, replica, to) {
@@ -213,7 +202,7 @@ impl Rule for Truncations {
         } else if truncation.removed_committed && !partition.is_giving_up() && replica.is_in_sync() {
             "an in-sync replica truncated committed records"
         } else if replica.mirror.end() != to {
-            "a log was truncated to an offset where none of its batches ends"
+            "a log was truncated in the middle of a batch or beyond its end"
         } else {
             return;
         };

@@ -4,7 +4,7 @@ use broker_core::trace::{BrokerChanged, MetadataApplied};
 use broker_core::types::NodeId;
 
 use crate::model::{Model, Partition, Proposal, Registration, ReplicaRef, Scene, StateChange, count_below};
-use crate::rule::{Rule, Tier};
+use crate::rule::{Rule, Tier, violation};
 use crate::verdict::Check;
 
 /// R8: the controller commits only valid partition states.
@@ -23,10 +23,8 @@ impl Rule for PartitionStates {
         } = change;
         let (count, wanted) = (fact.replicas.len(), model.config.offsets_topic_replication_factor);
         if before.is_none() && partition.is_internal && count < usize::from(wanted) {
-            let shape = "the offsets topic was created with too few replicas";
-            partition.violation(scene, Check::R8, shape, || {
-                format!("the replication factor is {count}, but offsets.topic.replication.factor={wanted}")
-            });
+            violation!(scene, partition, Check::R8 => "the offsets topic was created with too few replicas",
+                "the replication factor is {count}, but offsets.topic.replication.factor={wanted}");
         }
         let isr_before = before.map(|before| before.isr).unwrap_or_default();
         let is_fenced = |slot: usize| model.is_fenced(partition.replicas[slot].node);
@@ -51,14 +49,11 @@ impl Rule for PartitionStates {
         } else {
             return;
         };
-        partition.violation(scene, Check::R8, shape, || {
-            let leader = fact.leader.map_or("none".to_owned(), |leader| leader.to_string());
-            let [replicas, isr, before] = [state.replicas, state.isr, isr_before].map(|set| partition.names(set));
-            let offset = fact.offset;
-            format!(
-                "metadata offset {offset} set leader {leader}, replicas [{replicas}] and ISR [{isr}] (was [{before}])"
-            )
-        });
+        let leader = fact.leader.map_or("none".to_owned(), |leader| leader.to_string());
+        let [replicas, isr, before] = [state.replicas, state.isr, isr_before].map(|set| partition.names(set));
+        let offset = fact.offset;
+        violation!(scene, partition, Check::R8 => shape,
+            "metadata offset {offset} set leader {leader}, replicas [{replicas}] and ISR [{isr}] (was [{before}])");
     }
 }
 
@@ -99,7 +94,7 @@ fn check_broker(scene: &mut Scene<'_>, partition: &Partition, broker: NodeId, is
     let (check, shape) = match is_fenced {
         true if state.leader == Some(slot) => (Check::R8, "a fenced broker still leads"),
         true if state.isr.contains(slot) && state.isr.len() > 1 => {
-            (Check::R8, "a fenced broker is still in sync beside others")
+            (Check::R8, "a fenced broker was not removed from the ISR")
         }
         false if is_leaderless && eligible.contains(slot) => {
             (Check::L2, "a partition has no leader although one could lead")
@@ -129,10 +124,8 @@ impl Rule for IsrExpansion {
         pending: Option<Proposal>,
     ) {
         if pending.is_some_and(|pending| pending.partition_epoch == new.partition_epoch && pending.isr != new.isr) {
-            let shape = "a leader asked for an ISR while another may still be committed";
-            leader.violation(scene, Check::R5, shape, || {
-                format!("proposed two ISRs for partition epoch {}", new.partition_epoch)
-            });
+            violation!(scene, leader, Check::R5 => "a leader proposed an ISR while another proposal was pending",
+                "proposed two ISRs for partition epoch {}", new.partition_epoch);
         }
         // The followers of a deposed leader may have truncated since.
         let is_current = leader.epoch >= leader.partition.newest_epoch();
@@ -156,10 +149,8 @@ impl Rule for IsrExpansion {
             .find(is_behind)
         {
             let (name, end) = (follower.name(scene), follower.mirror.end());
-            let shape = "a leader proposed to add a replica before it had caught up";
-            leader.violation(scene, Check::R7, shape, || {
-                format!("proposed to add {name} to the ISR, whose log ends at {end} and must match up to {needed}")
-            });
+            violation!(scene, leader, Check::R7 => "a leader proposed to add a replica before it had caught up",
+                "proposed to add {name} to the ISR, whose log ends at {end} and must match up to {needed}");
         }
     }
 
@@ -189,10 +180,7 @@ impl Rule for IsrExpansion {
         let (slot, shape) = if let Some(slot) = joined.iter().find(|_| proposed_at.is_none()) {
             (slot, "an ISR grew without a proposal based on its previous state")
         } else if let Some(slot) = joined.iter().find(has_restarted) {
-            (
-                slot,
-                "a broker joined an ISR on the progress of an earlier registration",
-            )
+            (slot, "a broker joined an ISR with a stale broker epoch")
         } else if let Some(slot) = joined.iter().find(has_lost) {
             (slot, "a replica joined an ISR without records that it had lost")
         } else {

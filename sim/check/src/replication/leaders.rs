@@ -5,7 +5,7 @@ use broker_core::types::{LeaderEpoch, PartitionEpoch};
 
 use crate::model::{Append, Model, PerReplica, Registration, ReplicaRef, ReplicaSet};
 use crate::model::{Restart, RoleChange, Scene, StateChange, span};
-use crate::rule::{Rule, Tier};
+use crate::rule::{Rule, Tier, violation};
 use crate::verdict::Check;
 
 /// R9: epochs only increase, and a leader epoch has one leader.
@@ -35,20 +35,16 @@ impl Rule for Epochs {
         let (is_election, has_same_leader) = (epoch != before.leader_epoch, state.leader == before.leader);
         if partition_epoch <= before.partition_epoch || epoch < before.leader_epoch || !is_election && !has_same_leader
         {
-            partition.violation(scene, Check::R9, "a committed epoch did not rise", || {
-                format!(
-                    "metadata offset {offset} set leader epoch {epoch} and partition epoch {partition_epoch}, after {} and {}",
-                    before.leader_epoch, before.partition_epoch
-                )
-            });
+            violation!(scene, partition, Check::R9 => "a committed epoch did not increase",
+                "metadata offset {offset} set leader epoch {epoch} and partition epoch {partition_epoch}, after {} \
+                 and {}", before.leader_epoch, before.partition_epoch);
         }
         if let Some(leader) = leader.filter(|_| is_election && has_same_leader)
             && leader.leading.is_some()
             && leader.is_live(scene)
         {
-            leader.violation(scene, Check::R9, "a leader that stayed began a new epoch", || {
-                format!("stayed the leader, but metadata offset {offset} bumped the leader epoch to {epoch}")
-            });
+            violation!(scene, leader, Check::R9 => "the leader epoch was bumped without a leader change",
+                "stayed the leader, but metadata offset {offset} bumped the leader epoch to {epoch}");
         }
     }
 
@@ -58,9 +54,8 @@ impl Rule for Epochs {
             check_only_leader(scene, replica, epoch);
         }
         if epoch < before {
-            replica.violation(scene, Check::R9, "a replica's leader epoch decreased", || {
-                format!("became {} in leader epoch {epoch} after epoch {before}", replica.role())
-            });
+            violation!(scene, replica, Check::R9 => "a replica's leader epoch decreased",
+                "became {} in leader epoch {epoch} after epoch {before}", replica.role());
         }
     }
 
@@ -70,18 +65,8 @@ impl Rule for Epochs {
         }
         let epoch = append.batch.leader_epoch();
         if replica.leading.is_some() && replica.epoch != epoch {
-            replica.violation(
-                scene,
-                Check::R9,
-                "a leader wrote in an epoch that is not its own",
-                || {
-                    format!(
-                        "appended {} as the leader of epoch {}",
-                        span(append.batch),
-                        replica.epoch
-                    )
-                },
-            );
+            violation!(scene, replica, Check::R9 => "a leader appended a batch with another leader epoch",
+                "appended {} as the leader of epoch {}", span(append.batch), replica.epoch);
         }
         check_only_leader(scene, replica, epoch);
     }
@@ -91,9 +76,8 @@ fn check_only_leader(scene: &mut Scene<'_>, replica: ReplicaRef<'_>, epoch: Lead
     let first = replica.partition.leaders[&epoch];
     if first != replica.slot {
         let first = replica.peer(first).name(scene);
-        replica.violation(scene, Check::R9, "two leaders in one epoch", || {
-            format!("and {first} were both leader in epoch {epoch}")
-        });
+        violation!(scene, replica, Check::R9 => "two leaders in one epoch",
+            "and {first} were both leader in epoch {epoch}");
     }
 }
 
@@ -117,23 +101,14 @@ impl Rule for AdoptedIsr {
             return;
         };
         if let Some(before) = self.0.of(leader).replace(epoch).filter(|before| epoch < *before) {
-            leader.violation(scene, Check::R9, "a leader went back to an older state", || {
-                format!("adopted partition epoch {epoch} after {before}")
-            });
+            violation!(scene, leader, Check::R9 => "a leader adopted an older partition epoch",
+                "adopted partition epoch {epoch} after {before}");
         }
         let committed = partition.isrs.get(&epoch).copied();
         if committed != Some(isr) {
-            leader.violation(
-                scene,
-                Check::R5,
-                "a leader acts on an ISR that was not committed",
-                || {
-                    let (isr, committed) = (partition.names(isr), partition.names(committed.unwrap_or_default()));
-                    format!(
-                        "adopted ISR [{isr}] for partition epoch {epoch}, but the controller committed [{committed}]"
-                    )
-                },
-            );
+            let (isr, committed) = (partition.names(isr), partition.names(committed.unwrap_or_default()));
+            violation!(scene, leader, Check::R5 => "a leader acts on an ISR that was not committed",
+                "adopted ISR [{isr}] for partition epoch {epoch}, but the controller committed [{committed}]");
         }
     }
 }

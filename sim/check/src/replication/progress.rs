@@ -13,7 +13,7 @@ use crate::history::SimTime;
 use crate::model::{
     Append, FollowerFetch, Leading, Model, PerReplica, Proposal, ReplicaRef, ReplicaSet, RoleChange, Scene, Watermark,
 };
-use crate::rule::{Rule, Tier};
+use crate::rule::{Rule, Tier, violation};
 use crate::units::show_seconds;
 use crate::verdict::Check;
 
@@ -114,13 +114,8 @@ impl Reach {
 }
 
 fn report_stall(scene: &mut Scene<'_>, leader: ReplicaRef<'_>, reached: Offset) {
-    let shape = "a leader's high watermark stays behind what its ISR has";
-    leader.violation(scene, Check::StalledHighWatermark, shape, || {
-        format!(
-            "has high watermark {}, although its whole ISR has reached offset {reached}",
-            leader.high_watermark
-        )
-    });
+    violation!(scene, leader, Check::StalledHighWatermark => "a leader's high watermark lags behind its ISR",
+        "has high watermark {}, although its whole ISR has reached offset {reached}", leader.high_watermark);
 }
 
 /// stalled-high-watermark, L4: a leader does not wait forever for a lagging replica or for the controller.
@@ -193,10 +188,9 @@ fn sample(scene: &mut Scene<'_>, leader: ReplicaRef<'_>, leading: &Leading, befo
         let (count, step) = before.undecided;
         streaks.undecided = (if step == proposal.at.step { count + 1 } else { 1 }, proposal.at.step);
         if streaks.undecided.0 == 5 {
-            leader.violation(scene, Check::L4, "a proposal for the ISR stays undecided", || {
-                let (isr, at) = (partition.names(proposal.isr), proposal.at.time);
-                format!("proposed ISR [{isr}] at {at} and has had no response, although a controller is active")
-            });
+            let (isr, at) = (partition.names(proposal.isr), proposal.at.time);
+            violation!(scene, leader, Check::L4 => "a proposal for the ISR stays undecided",
+                "proposed ISR [{isr}] at {at} and has had no response, although a controller is active");
         }
     }
     // A leader that had a proposal in flight leaves the ISR alone until its next check.
@@ -209,12 +203,8 @@ fn sample(scene: &mut Scene<'_>, leader: ReplicaRef<'_>, leading: &Leading, befo
         streaks.lagging = (before.lagging + 1) % 3;
         if streaks.lagging == 0 {
             let (name, max) = (leader.peer(slot).name(scene), partition.lag_time_max.as_millis());
-            leader.violation(scene, Check::L4, "a replica that lags stays in the ISR", || {
-                format!(
-                    "keeps {name} in the ISR, which lags by {} with replica.lag.time.max.ms={max}",
-                    show_seconds(lag)
-                )
-            });
+            violation!(scene, leader, Check::L4 => "a replica that lags stays in the ISR",
+                "keeps {name} in the ISR, which lags by {} with replica.lag.time.max.ms={max}", show_seconds(lag));
         }
     }
     streaks
@@ -241,10 +231,8 @@ impl Rule for IsrShrinking {
                 .and_then(|fetched| fetched.caught_up)
                 .or(at_start);
             if let Some(at) = caught_up.filter(|at| scene.is_early(leader.node, *at, max)) {
-                let shape = "a leader proposed to remove a lagging replica too early";
-                leader.violation(scene, Check::L4, shape, || {
-                    format!("proposed to remove {name} from the ISR, which was caught up at {at}")
-                });
+                violation!(scene, leader, Check::L4 => "a leader proposed to remove a lagging replica too early",
+                    "proposed to remove {name} from the ISR, which was caught up at {at}");
             }
             // A follower that trails by a little, but never reaches the log end, is out of sync in Kafka too.
             let reached = leading.fetched_by(slot).and_then(|fetched| fetched.reached_end);
@@ -254,9 +242,8 @@ impl Rule for IsrShrinking {
                     .is_none_or(|at| scene.at.time.since(at) < max / 2)
             };
             if is_calm && reached.is_some_and(is_recent) {
-                leader.violation(scene, Check::L4, "a leader proposed to remove a replica that keeps up", || {
-                    format!("proposed to remove {name} from the ISR, which lags by less than half of replica.lag.time.max.ms")
-                });
+                violation!(scene, leader, Check::L4 => "a leader proposed to remove a replica that keeps up",
+                    "proposed to remove {name} from the ISR, which lags by less than half of replica.lag.time.max.ms");
             }
         }
     }
@@ -287,14 +274,8 @@ impl Rule for ReplicationLatency {
         };
         // The followers of a new leader may have fetched too early, and back off.
         if scene.at.time.since(leading.since) > needed && scene.calm_for() > Some(needed) {
-            let shape = "records waited for their commit although nothing had disturbed anybody";
-            leader.violation(scene, Check::StalledHighWatermark, shape, || {
-                format!(
-                    "took {} ms to commit offset {} without a fault",
-                    delay.as_millis(),
-                    change.before
-                )
-            });
+            violation!(scene, leader, Check::StalledHighWatermark => "a commit was delayed without a fault",
+                "took {} ms to commit offset {} without a fault", delay.as_millis(), change.before);
         }
     }
 
@@ -307,9 +288,8 @@ impl Rule for ReplicationLatency {
         let (sent, known) = (before.high_watermark.min(fact.fetch_offset), follower.high_watermark);
         if known < sent && is_same_run && fact.fetch_offset > before.end && follower.is_live(scene) {
             let (name, shape) = (scene.name(), "a follower does not adopt its leader's high watermark");
-            follower.violation(scene, Check::StalledHighWatermark, shape, || {
-                format!("has high watermark {known}, but {name} had sent it {sent}")
-            });
+            violation!(scene, follower, Check::StalledHighWatermark => shape,
+                "has high watermark {known}, but {name} had sent it {sent}");
         }
     }
 
@@ -335,12 +315,8 @@ impl Rule for ReplicationLatency {
                 |of: &ReplicaRef<'_>| of.is_in_sync() && (Offset(1)..committed).contains(&of.high_watermark);
             if let Some(follower) = partition.live(scene.nodes).find(is_behind) {
                 let (known, shape) = (follower.high_watermark, "a follower does not learn what is committed");
-                follower.violation(scene, Check::StalledHighWatermark, shape, || {
-                    format!(
-                        "has high watermark {known}, but its leader's has been {committed} for {}",
-                        show_seconds(budget)
-                    )
-                });
+                violation!(scene, follower, Check::StalledHighWatermark => shape,
+                    "has high watermark {known}, but its leader's has been {committed} for {}", show_seconds(budget));
             }
         }
     }

@@ -5,7 +5,7 @@ use broker_core::trace::{ProduceAnswered, ReplicaRole};
 use broker_core::types::Offset;
 
 use crate::model::{FollowerFetch, ReplicaRef, Scene, Watermark};
-use crate::rule::{Rule, Tier};
+use crate::rule::{Rule, Tier, violation};
 use crate::verdict::Check;
 use crate::words;
 
@@ -19,22 +19,16 @@ impl Rule for FetchFencing {
     fn follower_fetched(&mut self, scene: &mut Scene<'_>, leader: ReplicaRef<'_>, fetch: &FollowerFetch<'_>) {
         let (fact, epoch, nodes) = (fetch.fact, fetch.fact.leader_epoch, scene.nodes);
         if let Some(other) = fact.fetched_in.filter(|other| *other != epoch) {
-            leader.violation(scene, Check::R12, "a leader accepted a fetch of another epoch", || {
-                let follower = nodes.named(fact.follower);
-                format!("accepted a fetch of {follower} for leader epoch {other} as the leader of epoch {epoch}")
-            });
+            let follower = nodes.named(fact.follower);
+            violation!(scene, leader, Check::R12 => "a leader accepted a fetch of another epoch",
+                "accepted a fetch of {follower} for leader epoch {other} as the leader of epoch {epoch}");
         }
         if fetch
             .before
             .is_some_and(|before| fact.broker_epoch < before.broker_epoch)
         {
-            let shape = "a leader accepted a fetch of an earlier registration";
-            leader.violation(scene, Check::R12, shape, || {
-                format!(
-                    "accepted a fetch that {} had sent before it restarted",
-                    nodes.named(fact.follower)
-                )
-            });
+            violation!(scene, leader, Check::R12 => "a leader accepted a fetch with a stale broker epoch",
+                "accepted a fetch that {} had sent before it restarted", nodes.named(fact.follower));
         }
     }
 }
@@ -55,10 +49,8 @@ impl Rule for AcksAll {
             .high_watermark
             .min(answer.high_watermark)
             .min(partition.ledger.ever_end);
-        let (min, leads) = (
-            partition.effective_min_isr(),
-            replica.leading.is_some() || partition.deleted.is_some(),
-        );
+        let min = partition.effective_min_isr();
+        let leads = replica.leading.is_some() || partition.deleted.is_some();
         let shape = match answer.error {
             ErrorCode::None if !leads => "acks=all was answered by a replica that does not lead",
             ErrorCode::None if last >= committed => "acks=all was answered before the record was committed",
@@ -67,13 +59,10 @@ impl Rule for AcksAll {
             _ if isr < min => "acks=all was accepted under min.insync.replicas",
             _ => return,
         };
-        replica.violation(scene, Check::R13, shape, || {
-            let (error, offsets) = (words::error_name(answer.error), words::offsets(first, last));
-            format!(
-                "answered acks=all for {offsets} with error code {error}; the high watermark was {committed}, the ISR size \
-                 at the append {isr} and min.insync.replicas={min}"
-            )
-        });
+        let (error, offsets) = (words::error_name(answer.error), words::offsets(first, last));
+        violation!(scene, replica, Check::R13 => shape,
+            "answered acks=all for {offsets} with error code {error}; the high watermark was {committed}, the ISR \
+             size at the append {isr} and min.insync.replicas={min}");
     }
 }
 
@@ -114,8 +103,7 @@ impl Rule for FlushBeforeAck {
 fn check_flushed(scene: &mut Scene<'_>, replica: ReplicaRef<'_>, acknowledged: Offset, shape: &str) {
     let flushed = replica.mirror.flushed;
     if replica.partition.promise.flushes_each && acknowledged > flushed {
-        replica.violation(scene, Check::D5, shape, || {
-            format!("acknowledged the offsets below {acknowledged}, but had flushed only those below {flushed}")
-        });
+        violation!(scene, replica, Check::D5 => shape,
+            "acknowledged the offsets below {acknowledged}, but had flushed only those below {flushed}");
     }
 }

@@ -8,7 +8,7 @@ use broker_core::types::{LeaderEpoch, Offset};
 use crate::deadline::{Excuses, Who, slack};
 use crate::history::SimTime;
 use crate::model::{DiskLoss, Leading, PerReplica, ReplicaRef, Restart, RoleChange, Scene, Watermark, count_below};
-use crate::rule::{Rule, Tier};
+use crate::rule::{Rule, Tier, violation};
 use crate::verdict::Check;
 
 /// R2, R6: a leader's high watermark only rises, and only over what its whole ISR has. No other replica's is ahead of it.
@@ -22,12 +22,10 @@ impl Rule for HighWatermarks {
         let (end, high_watermark, role) = (replica.mirror.end(), replica.high_watermark, replica.role());
         let reported = change.reported_end.unwrap_or(end);
         if reported != end || high_watermark > end {
-            let shape = format!("a new {role}'s offsets are not those of its log");
-            replica.violation(scene, Check::R2, &shape, || {
-                format!(
-                    "became {role} with log end offset {reported} and high watermark {high_watermark}, but its log ends at {end}"
-                )
-            });
+            let shape = format!("a new {role}'s offsets do not match its log");
+            violation!(scene, replica, Check::R2 => &shape,
+                "became {role} with log end offset {reported} and high watermark {high_watermark}, but its log ends \
+                 at {end}");
         }
         let shape = match replica.leading {
             Some(_) => "a leader began with a high watermark beyond the committed log",
@@ -44,20 +42,16 @@ impl Rule for HighWatermarks {
                 check_committed(scene, replica, replica.partition.ledger.ever_end, FOLLOWER_AHEAD);
             }
             _ if to < before => {
-                let shape = "a leader's high watermark decreased within its epoch";
-                replica.violation(scene, Check::R2, shape, || {
-                    format!("lowered its high watermark from {before} to {to} as the leader of epoch {epoch}")
-                });
+                violation!(scene, replica, Check::R2 => "a leader's high watermark decreased within its epoch",
+                    "lowered its high watermark from {before} to {to} as the leader of epoch {epoch}");
             }
             (_, Some(leading)) => check_advance(scene, replica, leading),
             // The leader of a deleted topic continues until it hears of the deletion.
             (_, None) if replica.partition.deleted.is_some() => {}
-            (_, None) => advanced(
-                scene,
-                replica,
-                "a replica that does not lead moved the high watermark",
-                || format!("without being the leader of epoch {epoch}"),
-            ),
+            (_, None) => {
+                violation!(scene, replica, Check::R6 => "a replica that does not lead moved the high watermark",
+                "moved its high watermark to {to} without being the leader of epoch {epoch}")
+            }
         }
     }
 }
@@ -66,9 +60,8 @@ const FOLLOWER_AHEAD: &str = "a follower's high watermark is beyond every leader
 
 fn check_committed(scene: &mut Scene<'_>, replica: ReplicaRef<'_>, committed: Offset, shape: &str) {
     if replica.high_watermark > committed {
-        advanced(scene, replica, shape, || {
-            format!("although only offsets below {committed} were committed")
-        });
+        violation!(scene, replica, Check::R6 => shape,
+            "has high watermark {}, but only offsets below {committed} were committed", replica.high_watermark);
     }
 }
 
@@ -76,28 +69,14 @@ fn check_advance(scene: &mut Scene<'_>, leader: ReplicaRef<'_>, leading: &Leadin
     let (partition, epoch, to) = (leader.partition, leader.epoch, leader.high_watermark);
     let min = partition.effective_min_isr();
     if leading.isr.len() < min {
-        advanced(
-            scene,
-            leader,
-            "a high watermark advanced under min.insync.replicas",
-            || {
-                format!(
-                    "with ISR [{}] and min.insync.replicas={min}",
-                    partition.names(leading.isr)
-                )
-            },
-        );
+        violation!(scene, leader, Check::R6 => "a high watermark advanced under min.insync.replicas",
+            "committed up to offset {to} with ISR [{}] and min.insync.replicas={min}", partition.names(leading.isr));
     }
     let current = partition.state.as_ref().filter(|state| state.leader_epoch == epoch);
     let ignored = current.map(|state| state.isr.without(leading.maximal_isr));
     if let Some(ignored) = ignored.filter(|ignored| ignored.len() > 0) {
-        let shape = "a high watermark advanced without regard to a committed in-sync replica";
-        advanced(scene, leader, shape, || {
-            format!(
-                "without waiting for the in-sync replicas [{}]",
-                partition.names(ignored)
-            )
-        });
+        violation!(scene, leader, Check::R6 => "a high watermark advanced without a member of the committed ISR",
+            "committed up to offset {to} without waiting for the replicas [{}]", partition.names(ignored));
     }
     let count = count_below(leader.mirror.batches(), to);
     for slot in leading.maximal_isr.iter().filter(|slot| *slot != leader.slot) {
@@ -116,25 +95,17 @@ fn check_advance(scene: &mut Scene<'_>, leader: ReplicaRef<'_>, leading: &Leadin
             continue;
         };
         let (name, end) = (follower.name(scene), follower.mirror.end());
-        advanced(scene, leader, shape, || match fetched {
-            Some(offset) => format!("although the in-sync {name} fetched at offset {offset} and its log ends at {end}"),
-            None => format!("although the in-sync {name} has not fetched in epoch {epoch}"),
-        });
+        let fetched = fetched.map_or("nothing".to_owned(), |offset| format!("up to {offset}"));
+        violation!(scene, leader, Check::R6 => shape,
+            "committed up to offset {to}, but the in-sync {name} fetched {fetched} in this epoch and ends at {end}");
     }
     if let Some(successor) = leader.successor_without(epoch, to)
         && !successor.mirror.has_lost(to.plus(-1))
     {
         let name = successor.name(scene);
-        advanced(scene, leader, "a deposed leader moved the high watermark alone", || {
-            format!("as the deposed leader of epoch {epoch}, although the in-sync {name} lacks those records")
-        });
+        violation!(scene, leader, Check::R6 => "a deposed leader moved the high watermark alone",
+            "committed up to offset {to} as the deposed leader of epoch {epoch}, but the in-sync {name} lacks that");
     }
-}
-
-fn advanced(scene: &mut Scene<'_>, replica: ReplicaRef<'_>, shape: &str, how: impl FnOnce() -> String) {
-    replica.violation(scene, Check::R6, shape, || {
-        format!("moved its high watermark to {} {}", replica.high_watermark, how())
-    });
 }
 
 /// R2: a replica restarts with the high watermark that it checkpointed: no higher than it ever was, and after a clean
@@ -184,13 +155,12 @@ impl Rule for Checkpoints {
         let least = take(&mut checkpoint.least).min(replica.mirror.end());
         let (shape, had) = match most {
             Some(most) if loaded > most.max(replica.mirror.start) => {
-                ("a replica started with a higher high watermark than it had had", most)
+                ("a replica restarted with too high a high watermark", most)
             }
             _ if loaded < least => ("a replica lost its high watermark in a clean shutdown", least),
             _ => return,
         };
-        replica.violation(scene, Check::R2, shape, || {
-            format!("restarted with high watermark {loaded}, but had {had} when it stopped")
-        });
+        violation!(scene, replica, Check::R2 => shape,
+            "restarted with high watermark {loaded}, but had {had} when it stopped");
     }
 }
