@@ -121,7 +121,7 @@ fn time_unit(unit: &str) -> Result<u64, String> {
     let known = TIME_UNITS.iter().find(|(name, _)| *name == short);
     known
         .map(|(_, factor)| *factor)
-        .ok_or_else(|| format!("`{unit}` is no unit of time"))
+        .ok_or_else(|| format!("`{unit}` is not a unit of time"))
 }
 
 /// Reads `512`, `64KiB`, `1.5GB`, and with `/s` behind it a bandwidth (`125MB/s`, `1Gbit/s`), in bytes.
@@ -146,7 +146,7 @@ pub fn bytes(text: &str) -> Result<u64, String> {
     } else if let Some((_, factor)) = BIT_UNITS.iter().find(|(name, _)| *name == unit) {
         scaled(number, *factor)? / 8
     } else {
-        return Err(format!("`{unit}` is no unit of size"));
+        return Err(format!("`{unit}` is not a unit of size"));
     };
     u64::try_from(whole).map_err(|_| "it is more than 16 EiB".to_owned())
 }
@@ -320,8 +320,8 @@ mod tests {
             ("", "a duration is a number with a unit"),
             ("30", "`30` has no unit"),
             ("s", "`s` does not begin with a number"),
-            ("30 fortnights", "`fortnights` is no unit of time"),
-            ("30M", "`M` is no unit of time"),
+            ("30 fortnights", "`fortnights` is not a unit of time"),
+            ("30M", "`M` is not a unit of time"),
             ("5 ", "`5` has no unit"),
             ("-3s", "a duration cannot be negative"),
             ("1.5ns", "`1.5` is too fine for its unit"),
@@ -346,7 +346,7 @@ mod tests {
             ("1.0001kB", Err("`1.0001` is too fine for its unit")),
             ("-1MB", Err("a size cannot be negative")),
             ("MB", Err("`MB` does not begin with a number")),
-            ("1MBit", Err("`MBit` is no unit of size")),
+            ("1MBit", Err("`MBit` is not a unit of size")),
         ] {
             assert_eq!(bytes(text), size.map_err(str::to_owned), "{text}");
         }

@@ -1,6 +1,7 @@
 //! Describes the history: what programs did, and what faults did to the nodes.
 
 use broker_core::client::consumer::Rebalance;
+use broker_core::protocol::ErrorCode;
 use broker_core::types::{Offset, TopicPartition};
 use reports::numbers::{counted, size};
 
@@ -19,6 +20,10 @@ impl Words<'_> {
             What::SendInvoked(record) => sent(record),
             What::SendsOk(ok) => self.acked(ok),
             What::SendFailed(send) => format!("failed to send uid {}: {}", send.uid.0, error_name(send.error)),
+            // This code stands in for an error when the process ended before the send did.
+            What::SendUnknown(send) if send.error == ErrorCode::UnknownServerError => {
+                format!("does not know whether uid {} was written", send.uid.0)
+            }
             What::SendUnknown(send) => format!(
                 "does not know whether uid {} was written: {}",
                 send.uid.0,
