@@ -1,5 +1,6 @@
 mod oracle;
 mod truth;
+mod witnesses;
 
 use std::path::Path;
 

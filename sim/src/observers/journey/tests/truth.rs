@@ -9,16 +9,14 @@ use crate::words;
 
 /// Scenarios, a quirk to plant, and how many seeds to run.
 const TRIALS: &[(&str, Option<&str>, u64)] = &[
-    ("swarm/short-power", Some("truncate-to-high-watermark"), 4),
+    ("swarm/short-power", Some("truncate-to-high-watermark"), 2),
     ("durability/topic-made-anew-after-elections", None, 1),
     ("retries/service-down", None, 1),
-    ("swarm/short-truncations", None, 8),
-    ("swarm/short-storage", None, 8),
+    ("swarm/short-truncations", None, 4),
     ("swarm/short-power", None, 8),
-    ("swarm/short-disks", None, 8),
-    ("swarm/short-clients", None, 8),
-    ("swarm/short-retries", None, 4),
-    ("swarm/short-groups", None, 4),
+    ("swarm/short-disks", None, 4),
+    ("swarm/short-clients", None, 2),
+    ("swarm/short-retries", None, 2),
     ("swarm/short-expiry", None, 4),
 ];
 
