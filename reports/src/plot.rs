@@ -12,6 +12,7 @@ mod lag;
 mod lanes;
 mod latency;
 mod paint;
+mod palette;
 mod raster;
 mod rebalances;
 mod scene;

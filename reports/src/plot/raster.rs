@@ -10,7 +10,7 @@ use plotters::style::Color;
 
 use super::paint::{Painted, Sheet, rgba};
 use super::scene::{Colour, Mark, Point, Scene, Text};
-use super::text;
+use super::{palette, text};
 
 /// Pixels of the image for one of the sheet: sharp on dense screens too.
 const DENSITY: usize = 2;
@@ -108,15 +108,17 @@ fn reduce(pixels: &[u8], width: usize) -> Vec<u8> {
 }
 
 fn encode(pixels: &[u8], width: usize, height: usize) -> Result<Vec<u8>, png::EncodingError> {
+    let (palette, indices) = palette::indexed(pixels.as_chunks().0);
     let mut bytes = Vec::new();
     let mut encoder = png::Encoder::new(&mut bytes, width as u32, height as u32);
-    encoder.set_color(png::ColorType::Rgb);
+    encoder.set_color(png::ColorType::Indexed);
+    encoder.set_palette(palette.as_flattened());
     encoder.set_depth(png::BitDepth::Eight);
     // Plots are white with a few colours: rows without a filter make the smallest files, and the quickest.
-    encoder.set_deflate_compression(png::DeflateCompression::Level(1));
+    encoder.set_deflate_compression(png::DeflateCompression::Level(5));
     encoder.set_filter(png::Filter::NoFilter);
     let mut writer = encoder.write_header()?;
-    writer.write_image_data(pixels)?;
+    writer.write_image_data(&indices)?;
     writer.finish()?;
     Ok(bytes)
 }

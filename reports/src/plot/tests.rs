@@ -570,9 +570,9 @@ fn values_become_points_and_points_become_pixels() {
     assert!(peak.0 > 850.0 && peak.0 < 900.0, "at 60 of 65 seconds: {peak:?}");
 
     let png = raster::draw(&scene).expect("draws");
-    let mut reader = png::Decoder::new(std::io::Cursor::new(&png))
-        .read_info()
-        .expect("is PNG");
+    let mut decoder = png::Decoder::new(std::io::Cursor::new(&png));
+    decoder.set_transformations(png::Transformations::EXPAND);
+    let mut reader = decoder.read_info().expect("is PNG");
     let mut pixels = vec![0; reader.output_buffer_size().expect("fits into memory")];
     reader.next_frame(&mut pixels).expect("decodes");
     let place = ((2.0 * peak.1) as usize * 2400 + (2.0 * peak.0) as usize) * 3;
