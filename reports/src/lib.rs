@@ -8,6 +8,7 @@
 //! | [`record`] | the schema, its checks, and the file `record.json` |
 //! | [`capacity`] | what a search for the capacity of a design finds |
 //! | [`escape`] | users' text, made safe for each output format |
+//! | [`details`] | what explains a verdict: errors with their causes, compression, what was not tested |
 //! | [`latency`] | how long records take: distributions that add up |
 //! | [`numbers`] | numbers as people read them |
 //! | `plot` | throughput, lag and groups over time, as SVG and PNG (feature `plots`) |
@@ -21,6 +22,7 @@
 #![forbid(unsafe_code)]
 
 pub mod capacity;
+pub mod details;
 pub mod escape;
 pub mod latency;
 pub mod numbers;

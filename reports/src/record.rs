@@ -15,6 +15,7 @@ pub use json::to_json;
 
 use serde::{Deserialize, Serialize};
 
+use crate::details::Details;
 use crate::latency::{Distribution, Span};
 use crate::verdict::Word;
 
@@ -60,6 +61,9 @@ pub struct RunRecord {
     /// What a good verdict does not say, because it was not put to the test: a sentence each.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub untested: Vec<String>,
+    /// Notes on the scenario, why requests failed, and how records were compressed.
+    #[serde(flatten)]
+    pub details: Details,
     /// When which fault held.
     pub faults: Vec<FaultBand>,
     /// The width of a bucket of the series below, in seconds.
@@ -119,6 +123,9 @@ pub struct FindingLine {
     pub because: Option<String>,
     /// How many of this check and ruling.
     pub count: u64,
+    /// What `count` counts, such as `records`; absent in older records.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unit: Option<String>,
     /// The first one, in a sentence.
     pub evidence: String,
     /// Its step.

@@ -1,6 +1,7 @@
 //! A whole run's results: for pages of CI systems, for machines, and to be put together from the parts of a run that
 //! was cut into shards.
 
+use std::cmp::Reverse;
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
@@ -30,6 +31,9 @@ pub struct RunSummary {
     pub build: String,
     /// The scenarios, in the order of the table.
     pub scenarios: Vec<ScenarioSummary>,
+    /// One message for each trial that came out differently when it was run again.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub not_deterministic: Vec<String>,
 }
 
 /// What came of one scenario.
@@ -159,6 +163,7 @@ impl RunSummary {
                 other: self.build.clone(),
             });
         }
+        self.not_deterministic.extend(other.not_deterministic);
         for scenario in other.scenarios {
             let known = self.scenarios.iter_mut().find(|known| known.key == scenario.key);
             match known {
@@ -216,6 +221,15 @@ impl RunSummary {
                 row.sim_seconds,
                 escape::markdown(&row.detail)
             );
+        }
+        for message in &self.not_deterministic {
+            let _ = writeln!(text, "\n**Error:** {}", escape::markdown(message));
+        }
+        for ScenarioSummary { row, .. } in &self.scenarios {
+            for warning in row.warnings() {
+                let warning = escape::markdown(&format!("{}: {warning}", row.scenario));
+                let _ = writeln!(text, "\n**Warning:** {warning}");
+            }
         }
         for scenario in self.failed() {
             let _ = writeln!(text, "\n### {}\n", escape::markdown(&scenario.row.scenario));
@@ -275,6 +289,45 @@ impl RunSummary {
 }
 
 impl ScenarioSummary {
+    /// Derives the row's verdict and detail from the failures and from what the scenario expects. It puts the gravest
+    /// failures first, and otherwise keeps their order.
+    pub fn conclude(&mut self) {
+        self.failures.sort_by_key(|failure| Reverse(failure.verdict()));
+        let row = &mut self.row;
+        let trials = numbers::thousands(row.trials);
+        let failed = self.failures.split_first().map(|(first, others)| {
+            let others = match others.len() {
+                0 => String::new(),
+                others => format!(", and {}", numbers::counted(others as u64, "other signature")),
+            };
+            let (title, count, seed) = (first.title(), numbers::thousands(first.count), first.seed);
+            (
+                first.verdict(),
+                format!("{title}: {count} of {trials}, first seed {seed}{others}"),
+            )
+        });
+        let found = row.expected.iter().map(|one| match one.trials {
+            0 => format!("{} is expected, but these seeds do not show it", one.check),
+            count => format!("{} in {} of {trials}", one.check, numbers::thousands(count)),
+        });
+        let found = found.collect::<Vec<_>>().join(", ");
+        let missing = row.missing();
+        let otherwise = if !missing.is_empty() {
+            (Word::Missed, format!("{} was never found", missing.join(", ")))
+        } else if row.expected.is_empty() && matches!(row.verdict, Word::Found | Word::Missed) {
+            // Older summaries do not list what is expected.
+            (row.verdict, row.detail.clone())
+        } else if row.expected.iter().any(|one| one.trials > 0) {
+            (Word::Found, found)
+        } else if row.allowed.is_empty() {
+            (Word::Pass, found)
+        } else {
+            (Word::Allowed, found)
+        };
+        let failed = failed.filter(|(verdict, _)| *verdict >= otherwise.0);
+        (row.verdict, row.detail) = failed.unwrap_or(otherwise);
+    }
+
     fn merge(&mut self, other: ScenarioSummary, folder: &Path) -> Result<(), RunError> {
         for (from, to) in &other.seeds {
             if let Some((begin, _)) = self.seeds.iter().find(|(begin, end)| from < end && begin < to) {
@@ -304,16 +357,18 @@ impl ScenarioSummary {
             }
         }
         self.row.merge(other.row);
-        if let (false, Some(failure)) = (self.row.verdict.is_as_expected(), self.failures.first()) {
-            let FailureSummary { count, seed, .. } = failure;
-            let title = failure.title();
-            self.row.detail = format!("{title}: {count} of {}, first seed {seed}", self.row.trials);
-        }
+        self.conclude();
         Ok(())
     }
 }
 
 impl FailureSummary {
+    /// The verdict of the trials with this signature.
+    #[must_use]
+    pub fn verdict(&self) -> Word {
+        Word::of_failure(&self.signature)
+    }
+
     /// The signature as a reader sees it.
     #[must_use]
     pub fn title(&self) -> &str {

@@ -67,6 +67,17 @@ impl Word {
         }
     }
 
+    /// The verdict of a failed trial with this signature.
+    #[must_use]
+    pub fn of_failure(signature: &str) -> Word {
+        match signature.split_once(": ") {
+            _ if signature.starts_with("internal error at ") => Word::Error,
+            Some(("inconclusive", _)) => Word::Inconclusive,
+            Some(("measure" | "at_most" | "at_least", _)) => Word::Missed,
+            _ => Word::Violation,
+        }
+    }
+
     /// True when the scenario did what it says.
     #[must_use]
     pub fn is_as_expected(self) -> bool {

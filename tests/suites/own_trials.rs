@@ -313,7 +313,7 @@ fn a_quirk_is_found_and_the_lost_records_are_named() {
         .quirk("truncate-to-high-watermark");
     let failure = message(|| _ = trial.sweep(0..4).assert_pass());
     assert!(
-        failure.contains("\nlost-write: an acked write was committed"),
+        failure.contains("\nR3 isr-member-lacks-committed: ") && failure.contains("\n  lost-write at "),
         "{failure}"
     );
     let lost = failure.lines().find(|line| line.contains("(key ada, payload \"order "));
@@ -457,7 +457,7 @@ fn bounds_and_measures_of_the_scenario_count_for_own_code() {
         (
             "at_least = { reprocessed = 1 }",
             "at_least: reprocessed",
-            "reprocessed 0 times, at least 1",
+            "reprocessed: 0 records, at least 1 wanted",
         ),
     ] {
         let sweep = on(says).sweep(1..3);

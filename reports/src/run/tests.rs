@@ -1,9 +1,8 @@
 use std::path::Path;
 
 use super::*;
-use crate::latency::Latencies;
-use crate::record::GroupTotals;
 use crate::record::tests::scratch;
+use crate::summary::Expected;
 
 fn scenario(name: &str, verdict: Word, seeds: (u64, u64), failures: Vec<FailureSummary>) -> ScenarioSummary {
     let trials = seeds.1 - seeds.0;
@@ -18,19 +17,13 @@ fn scenario(name: &str, verdict: Word, seeds: (u64, u64), failures: Vec<FailureS
         file: format!("scenarios/{name}.toml"),
         seeds: vec![seeds],
         row: SummaryRow {
-            scenario: name.to_owned(),
             trials,
             verdict,
             detail: detail.unwrap_or_default(),
-            allowed: Vec::new(),
             sim_seconds: 60.0 * trials as f64,
             wall_seconds: 0.5 * trials as f64,
             records: 1_000 * trials,
-            failed: 0,
-            unknown: 0,
-            groups: GroupTotals::default(),
-            measures: Vec::new(),
-            latencies: Latencies::new(),
+            ..SummaryRow::new(name)
         },
         failures,
     }
@@ -52,6 +45,7 @@ fn run(scenarios: Vec<ScenarioSummary>) -> RunSummary {
         schema_version: SCHEMA_VERSION,
         build: "0.2.0+01234567".to_owned(),
         scenarios,
+        not_deterministic: Vec::new(),
     }
 }
 
@@ -119,4 +113,45 @@ fn a_summary_is_stored_and_read_back() {
         Err(RunError::Read { .. })
     ));
     std::fs::remove_dir_all(folder).expect("is removed");
+}
+
+fn merged(one: ScenarioSummary, other: ScenarioSummary) -> (Word, String) {
+    let mut whole = run(vec![one]);
+    whole.merge(run(vec![other]), Path::new("part")).expect("another part");
+    let row = whole.scenarios.remove(0).row;
+    (row.verdict, row.detail)
+}
+
+#[test]
+fn an_expected_anomaly_is_counted_over_all_parts() {
+    let part = |seeds, trials| {
+        let mut part = scenario("a", Word::Pass, seeds, Vec::new());
+        part.row.expected.push(Expected {
+            check: "lost-write".to_owned(),
+            trials,
+            required: true,
+        });
+        part.conclude();
+        part
+    };
+    for (found, verdict, detail) in [
+        ((2, 3), Word::Found, "lost-write in 5 of 8"),
+        ((0, 1), Word::Found, "lost-write in 1 of 8"),
+        ((0, 0), Word::Missed, "lost-write was never found"),
+    ] {
+        let whole = merged(part((0, 4), found.0), part((4, 8), found.1));
+        assert_eq!(whole, (verdict, detail.to_owned()));
+    }
+}
+
+#[test]
+fn the_gravest_failure_of_all_parts_is_the_detail() {
+    let endless = FailureSummary {
+        signature: "inconclusive: a limit".to_owned(),
+        ..failure(4, 0)
+    };
+    let endless = scenario("a", Word::Inconclusive, (0, 4), vec![endless]);
+    let lost = scenario("a", Word::Violation, (4, 8), vec![failure(1, 5)]);
+    let detail = "lost-write: the only copy died: 1 of 8, first seed 5, and 1 other signature";
+    assert_eq!(merged(endless, lost), (Word::Violation, detail.to_owned()));
 }

@@ -119,7 +119,7 @@ pub struct RunArgs {
     /// progress bar, and on GitHub Actions adds annotations and a job summary
     #[arg(long, value_name = "NAME", value_enum)]
     pub profile: Option<Profile>,
-    /// Keep the files of at most N failing trials, and at most 10 per signature
+    /// Keep the files of at most N failing trials, and at most 10 per signature, besides each scenario's first trial
     #[arg(long, value_name = "N", default_value_t = 50)]
     pub keep_at_most: u64,
     /// Plant a bug, in addition to the scenario's own; repeatable
@@ -131,6 +131,9 @@ pub struct RunArgs {
     /// Print only the summary
     #[arg(long, short)]
     pub quiet: bool,
+    /// Print the details of passing scenarios too, as a run of a single scenario does
+    #[arg(long, short)]
+    pub verbose: bool,
     /// Write the files of passing trials too
     #[arg(long)]
     pub keep: bool,
@@ -163,6 +166,9 @@ pub struct MergeArgs {
     /// The folders of the shards (their `--out`)
     #[arg(required = true)]
     pub folders: Vec<PathBuf>,
+    /// Print the details of passing scenarios too
+    #[arg(long, short)]
+    pub verbose: bool,
     /// Where the merged summary goes
     #[arg(long, value_name = "DIR")]
     pub out: Option<PathBuf>,

@@ -2,8 +2,10 @@
 
 use core::ops::ControlFlow;
 use core::time::Duration;
+use std::collections::BTreeSet;
 
 use reports::capacity::Point;
+use reports::escape::terminal;
 use reports::latency::Span;
 use reports::numbers::{decimal, size, time};
 use serde::Serialize;
@@ -59,7 +61,12 @@ pub fn capacity(args: &CapacityArgs, host: &Host) -> Exit {
             return voice.end(Exit::Usage);
         }
     };
-    voice.say(format!("{}, seed {seed}: all producers together", scenario.name));
+    let design = match (&args.vary, &designs[..]) {
+        (Some(_), [one]) => format!(" with {}", one.name),
+        _ => String::new(),
+    };
+    let name = terminal(&scenario.name);
+    voice.say(format!("{name}{design}, seed {seed}: all producers together"));
     let exit = match &designs[..] {
         [one] => alone(one, seed, args, host.runner, &mut voice),
         several => side_by_side(several, seed, args, host.runner, &mut voice),
@@ -139,7 +146,7 @@ fn alone(design: &Design, seed: u64, args: &CapacityArgs, runner: Runner, voice:
     }
     let name = scenario.name.replace('/', "-");
     match reports::plot::capacity(&name, &points, &args.out) {
-        Ok(paths) => voice.say(format!("plot: {}", paths[0].display())),
+        Ok(paths) => voice.say(terminal(&format!("plot: {}", paths[0].display()))),
         Err(error) => {
             voice.report(format!("error: failed to {error}"));
             return Exit::Internal;
@@ -174,7 +181,8 @@ fn side_by_side(designs: &[Design], seed: u64, args: &CapacityArgs, runner: Runn
         }
         let (carried, too_high) = knee(&points);
         let carried = carried.map_or_else(|| "-".to_owned(), |point| rate(point.rate));
-        let limit = too_high.and_then(|point| point.limit.clone()).unwrap_or_default();
+        let limit = too_high.and_then(|point| point.limit.as_deref());
+        let limit = terminal(limit.unwrap_or("nothing so far; higher rates were not tried"));
         voice.say(format!("{:widest$}  {carried:>10}  {limit}", design.name));
         voice.flush();
         ControlFlow::Continue(())
@@ -267,11 +275,11 @@ fn summary(points: &[Point], own: f64) -> String {
             text += &format!(
                 "\nat {}/s {}\nwhat limits it: {}",
                 rate(point.rate),
-                trouble.unwrap_or_default(),
-                limit.unwrap_or_default()
+                terminal(trouble.unwrap_or_default()),
+                terminal(limit.unwrap_or_default())
             );
         }
-        None => text += ", and more: the search goes no further",
+        None => text += "; higher rates were not tried",
     }
     text
 }
@@ -283,20 +291,20 @@ fn storage(scenario: &Scenario, point: &Point) -> String {
     let hardware = &scenario.cluster.hardware;
     let brokers = f64::from(scenario.cluster.brokers);
     let a_day = point.stored * point.rate * 86_400.0;
-    let limits = scenario.topics.iter().map(|topic| topic.config.retention_ms.get());
-    let kept_for = limits
-        .collect::<Option<Vec<u64>>>()
-        .and_then(|limits| limits.into_iter().max())
-        .map(Duration::from_millis);
+    let configs = || scenario.topics.iter().map(|topic| &topic.config);
+    let limits: BTreeSet<Option<u64>> = configs().map(|config| config.retention_ms.get()).collect();
+    let is_by_age = configs().all(|config| !config.cleanup_policy.compacts() && config.retention_bytes.get().is_none());
     let mut text = format!(
         "storage: {} a record on all disks, {} a day at this rate, ",
         size(point.stored as u64),
         size(a_day as u64)
     );
     let mut share = format!("{} records/s", rate(point.rate / brokers));
-    match kept_for {
-        None => text += "for ever",
-        Some(kept_for) => {
+    match limits.first().filter(|_| is_by_age && limits.len() == 1) {
+        None => text += "of which what is kept depends on each topic's retention and compaction",
+        Some(None) => text += "for ever",
+        Some(Some(kept_for)) => {
+            let kept_for = Duration::from_millis(*kept_for);
             let bytes = a_day * kept_for.as_secs_f64() / 86_400.0;
             text += &format!("{} in {} (`retention.ms`)", size(bytes as u64), show_duration(kept_for));
             if let Some(disk_size) = hardware.disk_size {

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use reports::details::Details;
 use reports::latency::{Percentiles, Span};
-use reports::record::Measured;
+use reports::record::{FindingLine, Measured};
 use serde::{Deserialize, Serialize};
 
 use crate::scenario::Scenario;
@@ -59,6 +60,12 @@ pub struct TrialLine {
     pub untested: Vec<String>,
     /// The planted defects.
     pub quirks: Vec<String>,
+    /// The first finding of each check and kind of ruling, also those that the contract allows.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub findings: Vec<FindingLine>,
+    /// Notes on the scenario, why requests failed, and how records were compressed.
+    #[serde(flatten)]
+    pub details: Details,
 }
 
 impl TrialLine {
@@ -90,6 +97,8 @@ impl TrialLine {
             faults_fired: ruled.faults_fired,
             untested: ruled.untested.clone(),
             quirks: scenario.quirks.clone(),
+            findings: ruled.findings.clone(),
+            details: ruled.details.clone(),
         }
     }
 

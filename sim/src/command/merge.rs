@@ -3,15 +3,16 @@
 use std::io::{self, Write as _};
 
 use clap::CommandFactory as _;
+use reports::escape::terminal;
 use reports::run::{RunError, RunSummary};
-use reports::verdict::Word;
 
 use super::args::{CommandLine, MergeArgs};
 use super::exit::Exit;
 use super::publish::Publish;
 use super::voice::Voice;
-use super::{Host, TABLE_WIDTH};
-use crate::sweep::failures::counted;
+use super::{Host, summary};
+use crate::sweep::failures::Failures;
+use crate::sweep::summary::conclude;
 
 /// Puts summaries together, shows what came out, and writes what is asked for.
 pub fn merge(args: &MergeArgs, host: &Host) -> Exit {
@@ -25,35 +26,23 @@ pub fn merge(args: &MergeArgs, host: &Host) -> Exit {
                 RunError::OtherBuild { .. } => "run all shards with one program",
                 RunError::Overlap { .. } => "give each shard once",
             };
-            voice.report(format!("error: {error}\n  hint: {hint}"));
+            voice.report(format!("error: {}\n  hint: {hint}", terminal(&error.to_string())));
             return voice.end(Exit::Usage);
         }
     };
-    let rows: Vec<_> = whole.scenarios.iter().map(|scenario| scenario.row.clone()).collect();
-    voice.say(reports::summary::table(&rows, TABLE_WIDTH, voice.colour()));
-    let mut first = None;
-    for scenario in &whole.scenarios {
-        for failure in &scenario.failures {
-            let of = counted(scenario.row.trials, "trial");
-            let (signature, count, seed) = (failure.title(), failure.count, failure.seed);
-            let name = &scenario.row.scenario;
-            voice.say(format!("\n{signature}\n  {count} of {of} of {name}, first seed {seed}"));
-            for line in failure.evidence.lines() {
-                voice.say(format!("  {line}"));
-            }
-            voice.say(format!("  {}", failure.replay));
-            first.get_or_insert(&failure.replay);
-        }
+    for message in &whole.not_deterministic {
+        voice.report(format!("error: {message}"));
     }
-    if let Some(replay) = first {
-        voice.say(format!("\n{replay}"));
+    voice.say(summary::results(&whole, args.verbose, voice.colour()));
+    let failures = Failures::of(&whole.scenarios);
+    let text = failures.text(|_, _| None);
+    if !text.is_empty() {
+        voice.say(format!("\n{text}"));
     }
-    let mut exit = match whole.word() {
-        Word::Pass | Word::Allowed | Word::Found => Exit::AsExpected,
-        Word::Inconclusive => Exit::Inconclusive,
-        Word::Missed | Word::Violation => Exit::Violation,
-        Word::Error => Exit::Internal,
-    };
+    if let Some((_, first)) = failures.first() {
+        voice.say(format!("\n{}", terminal(&first.replay)));
+    }
+    let mut exit = summary::exit(&whole);
     let publish = Publish::new(&args.publish, args.out.as_deref(), None, host);
     if let Err(error) = publish.write(&whole, &mut voice) {
         voice.report(format!("error: {error}"));
@@ -68,6 +57,7 @@ fn load(args: &MergeArgs) -> Result<RunSummary, RunError> {
     for folder in others {
         whole.merge(RunSummary::load(folder)?, folder)?;
     }
+    whole.scenarios.iter_mut().for_each(conclude);
     Ok(whole)
 }
 

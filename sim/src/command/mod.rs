@@ -48,9 +48,6 @@ pub use exit::Exit;
 pub use line::TrialLine;
 pub use trial::Runner;
 
-/// Columns of the table of results: it is the same in a terminal, a log and a file.
-const TABLE_WIDTH: usize = 120;
-
 /// What the command has from its process.
 struct Host {
     runner: Runner,

@@ -3,7 +3,6 @@
 use core::ops::Range;
 use core::time::Duration;
 use std::path::PathBuf;
-use std::sync::Arc;
 
 use super::args::{RunArgs, Seed, SeedError, places};
 use super::exit::Exit;
@@ -21,7 +20,7 @@ use broker_core::config::UnknownQuirk;
 #[derive(Clone, Debug)]
 pub struct RunPlan {
     /// Scenarios and their seeds, in the order in which they are listed.
-    pub scenarios: Vec<(Arc<Loaded>, Range<u64>)>,
+    pub scenarios: Vec<(Loaded, Range<u64>)>,
     /// Which seeds these are.
     pub mode: Mode,
     /// The part of them that is run.
@@ -175,7 +174,7 @@ pub fn plan(args: &RunArgs, seed_variable: Option<&str>) -> Result<RunPlan, Plan
                 shard.part(place, seeds, is_cut)
             }
         };
-        (Arc::new(loaded), seeds)
+        (loaded, seeds)
     });
     // Others have those of which no seed is left.
     let scenarios = scenarios.filter(|(_, seeds)| !seeds.is_empty());

@@ -3,9 +3,11 @@
 use core::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
+use reports::escape::terminal;
+use reports::numbers::{counted, rate};
 
 use super::wall::Stopwatch;
-use crate::sweep::{Came, Ruled};
+use crate::runner::Outcome;
 use crate::units::show_count;
 
 /// How often a line is written where there is no terminal.
@@ -17,12 +19,11 @@ pub struct Progress {
     stopwatch: Stopwatch,
     /// Unknown if only the time ends the run.
     total: Option<u64>,
-    /// What is counted.
-    what: &'static str,
     done: u64,
     failed: u64,
-    simulated: Duration,
-    slowest: (Duration, u64),
+    sim_seconds: f64,
+    /// The wall time of the trial that took longest, and its name.
+    slowest: (Duration, String),
 }
 
 enum Shown {
@@ -56,34 +57,21 @@ impl Progress {
             shown,
             stopwatch: Stopwatch::start(),
             total,
-            what: "trials",
             done: 0,
             failed: 0,
-            simulated: Duration::ZERO,
-            slowest: (Duration::ZERO, 0),
+            sim_seconds: 0.0,
+            slowest: (Duration::ZERO, String::new()),
         }
-    }
-
-    /// The same of trials that are run a second time.
-    #[must_use]
-    pub fn of_files(self) -> Progress {
-        Progress {
-            what: "failures have files",
-            ..self
-        }
-    }
-
-    /// One more failure has its files.
-    pub fn files(&mut self) {
-        self.done += 1;
     }
 
     /// One more trial.
-    pub fn trial(&mut self, ruled: &Ruled) {
+    pub fn trial(&mut self, scenario: &str, outcome: &Outcome, wall: Duration) {
         self.done += 1;
-        self.failed += u64::from(ruled.came != Came::AsExpected);
-        self.simulated += ruled.sim_time;
-        self.slowest = self.slowest.max((ruled.wall, ruled.seed));
+        self.failed += u64::from(!outcome.judgement.word.is_as_expected());
+        self.sim_seconds += outcome.sim_seconds;
+        if wall > self.slowest.0 {
+            self.slowest = (wall, format!("{scenario}, seed {}", outcome.seed));
+        }
     }
 
     /// Some time has passed; `running` is how far the trial is that runs longest.
@@ -91,7 +79,7 @@ impl Progress {
         let elapsed = self.stopwatch.elapsed();
         let last = (!self.slowest.0.is_zero()).then(|| self.message(elapsed));
         let parts: Vec<&str> = last.as_deref().into_iter().chain(running).collect();
-        let message = parts.join("; ");
+        let message = terminal(&parts.join("; "));
         match &mut self.shown {
             Shown::Nothing => {}
             Shown::Lines { last } => {
@@ -100,7 +88,7 @@ impl Progress {
                     let of = self
                         .total
                         .map_or(String::new(), |total| format!("/{}", show_count(total)));
-                    eprintln!("{}{of} {}, {message}", show_count(self.done), self.what);
+                    eprintln!("{}{of} trials, {message}", show_count(self.done));
                 }
             }
             Shown::Bar(bar) => {
@@ -119,12 +107,11 @@ impl Progress {
 
     fn message(&self, elapsed: Duration) -> String {
         let seconds = elapsed.as_secs_f64().max(1e-3);
-        let failures = if self.failed == 1 { "failure" } else { "failures" };
         format!(
-            "{:.0} trials/s, {} simulated s/s, {} {failures}, slowest seed {} ({:.2} s)",
-            self.done as f64 / seconds,
-            show_count((self.simulated.as_secs_f64() / seconds) as u64),
-            show_count(self.failed),
+            "{}, {} simulated s/s, {}, slowest: {} ({:.2} s)",
+            rate(self.done as f64 / seconds).replace('/', " trials/"),
+            show_count((self.sim_seconds / seconds).round() as u64),
+            counted(self.failed, "failure"),
             self.slowest.1,
             self.slowest.0.as_secs_f64(),
         )

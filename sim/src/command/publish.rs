@@ -4,16 +4,12 @@ use std::fs::OpenOptions;
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
-use reports::run::{FailureSummary, RunSummary, SCHEMA_VERSION, ScenarioSummary};
+use reports::run::RunSummary;
 use reports::whole;
 
 use super::Host;
 use super::args::{Profile, PublishArgs};
-use super::identity;
-use super::summary::{Standing, replay_command};
 use super::voice::Voice;
-use crate::sweep::failures::rank;
-use crate::verdict::title;
 
 /// Where results go.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -95,40 +91,4 @@ fn with_folder(path: &Path, write: impl FnOnce(&Path) -> io::Result<()>) -> io::
         std::fs::create_dir_all(folder)?;
     }
     write(path)
-}
-
-/// The summary of these trials.
-#[must_use]
-pub fn summary(standings: &[Standing<'_>], quirks: &[String]) -> RunSummary {
-    let scenarios = standings.iter().filter(|standing| standing.tally.trials > 0);
-    RunSummary {
-        schema_version: SCHEMA_VERSION,
-        build: identity::build().to_owned(),
-        scenarios: scenarios.map(|standing| scenario(standing, quirks)).collect(),
-    }
-}
-
-fn scenario(standing: &Standing<'_>, quirks: &[String]) -> ScenarioSummary {
-    let mut groups: Vec<_> = standing.tally.failures.iter().collect();
-    groups.sort_by_key(|(signature, group)| rank(signature, group.kind));
-    let failures = groups.into_iter().filter_map(|(signature, group)| {
-        let (seed, evidence) = group.first.first_key_value()?;
-        Some(FailureSummary {
-            signature: signature.clone(),
-            title: title(signature),
-            count: group.count,
-            seed: *seed,
-            evidence: evidence.clone(),
-            replay: replay_command(&standing.loaded.path, *seed, quirks),
-        })
-    });
-    let start = standing.seeds.start;
-    ScenarioSummary {
-        key: identity::scenario_key(standing.loaded),
-        file: standing.loaded.path.display().to_string(),
-        // A run that ended early has run the first seeds, except those that were still running in parallel.
-        seeds: vec![(start, (start + standing.tally.trials).min(standing.seeds.end))],
-        row: standing.row(),
-        failures: failures.collect(),
-    }
 }

@@ -4,6 +4,8 @@ use core::cmp::Reverse;
 use core::ops::ControlFlow;
 use std::collections::BTreeSet;
 
+use reports::numbers::counted;
+
 use super::Host;
 use super::args::QuirksArgs;
 use super::exit::Exit;
@@ -32,6 +34,8 @@ struct Round {
     trials: Option<u64>,
     /// Other checks that were violated in an earlier trial.
     others: BTreeSet<Check>,
+    /// In how many trials Trial itself panicked.
+    errors: u64,
     /// Other checks that were violated in the same trial.
     also: Vec<Check>,
 }
@@ -85,7 +89,7 @@ pub fn quirks(args: &QuirksArgs, host: &Host) -> Exit {
         _ => Exit::Violation,
     };
     voice.say(format!(
-        "{} of {} found by the check that names the cause",
+        "{} of {} found by the check that names the cause, in every round",
         planted.len() as u64 - missed,
         planted.len()
     ));
@@ -93,7 +97,7 @@ pub fn quirks(args: &QuirksArgs, host: &Host) -> Exit {
 }
 
 fn one_round(runner: Runner, scenario: &Scenario, by: Check, first: u64) -> Round {
-    let mut others = BTreeSet::new();
+    let (mut others, mut errors) = (BTreeSet::new(), 0);
     for seed in first..first + MOST {
         let violated: Vec<Check> = match run_trial(runner, scenario, seed, Wanted::default()).0 {
             Ok(outcome) => Check::ALL
@@ -101,12 +105,16 @@ fn one_round(runner: Runner, scenario: &Scenario, by: Check, first: u64) -> Roun
                 .copied()
                 .filter(|check| outcome.findings.violations(*check) > 0)
                 .collect(),
-            Err(_) => vec![Check::Panic],
+            Err(_) => {
+                errors += 1;
+                continue;
+            }
         };
         if violated.contains(&by) {
             return Round {
                 trials: Some(seed - first + 1),
                 others,
+                errors,
                 also: violated.into_iter().filter(|check| *check != by).collect(),
             };
         }
@@ -115,6 +123,7 @@ fn one_round(runner: Runner, scenario: &Scenario, by: Check, first: u64) -> Roun
     Round {
         trials: None,
         others,
+        errors,
         also: Vec::new(),
     }
 }
@@ -124,8 +133,9 @@ fn row(caught: &Caught, rounds: &[Round]) -> (String, bool) {
     let mut trials: Vec<u64> = rounds.iter().filter_map(|round| round.trials).collect();
     trials.sort_unstable();
     let survived = rounds.len() - trials.len();
-    let count = |place: usize| trials.get(place).map_or("-".to_owned(), u64::to_string);
-    let (median, most) = (count(trials.len() / 2), count(trials.len().saturating_sub(1)));
+    // The rounds that it survived are the longest.
+    let count = |place: usize| trials.get(place).map_or(format!(">{MOST}"), u64::to_string);
+    let (median, most) = (count(rounds.len() / 2), count(rounds.len() - 1));
     let others: BTreeSet<Check> = rounds.iter().flat_map(|round| round.others.iter().copied()).collect();
     let others: Vec<&str> = others.iter().map(|check| check.name()).collect();
     let mut remarks = Vec::new();
@@ -134,6 +144,10 @@ fn row(caught: &Caught, rounds: &[Round]) -> (String, bool) {
             "SURVIVED {MOST} trials in {survived} of {} rounds",
             rounds.len()
         ));
+    }
+    let errors: u64 = rounds.iter().map(|round| round.errors).sum();
+    if errors > 0 {
+        remarks.push(format!("internal error in {}", counted(errors, "trial")));
     }
     if !others.is_empty() {
         remarks.push(format!("before it: {}", others.join(", ")));
@@ -165,10 +179,23 @@ mod tests {
     use super::*;
 
     #[test]
+    fn rounds_that_a_quirk_survived_count_as_the_longest() {
+        let rounds = [Some(2), None, None].map(|trials| Round {
+            trials,
+            others: BTreeSet::new(),
+            errors: 0,
+            also: Vec::new(),
+        });
+        let (line, is_found) = row(&CAUGHT[0], &rounds);
+        assert!(!is_found && line.contains(">200  >200  SURVIVED"), "{line}");
+    }
+
+    #[test]
     fn a_row_names_the_most_frequent_of_the_other_checks() {
         let round = |also: &[Check]| Round {
             trials: Some(1),
             others: BTreeSet::new(),
+            errors: 0,
             also: also.to_vec(),
         };
         let checks = [Check::R6, Check::R3, Check::R2, Check::R1];

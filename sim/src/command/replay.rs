@@ -29,7 +29,8 @@ use crate::panics::{self, Panic};
 use crate::runner::{Outcome, Wanted, follow};
 use crate::scenario::{Expectation, Scenario};
 use crate::sweep::keep::Store;
-use crate::sweep::story::{faults_text, findings_text, latencies_text, measures_text, untested_text};
+use crate::sweep::story::story;
+use crate::sweep::summary::Notes;
 use crate::sweep::{Came, Ruled, judge};
 use crate::traced::Line;
 use crate::units::show_count;
@@ -116,6 +117,8 @@ impl Replay<'_> {
             voice.remark(format!("ended at {until} without a verdict{files}"));
             return Exit::AsExpected;
         }
+        let notes = Notes::of(&self.loaded.scenario, &self.loaded.marks);
+        let ran = ran.map(|outcome| outcome.with_notes(&notes.all));
         let ruled = judge(self.seed, &ran, wall);
         let line = TrialLine::new(&scenario, &ruled);
         voice.json(&line);
@@ -192,17 +195,7 @@ impl Replay<'_> {
 
     fn report(&self, scenario: &Scenario, ruled: &Ruled, outcome: Option<&Outcome>, voice: &mut Voice) -> Exit {
         if let Some(outcome) = outcome {
-            voice.remark(faults_text(outcome));
-            for text in [
-                findings_text(outcome),
-                latencies_text(outcome),
-                measures_text(outcome),
-                untested_text(outcome),
-            ] {
-                if !text.is_empty() {
-                    voice.remark(text);
-                }
-            }
+            voice.remark(story(outcome));
         }
         let mut exit = Exit::AsExpected;
         if let (Some(out), Some(outcome)) = (&self.args.out, outcome) {

@@ -29,6 +29,14 @@ struct Stretch {
     tally: Tally,
 }
 
+/// What a [`Stretch`] has in every build.
+#[derive(Deserialize)]
+struct Header {
+    key: String,
+    from: u64,
+    to: u64,
+}
+
 /// The file, and what is not in it yet.
 pub struct SweepFile {
     path: PathBuf,
@@ -36,6 +44,8 @@ pub struct SweepFile {
     made: Vec<PathBuf>,
     file: File,
     before: Vec<Stretch>,
+    /// Key and number of trials of every line, also of those whose counters are in another build's format.
+    headers: Vec<Header>,
     pending: Option<Stretch>,
     flushed: Stopwatch,
 }
@@ -77,12 +87,17 @@ impl SweepFile {
         }
         let lines = bytes[..whole].split(|byte| *byte == b'\n');
         // A line that says nothing means only that its seeds are run again.
+        let headers = lines
+            .clone()
+            .filter_map(|line| serde_json::from_slice(line).ok())
+            .collect();
         let before = lines.filter_map(|line| serde_json::from_slice(line).ok()).collect();
         Ok(SweepFile {
             path,
             made,
             file,
             before,
+            headers,
             pending: None,
             flushed: Stopwatch::start(),
         })
@@ -113,6 +128,15 @@ impl SweepFile {
             remaining.seeds.push(next..seeds.end);
         }
         remaining
+    }
+
+    /// How many finished trials the file has under keys other than these.
+    #[must_use]
+    pub fn trials_of_other_keys(&self, keys: &[String]) -> u64 {
+        let others = self.headers.iter().filter(|header| !keys.contains(&header.key));
+        others.fold(0, |sum, header| {
+            sum.saturating_add(header.to.saturating_sub(header.from))
+        })
     }
 
     /// Notes that `seed` is finished. It may wait a moment for its neighbours before it is written.
@@ -185,7 +209,7 @@ mod tests {
     fn one() -> Tally {
         Tally {
             trials: 1,
-            events: 10,
+            records_acked: 10,
             ..Tally::default()
         }
     }
@@ -210,7 +234,7 @@ mod tests {
         let file = SweepFile::open(&folder).expect("opens again");
         let five = Tally {
             trials: 5,
-            events: 50,
+            records_acked: 50,
             ..Tally::default()
         };
         assert_eq!(
@@ -230,6 +254,7 @@ mod tests {
         // A stretch that is only partly asked for cannot be split: its counters are of all of it.
         assert_eq!(file.remaining("a", 1..7).seeds, [1..5]);
         assert_eq!(file.remaining("c", 0..2).seeds, [0..2]);
+        assert_eq!(file.trials_of_other_keys(&["b".to_owned()]), 5);
         file.complete().expect("is removed");
         assert!(!folder.exists(), "the interrupted sweep had made it");
         fs::create_dir(&folder).expect("is made");

@@ -8,6 +8,8 @@ use core::time::Duration;
 
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
+use chrono::DateTime;
+
 /// Measures from its making.
 #[derive(Clone, Copy, Debug)]
 pub struct Stopwatch(Instant);
@@ -38,24 +40,11 @@ pub fn now() -> String {
     )
 }
 
-/// Civil date of a count of seconds since 1970 (Howard Hinnant, "chrono-compatible low-level date algorithms").
 fn show(seconds: u64) -> String {
-    let (days, second) = ((seconds / 86_400) as i64, seconds % 86_400);
-    let shifted = days + 719_468;
-    let era = shifted.div_euclid(146_097);
-    let day_of_era = shifted.rem_euclid(146_097);
-    let year_of_era = (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let month_from_march = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * month_from_march + 2) / 5 + 1;
-    let month = if month_from_march < 10 {
-        month_from_march + 3
-    } else {
-        month_from_march - 9
-    };
-    let year = year_of_era + era * 400 + i64::from(month <= 2);
-    let (hour, minute, second) = (second / 3_600, second / 60 % 60, second % 60);
-    format!("{year:04}-{month:02}-{day:02}T{hour:02}-{minute:02}-{second:02}Z")
+    let time = i64::try_from(seconds)
+        .ok()
+        .and_then(|seconds| DateTime::from_timestamp(seconds, 0));
+    time.unwrap_or_default().format("%Y-%m-%dT%H-%M-%SZ").to_string()
 }
 
 #[cfg(test)]

@@ -4,6 +4,8 @@ use core::time::Duration;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 
+use reports::escape::terminal;
+
 use super::exit::Exit;
 use super::progress::Progress;
 use super::wall::Stopwatch;
@@ -139,9 +141,9 @@ impl Running {
     fn give_up(&self) -> ! {
         let (events, time) = self.gauge.read();
         eprintln!(
-            "\nerror: {}, seed {}, does not end: code that never waits has kept it at {:.1} simulated s, behind event {}\n  \
+            "\nerror: {}, seed {}, does not end: code that never waits has kept it at {:.1} simulated s, after event {}\n  \
              hint: look at it in a debugger while `trial replay` runs the seed; a sweep goes on where it was when it is run again",
-            self.name,
+            terminal(&self.name),
             self.seed,
             time.as_secs_f64(),
             show_count(events)

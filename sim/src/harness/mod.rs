@@ -1,9 +1,10 @@
 //! [`Trial`]: runs a user's programs and checks from a Rust test.
 
 mod own;
+mod results;
 mod run;
 mod trace_file;
 mod verify;
 
 pub use own::{Keep, Trial};
-pub use run::{Run, Sweep};
+pub use results::{Run, Sweep};

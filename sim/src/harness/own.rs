@@ -9,6 +9,7 @@ use crate::runner::account::History;
 use crate::runner::own_checks::{OwnChecks, View};
 use crate::scenario::parse::quirk_hint;
 use crate::scenario::{Scenario, parse};
+use crate::sweep::summary::Notes;
 use crate::toml_file::error::ScenarioError;
 use crate::toml_file::sources::Sources;
 
@@ -17,8 +18,8 @@ use crate::toml_file::sources::Sources;
 ///
 /// ```
 /// use std::time::Duration;
-/// use sim::program::ConsumerConfig;
-/// use sim::trial::Trial;
+/// use sim::ConsumerConfig;
+/// use sim::Trial;
 ///
 /// let trial = Trial::from_toml("duration = \"5s\"\ntopics = [{ name = \"orders\" }]");
 /// let trial = trial.program("reader", |env| async move {
@@ -139,7 +140,7 @@ impl Trial {
     /// is a violation with the signature `own: <name>`, and so is a panic (`panic: <place>`).
     ///
     /// ```
-    /// # let trial = sim::trial::Trial::from_toml("duration = \"5s\"\ntopics = [{ name = \"orders\" }]");
+    /// # let trial = sim::Trial::from_toml("duration = \"5s\"\ntopics = [{ name = \"orders\" }]");
     /// let trial = trial.check("every order is processed once", |history| {
     ///     for order in history.acked() {
     ///         let times = history.processed().filter(|(_, sent)| sent.uid == order.uid).count();
@@ -165,8 +166,8 @@ impl Trial {
     /// broken first. It must be quick, as there may be a hundred thousand events: look at [`View::event`] first.
     ///
     /// ```
-    /// # let trial = sim::trial::Trial::from_toml("duration = \"5s\"\ntopics = [{ name = \"orders\" }]");
-    /// use sim::trial::Happened;
+    /// # let trial = sim::Trial::from_toml("duration = \"5s\"\ntopics = [{ name = \"orders\" }]");
+    /// use sim::Happened;
     ///
     /// let trial = trial.invariant("nothing is processed before its second attempt", |view| match &view.event.what {
     ///     Happened::Ended(work, _) if work.attempt < 2 => Err(format!("{work} was, by {}", view.event.who)),
@@ -188,7 +189,7 @@ impl Trial {
     /// look where that defect shows.
     ///
     /// ```
-    /// # let trial = sim::trial::Trial::from_toml("duration = \"5s\"\ntopics = [{ name = \"orders\" }]");
+    /// # let trial = sim::Trial::from_toml("duration = \"5s\"\ntopics = [{ name = \"orders\" }]");
     /// let trial = trial.quirk("truncate-to-high-watermark");
     /// trial.run(0).assert_pass(); // no election, nothing to truncate
     /// ```
@@ -208,7 +209,7 @@ impl Trial {
     /// The trial's name in messages and in the folder of its files, instead of that of the test that makes it.
     ///
     /// ```
-    /// # let trial = sim::trial::Trial::from_toml("duration = \"5s\"\ntopics = [{ name = \"orders\" }]");
+    /// # let trial = sim::Trial::from_toml("duration = \"5s\"\ntopics = [{ name = \"orders\" }]");
     /// let trial = trial.named("billing/one-instance");
     /// assert_eq!(trial.name(), "billing/one-instance");
     /// ```
@@ -221,9 +222,9 @@ impl Trial {
     /// The folder for files of trials: `<dir>/<name>/<seed>/`, instead of `target/trial/<name>/<seed>/`.
     ///
     /// ```
-    /// # let trial = sim::trial::Trial::from_toml("duration = \"5s\"\ntopics = [{ name = \"orders\" }]");
+    /// # let trial = sim::Trial::from_toml("duration = \"5s\"\ntopics = [{ name = \"orders\" }]");
     /// # let scratch = std::env::temp_dir().join(format!("trial-doc-out-{}", std::process::id()));
-    /// use sim::trial::Keep;
+    /// use sim::Keep;
     ///
     /// let run = trial.named("calm").out(&scratch).keep(Keep::Everything).run(7);
     /// assert!(scratch.join("calm/7/record.json").exists());
@@ -238,8 +239,8 @@ impl Trial {
     /// Of which trials the files are kept; of failures alone if nothing is said.
     ///
     /// ```
-    /// # let trial = sim::trial::Trial::from_toml("duration = \"5s\"\ntopics = [{ name = \"orders\" }]");
-    /// use sim::trial::Keep;
+    /// # let trial = sim::Trial::from_toml("duration = \"5s\"\ntopics = [{ name = \"orders\" }]");
+    /// use sim::Keep;
     ///
     /// trial.keep(Keep::Nothing).sweep(0..2).assert_pass();
     /// ```
@@ -274,14 +275,20 @@ impl Trial {
     /// # Errors
     /// With everything that is wrong in the text.
     pub fn scenario(&self) -> Result<Scenario, ScenarioError> {
-        let mut scenario = match &self.stage {
-            Stage::Read(scenario) => (**scenario).clone(),
+        self.parse().map(|(scenario, _)| scenario)
+    }
+
+    pub(super) fn parse(&self) -> Result<(Scenario, Notes), ScenarioError> {
+        let (mut scenario, notes) = match &self.stage {
+            Stage::Read(scenario) => ((**scenario).clone(), Notes::default()),
             Stage::Text(text) => {
                 let programs = self.programs.iter();
                 let names: Vec<(String, u32)> = programs
                     .map(|program| (program.name.clone(), program.instances.count))
                     .collect();
-                parse::parse_sources("trial", Sources::one("the scenario of the trial", text), &names)?.scenario
+                let parsed = parse::parse_sources("trial", Sources::one("the scenario of the trial", text), &names)?;
+                let notes = Notes::of(&parsed.scenario, &parsed.marks);
+                (parsed.scenario, notes)
             }
         };
         scenario.name = self.name();
@@ -290,7 +297,7 @@ impl Trial {
             scenario.quirks.push(quirk.clone());
         }
         scenario.quirk_set = parse::quirk_set(&scenario.quirks);
-        Ok(scenario)
+        Ok((scenario, notes))
     }
 }
 

@@ -11,8 +11,8 @@ use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::Trial;
+use super::run::assert_is_whole;
 use super::trace_file::traced;
-use crate::panics::Panic;
 use crate::runner::{Outcome, Wanted};
 
 /// Set in the second process: which call of `verify` of its thread it is about, and the file for the events.
@@ -62,15 +62,13 @@ impl Trial {
 
     /// Runs the trial and writes its events to a file.
     fn write_story(&self, seed: u64, path: &Path) -> Outcome {
-        let scenario = self.read();
+        let (scenario, notes) = self.read();
         let wanted = Wanted {
             trace: true,
             ..Wanted::default()
         };
-        let ran = traced(path, || self.run_seed(&scenario, seed, wanted));
-        let outcome = ran.unwrap_or_else(|Panic { place, message, .. }| {
-            panic!("seed {seed}: internal error of Trial at {place}: {message}")
-        });
+        let outcome = traced(path, || self.run_seed(&scenario, seed, wanted)).with_notes(&notes.all);
+        assert_is_whole(&outcome);
         let end = format!("the end: {} events, digest {:016x}\n", outcome.events, outcome.digest);
         let file = File::options().append(true).open(path);
         file.and_then(|mut file| file.write_all(end.as_bytes()))

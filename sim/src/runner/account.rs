@@ -13,7 +13,7 @@ use crate::history::{
     At, CommitEnded, CommitInvoked, ConsumerFailure, Entry, Environment, Paused, ProcessEnded, ProcessOutcome,
     Processing, SendFailed, SendPromise, SendUnknown, SendsOk, ServiceCalled, Sought, SoughtTo, Uid, What,
 };
-use crate::words;
+use crate::words::{self, error_name};
 
 /// What happened in a trial, in the order in which it happened: who sent, polled, processed and committed what, and what
 /// the faults did. Checks of a user's own read it ([`crate::harness::Trial::check`], [`crate::harness::Trial::invariant`]).
@@ -345,11 +345,19 @@ impl History {
             What::ConsumerClosed(_) => Happened::ConsumerClosed,
             What::Notified(_) => Happened::Notified,
             What::ConsumerFailed(failure) => Happened::ConsumerFailed(match failure {
-                ConsumerFailure::NoPosition(partition) => format!("no position in {}", self.partition(*partition)),
+                ConsumerFailure::NoPosition(partition) => format!(
+                    "no offset for {}, and auto.offset.reset is none",
+                    self.partition(*partition)
+                ),
                 ConsumerFailure::LogCut(partition, position) => {
-                    format!("the log of {} was cut below {position}", self.partition(*partition))
+                    format!(
+                        "{} was truncated below its position, offset {position}",
+                        self.partition(*partition)
+                    )
                 }
-                ConsumerFailure::NoPlace(group, error) => format!("no place in group {group}: {error:?}"),
+                ConsumerFailure::NoPlace(group, error) => {
+                    format!("it cannot join group {group}: {}", error_name(*error))
+                }
             }),
             What::Polled(records) => {
                 let for_programs = records.iter().filter(|record| !record.is_probe);
@@ -466,19 +474,31 @@ impl fmt::Display for Happened {
         match self {
             Happened::Sent(uid) => write!(f, "sends record {}", uid.0),
             Happened::Acked { uid, partition, offset } => match offset {
-                Some(offset) => write!(f, "gets the ack: record {} is at {partition}@{}", uid.0, offset.0),
-                None => write!(f, "gets the ack: record {} is in {partition}", uid.0),
+                Some(offset) => write!(f, "gets the ack for record {} at {partition}@{}", uid.0, offset.0),
+                None => write!(
+                    f,
+                    "completes the send of record {} to {partition} without an offset",
+                    uid.0
+                ),
             },
-            Happened::SendFailed { uid, error } => write!(f, "failed to send record {}: {error:?}", uid.0),
+            Happened::SendFailed { uid, error } => write!(f, "fails to send record {}: {}", uid.0, error_name(*error)),
             Happened::SendUnknown { uid, error } => {
-                write!(f, "does not know what became of record {}: {error:?}", uid.0)
+                write!(
+                    f,
+                    "ends the send of record {} with an unknown outcome: {}",
+                    uid.0,
+                    error_name(*error)
+                )
             }
-            Happened::ProducerOpened { acks } => write!(f, "opens a producer, acks {acks:?}"),
+            Happened::ProducerOpened { acks } => write!(f, "opens a producer with acks={}", words::acks(*acks)),
             Happened::ConsumerOpened => f.write_str("opens a consumer"),
-            Happened::BufferHeld(bytes) => write!(f, "has no open sends, and holds {bytes} bytes of its buffer"),
+            Happened::BufferHeld(bytes) => write!(
+                f,
+                "has no pending sends, but still holds {bytes} bytes of buffer.memory"
+            ),
             Happened::ConsumerClosed => f.write_str("has closed its consumer"),
             Happened::Notified => f.write_str("is notified of a rebalance"),
-            Happened::ConsumerFailed(why) => write!(f, "has a consumer that cannot go on: {why}"),
+            Happened::ConsumerFailed(why) => write!(f, "gets an error from its consumer: {why}"),
             Happened::Polled(reads) => match &reads[..] {
                 [] => write!(f, "polls nothing"),
                 [only] => write!(f, "polls {only}"),
@@ -491,13 +511,25 @@ impl fmt::Display for Happened {
                 is_paused: true,
             } => write!(f, "pauses {partition}"),
             Happened::Paused { partition, .. } => write!(f, "resumes {partition}"),
-            Happened::Began(work) => write!(f, "begins to work on {work}"),
-            Happened::Ended(work, ProcessOutcome::Processed) => write!(f, "has processed {work}"),
-            Happened::Ended(work, outcome) => write!(f, "ends its work on {work}: {outcome:?}"),
+            Happened::Began(work) => write!(f, "starts processing {work}"),
+            Happened::Ended(work, outcome) => match outcome {
+                ProcessOutcome::Processed => write!(f, "has processed {work}"),
+                ProcessOutcome::WillRetry => write!(f, "fails to process {work}, and will retry"),
+                ProcessOutcome::Retried(copy) => write!(f, "has sent {work} to the retry topic as record {}", copy.0),
+                ProcessOutcome::DeadLettered(copy) => {
+                    write!(f, "has sent {work} to the dead-letter topic as record {}", copy.0)
+                }
+                ProcessOutcome::Skipped => write!(f, "fails to process {work}, and skips it"),
+            },
             Happened::CommitAsked { group, offsets } => write!(f, "commits {} for {group}", positions(offsets)),
             Happened::CommitEnded { group, offsets, error } => match error {
                 None => write!(f, "has committed {} for {group}", positions(offsets)),
-                Some(error) => write!(f, "failed to commit {} for {group}: {error:?}", positions(offsets)),
+                Some(error) => write!(
+                    f,
+                    "fails to commit {} for {group}: {}",
+                    positions(offsets),
+                    error_name(*error)
+                ),
             },
             Happened::Called {
                 service,
@@ -517,33 +549,30 @@ impl fmt::Display for Happened {
                 Environment::Killed => write!(f, "is killed"),
                 Environment::PowerLost { lost_bytes } => write!(f, "loses power, and {lost_bytes} unsynced bytes"),
                 Environment::DiskReplaced { lost_bytes } => {
-                    write!(f, "ends and gets an empty disk, and {lost_bytes} bytes are gone")
+                    write!(f, "stops and has its disk replaced, losing {lost_bytes} bytes")
                 }
                 Environment::BatchDamaged { offset, .. } => {
-                    write!(f, "has a damaged batch at offset {offset} of a log")
+                    write!(f, "has a corrupt batch at offset {offset} of a log")
                 }
-                Environment::DamageFound => write!(f, "halts, since it has read a damaged batch"),
+                Environment::DamageFound => write!(f, "halts on a corrupt batch"),
                 Environment::Started => write!(f, "starts"),
-                Environment::Paused => write!(f, "stands still"),
-                Environment::Resumed => write!(f, "goes on"),
+                Environment::Paused => write!(f, "is paused"),
+                Environment::Resumed => write!(f, "resumes"),
                 Environment::Halted => write!(f, "halts"),
                 Environment::DiskFailed { lost_bytes } => {
-                    write!(
-                        f,
-                        "halts, since its disk has failed: {lost_bytes} bytes were not written any more"
-                    )
+                    write!(f, "halts on a disk failure, with {lost_bytes} bytes unwritten")
                 }
                 Environment::DiskFull { disk_size, lost_bytes } => {
                     write!(
                         f,
-                        "halts, since its disk of {} is full: {lost_bytes} bytes were not written any more",
+                        "halts on a full disk ({}), with {lost_bytes} bytes unwritten",
                         size(*disk_size)
                     )
                 }
-                Environment::Ended => write!(f, "has come to its end"),
+                Environment::Ended => write!(f, "exits"),
                 Environment::Panicked { place, message } => write!(f, "panics at {place}: {message}"),
-                Environment::FaultBegan(fault, _) => write!(f, "begins: {fault}"),
-                Environment::FaultEnded(fault) => write!(f, "ends: {fault}"),
+                Environment::FaultBegan(fault, _) => write!(f, "fault begins: {fault}"),
+                Environment::FaultEnded(fault) => write!(f, "fault ends: {fault}"),
                 Environment::FaultTargets(_) | Environment::ClockChanged(_) => write!(f, "is affected by a fault"),
                 Environment::Healed => write!(f, "all faults are over"),
             },

@@ -1,43 +1,41 @@
 //! One trial: a scenario and a seed in, a verdict and a record out.
 
-use core::ops::Range;
 use core::time::Duration;
 use std::path::PathBuf;
 
 use broker_core::sorted::SortedMap;
-use broker_core::trace::Event;
-use broker_core::types::{NodeId, Offset, TopicPartition};
-use bytes::Bytes;
+use broker_core::types::NodeId;
 use guard::Guard;
-use reports::record::{FindingLine, Measured, NodeUsage, RunRecord, SCHEMA_VERSION};
+use reports::details::NO_CONTRACT;
 
-use crate::check::{Checks, Finish, Judged};
+use crate::check::{Checks, Finish};
 use crate::faults::FaultPlan;
 use crate::gauge::Gauge;
-use crate::history::{At, Entry, Link, Neglect, Observer, SimTime, Traffic};
+use crate::history::SimTime;
 use crate::nemesis;
+use crate::observers::causes::Causes;
 use crate::observers::journey::{Journey, NoSuchRecord, RecordSelector, Station};
-use crate::observers::metrics::{Length, Metrics, Series, Timer};
+use crate::observers::metrics::{Length, Metrics, Timer};
 use crate::observers::reached::Reached;
 use crate::program::OwnProgram;
-use crate::runner::outcome::OVER_BUDGET;
 use crate::scenario::Scenario;
-use crate::units::show_duration;
-use crate::verdict::{Findings, Ruling, title};
-use crate::world::{self, End, Report, Setup, Usage};
+use crate::world::{self, End, Report, Setup};
 
 pub(crate) mod account;
+mod fan_out;
 mod fresh;
 pub mod outcome;
 pub(crate) mod own_checks;
+mod record;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use crate::runner::outcome::NO_CONTRACT;
-pub use crate::runner::outcome::{Judgement, Outcome, Verdict};
 pub use crate::verdict::Word;
 pub use account::{Event as HistoryEvent, Happened, History, Partition, Read, Sent, Worked};
+use fan_out::FanOut;
 pub(crate) use fresh::on_fresh_thread;
+pub use outcome::{Judgement, Outcome, Verdict};
+use outcome::{NOT_CONSUMED, NOT_REACHED, OVER_BUDGET};
 pub use own_checks::View;
 use own_checks::{OwnChecks, OwnWatch};
 
@@ -72,58 +70,16 @@ pub fn follow(
     gauge: &Gauge,
 ) -> Result<Vec<Station>, NoSuchRecord> {
     let scenario = &*scenario.case(seed);
-    let watch = Following {
-        checks: standard_checks(scenario, &[]),
-        journey: Journey::new(selector, world::names(scenario)),
-    };
-    let plan = nemesis::plan(scenario, seed);
-    let setup = Setup {
-        scenario,
-        plan: &plan,
-        seed,
-        trace: false,
+    let wanted = Wanted {
         gauge: Some(gauge),
+        ..Wanted::default()
     };
-    let (_, watch) = world::run_with(setup, &[], watch);
-    watch.journey.finish()
-}
-
-/// Follows records through a trial, which ends as it does when it is judged.
-struct Following {
-    checks: Checks,
-    journey: Journey,
-}
-
-impl Observer for Following {
-    fn fact(&mut self, at: At, node: NodeId, event: &Event) {
-        self.checks.fact(at, node, event);
-        self.journey.fact(at, node, event);
-    }
-
-    fn entry(&mut self, entry: &Entry) {
-        self.checks.entry(entry);
-        self.journey.entry(entry);
-    }
-
-    fn congested(&mut self, at: At) {
-        self.checks.congested(at);
-    }
-
-    fn not_durable(&mut self, at: At, node: NodeId, partition: TopicPartition, offsets: Range<Offset>) {
-        self.checks.not_durable(at, node, partition, offsets);
-    }
-
-    fn neglected(&mut self, at: At, node: NodeId, client: NodeId, how: Neglect) {
-        self.checks.neglected(at, node, client, how);
-    }
-
-    fn settled(&self, _now: At) -> Result<(), Vec<String>> {
-        self.checks.settled()
-    }
-
-    fn is_settled(&self, now: At) -> bool {
-        self.checks.is_settled(now)
-    }
+    let observers = FanOut {
+        journey: Some(Journey::new(selector, world::names(scenario))),
+        ..observers(scenario, Own::NONE, wanted)
+    };
+    let (_, observers) = simulate(scenario, &[], seed, &nemesis::plan(scenario, seed), wanted, observers);
+    observers.journey.expect("it was set above").finish()
 }
 
 /// Runs a trial that is not deterministic: `leak` gives something that the seed does not decide, such as the order of a
@@ -160,29 +116,9 @@ pub(crate) fn run_planned(
     plan: FaultPlan,
     wanted: Wanted<'_>,
 ) -> Outcome {
-    let Own { programs, checks } = own;
-    let names = world::names_with(scenario, programs);
-    let clients = clients(&names);
-    let has_series = wanted.record || !scenario.measures.is_empty();
-    let watch = Watch {
-        checks: standard_checks(scenario, programs),
-        own: checks.map(|checks| OwnWatch::new(checks, &names)),
-        timer: Timer::new(SimTime::after(scenario.warm_up), clients.clone(), has_series),
-        reached: wanted.reached.then(Reached::default),
-        metrics: has_series.then(|| Metrics::new(Metrics::BUCKET, clients).with_names(names)),
-    };
-    let setup = Setup {
-        scenario,
-        plan: &plan,
-        seed,
-        trace: wanted.trace,
-        gauge: wanted.gauge,
-    };
-    let readable: Vec<PathBuf> = programs.iter().flat_map(|program| program.readable.clone()).collect();
-    let guard = Guard::new(&readable);
-    let (report, watch) = world::run_with(setup, programs, watch);
-    drop(guard);
-    let mut judged = watch.checks.finish(Finish {
+    let observers = observers(scenario, own, wanted);
+    let (report, observers) = simulate(scenario, own.programs, seed, &plan, wanted, observers);
+    let mut judged = observers.checks.finish(Finish {
         settled: report.end == End::Settled,
         cut_off: match &report.end {
             End::Limit(limit) => Some(limit.clone()),
@@ -190,52 +126,59 @@ pub(crate) fn run_planned(
         },
         logs: &report.logs,
     });
-    if let Some(own) = watch.own {
+    if let Some(own) = observers.own {
         own.finish(&mut judged.findings);
     }
-    // Findings about clients say why it did not settle.
-    let end = match report.end {
-        End::NotSettled(_) if judged.is_explained => &End::Settled,
-        ref end => end,
+    let undecided = match &report.end {
+        End::Limit(limit) => Some(limit.clone()),
+        // If it is explained, findings about clients say why it did not settle.
+        End::NotSettled(missing) if !judged.is_explained => {
+            Some(format!("it did not settle after the heal: {}", missing.join("; ")))
+        }
+        End::NotSettled(_) | End::Settled => None,
     };
-    let verdict = verdict(&judged.findings, end);
-    let times = watch.timer.finish();
+    let verdict = Verdict::of(&judged.findings, undecided);
+    let times = observers.timer.finish();
     let latencies = times.latencies();
-    let series = watch.metrics.map(|metrics| metrics.finish(report.sim_time, times));
+    let series = observers.metrics.map(|metrics| metrics.finish(report.sim_time, times));
     let length = Length {
         duration: scenario.duration,
         end: report.sim_time,
         is_cut_off: matches!(report.end, End::Limit(_)),
     };
-    let measured = |series: &Series| {
-        scenario
-            .measures
-            .iter()
-            .map(|measure| series.measured(measure, length))
-            .collect()
-    };
-    let measures: Vec<Measured> = series.as_ref().map_or_else(Vec::new, measured);
-    let judgement = Judgement::of(scenario, &judged.findings, &verdict, &measures);
-    let idle_faults = idle_faults(&report);
-    let untested = untested(&idle_faults, &judged);
-    let record = series.filter(|_| wanted.record);
-    let record = record.map(|series| {
-        record_of(
-            scenario,
-            seed,
-            &judgement,
-            &judged,
-            &report,
-            (&measures, &untested),
-            series,
-        )
-    });
-    Outcome {
+    let measures = scenario.measures.iter();
+    let measures: Vec<_> = measures
+        .filter_map(|measure| Some(series.as_ref()?.measured(measure, length)))
+        .collect();
+
+    let (idle_faults, mut untested) = idle_faults(&report);
+    if judged.promised == 0 && judged.totals.consumed == 0 {
+        untested.push(NO_CONTRACT.to_owned());
+    }
+    if !length.is_cut_off {
+        let starved = observers
+            .causes
+            .starved(scenario, &clients(&world::names_with(scenario, own.programs)));
+        untested.extend(
+            starved
+                .iter()
+                .map(|name| format!("{NOT_CONSUMED} {name}, although records were sent")),
+        );
+    }
+    untested.extend(judged.over_budget.as_ref().map(|how| format!("{OVER_BUDGET} {how}")));
+
+    let reached = observers
+        .reached
+        .map(|reached| reached.finish(judged.over_budget.is_some()));
+    let mut outcome = Outcome {
         seed,
+        judgement: Judgement::of(scenario, &judged.findings, &verdict, &measures),
         verdict,
-        judgement,
+        findings: judged.findings,
+        plan,
         idle_faults,
         untested,
+        details: observers.causes.details(),
         digest: report.digest,
         events: report.events,
         sim_seconds: report.sim_time.seconds(),
@@ -246,117 +189,61 @@ pub(crate) fn run_planned(
         groups: judged.groups,
         measures,
         latencies,
-        reached: watch
-            .reached
-            .map(|reached| reached.finish(judged.over_budget.is_some()))
-            .unwrap_or_default(),
-        findings: judged.findings,
+        reached: reached.unwrap_or_default(),
+        record: None,
+    };
+    if let Some(series) = series.filter(|_| wanted.record) {
+        outcome.record = Some(record::record_of(scenario, &outcome, judged.totals, &report, series));
+    }
+    outcome
+}
+
+fn observers(scenario: &Scenario, own: Own<'_>, wanted: Wanted<'_>) -> FanOut {
+    let names = world::names_with(scenario, own.programs);
+    let clients = clients(&names);
+    let has_series = wanted.record || !scenario.measures.is_empty();
+    FanOut {
+        checks: standard_checks(scenario, own.programs),
+        timer: Timer::new(SimTime::after(scenario.warm_up), clients.clone(), has_series),
+        causes: Causes::default(),
+        own: own.checks.map(|checks| OwnWatch::new(checks, &names)),
+        reached: wanted.reached.then(Reached::default),
+        metrics: has_series.then(|| Metrics::new(Metrics::BUCKET, clients).with_names(names)),
+        journey: None,
+    }
+}
+
+/// Runs the world, with programs cut off from the real one.
+fn simulate(
+    scenario: &Scenario,
+    programs: &[OwnProgram],
+    seed: u64,
+    plan: &FaultPlan,
+    wanted: Wanted<'_>,
+    observers: FanOut,
+) -> (Report, FanOut) {
+    let setup = Setup {
+        scenario,
         plan,
-        record,
-    }
+        seed,
+        trace: wanted.trace,
+        gauge: wanted.gauge,
+    };
+    let readable: Vec<PathBuf> = programs.iter().flat_map(|program| program.readable.clone()).collect();
+    let _guard = Guard::new(&readable);
+    world::run_with(setup, programs, observers)
 }
 
-/// The planned faults that never took effect: which, on which nodes, and when.
-fn idle_faults(report: &Report) -> Vec<String> {
-    let idle = report.faults.iter().filter(|fault| !fault.fired);
-    let lines = idle.map(|fault| {
-        let at = show_duration(Duration::from_nanos(fault.from.0));
-        format!("{} at {at}", fault.name)
+/// The planned faults that never took effect, and a sentence about each.
+fn idle_faults(report: &Report) -> (Vec<String>, Vec<String>) {
+    let idle = report.faults.iter().filter(|fault| !fault.fired).map(|fault| {
+        let name = format!("{} at {}", fault.name, fault.from);
+        match report.end {
+            End::Limit(_) if fault.from > report.sim_time => (name.clone() + NOT_REACHED, name + NOT_REACHED),
+            _ => (name.clone(), name + " took no effect"),
+        }
     });
-    lines.collect()
-}
-
-/// What a good verdict does not say.
-fn untested(idle_faults: &[String], judged: &Judged) -> Vec<String> {
-    let faults = idle_faults.iter().map(|fault| format!("{fault} took no effect"));
-    let has_contract = judged.promised > 0 || judged.totals.consumed > 0;
-    let contract = (!has_contract).then(|| NO_CONTRACT.to_owned());
-    let budget = judged.over_budget.as_ref().map(|how| format!("{OVER_BUDGET} {how}"));
-    faults.chain(contract).chain(budget).collect()
-}
-
-/// Everybody who watches a trial.
-struct Watch {
-    checks: Checks,
-    own: Option<OwnWatch>,
-    timer: Timer,
-    reached: Option<Reached>,
-    metrics: Option<Metrics>,
-}
-
-impl Observer for Watch {
-    fn fact(&mut self, at: At, node: NodeId, event: &Event) {
-        self.checks.fact(at, node, event);
-        self.timer.fact(event);
-        if let Some(reached) = &mut self.reached {
-            reached.fact(event);
-        }
-        if let Some(own) = &mut self.own {
-            own.fact(event);
-        }
-        if let Some(metrics) = &mut self.metrics {
-            metrics.fact(at, node, event);
-        }
-    }
-
-    fn entry(&mut self, entry: &Entry) {
-        self.checks.entry(entry);
-        self.timer.entry(entry);
-        if let Some(reached) = &mut self.reached {
-            reached.entry(&entry.what);
-        }
-        if let Some(own) = &mut self.own {
-            own.entry(entry);
-        }
-        if let Some(metrics) = &mut self.metrics {
-            metrics.entry(entry);
-        }
-    }
-
-    fn traffic(&mut self, at: At, link: Link, traffic: Traffic<'_>) {
-        self.checks.traffic(at, link, traffic);
-        if let (Some(reached), Traffic::Returned(_, response)) = (&mut self.reached, traffic) {
-            reached.answer(response);
-        }
-    }
-
-    fn look(&mut self, at: At, awaited: &[NodeId], hindered: &[NodeId]) {
-        self.checks.look(at, awaited, hindered);
-    }
-
-    fn segments(&mut self, node: NodeId, segments: &[(TopicPartition, Offset, Bytes)]) {
-        self.checks.segments(node, segments);
-    }
-
-    fn spins(&mut self, at: At, node: NodeId, wakes: u32) {
-        self.checks.spins(at, node, wakes);
-    }
-
-    fn stored(&mut self, at: At, node: NodeId, bytes: u64, segments: u64) {
-        if let Some(metrics) = &mut self.metrics {
-            metrics.stored(at, node, bytes, segments);
-        }
-    }
-
-    fn congested(&mut self, at: At) {
-        self.checks.congested(at);
-    }
-
-    fn not_durable(&mut self, at: At, node: NodeId, partition: TopicPartition, offsets: Range<Offset>) {
-        self.checks.not_durable(at, node, partition, offsets);
-    }
-
-    fn neglected(&mut self, at: At, node: NodeId, client: NodeId, how: Neglect) {
-        self.checks.neglected(at, node, client, how);
-    }
-
-    fn settled(&self, _now: At) -> Result<(), Vec<String>> {
-        self.checks.settled()
-    }
-
-    fn is_settled(&self, now: At) -> bool {
-        self.checks.is_settled(now)
-    }
+    idle.unzip()
 }
 
 /// The checks, to which programs of a user are workers if they promise what workers do.
@@ -372,116 +259,4 @@ fn clients(names: &SortedMap<NodeId, String>) -> SortedMap<NodeId, String> {
     let group = |name: &String| name.split_once('/').map(|(group, _)| group.to_owned());
     let groups = names.iter().filter_map(|(id, name)| Some((*id, group(name)?)));
     groups.collect()
-}
-
-/// A violation outweighs a limit: what was seen before the cut was seen.
-pub(crate) fn verdict(findings: &Findings, end: &End) -> Verdict {
-    if let Some(worst) = findings.worst() {
-        return Verdict::Violation {
-            signature: worst.signature(),
-        };
-    }
-    match end {
-        End::Limit(limit) => Verdict::Inconclusive { reason: limit.clone() },
-        End::NotSettled(missing) => Verdict::Inconclusive {
-            reason: format!("it did not settle after the heal: {}", missing.join("; ")),
-        },
-        End::Settled => Verdict::Pass,
-    }
-}
-
-fn record_of(
-    scenario: &Scenario,
-    seed: u64,
-    judgement: &Judgement,
-    judged: &Judged,
-    report: &Report,
-    (measures, untested): (&[Measured], &[String]),
-    series: Series,
-) -> RunRecord {
-    let findings = finding_lines(&judged.findings);
-    RunRecord {
-        schema_version: SCHEMA_VERSION,
-        build: env!("CARGO_PKG_VERSION").to_owned(),
-        scenario: scenario.name.clone(),
-        teaches: scenario.teaches.clone(),
-        seed,
-        verdict: judgement.word,
-        signature: judgement.signature.clone(),
-        title: judgement.signature.as_deref().and_then(title),
-        evidence: judgement.evidence.clone(),
-        digest: format!("{:016x}", report.digest),
-        sim_seconds: report.sim_time.seconds(),
-        events: report.events,
-        totals: judged.totals,
-        findings,
-        measures: measures.to_vec(),
-        untested: untested.to_vec(),
-        usage: usage(scenario, report, &series),
-        faults: series.faults,
-        bucket_seconds: series.bucket_seconds,
-        healed_at: series.healed_at,
-        throughput: series.throughput,
-        lag: series.lag,
-        groups: series
-            .groups
-            .into_iter()
-            .map(reports::record::GroupSeries::with_bounded_owners)
-            .collect(),
-        storage: series.storage,
-        disk_size: scenario.cluster.hardware.disk_size,
-        latencies: series.latencies,
-    }
-}
-
-/// What the nodes' hardware did, as shares of the time from the first record until load and faults ended.
-fn usage(scenario: &Scenario, report: &Report, series: &Series) -> Vec<NodeUsage> {
-    let produced = &series.throughput.produced;
-    let first = produced.iter().position(|rate| *rate > 0.0).unwrap_or(0) as f64 * series.bucket_seconds;
-    let end = scenario.duration.as_secs_f64().min(report.sim_time.seconds());
-    let seconds = (end - first).max(series.bucket_seconds);
-    let network = scenario.cluster.hardware.nic_bytes_per_sec as f64 * seconds;
-    let share = |nanos: u64| (nanos as f64 / 1e9 / seconds).min(1.0);
-    let of_node = |(node, usage): &(String, Usage)| NodeUsage {
-        node: node.clone(),
-        messages: usage.messages,
-        sent_bytes: usage.sent_bytes,
-        received_bytes: usage.received_bytes,
-        cpu: share(usage.cpu),
-        writes: share(usage.writes),
-        network_threads: share(usage.network_threads),
-        io_threads: share(usage.io_threads),
-        disk: share(usage.disk),
-        network_out: (usage.sent_bytes as f64 / network).min(1.0),
-        network_in: (usage.received_bytes as f64 / network).min(1.0),
-    };
-    report.usage.iter().map(of_node).collect()
-}
-
-/// One line for each check and kind of ruling, with the first finding of that kind as its evidence.
-fn finding_lines(findings: &Findings) -> Vec<FindingLine> {
-    let mut lines: Vec<FindingLine> = Vec::new();
-    for finding in findings.kept() {
-        let (ruling, because, count) = match &finding.ruling {
-            Ruling::Violation => ("violation", None, findings.violations(finding.check)),
-            Ruling::Allowed(clause) => ("allowed", Some(clause.clone()), findings.allowed(finding.check)),
-            Ruling::Unknown(reason) => ("unknown", Some(reason.clone()), findings.unknown(finding.check)),
-        };
-        let check = finding.check.id();
-        if lines.iter().any(|line| line.check == check && line.ruling == ruling) {
-            continue;
-        }
-        lines.push(FindingLine {
-            check: check.to_owned(),
-            name: finding.check.words().map(str::to_owned),
-            ruling: ruling.to_owned(),
-            because,
-            count,
-            evidence: finding.evidence.clone(),
-            step: finding.at.step,
-            time_ns: finding.at.time.0,
-            witness: finding.witness.clone(),
-        });
-    }
-    lines
 }

@@ -1,18 +1,27 @@
 //! How a trial came out: what is known after it, and what follows from that.
 
+use reports::details::Details;
+use reports::escape::terminal;
 use reports::latency::Latencies;
-use reports::record::{GroupTotals, Measured, RunRecord};
+use reports::record::{FindingLine, GroupTotals, Measured, RunRecord};
 
+use super::own_checks::panic_finding;
 use crate::faults::FaultPlan;
+use crate::history::At;
 use crate::observers::reached::Reached;
-use crate::verdict::{Finding, Findings, Ruling, readable};
+use crate::panics::Panic;
+use crate::scenario::Scenario;
+use crate::verdict::{Finding, Findings, Ruling};
 
 mod judgement;
 
 pub use judgement::{Judgement, Verdict};
 
-/// Of a trial in which no client could have been wronged.
-pub(crate) const NO_CONTRACT: &str = "no send was promised anything, and nobody got a record";
+/// Begins what [`Outcome::untested`] says of a consumer that received nothing.
+pub(crate) const NOT_CONSUMED: &str = "nothing was consumed by";
+
+/// Ends the name of a fault that was planned for after a limit ended the trial.
+pub(crate) const NOT_REACHED: &str = " (not reached)";
 
 /// Begins what [`Outcome::untested`] says of a trial in which more replicas lost records at one time than `min.insync.replicas` covers.
 pub const OVER_BUDGET: &str = "over the fault budget";
@@ -34,6 +43,8 @@ pub struct Outcome {
     pub idle_faults: Vec<String>,
     /// What a good verdict of it does not say, because it was not put to the test: a sentence each.
     pub untested: Vec<String>,
+    /// Notes on the scenario, why sends and commits failed, and how records were compressed.
+    pub details: Details,
     /// The rolling hash of every delivered event.
     pub digest: u64,
     /// Delivered events.
@@ -67,36 +78,135 @@ impl Outcome {
         (self.plan.len() - self.idle_faults.len()) as u64
     }
 
-    /// Insists that the trial came out as its scenario expects.
+    /// Asserts that the trial came out as its scenario expects.
     ///
     /// # Panics
     /// When it did not: the message says what was found, and the seed that finds it again.
     pub fn assert_pass(&self) -> &Outcome {
-        let Judgement {
-            word,
-            signature,
-            evidence,
-            ..
-        } = &self.judgement;
-        if word.is_as_expected() {
+        if self.judgement.word.is_as_expected() {
             return self;
         }
         let violated = self.findings.kept().iter();
         let violated = violated.filter(|finding| finding.ruling == Ruling::Violation);
-        let mut lines: Vec<String> = violated
-            .map(|finding| {
-                let Finding {
-                    check, at, evidence, ..
-                } = finding;
-                format!("  at {}: {}: {evidence}", at.time, check.title())
-            })
-            .collect();
-        if lines.is_empty() {
-            lines.push(format!("  {evidence}"));
+        let mut lines = vec![format!("seed {}: {}", self.seed, self.judgement.headline())];
+        lines.extend(violated.map(|one| format!("  at {}: {}: {}", one.at.time, one.check.title(), one.evidence)));
+        if lines.len() == 1 {
+            lines.push(format!("  {}", self.judgement.evidence));
         }
-        let signature = signature.as_deref().unwrap_or_default();
-        let signature = signature.strip_prefix("inconclusive: ").unwrap_or(signature);
-        let title = readable(signature);
-        panic!("seed {}: {word}: {title}\n{}", self.seed, lines.join("\n"))
+        let lines: Vec<String> = lines.iter().map(|line| terminal(line)).collect();
+        panic!("{}", lines.join("\n"))
+    }
+
+    /// The first finding of each check and kind of ruling, with the count of that kind. Violations come first, and the
+    /// earliest first among them.
+    pub(crate) fn first_findings(&self) -> Vec<(&Finding, u64)> {
+        let kind = |finding: &Finding| match finding.ruling {
+            Ruling::Violation => 0,
+            Ruling::Allowed(_) => 1,
+            Ruling::Unknown(_) => 2,
+        };
+        let mut first: Vec<&Finding> = self.findings.kept().iter().collect();
+        first.sort_by_key(|finding| (kind(finding), finding.check, finding.at.time));
+        first.dedup_by_key(|finding| (kind(finding), finding.check));
+        first.sort_by_key(|finding| (kind(finding), judgement::earliness(finding)));
+        let count = |finding: &Finding| match finding.ruling {
+            Ruling::Violation => self.findings.violations(finding.check),
+            Ruling::Allowed(_) => self.findings.allowed(finding.check),
+            Ruling::Unknown(_) => self.findings.unknown(finding.check),
+        };
+        first.into_iter().map(|finding| (finding, count(finding))).collect()
+    }
+
+    /// [`Outcome::first_findings`] as the record and `--json` have them.
+    pub(crate) fn finding_lines(&self) -> Vec<FindingLine> {
+        let line = |(finding, count): (&Finding, u64)| {
+            let (ruling, because) = match &finding.ruling {
+                Ruling::Violation => ("violation", None),
+                Ruling::Allowed(clause) => ("allowed", Some(clause.clone())),
+                Ruling::Unknown(reason) => ("unknown", Some(reason.clone())),
+            };
+            FindingLine {
+                check: finding.check.id().to_owned(),
+                name: finding.check.words().map(str::to_owned),
+                ruling: ruling.to_owned(),
+                because,
+                count,
+                unit: Some(finding.check.unit().name().to_owned()),
+                evidence: finding.evidence.clone(),
+                step: finding.at.step,
+                time_ns: finding.at.time.0,
+                witness: finding.witness.clone(),
+            }
+        };
+        self.first_findings().into_iter().map(line).collect()
+    }
+
+    /// With the notes on how its scenario's text was read.
+    pub(crate) fn with_notes(mut self, notes: &[String]) -> Outcome {
+        self.details.notes = notes.to_vec();
+        if let Some(record) = &mut self.record {
+            record.details.notes = notes.to_vec();
+        }
+        self
+    }
+
+    /// The outcome of a trial that a panic ended: a finding if it came from a user's program, else an internal error.
+    pub(crate) fn of_panic(scenario: &Scenario, seed: u64, plan: FaultPlan, panic: &Panic) -> Outcome {
+        let Some(during) = &panic.during else {
+            return Outcome::of_internal_error(seed, panic);
+        };
+        let at = At {
+            step: 0,
+            time: during.time,
+        };
+        let mut findings = Findings::default();
+        findings.add(panic_finding(&during.program, &panic.place, &panic.message, at));
+        Outcome {
+            plan,
+            sim_seconds: during.time.seconds(),
+            ..Outcome::of_findings(scenario, seed, findings)
+        }
+    }
+
+    /// The outcome of a trial in which Trial itself panicked.
+    pub(crate) fn of_internal_error(seed: u64, panic: &Panic) -> Outcome {
+        let reason = format!("internal error at {}", panic.place);
+        let judgement = Judgement::error(reason.clone(), panic.message.clone());
+        Outcome::blank(seed, Verdict::Inconclusive { reason }, judgement)
+    }
+
+    /// An outcome of which only the findings are known.
+    pub(crate) fn of_findings(scenario: &Scenario, seed: u64, findings: Findings) -> Outcome {
+        let verdict = Verdict::of(&findings, None);
+        let judgement = Judgement::of(scenario, &findings, &verdict, &[]);
+        Outcome {
+            findings,
+            ..Outcome::blank(seed, verdict, judgement)
+        }
+    }
+
+    fn blank(seed: u64, verdict: Verdict, judgement: Judgement) -> Outcome {
+        Outcome {
+            seed,
+            verdict,
+            judgement,
+            findings: Findings::default(),
+            plan: FaultPlan::new(),
+            idle_faults: Vec::new(),
+            untested: Vec::new(),
+            details: Details::default(),
+            digest: 0,
+            events: 0,
+            sim_seconds: 0.0,
+            records_acked: 0,
+            records_failed: 0,
+            records_unknown: 0,
+            records_consumed: 0,
+            groups: GroupTotals::default(),
+            measures: Vec::new(),
+            latencies: Latencies::new(),
+            reached: Reached::default(),
+            record: None,
+        }
     }
 }

@@ -101,8 +101,10 @@ pub fn point(scenario: &Scenario, outcome: &Outcome) -> Point {
 enum Trouble {
     Producers,
     Consumers,
-    /// A measure or a check says so.
+    /// A measure says so.
     Nobody,
+    /// The trial failed or could not be judged, which need not be due to the rate.
+    Verdict,
 }
 
 /// Bytes that a record takes up, on all disks together.
@@ -178,7 +180,7 @@ fn trouble(scenario: &Scenario, outcome: &Outcome, record: &RunRecord, lag: &Lag
     }
     let waiting = sum(produced, 0) - sum(committed, 0);
     if waiting > BEHIND * due.max(1.0) {
-        let said = format!("{} records wait at their producers", count(waiting));
+        let said = format!("{} records were sent and are not committed", count(waiting));
         return Some((Trouble::Producers, said));
     }
     let processing = scenario.workers.iter().map(|group| group.processing).max();
@@ -194,7 +196,7 @@ fn trouble(scenario: &Scenario, outcome: &Outcome, record: &RunRecord, lag: &Lag
     }
     let signature = outcome.judgement.signature.as_deref()?;
     let is_trouble = !outcome.judgement.word.is_as_expected() && !signature.starts_with("measure: ");
-    is_trouble.then(|| (Trouble::Nobody, readable(signature)))
+    is_trouble.then(|| (Trouble::Verdict, readable(signature)))
 }
 
 fn count(records: f64) -> String {
@@ -237,15 +239,20 @@ fn limit(trouble: Trouble, lag: &Lag, busiest: &str, busy: f64) -> String {
         worst: (partition, most),
         partitions,
     } = lag;
+    let hardware = format!(
+        "no part of the hardware is saturated (busiest: {busiest}, {:.0} %)",
+        busy * 100.0
+    );
     match trouble {
+        Trouble::Verdict => "not known: the trial failed, perhaps for another reason than its rate".to_owned(),
         _ if busy >= BUSY => format!("{busiest}, busy for {:.0} % of the time", busy * 100.0),
         Trouble::Consumers if *partitions > 1 && *most * 2 > *records => {
             let share = most * 100 / records;
             format!("partition {partition}, which has {share} % of the lag of {consumer}")
         }
         Trouble::Consumers => format!("the programs of {consumer}"),
-        Trouble::Producers => "the producers' settings: no part of the hardware is busy".to_owned(),
-        Trouble::Nobody => "no part of the hardware is busy".to_owned(),
+        Trouble::Producers => format!("probably the producers' settings: {hardware}"),
+        Trouble::Nobody => format!("a measure of the scenario: {hardware}"),
     }
 }
 

@@ -1,116 +1,128 @@
-//! What failed, grouped by signature.
+//! Lists what failed, grouped by signature.
 
+use core::cmp::Reverse;
 use core::fmt::Write as _;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use super::tally::{FailureKind, Tally};
-use crate::units::show_count;
-use crate::verdict::{Check, readable};
+use reports::escape::terminal;
+pub use reports::numbers::counted;
+use reports::run::{FailureSummary, ScenarioSummary};
 
-/// The failures of all trials of a sweep, the most informative first.
+use crate::units::show_count;
+use crate::verdict::{Check, Word};
+
+/// The failures of all scenarios of a run, the gravest first.
 pub struct Failures<'a> {
+    scenarios: &'a [ScenarioSummary],
     signatures: Vec<Signature<'a>>,
-    trials: u64,
 }
 
 /// Failures of one signature in all scenarios.
 struct Signature<'a> {
-    signature: &'a str,
-    kind: FailureKind,
     count: u64,
-    scenarios: usize,
-    /// The first scenario that failed so, its first seed that did, and the evidence.
+    scenarios: u64,
+    /// The first scenario that failed this way, and how.
     scenario: &'a str,
-    seed: u64,
-    evidence: &'a str,
+    first: &'a FailureSummary,
 }
 
 impl<'a> Failures<'a> {
-    /// Those of these scenarios.
-    pub fn of(tallies: impl Iterator<Item = (&'a str, &'a Tally)>) -> Failures<'a> {
+    pub fn of(scenarios: &'a [ScenarioSummary]) -> Failures<'a> {
         let mut all: BTreeMap<&str, Signature<'a>> = BTreeMap::new();
-        let mut trials = 0;
-        for (scenario, tally) in tallies {
-            trials += tally.trials;
-            for (signature, group) in &tally.failures {
-                if let Some(known) = all.get_mut(signature.as_str()) {
-                    known.count += group.count;
-                    known.scenarios += 1;
-                    continue;
-                }
-                let (seed, evidence) = group.first.first_key_value().expect("a group has a first failure");
-                all.insert(
-                    signature,
-                    Signature {
-                        signature,
-                        kind: group.kind,
-                        count: group.count,
-                        scenarios: 1,
-                        scenario,
-                        seed: *seed,
-                        evidence,
-                    },
-                );
+        for ScenarioSummary { row, failures, .. } in scenarios {
+            for failure in failures {
+                let group = all.entry(&failure.signature).or_insert(Signature {
+                    count: 0,
+                    scenarios: 0,
+                    scenario: &row.scenario,
+                    first: failure,
+                });
+                group.count += failure.count;
+                group.scenarios += 1;
             }
         }
         let mut signatures: Vec<_> = all.into_values().collect();
-        signatures.sort_by_key(|group| (rank(group.signature, group.kind), core::cmp::Reverse(group.count)));
-        Failures { signatures, trials }
+        signatures.sort_by_key(|group| (rank(group.first), Reverse(group.count)));
+        Failures { scenarios, signatures }
     }
 
-    /// Scenario and seed of the failure to look at first.
-    #[must_use]
-    pub fn first(&self) -> Option<(&'a str, u64)> {
-        self.signatures.first().map(|group| (group.scenario, group.seed))
+    /// The failure to look at first, and its scenario.
+    pub fn first(&self) -> Option<(&'a str, &'a FailureSummary)> {
+        self.signatures.first().map(|group| (group.scenario, group.first))
     }
 
-    /// The failures for a person: each signature with its count and share, its first seed, the evidence, where its files
-    /// are if `folder` knows, and how to `replay` it. Of a single signature the caller's last line says the latter.
+    /// Each signature with its count, first seed, evidence and `folder`, then the expected anomalies that are missing.
+    /// The caller ends with the command that replays [`Failures::first`], so a single signature does not repeat it.
     /// Empty without failures.
-    pub fn text(&self, folder: impl Fn(&str, u64) -> Option<PathBuf>, replay: impl Fn(&str, u64) -> String) -> String {
-        let mut text = String::new();
-        let trials = counted(self.trials, "trial");
+    pub fn text(&self, folder: impl Fn(&str, u64) -> Option<PathBuf>) -> String {
+        let total = self.scenarios.iter().map(|scenario| scenario.row.trials).sum();
+        let trials = counted(total, "trial");
+        let mut lines = Vec::new();
         if !self.signatures.is_empty() {
-            let signatures = counted(self.signatures.len() as u64, "signature");
-            let _ = writeln!(text, "{signatures} in {trials}");
+            lines.push(format!(
+                "{} in {trials}",
+                counted(self.signatures.len() as u64, "signature")
+            ));
         }
         for group in &self.signatures {
-            let share = group.count as f64 * 100.0 / self.trials as f64;
-            let _ = writeln!(text, "\n{}", readable(group.signature));
-            let _ = write!(text, "  {} of {trials} ({share:.1} %)", show_count(group.count));
-            let _ = match group.scenarios {
-                1 => writeln!(text, ", first in {}, seed {}", group.scenario, group.seed),
-                count => writeln!(
-                    text,
-                    " of {count} scenarios, first in {}, seed {}",
-                    group.scenario, group.seed
-                ),
+            let Signature { scenario, first, .. } = group;
+            let (count, share) = (show_count(group.count), share(group.count, total));
+            let spread = match group.scenarios {
+                1 => String::new(),
+                scenarios => format!(", in {scenarios} scenarios"),
             };
-            for line in group.evidence.lines() {
-                let _ = writeln!(text, "  {line}");
-            }
-            if let Some(folder) = folder(group.scenario, group.seed) {
-                let _ = writeln!(text, "  {}", folder.display());
-            }
+            lines.extend([
+                String::new(),
+                first.title().to_owned(),
+                format!(
+                    "  {count} of {trials} ({share} %){spread}, first in {scenario}, seed {}",
+                    first.seed
+                ),
+            ]);
+            lines.extend(first.evidence.lines().map(|line| format!("  {line}")));
+            lines.extend(folder(scenario, first.seed).map(|folder| format!("  {}", folder.display())));
             if self.signatures.len() > 1 {
-                let _ = writeln!(text, "  {}", replay(group.scenario, group.seed));
+                lines.push(format!("  {}", first.replay));
             }
         }
-        text
+        for ScenarioSummary { row, .. } in self.scenarios {
+            let missing = row.missing().join(", ");
+            if !missing.is_empty() {
+                lines.extend((!lines.is_empty()).then(String::new));
+                lines.push(format!("{}: expected {missing}, which no trial showed", row.scenario));
+            }
+        }
+        lines.iter().fold(String::new(), |mut text, line| {
+            let _ = writeln!(text, "{}", terminal(line));
+            text
+        })
     }
 }
 
-/// The order in which failures are listed: internal errors, then violations by the order of the catalogue, then the inconclusive.
-pub fn rank(signature: &str, kind: FailureKind) -> (FailureKind, usize) {
-    let check = signature.split(':').next().unwrap_or_default();
+/// Failures are listed by verdict, the gravest first, and violations in the order of the catalogue.
+pub fn rank(failure: &FailureSummary) -> (Reverse<Word>, usize) {
+    let check = failure.signature.split(':').next().unwrap_or_default();
     let position = Check::ALL.iter().position(|known| known.id() == check);
-    (kind, position.unwrap_or(Check::ALL.len()))
+    (Reverse(failure.verdict()), position.unwrap_or(Check::ALL.len()))
 }
 
-/// `1 trial`, `2,000 trials`.
-#[must_use]
-pub fn counted(count: u64, what: &str) -> String {
-    let plural = if count == 1 { "" } else { "s" };
-    format!("{} {what}{plural}", show_count(count))
+/// A percentage that does not round some to none, or most to all.
+fn share(count: u64, total: u64) -> String {
+    match count as f64 * 100.0 / total as f64 {
+        ..0.1 => "under 0.1".to_owned(),
+        99.95.. if count < total => "over 99.9".to_owned(),
+        percent => format!("{percent:.1}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::share;
+
+    #[test]
+    fn a_share_is_not_rounded_to_none_or_all() {
+        let shares = [1, 50, 25_000, 49_999, 50_000].map(|count| share(count, 50_000));
+        assert_eq!(shares, ["under 0.1", "0.1", "50.0", "over 99.9", "100.0"]);
+    }
 }

@@ -1,13 +1,14 @@
-//! From the outcome of a trial, or from its panic, to the few facts that a run keeps of it.
+//! Flat views of an [`Outcome`], for `--json` and for programs that use them.
 
 use core::time::Duration;
 
+use reports::details::Details;
 use reports::latency::Latencies;
-use reports::record::{GroupTotals, Measured};
+use reports::record::{FindingLine, GroupTotals, Measured};
 
 use crate::panics::Panic;
-use crate::runner::outcome::{Judgement, Outcome};
-use crate::verdict::{Check, Ruling, Word};
+use crate::runner::Outcome;
+use crate::verdict::{Ruling, Word};
 
 /// How a trial came out, seen from what its scenario expects.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -22,7 +23,7 @@ pub enum Came {
     Broke,
 }
 
-/// A trial in a few hundred bytes: all that is kept of it while others go on.
+/// An [`Outcome`] without its record and its fault plan.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Ruled {
     /// The seed.
@@ -69,6 +70,10 @@ pub struct Ruled {
     pub idle_faults: Vec<String>,
     /// What was not put to the test.
     pub untested: Vec<String>,
+    /// The first finding of each check and kind of ruling.
+    pub findings: Vec<FindingLine>,
+    /// Notes on the scenario, why requests failed, and how records were compressed.
+    pub details: Details,
 }
 
 impl From<Word> for Came {
@@ -82,44 +87,43 @@ impl From<Word> for Came {
     }
 }
 
-/// What is kept of a trial with this seed.
+/// The view of a trial with this seed. A panic is an internal error.
 #[must_use]
 pub fn judge(seed: u64, ran: &Result<Outcome, Panic>, wall: Duration) -> Ruled {
-    let judgement = match ran {
-        Ok(outcome) => outcome.judgement.clone(),
-        Err(panic) => Judgement::error(format!("internal error at {}", panic.place), panic.message.clone()),
-    };
-    let ruled = Ruled {
-        seed,
-        came: judgement.word.into(),
-        verdict: judgement.word,
-        signature: judgement.signature,
-        evidence: judgement.evidence,
-        found: judgement.found,
-        allowed: Vec::new(),
-        digest: 0,
-        events: 0,
-        sim_time: Duration::ZERO,
-        wall,
-        records_acked: 0,
-        records_failed: 0,
-        records_unknown: 0,
-        records_consumed: 0,
-        groups: GroupTotals::default(),
-        measures: Vec::new(),
-        latencies: Latencies::new(),
-        faults_planned: 0,
-        faults_fired: 0,
-        idle_faults: Vec::new(),
-        untested: Vec::new(),
-    };
     match ran {
-        Err(_) => ruled,
         Ok(outcome) => Ruled {
-            allowed: allowed(outcome),
+            seed,
+            ..Ruled::of(outcome, wall)
+        },
+        Err(panic) => Ruled::of(&Outcome::of_internal_error(seed, panic), wall),
+    }
+}
+
+impl Ruled {
+    pub(crate) fn of(outcome: &Outcome, wall: Duration) -> Ruled {
+        let judgement = outcome.judgement.clone();
+        let first = outcome.first_findings().into_iter();
+        let allowed = first.filter_map(|(finding, count)| match &finding.ruling {
+            Ruling::Allowed(clause) => Some((finding.check, clause.clone(), count)),
+            Ruling::Violation | Ruling::Unknown(_) => None,
+        });
+        let mut allowed: Vec<_> = allowed.collect();
+        allowed.sort();
+        Ruled {
+            seed: outcome.seed,
+            came: judgement.word.into(),
+            verdict: judgement.word,
+            signature: judgement.signature,
+            evidence: judgement.evidence,
+            found: judgement.found,
+            allowed: allowed
+                .into_iter()
+                .map(|(check, clause, count)| (check.id(), clause, count))
+                .collect(),
             digest: outcome.digest,
             events: outcome.events,
             sim_time: Duration::from_secs_f64(outcome.sim_seconds.clamp(0.0, 1e12)),
+            wall,
             records_acked: outcome.records_acked,
             records_failed: outcome.records_failed,
             records_unknown: outcome.records_unknown,
@@ -131,26 +135,8 @@ pub fn judge(seed: u64, ran: &Result<Outcome, Panic>, wall: Duration) -> Ruled {
             faults_fired: outcome.faults_fired(),
             idle_faults: outcome.idle_faults.clone(),
             untested: outcome.untested.clone(),
-            ..ruled
-        },
+            findings: outcome.finding_lines(),
+            details: outcome.details.clone(),
+        }
     }
-}
-
-/// What the contract allowed: check, clause, how often.
-fn allowed(outcome: &Outcome) -> Vec<(&'static str, String, u64)> {
-    let counted = Check::ALL.iter().filter_map(|check| {
-        let count = outcome.findings.allowed(*check);
-        (count > 0).then(|| (check.id(), clause(outcome, *check), count))
-    });
-    counted.collect()
-}
-
-/// The first clause by which the contract allows what `check` found.
-fn clause(outcome: &Outcome, check: Check) -> String {
-    let clauses = outcome.findings.kept().iter().filter(|finding| finding.check == check);
-    let mut clauses = clauses.filter_map(|finding| match &finding.ruling {
-        Ruling::Allowed(clause) => Some(clause.clone()),
-        Ruling::Violation | Ruling::Unknown(_) => None,
-    });
-    clauses.next().unwrap_or_default()
 }

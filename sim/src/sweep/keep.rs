@@ -9,7 +9,7 @@ use std::sync::Mutex;
 #[cfg(feature = "plots")]
 use reports::plot;
 use reports::record::{SaveError, save};
-use reports::whole;
+use reports::{escape, whole};
 
 use crate::runner::outcome::Outcome;
 use crate::scenario::Scenario;
@@ -22,7 +22,7 @@ const RUNS: &str = "trial-runs";
 #[derive(Debug, thiserror::Error)]
 pub enum KeepError {
     /// The file system refused.
-    #[error("write to {path}: {cause}")]
+    #[error("write to {}: {cause}", escape::printable(&path.to_string_lossy()))]
     Io {
         /// Where.
         path: PathBuf,
@@ -116,22 +116,12 @@ impl Store {
             .map_err(at(place))
     }
 
-    /// Where the files of a trial are, if it was kept.
-    #[must_use]
-    pub fn kept(&self, scenario: &str, seed: u64) -> Option<PathBuf> {
-        let folder = self.folder.lock().expect("no thread panics while it holds the folder");
-        let Folder::Known { path, .. } = &*folder else {
-            return None;
-        };
-        Some(path.join(scenario).join(seed.to_string())).filter(|path| path.is_dir())
-    }
-
     /// Writes the files of a trial, all or none, and returns their folder. What was there before is replaced.
     ///
     /// # Errors
     /// When something cannot be written.
     pub fn keep(&self, scenario: &Scenario, outcome: &Outcome) -> Result<PathBuf, KeepError> {
-        let parent = self.folder()?.join(&scenario.name);
+        let parent = self.folder()?.join(escape::relative_path(&scenario.name));
         let folder = parent.join(outcome.seed.to_string());
         let unfinished = parent.join(format!(".{}.{}.part", outcome.seed, std::process::id()));
         let written = write(&unfinished, &scenario.case(outcome.seed), outcome);
@@ -144,14 +134,13 @@ impl Store {
         Ok(folder)
     }
 
-    /// Draws runs of different scenarios side by side, into the folder of the run.
+    /// Draws runs of different scenarios side by side, into the folder of the run, and returns the files.
     ///
     /// # Errors
     /// When something cannot be written.
     #[cfg(feature = "plots")]
-    pub fn compare(&self, name: &str, records: &[reports::record::RunRecord]) -> Result<(), KeepError> {
-        plot::compare(name, records, &self.folder()?)?;
-        Ok(())
+    pub fn compare(&self, name: &str, records: &[reports::record::RunRecord]) -> Result<Vec<PathBuf>, KeepError> {
+        Ok(plot::compare(name, records, &self.folder()?)?)
     }
 
     /// The folder of the run, made now if it is not there, with `trial-runs/latest` pointing to it.

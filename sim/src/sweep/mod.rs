@@ -1,19 +1,21 @@
-//! Many trials: what is common to the sweeps of the command and to those of a user's own code.
+//! Many trials: one engine for the `trial` command and for a user's tests.
 //!
-//! [`pool`] gives trials to threads and their results back in order, [`judge`] and [`tally`] fold outcomes into counters, [`failures`] and [`story`] say what came out, [`keep`] writes the files of
-//! a trial.
+//! `engine` runs trials on a `pool` of threads, folds each [`Outcome`](crate::Outcome) into a `tally`, and has `keep`
+//! write the files of failures. `summary` turns a tally into a row of the report, `failures` lists what failed, and
+//! `story` describes a single trial.
 
 // A library without the command uses a part of it.
 #![cfg_attr(not(feature = "command"), allow(dead_code))]
 
 pub mod capacity;
+pub(crate) mod engine;
 pub(crate) mod failures;
 mod judge;
 pub(crate) mod keep;
 pub(crate) mod pool;
 pub(crate) mod seed;
 pub(crate) mod story;
+pub(crate) mod summary;
 pub(crate) mod tally;
-pub(crate) mod untested;
 
 pub use judge::{Came, Ruled, judge};

@@ -1,109 +1,171 @@
-//! What there is to say of one trial besides its verdict: the faults, and what the checks found.
+//! Describes a single trial: its faults, its findings, and what explains them.
 
-use core::fmt::Write as _;
-
+use reports::escape::terminal;
 use reports::latency;
 use reports::numbers::decimal;
-use reports::record::Measured;
 
-use crate::runner::outcome::{NO_CONTRACT, OVER_BUDGET, Outcome};
+use crate::runner::outcome::{NOT_REACHED, Outcome};
 use crate::sweep::capacity::busiest;
-use crate::units::show_count;
-use crate::verdict::{Finding, Ruling, readable};
+use crate::verdict::{Check, Finding, Ruling, Word, readable};
 
-/// Which faults took effect, and when.
-#[must_use]
-pub fn faults_text(outcome: &Outcome) -> String {
-    let mut text = format!(
-        "{} of {} faults took effect",
-        outcome.faults_fired(),
-        outcome.plan.len()
+/// How many findings of one check [`listed_evidence`] shows.
+const LISTED: usize = 5;
+
+/// Everything there is to say of a trial besides its verdict, with a newline at the end.
+pub fn story(outcome: &Outcome) -> String {
+    let mut lines = faults(outcome);
+    lines.extend(findings(outcome));
+    lines.extend(outcome.details.lines());
+    lines.extend(
+        outcome
+            .latencies
+            .iter()
+            .map(|(span, times)| latency::line(*span, times)),
     );
-    let bands = outcome.record.iter().flat_map(|record| &record.faults);
-    for band in bands {
-        let _ = write!(text, "\n  {:>9.3} to {:>9.3} s  {}", band.from, band.to, band.name);
+    if let Some(record) = outcome.record.as_ref().filter(|record| !record.usage.is_empty()) {
+        let (part, share) = busiest(&record.usage);
+        let percent = decimal((share * 1e3).round() / 10.0);
+        lines.push(format!("busiest: {part}, {percent} % of the time"));
     }
-    for idle in &outcome.idle_faults {
-        let _ = write!(text, "\n  no effect: {idle}");
-    }
-    text
-}
-
-/// The values of the measures, a line each.
-#[must_use]
-pub fn measures_text(outcome: &Outcome) -> String {
-    let line = |measured: &Measured| {
+    for measured in &outcome.measures {
         let word = match measured.is_met {
             Some(true) => "met",
             Some(false) => "missed",
             None => "cut off",
         };
-        format!("measure {word}: {}\n", measured.evidence)
-    };
-    outcome.measures.iter().map(line).collect()
-}
-
-/// How long records took, a line for each latency, and what was busiest meanwhile.
-#[must_use]
-pub fn latencies_text(outcome: &Outcome) -> String {
-    let latencies = outcome.latencies.iter();
-    let line = |(span, latency): (&latency::Span, &latency::Distribution)| latency::line(*span, latency) + "\n";
-    let usage = outcome.record.iter().map(|record| &record.usage);
-    let busiest = usage.filter(|usage| !usage.is_empty()).map(|usage| {
-        let (part, share) = busiest(usage);
-        format!(
-            "busiest: {part}, {} % of the time\n",
-            decimal((share * 1e3).round() / 10.0)
-        )
-    });
-    latencies.map(line).chain(busiest).collect()
-}
-
-/// What was not put to the test besides the faults without effect.
-#[must_use]
-pub fn untested_text(outcome: &Outcome) -> String {
-    let lines = outcome.untested.iter().filter_map(|untested| match untested.as_str() {
-        NO_CONTRACT => Some(format!("untested: {NO_CONTRACT}\n")),
-        _ => untested.starts_with(OVER_BUDGET).then(|| format!("{untested}\n")),
-    });
-    lines.collect()
-}
-
-/// The first finding of each check and ruling, violations first, and how many there are.
-#[must_use]
-pub fn findings_text(outcome: &Outcome) -> String {
-    let mut findings: Vec<&Finding> = outcome.findings.kept().iter().collect();
-    let rank = |finding: &Finding| match finding.ruling {
-        Ruling::Violation => 0,
-        Ruling::Allowed(_) => 1,
-        Ruling::Unknown(_) => 2,
-    };
-    findings.sort_by_key(|finding| (rank(finding), finding.check, finding.at));
-    findings.dedup_by_key(|finding| (rank(finding), finding.check));
-    let mut text = String::new();
-    for finding in findings {
-        let (ruling, count) = match &finding.ruling {
-            Ruling::Violation => ("violation".to_owned(), outcome.findings.violations(finding.check)),
-            Ruling::Allowed(clause) => (format!("allowed: {clause}"), outcome.findings.allowed(finding.check)),
-            Ruling::Unknown(reason) => (
-                format!("cannot be decided: {reason}"),
-                outcome.findings.unknown(finding.check),
-            ),
-        };
-        let times = if count == 1 {
-            "once".to_owned()
-        } else {
-            format!("{} times", show_count(count))
-        };
-        let _ = writeln!(text, "{}, {times} ({ruling})", readable(&finding.signature()));
-        let _ = writeln!(
-            text,
-            "  first at {}, step {}: {}",
-            finding.at.time, finding.at.step, finding.evidence
-        );
-        for event in &finding.witness {
-            let _ = writeln!(text, "    {event}");
-        }
+        lines.push(format!("measure {word}: {}", measured.evidence));
     }
-    text
+    let is_listed_above = |sentence: &str| outcome.idle_faults.iter().any(|fault| sentence.starts_with(fault));
+    let untested = outcome.untested.iter().filter(|sentence| !is_listed_above(sentence));
+    lines.extend(untested.map(|sentence| format!("untested: {sentence}")));
+    lines.extend(outcome.details.notes.iter().map(|note| format!("note: {note}")));
+    lines.iter().map(|line| terminal(line) + "\n").collect()
+}
+
+fn faults(outcome: &Outcome) -> Vec<String> {
+    let mut lines = vec![format!(
+        "{} of {} faults took effect",
+        outcome.faults_fired(),
+        outcome.plan.len()
+    )];
+    for band in outcome.record.iter().flat_map(|record| &record.faults) {
+        lines.push(format!("  {:>9.3} to {:>9.3} s  {}", band.from, band.to, band.name));
+    }
+    for fault in &outcome.idle_faults {
+        lines.push(match fault.strip_suffix(NOT_REACHED) {
+            Some(fault) => format!("  not reached: {fault}"),
+            None => format!("  no effect: {fault}"),
+        });
+    }
+    lines
+}
+
+/// The first finding of each check and ruling, with its witness.
+fn findings(outcome: &Outcome) -> Vec<String> {
+    let mut lines = Vec::new();
+    for (finding, count) in outcome.first_findings() {
+        let ruling = match &finding.ruling {
+            Ruling::Violation => "violation".to_owned(),
+            Ruling::Allowed(clause) => format!("allowed: {clause}"),
+            Ruling::Unknown(reason) => format!("cannot be decided: {reason}"),
+        };
+        let (at, count) = (finding.at, finding.check.unit().show(count));
+        lines.push(format!("{}, {count} ({ruling})", readable(&finding.signature())));
+        lines.push(format!(
+            "  first at {}, step {}: {}",
+            at.time, at.step, finding.evidence
+        ));
+        lines.extend(finding.witness.iter().map(|event| format!("    {event}")));
+    }
+    lines
+}
+
+/// The evidence of a failed trial in a sentence, and the other checks that it violated.
+pub fn evidence(outcome: &Outcome) -> String {
+    let mut lines = vec![outcome.judgement.evidence.clone()];
+    lines.extend(other_violations(outcome));
+    one_per_line(&lines)
+}
+
+/// Like [`evidence`], with several findings of the check that the signature names.
+pub fn listed_evidence(outcome: &Outcome) -> String {
+    let Some(check) = headline(outcome).filter(|check| outcome.findings.violations(*check) > 0) else {
+        return evidence(outcome);
+    };
+    let kept = outcome.findings.kept().iter();
+    let listed = kept.filter(|finding| finding.check == check && finding.ruling == Ruling::Violation);
+    let line = |finding: &Finding| format!("at {}: {}", finding.at.time, finding.evidence);
+    let mut lines: Vec<String> = listed.take(LISTED).map(line).collect();
+    let count = outcome.findings.violations(check);
+    if count > lines.len() as u64 {
+        lines.push(format!("{} in all", check.unit().show(count)));
+    }
+    lines.extend(other_violations(outcome));
+    one_per_line(&lines)
+}
+
+/// The check that the signature of a violation names.
+fn headline(outcome: &Outcome) -> Option<Check> {
+    let signature = outcome.judgement.signature.as_deref()?;
+    Check::from_name(signature.split(':').next()?).filter(|_| outcome.judgement.word == Word::Violation)
+}
+
+/// The headline is the earliest finding. What it cost often shows later, so the most severe finding is shown too.
+fn other_violations(outcome: &Outcome) -> Vec<String> {
+    let Some(headline) = headline(outcome) else {
+        return Vec::new();
+    };
+    let first = outcome.first_findings().into_iter();
+    let others = first.filter(|(finding, _)| finding.ruling == Ruling::Violation && finding.check != headline);
+    let others: Vec<String> = others
+        .map(|(Finding { check, .. }, count)| format!("{} ({})", check.title(), check.unit().show(count)))
+        .collect();
+    let others = (!others.is_empty()).then(|| format!("also violated: {}", others.join(", ")));
+    let worst = outcome.findings.worst().filter(|worst| worst.check < headline);
+    let worst = worst.map(|worst| format!("{} at {}: {}", worst.check.title(), worst.at.time, worst.evidence));
+    others.into_iter().chain(worst).collect()
+}
+
+/// Joins lines whose own line breaks, if any, come from a user.
+fn one_per_line(lines: &[String]) -> String {
+    lines.iter().map(|line| terminal(line)).collect::<Vec<_>>().join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::history::{At, SimTime};
+    use crate::scenario::parse::parse;
+    use crate::verdict::Findings;
+
+    #[test]
+    fn the_earliest_check_is_listed_and_the_most_severe_one_follows() {
+        let finding = |check, second: u64| Finding {
+            check,
+            ruling: Ruling::Violation,
+            shape: String::new(),
+            evidence: format!("number {second}"),
+            at: At {
+                step: second,
+                time: SimTime(second * 1_000_000_000),
+            },
+            witness: Vec::new(),
+        };
+        let mut findings = Findings::default();
+        findings.add(finding(Check::LostWrite, 30));
+        (1..=20).for_each(|second| findings.add(finding(Check::Own, second)));
+        let scenario = parse("s", "s.toml", "topics = [{ name = \"orders\" }]").expect("a scenario");
+        let listed = listed_evidence(&Outcome::of_findings(&scenario.scenario, 0, findings));
+        let lines: Vec<&str> = listed.lines().collect();
+        assert_eq!(lines[0], "at 1.000 s: number 1");
+        assert_eq!(
+            lines[4..],
+            [
+                "at 5.000 s: number 5",
+                "20 times in all",
+                "also violated: lost-write (1 record)",
+                "lost-write at 30.000 s: number 30"
+            ]
+        );
+    }
 }

@@ -3,16 +3,17 @@
 //! Two tallies of different trials can be merged, in any order and any grouping, with one result. That is what makes
 //! an interrupted sweep's counters fit to its remaining trials.
 
-use std::collections::{BTreeMap, BTreeSet};
+use core::time::Duration;
+use std::collections::BTreeMap;
 
+use reports::details::{Coverage, Details, NO_CONTRACT};
 use reports::latency::{self, Latencies};
 use reports::record::GroupTotals;
-use reports::summary::MeasuredRange;
+use reports::summary::{AllowedCount, MeasuredRange};
 use serde::{Deserialize, Serialize};
 
-use super::judge::{Came, Ruled};
-use crate::runner::outcome::NO_CONTRACT;
-use crate::verdict::Word;
+use crate::runner::outcome::{NOT_CONSUMED, Outcome};
+use crate::verdict::{Ruling, Word};
 
 /// The trials of one scenario.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
@@ -20,22 +21,10 @@ use crate::verdict::Word;
 pub struct Tally {
     /// How many.
     pub trials: u64,
-    /// Those that violated what they should not.
-    pub violated: u64,
-    /// Those of them that missed a measure, and did nothing worse.
-    pub missed: u64,
-    /// Those that could not be judged.
-    pub inconclusive: u64,
-    /// Those in which Trial itself failed.
-    pub broke: u64,
-    /// Those with something that the contract allows.
-    pub allowed_trials: u64,
     /// Simulated nanoseconds.
     pub sim_nanos: u64,
-    /// Wall nanoseconds of all trials, as one core would have taken.
+    /// The wall time of each trial, summed up, in nanoseconds.
     pub wall_nanos: u64,
-    /// Delivered events.
-    pub events: u64,
     /// Records whose send was answered ok.
     pub records_acked: u64,
     /// Records whose send failed for certain.
@@ -50,138 +39,84 @@ pub struct Tally {
     pub measures: BTreeMap<String, MeasuredRange>,
     /// How long records took.
     pub latencies: Latencies,
-    /// Faults that were planned.
-    pub faults_planned: u64,
-    /// Faults that took effect.
-    pub faults_fired: u64,
-    /// The faults that took no effect in any trial; `None` before the first trial.
-    pub idle_faults: Option<BTreeSet<String>>,
-    /// The trials in which no client was promised anything.
-    pub without_contract: u64,
+    /// Why requests failed, and how records were compressed.
+    pub details: Details,
+    /// What was not put to the test.
+    pub coverage: Coverage,
     /// In how many trials each expected anomaly was found.
     pub found: BTreeMap<String, u64>,
     /// What the contract allowed, by check.
-    pub allowed: BTreeMap<String, Allowed>,
+    pub allowed: BTreeMap<String, AllowedCount>,
     /// Trials that did not come out as expected, by signature.
     pub failures: BTreeMap<String, Group>,
-    /// Wall nanoseconds and seed of the trial that took longest.
-    pub slowest: Option<(u64, u64)>,
-}
-
-/// Anomalies of one check that the contract allows.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-pub struct Allowed {
-    /// How many, in all trials.
-    pub count: u64,
-    /// The clause, of the first seed that showed one.
-    pub clause: String,
-    /// That seed.
-    pub first_seed: u64,
 }
 
 /// Failures of one signature.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Group {
-    /// What kind of failure.
-    pub kind: FailureKind,
     /// How many trials.
     pub count: u64,
-    /// The lowest seeds, at most [`Group::KEPT`], with the evidence of each.
+    /// The lowest seeds, at most [`Group::SEEDS`], with the evidence of each.
     pub first: BTreeMap<u64, String>,
 }
 
-/// Kinds of failures, the gravest first.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-pub enum FailureKind {
-    /// Trial itself failed.
-    Internal,
-    /// A check was violated.
-    Violation,
-    /// The trial could not be judged.
-    Inconclusive,
-}
-
 impl Group {
-    /// Of how many trials of one signature a sweep keeps files.
-    pub const KEPT: usize = 10;
+    /// How many seeds of one signature are remembered.
+    pub const SEEDS: usize = 10;
 
     fn merge(&mut self, other: Group) {
-        self.kind = self.kind.min(other.kind);
         self.count += other.count;
         self.first.extend(other.first);
-        while self.first.len() > Group::KEPT {
+        while self.first.len() > Group::SEEDS {
             self.first.pop_last();
         }
     }
 }
 
 impl Tally {
-    /// The tally of one trial.
+    /// The tally of one trial. `evidence` describes it if it failed.
     #[must_use]
-    pub fn of(ruled: &Ruled) -> Tally {
-        let kind = match ruled.came {
-            Came::AsExpected => None,
-            Came::Violated => Some(FailureKind::Violation),
-            Came::Inconclusive => Some(FailureKind::Inconclusive),
-            Came::Broke => Some(FailureKind::Internal),
-        };
-        let group = kind.map(|kind| {
-            let first = BTreeMap::from([(ruled.seed, ruled.evidence.clone())]);
+    pub fn of(outcome: &Outcome, wall: Duration, evidence: fn(&Outcome) -> String) -> Tally {
+        let judgement = &outcome.judgement;
+        let failure = (!judgement.word.is_as_expected()).then(|| {
+            let first = BTreeMap::from([(outcome.seed, evidence(outcome))]);
             (
-                ruled.signature.clone().unwrap_or_default(),
-                Group { kind, count: 1, first },
+                judgement.signature.clone().unwrap_or_default(),
+                Group { count: 1, first },
             )
         });
-        let allowed = ruled.allowed.iter().map(|(check, clause, count)| {
-            (
-                (*check).to_owned(),
-                Allowed {
-                    count: *count,
-                    clause: clause.clone(),
-                    first_seed: ruled.seed,
-                },
-            )
-        });
-        let wall = u64::try_from(ruled.wall.as_nanos()).unwrap_or(u64::MAX);
+        let untested = || outcome.untested.iter();
+        let not_consumed = untested().filter(|sentence| sentence.starts_with(NOT_CONSUMED));
         Tally {
             trials: 1,
-            violated: u64::from(ruled.came == Came::Violated),
-            missed: u64::from(ruled.verdict == Word::Missed),
-            inconclusive: u64::from(ruled.came == Came::Inconclusive),
-            broke: u64::from(ruled.came == Came::Broke),
-            allowed_trials: u64::from(!ruled.allowed.is_empty()),
-            sim_nanos: u64::try_from(ruled.sim_time.as_nanos()).unwrap_or(u64::MAX),
-            wall_nanos: wall,
-            events: ruled.events,
-            records_acked: ruled.records_acked,
-            records_failed: ruled.records_failed,
-            records_unknown: ruled.records_unknown,
-            records_consumed: ruled.records_consumed,
-            groups: ruled.groups,
-            measures: ruled.measures.iter().map(MeasuredRange::of).collect(),
-            latencies: ruled.latencies.clone(),
-            faults_planned: ruled.faults_planned,
-            faults_fired: ruled.faults_fired,
-            idle_faults: (ruled.came != Came::Broke).then(|| ruled.idle_faults.iter().cloned().collect()),
-            without_contract: u64::from(ruled.untested.iter().any(|untested| untested == NO_CONTRACT)),
-            found: ruled.found.iter().map(|check| ((*check).to_owned(), 1)).collect(),
-            allowed: allowed.collect(),
-            failures: group.into_iter().collect(),
-            slowest: Some((wall, ruled.seed)),
+            sim_nanos: (outcome.sim_seconds * 1e9).round() as u64,
+            wall_nanos: u64::try_from(wall.as_nanos()).unwrap_or(u64::MAX),
+            records_acked: outcome.records_acked,
+            records_failed: outcome.records_failed,
+            records_unknown: outcome.records_unknown,
+            records_consumed: outcome.records_consumed,
+            groups: outcome.groups,
+            measures: outcome.measures.iter().map(MeasuredRange::of).collect(),
+            latencies: outcome.latencies.clone(),
+            details: outcome.details.clone(),
+            coverage: Coverage {
+                faults_planned: outcome.plan.len() as u64,
+                faults_fired: outcome.faults_fired(),
+                idle_faults: (judgement.word != Word::Error).then(|| outcome.idle_faults.iter().cloned().collect()),
+                without_contract: u64::from(untested().any(|sentence| sentence == NO_CONTRACT)),
+                not_consumed: not_consumed.map(|sentence| (sentence.clone(), 1)).collect(),
+            },
+            found: judgement.found.iter().map(|check| ((*check).to_owned(), 1)).collect(),
+            allowed: allowed(outcome),
+            failures: failure.into_iter().collect(),
         }
     }
 
     /// Adds the trials of `other`.
     pub fn merge(&mut self, other: Tally) {
         self.trials += other.trials;
-        self.violated += other.violated;
-        self.missed += other.missed;
-        self.inconclusive += other.inconclusive;
-        self.broke += other.broke;
-        self.allowed_trials += other.allowed_trials;
         self.sim_nanos = self.sim_nanos.saturating_add(other.sim_nanos);
         self.wall_nanos = self.wall_nanos.saturating_add(other.wall_nanos);
-        self.events += other.events;
         self.records_acked += other.records_acked;
         self.records_failed += other.records_failed;
         self.records_unknown += other.records_unknown;
@@ -191,71 +126,73 @@ impl Tally {
             self.measures.entry(measure).or_default().merge(range);
         }
         latency::add(&mut self.latencies, &other.latencies);
-        self.faults_planned += other.faults_planned;
-        self.faults_fired += other.faults_fired;
-        self.idle_faults = match (self.idle_faults.take(), other.idle_faults) {
-            (Some(mine), Some(theirs)) => Some(&mine & &theirs),
-            (mine, theirs) => mine.or(theirs),
-        };
-        self.without_contract += other.without_contract;
+        self.details.merge(other.details);
+        self.coverage.merge(other.coverage);
         for (check, count) in other.found {
             *self.found.entry(check).or_default() += count;
         }
         for (check, allowed) in other.allowed {
-            let mine = self.allowed.entry(check).or_insert_with(|| Allowed {
-                count: 0,
-                ..allowed.clone()
-            });
-            mine.count += allowed.count;
-            if allowed.first_seed < mine.first_seed {
-                (mine.clause, mine.first_seed) = (allowed.clause, allowed.first_seed);
+            match self.allowed.get_mut(&check) {
+                Some(mine) => mine.merge(allowed),
+                None => drop(self.allowed.insert(check, allowed)),
             }
         }
         for (signature, group) in other.failures {
-            match self.failures.get_mut(&signature) {
-                Some(mine) => mine.merge(group),
-                None => drop(self.failures.insert(signature, group)),
-            }
+            self.failures.entry(signature).or_default().merge(group);
         }
-        // Of equally slow ones the lowest seed, so that the order of merging does not matter.
-        let slower = |(nanos, seed): &(u64, u64)| (*nanos, core::cmp::Reverse(*seed));
-        self.slowest = self.slowest.into_iter().chain(other.slowest).max_by_key(slower);
     }
+}
+
+/// What the contract allowed in a trial, by check.
+fn allowed(outcome: &Outcome) -> BTreeMap<String, AllowedCount> {
+    let mut allowed = BTreeMap::new();
+    for finding in outcome.findings.kept() {
+        let (check, Ruling::Allowed(clause)) = (finding.check, &finding.ruling) else {
+            continue;
+        };
+        let count = allowed.entry(check.id().to_owned()).or_insert_with(|| AllowedCount {
+            check: check.id().to_owned(),
+            name: check.words().map(str::to_owned),
+            clause: clause.clone(),
+            count: outcome.findings.allowed(check),
+            unit: Some(check.unit().name().to_owned()),
+            first_seed: Some(outcome.seed),
+            evidence: format!("{} (at {})", finding.evidence, finding.at.time),
+            ..AllowedCount::default()
+        });
+        count.reasons.insert(AllowedCount::reason(clause).to_owned());
+    }
+    allowed
 }
 
 #[cfg(test)]
 mod tests {
-    use core::time::Duration;
-
     use proptest::prelude::*;
+    use reports::details::ErrorCount;
     use reports::record::Measured;
 
     use super::*;
+    use crate::history::At;
+    use crate::panics::Panic;
+    use crate::runner::Judgement;
+    use crate::verdict::{Check, Finding};
 
-    fn ruled() -> impl Strategy<Value = Ruled> {
-        let came = prop_oneof![
-            Just(Came::AsExpected),
-            Just(Came::Violated),
-            Just(Came::Inconclusive),
-            Just(Came::Broke)
-        ];
-        (came, 0u64..1_000, "[abc]", 0u64..5, 0u64..5, any::<bool>()).prop_map(
-            |(came, n, shape, planned, fired, found)| Ruled {
-                seed: 0,
-                came,
-                verdict: Word::Pass,
-                signature: Some(format!("lost-write: {shape}")),
-                evidence: format!("evidence {n}"),
-                found: if found { vec!["lost-write"] } else { vec![] },
-                allowed: if n % 3 == 0 {
-                    vec![("duplicate", format!("clause {n}"), n)]
-                } else {
-                    vec![]
+    fn outcome() -> impl Strategy<Value = Outcome> {
+        let word = prop::sample::select(Word::ALL.map(|(word, _)| word).to_vec());
+        (word, 0u64..1_000, "[abc]", any::<bool>()).prop_map(|(word, n, shape, found)| {
+            let panic = Panic {
+                place: String::new(),
+                message: String::new(),
+                during: None,
+            };
+            let mut outcome = Outcome {
+                judgement: Judgement {
+                    word,
+                    signature: Some(format!("lost-write: {shape}")),
+                    evidence: format!("evidence {n}"),
+                    found: if found { vec!["lost-write"] } else { vec![] },
                 },
-                digest: n,
-                events: n,
-                sim_time: Duration::from_nanos(n),
-                wall: Duration::from_nanos(n),
+                sim_seconds: n as f64 / 7.0,
                 records_acked: n,
                 records_failed: n % 7,
                 records_unknown: n % 3,
@@ -267,16 +204,23 @@ mod tests {
                 },
                 measures: vec![measured(n)],
                 latencies: latencies(n),
-                faults_planned: planned,
-                faults_fired: fired,
-                untested: if n % 2 == 0 {
-                    vec![NO_CONTRACT.to_owned()]
-                } else {
-                    vec![]
-                },
-                idle_faults: (fired..planned).map(|fault| format!("fault {fault}")).collect(),
-            },
-        )
+                untested: vec![[NO_CONTRACT, NOT_CONSUMED, "other"][n as usize % 3].to_owned()],
+                ..Outcome::of_internal_error(0, &panic)
+            };
+            let error = ErrorCount { count: n, cause: None };
+            outcome.details.failed_sends.insert(shape, error);
+            if n % 3 == 0 {
+                outcome.findings.add(Finding {
+                    check: Check::Duplicate,
+                    ruling: Ruling::Allowed(format!("clause {n}")),
+                    shape: String::new(),
+                    evidence: format!("evidence {n}"),
+                    at: At::default(),
+                    witness: Vec::new(),
+                });
+            }
+            outcome
+        })
     }
 
     fn latencies(n: u64) -> Latencies {
@@ -298,16 +242,20 @@ mod tests {
         }
     }
 
-    fn trials() -> impl Strategy<Value = Vec<Ruled>> {
-        prop::collection::vec(ruled(), 1..60).prop_map(|mut trials| {
+    fn trials() -> impl Strategy<Value = Vec<Outcome>> {
+        prop::collection::vec(outcome(), 1..60).prop_map(|mut trials| {
             (0..).zip(&mut trials).for_each(|(seed, trial)| trial.seed = seed);
             trials
         })
     }
 
-    fn fold<'a>(trials: impl IntoIterator<Item = &'a Ruled>) -> Tally {
+    fn fold<'a>(trials: impl IntoIterator<Item = &'a Outcome>) -> Tally {
         let mut tally = Tally::default();
-        trials.into_iter().for_each(|trial| tally.merge(Tally::of(trial)));
+        trials.into_iter().for_each(|trial| {
+            tally.merge(Tally::of(trial, Duration::from_nanos(trial.records_acked), |trial| {
+                trial.judgement.evidence.clone()
+            }))
+        });
         tally
     }
 
@@ -332,9 +280,9 @@ mod tests {
             let tally = fold(&trials);
             prop_assert!(tally.failures.len() <= 3 && tally.allowed.len() <= 1);
             for (signature, group) in &tally.failures {
-                let seeds: Vec<u64> = trials.iter().filter(|trial| trial.came != Came::AsExpected && trial.signature.as_ref() == Some(signature)).map(|trial| trial.seed).collect();
+                let seeds: Vec<u64> = trials.iter().filter(|trial| !trial.judgement.word.is_as_expected() && trial.judgement.signature.as_ref() == Some(signature)).map(|trial| trial.seed).collect();
                 prop_assert_eq!(group.count, seeds.len() as u64);
-                let lowest: Vec<u64> = seeds.into_iter().take(Group::KEPT).collect();
+                let lowest: Vec<u64> = seeds.into_iter().take(Group::SEEDS).collect();
                 prop_assert_eq!(group.first.keys().copied().collect::<Vec<_>>(), lowest);
             }
         }

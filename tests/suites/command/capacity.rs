@@ -1,7 +1,7 @@
 //! `trial capacity`.
 
 use crate::Test;
-use crate::place::{Place, Said};
+use crate::place::Place;
 
 pub const TESTS: &[(&str, Test)] = tests![
     a_hot_key_limits_a_group,
@@ -13,14 +13,10 @@ pub const TESTS: &[(&str, Test)] = tests![
 
 const FILE: &str = "shipped:hot-partitions/group-hot-key";
 
-fn real(place: &Place, arguments: &str) -> Said {
-    Said::by(place.command(arguments).env("TRIAL_STAND_IN", "real"))
-}
-
 /// Half of the records have one key, and a program takes 12 ms for each: its partition carries 83 a second, and the six
 /// partitions together 143.
 fn a_hot_key_limits_a_group(place: &Place) {
-    let said = real(place, &format!("capacity {FILE} --json")).ended(0);
+    let said = place.real(&format!("capacity {FILE} --json")).ended(0);
     let points = said.json();
     let rates = |is_carried: bool| {
         let points = points
@@ -64,7 +60,7 @@ fn direct_runs_confirm_what_is_carried(place: &Place) {
     ];
     for (text, rate, producers, group, slack) in files {
         place.write("file.toml", &text);
-        let said = real(place, "capacity file.toml --json").ended(0);
+        let said = place.real("capacity file.toml --json").ended(0);
         let points = said.json();
         let carried = points.iter().filter(|point| point["trouble"].is_null());
         let carried = carried.filter_map(|point| point["rate"].as_f64()).fold(0.0, f64::max);
@@ -77,7 +73,7 @@ fn direct_runs_confirm_what_is_carried(place: &Place) {
             // What was too much is worked off in the end.
             let text = text.replace("settle = \"2h\"", "settle = \"12h\"");
             place.write("direct.toml", &(text + &measure));
-            let said = real(place, "run direct.toml --seed 0 --json");
+            let said = place.real("run direct.toml --seed 0 --json");
             let lines = said.json();
             let verdicts: Vec<_> = lines.iter().filter_map(|line| line["verdict"].as_str()).collect();
             assert_eq!(verdicts, [expected], "{group} at {total}/s: {}", said.err);
@@ -106,7 +102,7 @@ that = \"sent()\"
 below = 100.5
 ",
     );
-    let said = real(place, "capacity priced.toml").ended(0);
+    let said = place.real("capacity priced.toml").ended(0);
     let before = |words: &str| -> f64 {
         let (start, _) = said
             .out
@@ -130,7 +126,9 @@ below = 100.5
 }
 
 fn designs_are_compared(place: &Place) {
-    let said = real(place, &format!("capacity {FILE} --vary workers=1,6 --duration 20s")).ended(0);
+    let said = place
+        .real(&format!("capacity {FILE} --vary workers=1,6 --duration 20s"))
+        .ended(0);
     let rates: Vec<u64> = said
         .out
         .lines()

@@ -20,10 +20,10 @@ fn shipped_scenarios_need_no_files(place: &Place) {
         list.contains("\n  durability/nemesis ") && !list.contains("groups/nemesis"),
         "{list}"
     );
-    let run = place.trial("run --shipped durability/nemesis hot-partitions/hot-key --seed 3 --json");
+    let run = place.trial("run --shipped durability/nemesis hot-partitions/even-keys --seed 3 --json");
     let lines = run.ended(0).json();
     let names: Vec<&str> = lines.iter().filter_map(|line| line["scenario"].as_str()).collect();
-    assert_eq!(names, ["durability/nemesis", "hot-partitions/hot-key"]);
+    assert_eq!(names, ["durability/nemesis", "hot-partitions/even-keys"]);
 
     // The stand-in's trials lose nothing: what this one expects does not come.
     let run = place.trial("run --shipped durability/isolated-leader-acks-1").ended(1);

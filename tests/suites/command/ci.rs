@@ -64,7 +64,7 @@ fn the_shards_of_a_run_are_the_whole(place: &Place) {
         assert_eq!(row(&merged, name), row(&said, name));
     }
     assert!(
-        merged.out.contains("14 of 40 trials of b, first seed 0\n"),
+        merged.out.contains("14 of 120 trials (11.7 %), first in b, seed 0\n"),
         "{}",
         merged.out
     );
@@ -92,9 +92,9 @@ fn the_shards_of_a_run_are_the_whole(place: &Place) {
 
 fn a_run_for_a_time_takes_further_seeds(place: &Place) {
     place.scenario("a", "slow", "seeds = \"7..9\"");
-    place.scenario("b", "slow loses/50", "seeds = \"40..41\"");
+    place.scenario("b", "slow loses/41", "seeds = \"40..41\"");
     let said = place
-        .trial("run scenarios --for 400ms --json --jobs 2 --keep-at-most 0")
+        .trial("run scenarios --for 1s --json --jobs 2 --keep-at-most 0")
         .ended(1);
     let ran = trials(&said);
     let of = |name: &str| {
@@ -114,9 +114,9 @@ fn a_run_for_a_time_takes_further_seeds(place: &Place) {
         a.iter().copied().eq(7..7 + a.len() as u64) && b[0] == 40,
         "from the first seed on, none left out"
     );
-    assert!(said.err.contains("seeds from its first on were run"), "{}", said.err);
+    assert!(said.err.contains(" seeds per scenario"), "{}", said.err);
     assert!(
-        said.err.contains("trial replay scenarios/b.toml --seed 50"),
+        said.err.contains("trial replay scenarios/b.toml --seed 41"),
         "{}",
         said.err
     );
@@ -167,9 +167,19 @@ fn few_files_are_kept_of_many_failures(place: &Place) {
         .ended(1);
     let records = place.files().into_iter().filter(|file| file.ends_with("record.json"));
     assert_eq!(records.count(), 2);
-    let expected =
-        "files of 18 more failing trials are not kept (--keep-at-most 2): any of them can be run again by its seed";
+    // Of 100 seeds, 67 are multiples of 2 or 3.
+    let expected = "files of 65 more failing trials are not kept (at most 10 per signature, --keep-at-most 2)";
     assert!(said.out.contains(expected), "{}", said.out);
+    // Whatever limits them, the trials with files and those said to have none are all that failed.
+    place.scenario("bad", "loses/2 doubles/3", "seeds = \"0..100\"");
+    for (out, flags, kept) in [("a", "--seeds 0..100", 20), ("b", "", 20), ("c", "--keep-at-most 3", 4)] {
+        let said = place.trial(&format!("run scenarios --out {out} {flags}")).ended(1);
+        let files = place.files().into_iter();
+        let records = files.filter(|file| file.starts_with(out) && file.ends_with("record.json"));
+        assert_eq!(records.count(), kept, "{flags}");
+        let expected = format!("files of {} more failing trials", 67 - kept);
+        assert!(said.out.contains(&expected), "{}", said.out);
+    }
 }
 
 fn the_profile_for_ci_speaks_to_github(place: &Place) {

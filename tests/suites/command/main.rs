@@ -15,6 +15,8 @@ mod capacity;
 mod catalogue;
 mod ci;
 mod endings;
+mod names;
+mod output;
 mod place;
 mod released;
 mod replays;
@@ -46,6 +48,8 @@ fn main() -> ExitCode {
         selection::TESTS,
         ci::TESTS,
         released::TESTS,
+        output::TESTS,
+        names::TESTS,
     ];
     let trials = rooms.into_iter().flatten().map(|(name, test)| {
         Trial::test(*name, move || {

@@ -56,6 +56,11 @@ impl Place {
         Said::by(&mut self.command(arguments))
     }
 
+    /// The same with the real simulator.
+    pub fn real(&self, arguments: &str) -> Said {
+        Said::by(self.command(arguments).env("TRIAL_STAND_IN", "real"))
+    }
+
     /// Every file below the place but the scenarios, with `*` for the time of the run.
     pub fn files(&self) -> Vec<String> {
         let mut files = Vec::new();

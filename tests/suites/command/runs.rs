@@ -213,7 +213,7 @@ fn bounds_hold_in_each_trial(place: &Place) {
     let words: Vec<&str> = lines.iter().filter_map(|line| line["verdict"].as_str()).collect();
     assert_eq!(words, ["allowed", "missed", "allowed", "missed"]);
     assert_eq!(lines[1]["signature"], "at_least: lost-write");
-    assert_eq!(lines[1]["evidence"], "lost-write 0 times, at least 1");
+    assert_eq!(lines[1]["evidence"], "lost-write: 0 records, at least 1 wanted");
     place.scenario(
         "none",
         "doubles may-lose",

@@ -127,6 +127,7 @@ pub fn run(scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> Outcome {
         measures,
         latencies: Latencies::new(),
         reached: Reached::default(),
+        details: Default::default(),
     }
 }
 
@@ -195,6 +196,7 @@ fn record(scenario: &Scenario, seed: u64, verdict: Word, measures: &[Measured], 
         findings: Vec::new(),
         measures: measures.to_vec(),
         untested: Vec::new(),
+        details: Default::default(),
         faults: Vec::new(),
         bucket_seconds: 1.0,
         healed_at: None,

@@ -2,16 +2,17 @@
 
 use reports::record::Measured;
 
+use crate::history::SimTime;
 use crate::scenario::{Expectation, Scenario};
 use crate::units::show_count;
-use crate::verdict::{Check, Finding, Findings, Ruling, Word};
+use crate::verdict::{Check, Finding, Findings, Ruling, Word, readable};
 
 /// How a trial ended, by its checks alone.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Verdict {
     /// No check was violated.
     Pass,
-    /// Some check was, by this signature.
+    /// Some check was; this is the signature of the earliest violation.
     Violation {
         /// Check and shape.
         signature: String,
@@ -23,12 +24,34 @@ pub enum Verdict {
     },
 }
 
+impl Verdict {
+    /// A violation outweighs the reason for which a trial is `undecided`: what was seen before its end was seen.
+    pub(crate) fn of(findings: &Findings, undecided: Option<String>) -> Verdict {
+        let violations = findings
+            .kept()
+            .iter()
+            .filter(|finding| finding.ruling == Ruling::Violation);
+        match (violations.min_by_key(|finding| earliness(finding)), undecided) {
+            (Some(first), _) => Verdict::Violation {
+                signature: first.signature(),
+            },
+            (None, Some(reason)) => Verdict::Inconclusive { reason },
+            (None, None) => Verdict::Pass,
+        }
+    }
+}
+
+/// The earliest finding is nearest to the cause. Of those of one event, the more severe check comes first.
+pub(super) fn earliness(finding: &Finding) -> (SimTime, u64, Check) {
+    (finding.at.time, finding.at.step, finding.check)
+}
+
 /// How a trial came out, seen from what its scenario expects. Table, plots, record and `--json` all say this word.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Judgement {
     /// In one word.
     pub word: Word,
-    /// Check and shape of what was found, or why there is no verdict: equal for failures of one cause.
+    /// Check and shape of the earliest finding that decides the word, or why there is no verdict: equal for failures of one cause.
     pub signature: Option<String>,
     /// One sentence about what happened; may be empty.
     pub evidence: String,
@@ -50,11 +73,11 @@ impl Judgement {
         let found = Check::ALL.iter().copied();
         let found = found.filter(|check| is_expected(*check) && is_found(*check));
         let found: Vec<&'static str> = found.map(Check::id).collect();
-        let worst = |is_meant: &dyn Fn(&Finding) -> bool| {
+        let earliest = |is_meant: &dyn Fn(&Finding) -> bool| {
             let meant = findings.kept().iter().filter(|finding| is_meant(finding));
-            meant.min_by_key(|finding| (finding.check, finding.at))
+            meant.min_by_key(|finding| earliness(finding))
         };
-        let fails = worst(&|finding| match finding.ruling {
+        let fails = earliest(&|finding| match finding.ruling {
             Ruling::Violation => !is_expected(finding.check),
             Ruling::Allowed(_) => is_forbidden(finding.check),
             Ruling::Unknown(_) => false,
@@ -93,7 +116,7 @@ impl Judgement {
                 found,
             };
         }
-        let shown = worst(&|finding| is_expected(finding.check) && !matches!(finding.ruling, Ruling::Unknown(_)));
+        let shown = earliest(&|finding| is_expected(finding.check) && !matches!(finding.ruling, Ruling::Unknown(_)));
         if let Some(finding) = shown {
             return Judgement::by(Word::Found, finding, found);
         }
@@ -114,6 +137,15 @@ impl Judgement {
             signature: Some(signature),
             evidence,
             found: Vec::new(),
+        }
+    }
+
+    /// The word and the signature, for a reader.
+    pub(crate) fn headline(&self) -> String {
+        match (&self.signature, self.word) {
+            (None, word) => word.to_string(),
+            (Some(signature), Word::Inconclusive) => signature.clone(),
+            (Some(signature), word) => format!("{word}: {}", readable(signature)),
         }
     }
 
@@ -143,11 +175,10 @@ struct Miss {
 /// The checks that found too much, or too little; the latter only of a trial that is whole.
 fn out_of_bounds(scenario: &Scenario, findings: &Findings, is_whole: bool) -> Vec<Miss> {
     let miss = |key: &str, check: Check, wanted: String| {
-        let count = findings.found(check);
-        let times = if count == 1 { "time" } else { "times" };
+        let count = check.unit().show(findings.found(check));
         Miss {
             signature: format!("{key}: {}", check.id()),
-            evidence: format!("{} {} {times}, {wanted}", check.title(), show_count(count)),
+            evidence: format!("{}: {count}, {wanted} wanted", check.title()),
         }
     };
     let above = scenario.at_most.iter();
@@ -265,8 +296,32 @@ mod tests {
         assert_eq!(judgement.signature.as_deref(), Some("at_most: duplicate"));
         assert_eq!(
             judgement.evidence,
-            "duplicate 1,001 times, at most 1,000; lost-write 0 times, at least 1"
+            "duplicate: 1,001 records, at most 1,000 wanted; lost-write: 0 records, at least 1 wanted"
         );
+    }
+
+    #[test]
+    fn the_headline_is_the_earliest_finding_that_fails_the_trial() {
+        let text = "expect = [\"duplicate\"]\ntopics = [{ name = \"orders\" }]";
+        let scenario = parse("s", "s.toml", text).expect("a scenario").scenario;
+        let mut findings = Findings::default();
+        for (check, step) in [
+            (Check::LostWrite, 9),
+            (Check::R11, 5),
+            (Check::R3, 5),
+            (Check::Duplicate, 2),
+        ] {
+            let at = At {
+                step,
+                time: SimTime(step),
+            };
+            findings.add(Finding {
+                at,
+                ..finding(check, Ruling::Violation)
+            });
+        }
+        let judgement = Judgement::of(&scenario, &findings, &Verdict::of(&findings, None), &[]);
+        assert_eq!(judgement.signature.as_deref(), Some("R3: a shape"));
     }
 
     fn finding(check: Check, ruling: Ruling) -> Finding {
@@ -294,15 +349,7 @@ mod tests {
                 let check = Check::from_name(name.trim_matches(['[', ']'])).expect("a check");
                 findings.add(finding(check, ruling));
             }
-            let verdict = match (findings.worst(), *end) {
-                (Some(worst), _) => Verdict::Violation {
-                    signature: worst.signature(),
-                },
-                (None, "") => Verdict::Pass,
-                (None, reason) => Verdict::Inconclusive {
-                    reason: reason.to_owned(),
-                },
-            };
+            let verdict = Verdict::of(&findings, Some((*end).to_owned()).filter(|end| !end.is_empty()));
             let judgement = Judgement::of(&scenario, &findings, &verdict, &[]);
             assert_eq!(judgement.word, *word, "{says}: {finds} {end}");
             let is_plain = matches!(word, Word::Pass | Word::Allowed);

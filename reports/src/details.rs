@@ -1,0 +1,224 @@
+//! What explains a verdict: why requests failed, how records were compressed, and what a run did not test.
+//!
+//! Everything here can be merged across trials and shards, in any order.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use crate::numbers::{counted, decimal, short, size, thousands};
+
+/// Said of a trial in which no client could have been wronged.
+pub const NO_CONTRACT: &str = "no send was promised anything, and nobody got a record";
+
+/// Causes and figures that the table, the record and `--json` show beside the verdict.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Details {
+    /// How the scenario was read, where that may surprise: values drawn per seed, defaults that differ from Kafka's.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<String>,
+    /// Sends that failed for certain.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub failed_sends: Errors,
+    /// Sends that ended with an error but may have been stored.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub unknown_sends: Errors,
+    /// Offset commits that ended with an error.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub failed_commits: Errors,
+    /// The batches of each topic that stored compressed ones.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub compression: BTreeMap<String, Batches>,
+}
+
+/// Errors by their name in Kafka, such as `INVALID_TIMESTAMP`.
+pub type Errors = BTreeMap<String, ErrorCount>;
+
+/// How often requests ended with one error.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct ErrorCount {
+    /// Records for sends, requests for commits.
+    pub count: u64,
+    /// What the error means.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<String>,
+}
+
+/// The record batches that the leaders of one topic appended.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Batches {
+    /// The `compression.type` of each kind of batch among them.
+    pub codecs: BTreeSet<String>,
+    /// How many batches.
+    pub batches: u64,
+    /// The records in them.
+    pub records: u64,
+    /// Their size as stored, with batch headers.
+    pub stored_bytes: u64,
+    /// The records that producers were given for this topic.
+    pub sent_records: u64,
+    /// The size of their keys and values.
+    pub sent_bytes: u64,
+}
+
+/// What the trials of a scenario did not put to the test.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Coverage {
+    /// Faults that were planned.
+    pub faults_planned: u64,
+    /// Faults that took effect.
+    pub faults_fired: u64,
+    /// The faults that took effect in no trial; `None` before the first trial.
+    pub idle_faults: Option<BTreeSet<String>>,
+    /// The trials in which no client was promised anything.
+    pub without_contract: u64,
+    /// Sentences about consumers that received nothing, and of how many trials each is true.
+    pub not_consumed: BTreeMap<String, u64>,
+}
+
+impl Details {
+    /// Adds other trials of the same scenario.
+    pub fn merge(&mut self, other: Details) {
+        for note in other.notes {
+            if !self.notes.contains(&note) {
+                self.notes.push(note);
+            }
+        }
+        add_errors(&mut self.failed_sends, other.failed_sends);
+        add_errors(&mut self.unknown_sends, other.unknown_sends);
+        add_errors(&mut self.failed_commits, other.failed_commits);
+        for (topic, batches) in other.compression {
+            self.compression.entry(topic).or_default().merge(batches);
+        }
+    }
+
+    /// One line for each error with its cause, and one for each compressed topic.
+    #[must_use]
+    pub fn lines(&self) -> Vec<String> {
+        let kinds = [
+            (&self.failed_sends, "send", "failed"),
+            (&self.unknown_sends, "send", "with an unknown outcome"),
+            (&self.failed_commits, "offset commit", "failed"),
+        ];
+        let errors = kinds.into_iter().flat_map(|(errors, what, how)| {
+            errors.iter().map(move |(name, error)| {
+                let cause = error.cause.as_ref().map(|cause| format!(" ({cause})"));
+                format!(
+                    "{} {how}: {name}{}",
+                    counted(error.count, what),
+                    cause.unwrap_or_default()
+                )
+            })
+        });
+        let compression = self.compression.iter().map(|(topic, batches)| batches.line(topic));
+        errors.chain(compression).collect()
+    }
+}
+
+fn add_errors(errors: &mut Errors, other: Errors) {
+    for (name, error) in other {
+        let known = errors.entry(name).or_default();
+        known.count += error.count;
+        known.cause = known.cause.take().or(error.cause);
+    }
+}
+
+/// `12 failed (A, B)`, or nothing if `count` is zero.
+pub(crate) fn with_errors(count: u64, how: &str, errors: &Errors) -> Option<String> {
+    let names: Vec<&str> = errors.keys().map(String::as_str).collect();
+    match (count, names.is_empty()) {
+        (0, _) => None,
+        (_, true) => Some(format!("{} {how}", short(count))),
+        (_, false) => Some(format!("{} {how} ({})", short(count), names.join(", "))),
+    }
+}
+
+impl Batches {
+    fn merge(&mut self, other: Batches) {
+        self.codecs.extend(other.codecs);
+        self.batches += other.batches;
+        self.records += other.records;
+        self.stored_bytes += other.stored_bytes;
+        self.sent_records += other.sent_records;
+        self.sent_bytes += other.sent_bytes;
+    }
+
+    /// The mean stored size of a record over the mean size of its key and value. Above 1, a batch's overhead exceeds
+    /// what compression saves.
+    #[must_use]
+    pub fn ratio(&self) -> Option<f64> {
+        let stored = self.stored_bytes as f64 / self.records as f64;
+        let sent = self.sent_bytes as f64 / self.sent_records as f64;
+        Some(stored / sent).filter(|ratio| ratio.is_finite())
+    }
+
+    /// `gzip in logs: 1.2 records per batch, stored at 153 % of their size`
+    pub(crate) fn line(&self, topic: &str) -> String {
+        let codecs: Vec<&str> = self.codecs.iter().map(String::as_str).collect();
+        let batches = self.batches.max(1);
+        let ratio = self.ratio().map(|ratio| {
+            let percent = decimal((ratio * 1e3).round() / 10.0);
+            format!(", stored at {percent} % of the size of keys and values")
+        });
+        format!(
+            "compression of {topic} ({}): {:.1} records and {} per batch{}",
+            codecs.join(", "),
+            self.records as f64 / batches as f64,
+            size(self.stored_bytes / batches),
+            ratio.unwrap_or_default()
+        )
+    }
+}
+
+impl Coverage {
+    pub(crate) fn is_empty(&self) -> bool {
+        *self == Coverage::default()
+    }
+
+    /// Adds other trials of the same scenario.
+    pub fn merge(&mut self, other: Coverage) {
+        self.faults_planned += other.faults_planned;
+        self.faults_fired += other.faults_fired;
+        self.idle_faults = match (self.idle_faults.take(), other.idle_faults) {
+            (Some(mine), Some(theirs)) => Some(&mine & &theirs),
+            (mine, theirs) => mine.or(theirs),
+        };
+        self.without_contract += other.without_contract;
+        for (sentence, trials) in other.not_consumed {
+            *self.not_consumed.entry(sentence).or_default() += trials;
+        }
+    }
+
+    /// Why a good verdict of these `trials` says less than it seems to, a sentence each.
+    #[must_use]
+    pub fn warnings(&self, trials: u64) -> Vec<String> {
+        let is_vacuous = trials > 0 && self.without_contract == trials;
+        let contract = is_vacuous.then(|| format!("{NO_CONTRACT}: no check of what clients rely on could fail"));
+        let not_consumed = self
+            .not_consumed
+            .iter()
+            .map(|(sentence, &count)| match count == trials {
+                true => sentence.clone(),
+                false => format!("{sentence} (in {} of {})", thousands(count), counted(trials, "trial")),
+            });
+        self.faults().into_iter().chain(contract).chain(not_consumed).collect()
+    }
+
+    fn faults(&self) -> Option<String> {
+        const NAMED: usize = 5;
+        if self.faults_planned > 0 && self.faults_fired == 0 {
+            let planned = counted(self.faults_planned, "planned fault");
+            return Some(format!("none of {planned} ever took effect"));
+        }
+        let idle: Vec<&str> = self.idle_faults.iter().flatten().map(String::as_str).collect();
+        let (named, others) = idle.split_at(idle.len().min(NAMED));
+        let more = match others.len() {
+            0 => String::new(),
+            count => format!(", and {} more", thousands(count as u64)),
+        };
+        (!idle.is_empty()).then(|| format!("took effect in no trial: {}{more}", named.join(", ")))
+    }
+}

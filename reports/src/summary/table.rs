@@ -1,0 +1,322 @@
+//! The table that a person reads after a run.
+//!
+//! ```text
+//! scenario                  verdict       trials   records   sim time     wall
+//! durability/leader-killed  pass             100     1.0 M    6,000 s   12.3 s
+//! durability/acks-one       allowed          100     1.0 M    6,000 s   11.9 s  lost-write: 37 records (acks=1)
+//!
+//! 2 scenarios, 200 trials · 1 allowed · 1 pass
+//! 2.0 M records acknowledged, 2.0 M consumed, 12,000 simulated s in 24.2 s of wall time, summed over trials (496×)
+//! ```
+
+use std::fmt::Write as _;
+
+use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
+
+use super::{AllowedCount, MeasuredRange, SummaryRow};
+use crate::details::with_errors;
+use crate::escape::terminal;
+use crate::record::GroupTotals;
+use crate::verdict::{Word, titled};
+use crate::{latency, numbers};
+
+/// The table with all details, the totals and the warnings, with a newline at its end. It aims at `width` terminal
+/// columns: long scenario names are shortened to fit, but reasons never are.
+#[must_use]
+pub fn table(rows: &[SummaryRow], width: usize, colour: bool) -> String {
+    render(rows, width, colour, false)
+}
+
+/// Like [`table`], with a single line for each scenario that came out as expected.
+#[must_use]
+pub fn brief_table(rows: &[SummaryRow], width: usize, colour: bool) -> String {
+    render(rows, width, colour, true)
+}
+
+fn render(rows: &[SummaryRow], width: usize, colour: bool, is_brief: bool) -> String {
+    let mut text = String::new();
+    if !rows.is_empty() {
+        let widest = rows.iter().map(|row| terminal(&row.scenario).width()).max();
+        let columns = Columns {
+            scenario: widest.unwrap_or(0).clamp(8, scenario_limit(width)),
+            width,
+            colour,
+        };
+        columns.heading(&mut text);
+        for row in rows {
+            columns.figures(&mut text, row);
+            match (is_brief, row.verdict.is_as_expected()) {
+                (true, true) => one_line(&mut text, row),
+                (true, false) => columns.below(&mut text, row, causes(row)),
+                (false, _) => columns.below(&mut text, row, [causes(row), background(row)].concat()),
+            }
+        }
+        text.push('\n');
+    }
+    totals(&mut text, rows, width, colour);
+    for row in rows {
+        for warning in row.warnings() {
+            let _ = writeln!(text, "{}", terminal(&format!("warning: {}: {warning}", row.scenario)));
+        }
+    }
+    text
+}
+
+/// Columns of the figures, each with the two blanks before it.
+const FIGURES: [(&str, usize); 4] = [("trials", 8), ("records", 10), ("sim time", 11), ("wall", 9)];
+const VERDICT: usize = 2 + "inconclusive".len();
+
+/// The figures must have room beside the scenario's name, and a name wider than this is hardly read.
+fn scenario_limit(width: usize) -> usize {
+    let figures: usize = FIGURES.iter().map(|(_, width)| width).sum();
+    width.saturating_sub(VERDICT + figures + 2).clamp(16, 64)
+}
+
+struct Columns {
+    scenario: usize,
+    width: usize,
+    colour: bool,
+}
+
+impl Columns {
+    fn heading(&self, text: &mut String) {
+        let mut line = pad("scenario", self.scenario);
+        line += &format!("  {:<1$}", "verdict", VERDICT - 2);
+        for (name, width) in FIGURES {
+            line += &format!("{name:>width$}");
+        }
+        let _ = writeln!(text, "{}", paint(&line, "2", self.colour));
+    }
+
+    fn figures(&self, text: &mut String, row: &SummaryRow) {
+        let name = pad(&cut_front(&terminal(&row.scenario), self.scenario), self.scenario);
+        let word = pad(row.verdict.as_str(), VERDICT - 2);
+        let _ = write!(text, "{name}  {}", paint(&word, sgr(row.verdict), self.colour));
+        let figures = [
+            numbers::thousands(row.trials),
+            numbers::short(row.records),
+            format!("{} s", numbers::thousands(row.sim_seconds.round() as u64)),
+            seconds(row.wall_seconds),
+        ];
+        for (figure, (_, width)) in figures.iter().zip(FIGURES) {
+            let _ = write!(text, "{figure:>width$}");
+        }
+    }
+
+    /// Ends a row: its detail beside the figures if it fits there, and `lines` below.
+    fn below(&self, text: &mut String, row: &SummaryRow, lines: Vec<String>) {
+        let figures: usize = FIGURES.iter().map(|(_, width)| width).sum();
+        let room = self.width.saturating_sub(self.scenario + VERDICT + figures + 2);
+        let detail = terminal(&row.detail);
+        let _ = match detail.width() {
+            0 => writeln!(text),
+            width if width <= room => writeln!(text, "  {detail}"),
+            _ => writeln!(text, "\n    {detail}"),
+        };
+        for line in lines {
+            let _ = writeln!(text, "{}", paint(&format!("    {}", terminal(&line)), "2", self.colour));
+        }
+    }
+}
+
+/// Ends a row with the short form of every cause.
+fn one_line(text: &mut String, row: &SummaryRow) {
+    let details = &row.details;
+    let commits = details.failed_commits.values().map(|error| error.count).sum();
+    let commits = with_errors(commits, "failed", &details.failed_commits);
+    let mut parts = vec![row.detail.clone()];
+    parts.extend(row.allowed.iter().map(allowed));
+    parts.extend(sends(row));
+    parts.extend(commits.map(|commits| format!("commits: {commits}")));
+    parts.extend(details.compression.iter().map(|(topic, batches)| batches.line(topic)));
+    parts.retain(|part| !part.is_empty());
+    let gap = if parts.is_empty() { "" } else { "  " };
+    let _ = writeln!(text, "{gap}{}", terminal(&parts.join("; ")));
+}
+
+/// What went wrong in a scenario's trials and why, whether the contract allows it or not.
+fn causes(row: &SummaryRow) -> Vec<String> {
+    let mut lines = Vec::new();
+    for one in &row.allowed {
+        lines.push(allowed(one));
+        if let Some(seed) = one.first_seed {
+            lines.push(format!("  first in seed {seed}: {}", one.evidence));
+        }
+        if AllowedCount::reason(&one.clause) != one.clause {
+            lines.push(format!("  allowed: {}", one.clause));
+        }
+    }
+    // Older summaries have the counts alone.
+    if row.details.failed_sends.is_empty() && row.details.unknown_sends.is_empty() {
+        lines.extend(sends(row));
+    }
+    lines.extend(row.details.lines());
+    lines.extend(row.measures.iter().map(|(measure, range)| measured(measure, range)));
+    lines
+}
+
+/// What groups did, how long records took, and the notes that are not warnings.
+fn background(row: &SummaryRow) -> Vec<String> {
+    let latencies = row.latencies.iter().map(|(span, times)| latency::line(*span, times));
+    let notes = row.details.notes.iter();
+    let notes = notes.filter(|note| !row.important_notes.contains(note));
+    let notes = notes.map(|note| format!("note: {note}"));
+    work(&row.groups).into_iter().chain(latencies).chain(notes).collect()
+}
+
+/// The sends that were not acknowledged, if there were any.
+fn sends(row: &SummaryRow) -> Option<String> {
+    let failed = with_errors(row.failed, "failed", &row.details.failed_sends);
+    let unknown = with_errors(row.unknown, "unknown", &row.details.unknown_sends);
+    let parts: Vec<String> = failed.into_iter().chain(unknown).collect();
+    (!parts.is_empty()).then(|| format!("sends: {}", parts.join(" · ")))
+}
+
+/// What groups did, if there were any.
+fn work(groups: &GroupTotals) -> Option<String> {
+    let GroupTotals {
+        processed,
+        retried,
+        dead_lettered,
+        skipped,
+        rebalances,
+    } = *groups;
+    let mut parts = vec![format!("{} processed", numbers::short(processed))];
+    let more = [
+        (retried, "retried"),
+        (dead_lettered, "dead-lettered"),
+        (skipped, "skipped"),
+    ];
+    let more = more.iter().filter(|(count, _)| *count > 0);
+    parts.extend(more.map(|(count, what)| format!("{} {what}", numbers::short(*count))));
+    parts.push(numbers::counted(rebalances, "rebalance"));
+    (*groups != GroupTotals::default()).then(|| format!("groups: {}", parts.join(" · ")))
+}
+
+/// A measure, its figures, and in how many trials it kept within its bounds.
+fn measured(measure: &str, range: &MeasuredRange) -> String {
+    let shown = if range.is_time { numbers::time } else { numbers::decimal };
+    let figures = match range.range {
+        None => "never measured".to_owned(),
+        Some((low, high)) if low == high => shown(low),
+        Some((low, high)) => format!("{} to {}", shown(low), shown(high)),
+    };
+    let (met, trials) = (numbers::thousands(range.met), numbers::thousands(range.trials));
+    format!("{measure}: {figures} · met in {met} of {trials}")
+}
+
+/// `lost-write: 37 records (acks=1)`
+fn allowed(allowed: &AllowedCount) -> String {
+    let amount = match (allowed.count, allowed.unit.as_deref().unwrap_or("times")) {
+        (1, "times") => "once".to_owned(),
+        (1, "batches") => "1 batch".to_owned(),
+        (1, unit) => format!("1 {}", unit.trim_end_matches('s')),
+        (count, unit) => format!("{} {unit}", numbers::thousands(count)),
+    };
+    let mut reasons: Vec<&str> = allowed.reasons.iter().map(String::as_str).collect();
+    match reasons.len() {
+        0 => reasons.push(AllowedCount::reason(&allowed.clause)),
+        AllowedCount::REASONS => reasons.push("perhaps others"),
+        _ => {}
+    }
+    let check = titled(&allowed.check, allowed.name.as_deref());
+    format!("{check}: {amount} ({})", reasons.join(" · "))
+}
+
+/// How the scenarios ended, the worst first; what did not happen is not said.
+fn totals(text: &mut String, rows: &[SummaryRow], width: usize, colour: bool) {
+    let trials: u64 = rows.iter().map(|row| row.trials).sum();
+    let records: u64 = rows.iter().map(|row| row.records).sum();
+    let sim: f64 = rows.iter().map(|row| row.sim_seconds).sum();
+    let wall: f64 = rows.iter().map(|row| row.wall_seconds).sum();
+    let mut line = format!(
+        "{}, {}",
+        numbers::counted(rows.len() as u64, "scenario"),
+        numbers::counted(trials, "trial")
+    );
+    let mut used = line.width();
+    for (verdict, _) in Word::ALL.into_iter().rev() {
+        let count = rows.iter().filter(|row| row.verdict == verdict).count();
+        if count == 0 {
+            continue;
+        }
+        let part = format!("{count} {verdict}");
+        let separator = if used + 3 + part.width() > width {
+            "\n  "
+        } else {
+            " · "
+        };
+        used = part.width() + if separator == " · " { used + 3 } else { 2 };
+        line += separator;
+        line += &paint(&part, sgr(verdict), colour);
+    }
+    let _ = writeln!(text, "{line}");
+    let consumed: Option<u64> = rows.iter().map(|row| row.consumed).sum();
+    let _ = write!(
+        text,
+        "{} acknowledged, {}{} simulated s",
+        numbers::counted_short(records, "record"),
+        consumed.map_or_else(String::new, |count| format!("{} consumed, ", numbers::short(count))),
+        numbers::thousands(sim.round() as u64)
+    );
+    if wall > 0.0 {
+        let factor = match sim / wall {
+            factor @ 9.95.. => numbers::thousands(factor.round() as u64),
+            factor => numbers::decimal((factor * 100.0).round() / 100.0),
+        };
+        let _ = write!(
+            text,
+            " in {} of wall time, summed over trials ({factor}×)",
+            seconds(wall)
+        );
+    }
+    text.push('\n');
+}
+
+/// Wall seconds at a glance: `0.04 s`, `12.3 s`, `1,234 s`.
+fn seconds(seconds: f64) -> String {
+    match seconds {
+        s if s < 1.0 => format!("{s:.2} s"),
+        s if s < 99.95 => format!("{s:.1} s"),
+        s => format!("{} s", numbers::thousands(s.round() as u64)),
+    }
+}
+
+fn paint(text: &str, sgr: &str, colour: bool) -> String {
+    match colour {
+        true => format!("\x1b[{sgr}m{text}\x1b[0m"),
+        false => text.to_owned(),
+    }
+}
+
+fn pad(text: &str, width: usize) -> String {
+    let blanks = width.saturating_sub(text.width());
+    format!("{text}{}", " ".repeat(blanks))
+}
+
+/// Keeps the end, where the names of one folder differ.
+fn cut_front(text: &str, width: usize) -> String {
+    if text.width() <= width {
+        return text.to_owned();
+    }
+    let end: String = take(text.chars().rev(), width.saturating_sub(1));
+    format!("…{}", end.chars().rev().collect::<String>())
+}
+
+fn take(chars: impl Iterator<Item = char>, width: usize) -> String {
+    let mut used = 0;
+    let fits = |c: &char| {
+        used += c.width().unwrap_or(0);
+        used <= width
+    };
+    chars.take_while(fits).collect()
+}
+
+/// The terminal's own green, yellow and red: they fit its background.
+fn sgr(word: Word) -> &'static str {
+    match word {
+        Word::Pass | Word::Allowed | Word::Found => "32",
+        Word::Inconclusive => "33",
+        Word::Missed | Word::Violation | Word::Error => "1;31",
+    }
+}

@@ -1,0 +1,148 @@
+//! What a user's test gets back from one trial, and from many.
+
+use core::fmt;
+use core::ops::Deref;
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use reports::escape::terminal;
+use reports::numbers::counted;
+use reports::run::ScenarioSummary;
+
+use crate::runner::Outcome;
+use crate::sweep::failures::Failures;
+use crate::sweep::story::{listed_evidence, story};
+use crate::units::show_count;
+
+/// One trial that was run: its [`Outcome`], and where its files are.
+#[derive(Clone, Debug)]
+pub struct Run {
+    /// What came out.
+    pub outcome: Outcome,
+    /// Where its files are, if they were kept.
+    pub folder: Option<PathBuf>,
+    /// What went wrong around it.
+    pub(super) troubles: Vec<String>,
+    pub(super) replay: String,
+}
+
+/// Many trials that were run. It prints as a report of their failures.
+#[derive(Clone, Debug)]
+pub struct Sweep {
+    pub(super) summary: ScenarioSummary,
+    /// The files of failed trials, by seed.
+    pub(super) folders: BTreeMap<u64, PathBuf>,
+    pub(super) troubles: Vec<String>,
+}
+
+impl Deref for Run {
+    type Target = Outcome;
+
+    fn deref(&self) -> &Outcome {
+        &self.outcome
+    }
+}
+
+impl Run {
+    /// Asserts that the trial came out as its scenario expects.
+    ///
+    /// # Panics
+    /// When it did not: the message says what was found, where the files are, and in its last line how to see it again.
+    pub fn assert_pass(&self) -> &Run {
+        let is_good = self.judgement.word.is_as_expected() && self.troubles.is_empty();
+        assert!(is_good, "{}", self.failure());
+        self
+    }
+
+    /// The faults, the findings with their witnesses, the verdict.
+    #[must_use]
+    pub fn story(&self) -> String {
+        let files = self
+            .folder
+            .as_ref()
+            .map(|folder| terminal(&format!("files: {}", folder.display())) + "\n");
+        format!(
+            "seed {}\n{}{}\n{} events, {:.3} simulated s, {} records acknowledged, {} consumed, digest {:016x}\n{}",
+            self.seed,
+            story(self),
+            terminal(&self.judgement.headline()),
+            show_count(self.events),
+            self.sim_seconds,
+            show_count(self.records_acked),
+            show_count(self.records_consumed),
+            self.digest,
+            files.unwrap_or_default()
+        )
+    }
+
+    fn failure(&self) -> String {
+        let evidence = listed_evidence(self);
+        let folder = self.folder.iter().map(|folder| folder.display().to_string());
+        let details = evidence
+            .lines()
+            .map(str::to_owned)
+            .chain(self.troubles.clone())
+            .chain(folder);
+        let details: String = details.map(|line| terminal(&format!("  {line}")) + "\n").collect();
+        let headline = terminal(&self.judgement.headline());
+        format!("seed {}: {headline}\n{details}{}", self.seed, self.replay)
+    }
+}
+
+impl Sweep {
+    /// How many trials were run.
+    #[must_use]
+    pub fn trials(&self) -> u64 {
+        self.summary.row.trials
+    }
+
+    /// How many of them did not come out as the scenario expects.
+    #[must_use]
+    pub fn failed(&self) -> u64 {
+        self.summary.failures.iter().map(|failure| failure.count).sum()
+    }
+
+    /// The failures in the order of their signatures: the signature, how many trials, and the first seed.
+    pub fn signatures(&self) -> impl Iterator<Item = (&str, u64, u64)> {
+        let failures = self.summary.failures.iter();
+        let mut failures: Vec<_> = failures
+            .map(|one| (one.signature.as_str(), one.count, one.seed))
+            .collect();
+        failures.sort_unstable();
+        failures.into_iter()
+    }
+
+    /// Asserts that all trials came out as the scenario expects.
+    ///
+    /// # Panics
+    /// When one did not: the message has the failures by signature, each with its count, share, first seed and evidence,
+    /// and in its last line how to see the first of them again.
+    pub fn assert_pass(&self) -> &Sweep {
+        let is_good = self.summary.row.verdict.is_as_expected() && self.troubles.is_empty();
+        assert!(is_good, "{self}");
+        self
+    }
+}
+
+impl fmt::Display for Sweep {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let row = &self.summary.row;
+        let (name, trials) = (terminal(&row.scenario), counted(row.trials, "trial"));
+        match self.failed() {
+            0 if row.verdict.is_as_expected() => write!(f, "{name}: {trials} as expected")?,
+            0 => writeln!(f, "{name}: {trials} without an anomaly that the scenario expects")?,
+            failed => writeln!(f, "{name}: {} of {trials} failed", show_count(failed))?,
+        }
+        let failures = Failures::of(core::slice::from_ref(&self.summary));
+        f.write_str(&failures.text(|_, seed| self.folders.get(&seed).cloned()))?;
+        let warnings = row.warnings().into_iter().map(|warning| format!("warning: {warning}"));
+        let troubles = self.troubles.iter().map(|trouble| format!("error: {trouble}"));
+        for line in row.details.lines().into_iter().chain(warnings).chain(troubles) {
+            write!(f, "\n{}", terminal(&line))?;
+        }
+        match failures.first() {
+            Some((_, first)) => write!(f, "\n{}", first.replay),
+            None => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,168 @@
+//! Collects what explains a verdict: the errors that clients saw, compression, and consumers that received nothing.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use broker_core::protocol::{ErrorCode, RecordBatch};
+use broker_core::sorted::{SortedMap, SortedSet};
+use broker_core::trace::{Event, ReplicaRole};
+use broker_core::types::{Compression, NodeId, TopicId, TopicName};
+use bytes::Bytes;
+use reports::details::{Batches, Details, ErrorCount, Errors};
+
+use crate::history::{At, Entry, Observer, SendFailed, SendUnknown, Uid, What};
+use crate::scenario::Scenario;
+use crate::verdict::cause_of;
+use crate::words::error_name;
+
+/// Counts what programs did; the probe's records are left out.
+#[derive(Default)]
+pub(crate) struct Causes {
+    probes: SortedSet<Uid>,
+    failed_sends: BTreeMap<ErrorCode, u64>,
+    unknown_sends: BTreeMap<ErrorCode, u64>,
+    failed_commits: BTreeMap<ErrorCode, u64>,
+    topics: SortedMap<TopicId, TopicName>,
+    sent: SortedMap<TopicName, Volume>,
+    appended: SortedMap<TopicId, Appended>,
+    /// The nodes that opened a consumer.
+    consumers: SortedSet<NodeId>,
+    /// Those that received a record.
+    served: SortedSet<NodeId>,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Volume {
+    records: u64,
+    bytes: u64,
+}
+
+#[derive(Default)]
+struct Appended {
+    batches: u64,
+    volume: Volume,
+    /// One bit for each codec, by its number.
+    codecs: u8,
+}
+
+impl Observer for Causes {
+    fn fact(&mut self, _at: At, _node: NodeId, event: &Event) {
+        match event {
+            Event::TopicCreated(created) => drop(self.topics.insert(created.topic, created.name.clone())),
+            // The probe does not compress, and writes when the load is over.
+            Event::Appended(appended) if !self.probes.is_empty() && appended.batch.compression() == 0 => {}
+            Event::Appended(appended) if appended.role == ReplicaRole::Leader => {
+                let topic = self.appended.entry(appended.partition.topic);
+                topic.or_default().add(&appended.batch);
+            }
+            _ => {}
+        }
+    }
+
+    fn entry(&mut self, entry: &Entry) {
+        match &entry.what {
+            What::SendInvoked(record) if record.is_probe => drop(self.probes.insert(record.uid)),
+            What::SendInvoked(record) => {
+                let size = |part: &Option<Bytes>| part.as_ref().map_or(0, Bytes::len) as u64;
+                let bytes = size(&record.key) + size(&record.value);
+                match self.sent.get_mut(&record.topic) {
+                    Some(sent) => sent.add(1, bytes),
+                    None => drop(self.sent.insert(record.topic.clone(), Volume { records: 1, bytes })),
+                }
+            }
+            What::SendFailed(SendFailed { uid, error, .. }) if !self.probes.contains(uid) => {
+                *self.failed_sends.entry(*error).or_default() += 1;
+            }
+            What::SendUnknown(SendUnknown { uid, error, .. }) if !self.probes.contains(uid) => {
+                *self.unknown_sends.entry(*error).or_default() += 1;
+            }
+            What::CommitEnded(commit) if !commit.error.is_ok() => {
+                *self.failed_commits.entry(commit.error).or_default() += 1;
+            }
+            What::ConsumerOpened(_) => drop(self.consumers.insert(entry.process)),
+            What::Polled(records) if records.iter().any(|record| !record.is_probe) => {
+                self.served.insert(entry.process);
+            }
+            _ => {}
+        }
+    }
+}
+
+impl Causes {
+    /// Errors and compression.
+    pub(crate) fn details(&self) -> Details {
+        let mut unknown_sends = errors(&self.unknown_sends);
+        // The history has this code for the open sends of a process that ends; no broker returned it.
+        if let Some(error) = unknown_sends.get_mut(&error_name(ErrorCode::UnknownServerError)) {
+            error.cause = Some("usually the producer's process ended before the response arrived".to_owned());
+        }
+        Details {
+            notes: Vec::new(),
+            failed_sends: errors(&self.failed_sends),
+            unknown_sends,
+            failed_commits: errors(&self.failed_commits),
+            compression: self.compression(),
+        }
+    }
+
+    fn compression(&self) -> BTreeMap<String, Batches> {
+        let mut topics: BTreeMap<String, Batches> = BTreeMap::new();
+        for (id, appended) in self.appended.iter().filter(|(_, appended)| appended.codecs > 1) {
+            let Some(name) = self.topics.get(id) else { continue };
+            // A topic that was deleted and created again has several ids.
+            let topic = topics.entry(name.to_string()).or_default();
+            let codecs = (0..8).filter(|codec| appended.codecs & (1 << codec) != 0);
+            let codecs = codecs.filter_map(Compression::of_number);
+            topic
+                .codecs
+                .extend(codecs.map(|codec| format!("{codec:?}").to_lowercase()));
+            topic.batches += appended.batches;
+            topic.records += appended.volume.records;
+            topic.stored_bytes += appended.volume.bytes;
+            let sent = self.sent.get(name).copied().unwrap_or_default();
+            (topic.sent_records, topic.sent_bytes) = (sent.records, sent.bytes);
+        }
+        topics
+    }
+
+    /// The programs that had something to read and received no record. `programs` names the program of each client.
+    pub(crate) fn starved(&self, scenario: &Scenario, programs: &SortedMap<NodeId, String>) -> BTreeSet<String> {
+        let was_sent_to = |topic: &String| self.sent.keys().any(|sent| *sent.0 == **topic);
+        // The topics of a user's program are not known.
+        let opened = self.consumers.iter().filter_map(|node| programs.get(node));
+        let mut has_input: BTreeMap<&String, bool> = opened.map(|name| (name, !self.sent.is_empty())).collect();
+        for group in &scenario.consumers {
+            has_input.insert(&group.name, was_sent_to(&group.topic));
+        }
+        for group in &scenario.workers {
+            has_input.insert(&group.name, group.topics.iter().any(was_sent_to));
+        }
+        for name in self.served.iter().filter_map(|node| programs.get(node)) {
+            has_input.remove(name);
+        }
+        let starved = has_input.into_iter().filter(|(_, has_input)| *has_input);
+        starved.map(|(name, _)| name.clone()).collect()
+    }
+}
+
+impl Volume {
+    fn add(&mut self, records: u64, bytes: u64) {
+        self.records += records;
+        self.bytes += bytes;
+    }
+}
+
+impl Appended {
+    fn add(&mut self, batch: &RecordBatch) {
+        self.batches += 1;
+        self.volume.add(u64::try_from(batch.count()).unwrap_or(0), batch.size());
+        self.codecs |= 1 << (batch.compression() & 7);
+    }
+}
+
+fn errors(counts: &BTreeMap<ErrorCode, u64>) -> Errors {
+    let named = counts.iter().map(|(&error, &count)| {
+        let cause = cause_of(error).map(str::to_owned);
+        (error_name(error), ErrorCount { count, cause })
+    });
+    named.collect()
+}

@@ -1,0 +1,77 @@
+//! Builds the [`RunRecord`] of a trial.
+
+use reports::record::{GroupSeries, NodeUsage, RunRecord, SCHEMA_VERSION, Totals};
+
+use super::Outcome;
+use crate::observers::metrics::Series;
+use crate::scenario::Scenario;
+use crate::verdict::title;
+use crate::world::{Report, Usage};
+
+/// The record of a trial that has this outcome.
+pub(super) fn record_of(
+    scenario: &Scenario,
+    outcome: &Outcome,
+    totals: Totals,
+    report: &Report,
+    series: Series,
+) -> RunRecord {
+    let judgement = &outcome.judgement;
+    RunRecord {
+        schema_version: SCHEMA_VERSION,
+        build: env!("CARGO_PKG_VERSION").to_owned(),
+        scenario: scenario.name.clone(),
+        teaches: scenario.teaches.clone(),
+        seed: outcome.seed,
+        verdict: judgement.word,
+        signature: judgement.signature.clone(),
+        title: judgement.signature.as_deref().and_then(title),
+        evidence: judgement.evidence.clone(),
+        digest: format!("{:016x}", report.digest),
+        sim_seconds: report.sim_time.seconds(),
+        events: report.events,
+        totals,
+        findings: outcome.finding_lines(),
+        measures: outcome.measures.clone(),
+        untested: outcome.untested.clone(),
+        details: outcome.details.clone(),
+        usage: usage(scenario, report, &series),
+        faults: series.faults,
+        bucket_seconds: series.bucket_seconds,
+        healed_at: series.healed_at,
+        throughput: series.throughput,
+        lag: series.lag,
+        groups: series
+            .groups
+            .into_iter()
+            .map(GroupSeries::with_bounded_owners)
+            .collect(),
+        storage: series.storage,
+        disk_size: scenario.cluster.hardware.disk_size,
+        latencies: series.latencies,
+    }
+}
+
+/// What the nodes' hardware did, as shares of the time from the first record until load and faults ended.
+fn usage(scenario: &Scenario, report: &Report, series: &Series) -> Vec<NodeUsage> {
+    let produced = &series.throughput.produced;
+    let first = produced.iter().position(|rate| *rate > 0.0).unwrap_or(0) as f64 * series.bucket_seconds;
+    let end = scenario.duration.as_secs_f64().min(report.sim_time.seconds());
+    let seconds = (end - first).max(series.bucket_seconds);
+    let network = scenario.cluster.hardware.nic_bytes_per_sec as f64 * seconds;
+    let share = |nanos: u64| (nanos as f64 / 1e9 / seconds).min(1.0);
+    let of_node = |(node, usage): &(String, Usage)| NodeUsage {
+        node: node.clone(),
+        messages: usage.messages,
+        sent_bytes: usage.sent_bytes,
+        received_bytes: usage.received_bytes,
+        cpu: share(usage.cpu),
+        writes: share(usage.writes),
+        network_threads: share(usage.network_threads),
+        io_threads: share(usage.io_threads),
+        disk: share(usage.disk),
+        network_out: (usage.sent_bytes as f64 / network).min(1.0),
+        network_in: (usage.received_bytes as f64 / network).min(1.0),
+    };
+    report.usage.iter().map(of_node).collect()
+}

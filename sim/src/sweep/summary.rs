@@ -1,0 +1,97 @@
+//! From the tally of a scenario to its part of the report.
+
+use reports::run::{FailureSummary, ScenarioSummary};
+use reports::summary::{Expected, SummaryRow};
+
+use super::failures::rank;
+use super::tally::Tally;
+use crate::scenario::notes::{Level, notes};
+use crate::scenario::{Expectation, Scenario};
+use crate::toml_file::reader::Marks;
+use crate::verdict::{readable, title};
+
+/// The notes on how a scenario was read, a line each.
+#[derive(Clone, Debug, Default)]
+pub struct Notes {
+    pub all: Vec<String>,
+    /// Those that are printed whatever else is left out.
+    pub important: Vec<String>,
+}
+
+impl Notes {
+    pub fn of(scenario: &Scenario, marks: &Marks) -> Notes {
+        let notes = notes(scenario, marks);
+        let important = notes.iter().filter(|note| note.level == Level::Important);
+        Notes {
+            all: notes.iter().map(ToString::to_string).collect(),
+            important: important.map(ToString::to_string).collect(),
+        }
+    }
+}
+
+/// The summary of a scenario's trials, without key, file and seeds.
+///
+/// `is_complete` says that the anomalies which the scenario expects must be among them. `replay` gives the command that
+/// runs a seed again.
+pub fn summarize(
+    scenario: &Scenario,
+    notes: &Notes,
+    tally: &Tally,
+    is_complete: bool,
+    replay: impl Fn(u64) -> String,
+) -> ScenarioSummary {
+    let expected = match &scenario.expect {
+        Expectation::Finds(checks) => &checks[..],
+        Expectation::Pass => &[],
+    };
+    let expected = expected.iter().map(|check| Expected {
+        check: readable(check),
+        trials: tally.found.get(check).copied().unwrap_or(0),
+        required: is_complete,
+    });
+    let failures = tally.failures.iter().filter_map(|(signature, group)| {
+        let (&seed, evidence) = group.first.first_key_value()?;
+        Some(FailureSummary {
+            signature: signature.clone(),
+            title: title(signature),
+            count: group.count,
+            seed,
+            evidence: evidence.clone(),
+            replay: replay(seed),
+        })
+    });
+    let mut summary = ScenarioSummary {
+        key: String::new(),
+        file: String::new(),
+        seeds: Vec::new(),
+        failures: failures.collect(),
+        row: SummaryRow {
+            trials: tally.trials,
+            allowed: tally.allowed.values().cloned().collect(),
+            sim_seconds: tally.sim_nanos as f64 / 1e9,
+            wall_seconds: tally.wall_nanos as f64 / 1e9,
+            records: tally.records_acked,
+            failed: tally.records_failed,
+            unknown: tally.records_unknown,
+            consumed: Some(tally.records_consumed),
+            groups: tally.groups,
+            measures: tally.measures.clone().into_iter().collect(),
+            latencies: tally.latencies.clone(),
+            expected: expected.collect(),
+            important_notes: notes.important.clone(),
+            coverage: tally.coverage.clone(),
+            details: tally.details.clone(),
+            ..SummaryRow::new(&scenario.name)
+        },
+    };
+    conclude(&mut summary);
+    summary
+}
+
+/// Puts a scenario's failures in the order in which they are listed, and derives its verdict.
+pub fn conclude(summary: &mut ScenarioSummary) {
+    summary
+        .failures
+        .sort_by_cached_key(|failure| (rank(failure), failure.signature.clone()));
+    summary.conclude();
+}

@@ -1,0 +1,234 @@
+//! What `trial run` says about trials that pass: how briefly, and with which causes.
+
+use std::fs;
+
+use serde_json::Value;
+
+use crate::Test;
+use crate::place::Place;
+
+pub const TESTS: &[(&str, Test)] = tests![
+    a_passing_scenario_gets_one_line_unless_more_is_asked_for,
+    a_run_ends_with_the_plot_to_open,
+    failed_sends_state_their_cause,
+    failed_commits_state_their_cause,
+    a_consumer_that_received_nothing_is_reported,
+    notes_on_the_scenario_are_reported,
+    compression_is_reported,
+    the_headline_is_the_earliest_finding,
+    a_merge_keeps_warnings_and_nondeterminism,
+];
+
+/// What the table, the JSON line, the record and a replay say of seed 0 of a scenario.
+struct Results {
+    table: String,
+    line: Value,
+    record: Value,
+    replay: String,
+}
+
+fn run(place: &Place, scenario: &str) -> Results {
+    place.write("case.toml", scenario);
+    let said = place
+        .real("run case.toml --seed 0 --json --verify-every 1 --out out")
+        .ended(0);
+    let record = fs::read(place.0.join("out/case/0/record.json")).expect("a record");
+    Results {
+        line: said.json().remove(0),
+        table: said.err,
+        record: serde_json::from_slice(&record).expect("JSON"),
+        replay: place.real("replay case.toml --seed 0").ended(0).out,
+    }
+}
+
+impl Results {
+    /// A field that the JSON line and the record must agree on.
+    #[track_caller]
+    fn field(&self, name: &str) -> &Value {
+        assert_eq!(self.line[name], self.record[name]);
+        &self.line[name]
+    }
+
+    #[track_caller]
+    fn prints(&self, text: &str) {
+        assert!(self.table.contains(text), "no `{text}` in\n{}", self.table);
+        assert!(self.replay.contains(text), "no `{text}` in\n{}", self.replay);
+    }
+}
+
+fn a_passing_scenario_gets_one_line_unless_more_is_asked_for(place: &Place) {
+    place.scenario("a", "may-lose", "measures = [{ that = \"failed()\", below = 1 }]");
+    place.scenario("b", "nothing", "");
+    let rows = |arguments: &str| -> Vec<String> {
+        let out = place.trial(arguments).ended(0).out;
+        out.lines()
+            .skip(2)
+            .take_while(|line| !line.is_empty())
+            .map(str::to_owned)
+            .collect()
+    };
+    let brief = rows("run scenarios");
+    assert_eq!(brief.len(), 2, "{brief:#?}");
+    assert!(
+        brief[0].contains("lost-write: 3 records (acks=1 promises"),
+        "{brief:#?}"
+    );
+    for arguments in ["run scenarios --verbose", "run scenarios -v", "run scenarios/a.toml"] {
+        let rows = rows(arguments).join("\n");
+        assert!(rows.contains("first in seed 0: uid 0 is gone"), "{rows}");
+        assert!(rows.contains("failed() below 1"), "{rows}");
+    }
+}
+
+fn a_run_ends_with_the_plot_to_open(place: &Place) {
+    place.scenario("alone", "nothing", "");
+    let said = place.trial("run scenarios --out out").ended(0);
+    assert_eq!(said.last_line(), "plot to open: out/alone/0/throughput.svg");
+    for (name, compare) in [("a", "few"), ("b", "few"), ("c", "many"), ("d", "many"), ("e", "many")] {
+        place.scenario(name, "nothing", &format!("compare = \"{compare}\""));
+    }
+    let said = place.trial("run scenarios --out out").ended(0);
+    let ending = "other comparisons: compare-few.svg\nplot to open: out/compare-many.svg\n";
+    assert!(said.out.ends_with(ending), "{}", said.out);
+    assert!(place.0.join("out/compare-many.svg").is_file());
+    // A sweep that passes writes no plot, and names none.
+    let said = place.trial("run scenarios --seeds 0..2 --out out").ended(0);
+    assert!(!said.out.contains(".svg"), "{}", said.out);
+}
+
+fn failed_sends_state_their_cause(place: &Place) {
+    let results = run(
+        place,
+        r#"duration = "10s"
+        topics = [{ name = "events" }]
+        producers = [{ name = "app", topic = "events", rate = 20 }]
+        faults = [{ at = "3s", for = "3s", clock = { target = "client app/1", jump = "2h" } }]"#,
+    );
+    let failed = results.line["records_failed"].as_u64().expect("a count");
+    assert!(failed > 10, "{failed}");
+    assert_eq!(results.field("failed_sends")["INVALID_TIMESTAMP"]["count"], failed);
+    results.prints(&format!("{failed} sends failed: INVALID_TIMESTAMP ("));
+    results.prints("message.timestamp.after.max.ms");
+}
+
+fn failed_commits_state_their_cause(place: &Place) {
+    let results = run(
+        place,
+        r#"duration = "100s"
+        cluster = { config = { "offsets.topic.replication.factor" = 1, "offsets.topic.num.partitions" = 1 } }
+        topics = [{ name = "orders" }]
+        producers = [{ name = "shop", topic = "orders", rate = 5 }]
+        workers = [{ name = "billing", topics = ["orders"] }]
+        faults = [{ at = "10s", for = "80s", kill = "the coordinator of billing" }]"#,
+    );
+    let errors = results.field("failed_commits").as_object().expect("commits failed");
+    for (name, error) in errors {
+        results.prints(&format!(
+            "failed: {name} ({})",
+            error["cause"].as_str().expect("a cause")
+        ));
+    }
+}
+
+fn a_consumer_that_received_nothing_is_reported(place: &Place) {
+    let results = run(
+        place,
+        r#"duration = "10s"
+        topics = [{ name = "events" }, { name = "unused" }]
+        producers = [{ name = "app", topic = "events", rate = 10, stop = "3s" }]
+        consumers = [
+            { name = "early", topic = "events" },
+            { name = "idle", topic = "unused" },
+            { name = "late", topic = "events", start = "6s", config = { "auto.offset.reset" = "latest" } },
+        ]"#,
+    );
+    let sentence = "nothing was consumed by late, although records were sent";
+    assert_eq!(*results.field("untested"), serde_json::json!([sentence]));
+    results.prints(sentence);
+}
+
+fn notes_on_the_scenario_are_reported(place: &Place) {
+    let results = run(
+        place,
+        r#"duration = "5s"
+        cluster = { brokers = 1 }
+        topics = [{ name = "a" }, { name = "b" }]
+        producers = [{ name = "app", topics = ["a", "b"], rate = 10 }]
+        consumers = [{ name = "reader", topic = ["a", "b"] }]
+        workers = [{ name = "billing", topics = ["a"] }]"#,
+    );
+    let notes = results.field("notes").as_array().expect("notes");
+    place.write("other.toml", "duration = \"1s\"\ntopics = [{ name = \"a\" }]");
+    let brief = place.trial("run case.toml other.toml").ended(0).out;
+    for subject in ["is a choice", "offsets.topic.replication.factor"] {
+        let note = notes
+            .iter()
+            .filter_map(Value::as_str)
+            .find(|note| note.contains(subject));
+        let note = note.unwrap_or_else(|| panic!("no `{subject}` in {notes:#?}"));
+        results.prints(note);
+        assert!(brief.contains(note), "{brief}");
+    }
+}
+
+fn compression_is_reported(place: &Place) {
+    let batches = |config: &str| {
+        let results = run(
+            place,
+            &format!(
+                r#"duration = "5s"
+                topics = [{{ name = "logs", partitions = 1 }}]
+                producers = [{{ name = "app", topic = "logs", rate = 100, record_size = 100, config = {{ {config} }} }}]"#
+            ),
+        );
+        let logs = &results.field("compression")["logs"];
+        let figure = |name: &str| logs[name].as_f64();
+        let (records, batches) = figure("records").zip(figure("batches"))?;
+        results.prints(&format!(
+            "compression of logs (gzip): {:.1} records and ",
+            records / batches
+        ));
+        Some((records / batches, figure("stored_bytes")? / figure("sent_bytes")?))
+    };
+    assert_eq!(batches(""), None);
+    let (records, ratio) = batches(r#""compression.type" = "gzip", "linger.ms" = 0"#).expect("compressed");
+    assert!(
+        records < 3.0 && ratio > 1.0,
+        "{records} records per batch, ratio {ratio}"
+    );
+    let (records, ratio) = batches(r#""compression.type" = "gzip", "linger.ms" = 1000"#).expect("compressed");
+    assert!(
+        records > 30.0 && ratio < 1.0,
+        "{records} records per batch, ratio {ratio}"
+    );
+}
+
+/// The truncation comes long before the loss shows.
+fn the_headline_is_the_earliest_finding(place: &Place) {
+    let arguments = "run shipped:durability/two-elections --seed 0 --quirk truncate-to-high-watermark --json";
+    let said = place.real(arguments).ended(1);
+    let line = said.json().remove(0);
+    let findings = line["findings"].as_array().expect("findings");
+    let violations = findings.iter().filter(|finding| finding["ruling"] == "violation");
+    let time = |finding: &&Value| finding["time_ns"].as_u64();
+    let earliest = violations.clone().min_by_key(time).expect("a violation");
+    assert!(violations.max_by_key(time).as_ref().map(time) > Some(time(&earliest)));
+    let signature = line["signature"].as_str().expect("a signature");
+    assert_eq!(signature.split(':').next(), earliest["check"].as_str());
+    assert!(
+        said.err.contains("lost-write"),
+        "what it cost is shown too: {}",
+        said.err
+    );
+}
+
+fn a_merge_keeps_warnings_and_nondeterminism(place: &Place) {
+    place.scenario("a", "silent differs-by-process", "");
+    place.trial("run scenarios --seeds 0..2 --out one").ended(0);
+    place
+        .trial("run scenarios --seeds 2..4 --out two --verify-every 2")
+        .ended(3);
+    let said = place.trial("merge one two").ended(3);
+    assert!(said.err.contains("a, seed 2 is not deterministic"), "{}", said.err);
+    assert!(said.out.contains("warning: a: no send was promised"), "{}", said.out);
+}
