@@ -1,44 +1,138 @@
-//! The simulated world of Trial: network, disks, clocks, hardware and programs around the machines of
-//! `broker-core`, with faults, a history, checkers, and the `trial` command.
+//! Trial is a deterministic simulator of a Kafka-like cluster. Brokers, controllers, producers and consumers run on a
+//! simulated network, disks and clocks. A scenario injects faults, checks verify what Kafka guarantees, and every
+//! failure replays from its seed.
 //!
-//! A run goes scenario file + seed → [`scenario::Scenario`] → fault plan ([`faults`], [`nemesis`]) → [`world`] →
-//! [`history`] → [`check`] → record. [`trial`] is one such run, [`sweep`] many of them;
-//! `command` is what a person types.
+//! This crate puts your own producers and consumers on trial from a Rust test. It is also the `trial` command.
 //!
-//! The feature `command` (on by default) is the `trial` program, `plots` draws; a crate with programs of its own needs
-//! neither.
+//! # Getting started
+//! Add `sim` as a dev-dependency with `default-features = false`, and build with `--cfg madsim` (`build.rustflags` in
+//! `.cargo/config.toml`). A test then describes the cluster, load and faults in TOML, adds async programs, and runs
+//! some seeds:
+//!
+//! ```
+//! use std::time::Duration;
+//!
+//! use sim::{AutoOffsetReset, ConsumerConfig, Env, Instances, Trial};
+//!
+//! const SCENARIO: &str = r#"
+//!     duration = "10s"
+//!     topics = [{ name = "orders", partitions = 2 }]
+//!     producers = [{ name = "checkout", topic = "orders", rate = 20 }]
+//!     faults = [{ at = "5s", for = "2s", kill = "client billing/2" }]
+//! "#;
+//!
+//! async fn billing(env: Env) {
+//!     let mut consumer = env.consumer(ConsumerConfig {
+//!         group_id: Some("billing".to_owned()),
+//!         auto_offset_reset: AutoOffsetReset::Earliest,
+//!         enable_auto_commit: false,
+//!         ..ConsumerConfig::default()
+//!     });
+//!     consumer.subscribe(&["orders"]);
+//!     while !env.is_stopping() {
+//!         let records = consumer.poll(Duration::from_secs(1)).await;
+//!         for record in records.expect("a place in the group") {
+//!             let work = env.process(&record);
+//!             env.work(Duration::from_millis(5)).await; // Your code, with `record.payload()`.
+//!             work.done();
+//!         }
+//!         let _ = consumer.commit().await;
+//!     }
+//!     consumer.close().await;
+//! }
+//!
+//! Trial::from_toml(SCENARIO)
+//!     .programs("billing", Instances::of(2), billing)
+//!     .drains("billing", &["orders"])
+//!     .sweep(0..2)
+//!     .assert_pass();
+//! ```
+//!
+//! If a trial fails, the message has the earliest finding, the folder of its files, and the command that replays it
+//! with a trace: `TRIAL_SEED=1 cargo test NAME`.
+//!
+//! # Where to look
+//! | to | use |
+//! |---|---|
+//! | set up and run trials | [`Trial`], [`Scenario`], [`Keep`] |
+//! | write a program | [`Env`], [`ProducerClient`], [`ConsumerClient`], [`Clock`]; more in [`program`] |
+//! | write a check | [`Trial::check`], [`Trial::invariant`], [`History`]; more in [`trial`] |
+//! | read results | [`Sweep`], [`Run`], [`Outcome`], [`Findings`] |
+//!
+//! # Features
+//! `command` (default) builds the `trial` binary. `plots` draws the files of kept trials as SVG and PNG.
 #![forbid(unsafe_code)]
 
+// Each layer uses only those below it: `command`, `harness`, `sweep`, `runner`, `observers`. `load` reads files.
 #[cfg(feature = "command")]
+#[doc(hidden)]
 pub mod command;
 mod harness;
 mod load;
 mod observers;
 mod runner;
+#[doc(hidden)]
 pub mod sweep;
 
-pub use observers::{journey, metrics, reached};
-pub use runner::outcome;
-pub use sim_check as check;
-pub use sim_history::{history, units, verdict};
-use sim_history::{mark, words};
-pub use sim_scenario::{faults, nearest, nemesis, toml_file};
-pub use sim_world::{gauge, panics, program, world};
-use sim_world::{running, traced};
-pub use sweep::capacity;
+pub use harness::{Keep, Run, Sweep, Trial};
+#[doc(inline)]
+pub use reports::verdict::Word;
+pub use runner::{Happened, History, Judgement, Outcome, Verdict, View};
+#[doc(inline)]
+pub use sim_history::verdict::{Check, Finding, Findings, Ruling};
+#[doc(inline)]
+pub use sim_scenario::{scenario::Scenario, toml_file::error::ScenarioError};
+#[doc(inline)]
+pub use sim_world::program::{
+    self, AcksSetting, AutoOffsetReset, Clock, CommitError, ConsumerClient, ConsumerConfig, ConsumerRecord, Env,
+    Instances, PollError, ProducerClient, ProducerConfig, ProducerRecord, RebalanceListener, SendError, TopicPartition,
+};
 
-/// Scenarios, and the files that they are read from.
-pub mod scenario {
-    pub use sim_scenario::scenario::*;
-
-    pub use crate::load::{files, shipped};
-}
-
-/// One trial: a scenario and a seed in, a verdict and a record out.
+/// Trials, their outcomes, and the history that user-defined checks read.
 pub mod trial {
+    #[doc(inline)]
+    pub use sim_history::history::{At, Environment, ProcessOutcome, SimTime, Uid};
+    #[doc(inline)]
+    pub use sim_history::verdict::{Clause, Unit};
+
     pub use crate::harness::{Keep, Run, Sweep, Trial};
     pub use crate::runner::{
         Happened, History, HistoryEvent, Judgement, Outcome, Partition, Read, Sent, Verdict, View, Wanted, Word,
-        Worked, follow, run, run_with_leak,
+        Worked, run,
     };
+    #[doc(hidden)]
+    pub use crate::runner::{follow, run_with_leak};
+}
+
+// Internals. They keep the paths under which they were released.
+#[doc(hidden)]
+pub use observers::{journey, metrics, reached};
+#[doc(hidden)]
+pub use runner::outcome;
+#[doc(hidden)]
+pub use sim_history::{history, units, verdict};
+use sim_history::{mark, words};
+#[doc(hidden)]
+pub use sim_scenario::{faults, nearest, nemesis, toml_file};
+use sim_world::traced;
+#[doc(hidden)]
+pub use sim_world::{gauge, panics, world};
+#[doc(hidden)]
+pub use sweep::capacity;
+
+#[doc(hidden)]
+pub mod check {
+    pub use sim_check::{Checks, Contract, Finish, Judged, RULES, RuleInfo, Tier, TopicContract};
+}
+
+#[doc(hidden)]
+pub mod scenario {
+    pub use sim_scenario::scenario::{
+        Backpressure, Bounds, Cases, Cluster, CommitMode, ConsumerGroup, ConsumerStep, Expectation, Hardware,
+        KeyStrategy, Keys, Limits, Measure, NemesisSpec, Network, ProducerGroup, Profile, RecordKeys, Scenario,
+        ScheduledStep, SeekTarget, Service, TOP, Timestamps, Topic, Weights, WorkerGroup, WorkerProgram, cost,
+        examples, keys, lint, measures, notes, parse, schema, validate, write,
+    };
+
+    pub use crate::load::{files, shipped};
 }
