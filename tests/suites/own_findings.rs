@@ -96,7 +96,7 @@ fn a_group_that_stops_polling_before_it_has_anything_is_idle() {
         panic!("{evidence:?}")
     };
     assert!(
-        evidence.starts_with("no member of group audit ever got a record, though ")
+        evidence.starts_with("group audit received none of the ")
             && evidence.contains("audit/1 has owned orders/"),
         "{evidence}"
     );
