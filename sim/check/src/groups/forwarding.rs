@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use broker_core::types::Offset;
 
-use super::skipping::early_commit_clause;
+use super::skipping::{copy_topics, early_commit_clause};
 use crate::Finish;
 use crate::history::{Entry, Processing, What};
 use crate::model::groups::Group;
@@ -14,7 +14,7 @@ use crate::model::sends::Outcome;
 use crate::model::witness::{Evidence, Notes};
 use crate::model::{Model, Scene};
 use crate::rule::{Rule, Tier};
-use crate::scenario::{WorkerGroup, WorkerProgram};
+use crate::scenario::WorkerProgram;
 use crate::verdict::{Check, Clause, Count, Ruling};
 
 #[derive(Default)]
@@ -109,14 +109,6 @@ impl Rule for Forwarding {
                 },
             );
         }
-    }
-}
-
-/// The topics that these workers forward records to.
-pub(super) fn copy_topics(workers: &WorkerGroup) -> Vec<&str> {
-    match &workers.program {
-        WorkerProgram::RetryTopic { .. } | WorkerProgram::BlockingRetry { .. } => workers.program.output_topics(),
-        _ => Vec::new(),
     }
 }
 

@@ -7,7 +7,6 @@ use broker_core::trace::Event;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 
 use super::after_record_loss;
-use super::forwarding::copy_topics;
 use crate::Finish;
 use crate::durability::blame;
 use crate::history::{At, Uid};
@@ -28,6 +27,14 @@ pub(super) fn early_commit_clause(workers: Option<&WorkerGroup>) -> Option<Claus
         (_, CommitMode::Before) => Some(Clause::CommitBeforeProcessing),
         (_, CommitMode::AsyncPool { .. }) => Some(Clause::WorkerPool),
         (_, CommitMode::After | CommitMode::Async | CommitMode::Auto | CommitMode::None) => None,
+    }
+}
+
+/// The topics that these workers forward records to.
+pub(super) fn copy_topics(workers: &WorkerGroup) -> Vec<&str> {
+    match &workers.program {
+        WorkerProgram::RetryTopic { .. } | WorkerProgram::BlockingRetry { .. } => workers.program.output_topics(),
+        _ => Vec::new(),
     }
 }
 

@@ -1,8 +1,6 @@
 //! The catalogue of checks: the id and name of each, what it counts, and what a violation means.
 
-use std::sync::LazyLock;
-
-use super::{Clause, Unit};
+use super::Unit;
 
 /// `Variant = "id" "name", unit: "meaning";`, where only a check with a short id has a name.
 macro_rules! checks {
@@ -162,16 +160,6 @@ checks! {
 }
 
 impl Check {
-    /// When the contract allows what this check finds: the sentences of its [clauses](Check::clauses). `None` if never.
-    #[must_use]
-    pub fn allowed_when(self) -> Option<&'static str> {
-        static SENTENCES: LazyLock<Vec<String>> = LazyLock::new(|| {
-            let of = |check: &Check| check.clauses().map(Clause::sentence).collect::<Vec<_>>().join("; ");
-            Check::ALL.iter().map(of).collect()
-        });
-        Some(SENTENCES[self as usize].as_str()).filter(|sentences| !sentences.is_empty())
-    }
-
     /// The name in words: `isr-member-lacks-committed`, `lost-write`.
     #[must_use]
     pub fn name(self) -> &'static str {

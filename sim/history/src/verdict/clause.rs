@@ -1,6 +1,7 @@
 //! The contract: everything that looks like a failure but that Kafka allows.
 
 use core::fmt;
+use std::sync::LazyLock;
 
 use super::{Check, Ruling};
 
@@ -148,6 +149,16 @@ impl Ruling {
 }
 
 impl Check {
+    /// When the contract allows what this check finds: the sentences of its [clauses](Check::clauses). `None` if never.
+    #[must_use]
+    pub fn allowed_when(self) -> Option<&'static str> {
+        static SENTENCES: LazyLock<Vec<String>> = LazyLock::new(|| {
+            let of = |check: &Check| check.clauses().map(Clause::sentence).collect::<Vec<_>>().join("; ");
+            Check::ALL.iter().map(of).collect()
+        });
+        Some(SENTENCES[self as usize].as_str()).filter(|sentences| !sentences.is_empty())
+    }
+
     /// The clauses that can allow what this check finds.
     pub fn clauses(self) -> impl Iterator<Item = Clause> {
         let clauses = Clause::ALL.iter().copied();
