@@ -36,15 +36,14 @@ mod replication;
 mod route;
 mod rule;
 mod rules;
+mod settings;
 #[cfg(test)]
 mod tests;
+mod traffic;
 mod wire;
 
-use core::mem::swap;
 use core::ops::Range;
-use core::time::Duration;
 
-use broker_core::config::AutoOffsetReset;
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::Event;
 use broker_core::types::{NodeId, Offset, TopicPartition};
@@ -55,13 +54,12 @@ use sim_scenario::scenario;
 
 use crate::history::{At, Entry, Environment, Link, Neglect, Observer, Traffic, What};
 use crate::scenario::Scenario;
-use crate::verdict::{Check, Findings};
-use liveness::stalls::Stalls;
+use crate::verdict::Findings;
+use liveness::settling::Settling;
 use model::Model;
 use model::nodes::Nodes;
 use model::witness::Noted;
 use rules::Rules;
-use wire::Wire;
 
 pub use contract::{Contract, TopicContract};
 pub use rule::Tier;
@@ -75,21 +73,9 @@ pub struct Checks {
     model: Model,
     nodes: Nodes,
     rules: Rules,
-    readers: Vec<Reader>,
-    wire: Box<Wire>,
-    stalls: Stalls,
     findings: Findings,
     now: At,
     over_budget: Option<String>,
-}
-
-/// A group of consumers that must have read everything in the end.
-struct Reader {
-    name: String,
-    topic: String,
-    resets: AutoOffsetReset,
-    /// How long its program works on a record.
-    processing: Duration,
 }
 
 /// How the trial ended.
@@ -131,25 +117,10 @@ impl Checks {
     /// The checks of a trial under `contract`, with every rule switched on.
     #[must_use]
     pub fn of(contract: &Contract) -> Checks {
-        let names = &contract.names;
-        let readers = contract
-            .consumers
-            .iter()
-            .filter(|group| group.start < contract.duration);
         Checks {
             model: Model::new(contract),
-            nodes: Nodes::new(names, contract.round_trips),
+            nodes: Nodes::new(&contract.names, contract.round_trips),
             rules: Rules::new(contract),
-            readers: readers
-                .map(|group| Reader {
-                    name: group.name.clone(),
-                    processing: group.processing,
-                    topic: group.topic.clone(),
-                    resets: group.config.auto_offset_reset,
-                })
-                .collect(),
-            wire: Box::default(),
-            stalls: Stalls::default(),
             findings: Findings::default(),
             now: At::default(),
             over_budget: None,
@@ -178,7 +149,7 @@ impl Checks {
     /// # Errors
     /// What is still waited for, one line each.
     pub fn settled(&self) -> Result<(), Vec<String>> {
-        let waits = self.waits();
+        let waits = self.settling().waits();
         if waits.is_empty() {
             return Ok(());
         }
@@ -188,14 +159,15 @@ impl Checks {
     /// The findings, once nothing more will happen.
     #[must_use]
     pub fn finish(mut self, end: Finish<'_>) -> Judged {
-        let is_explained = self.judge_progress(&end);
+        let mut findings = core::mem::take(&mut self.findings);
+        let is_explained = self.settling().judge(&end, &mut findings);
+        self.findings = findings;
         self.settle_groups(self.now);
         self.place_sends((end.settled || is_explained) && end.cut_off.is_none());
         let (totals, promised) = self.model.totals();
         let scene = &mut scene!(self, self.now, NodeId::default());
-        swap(&mut self.wire, &mut self.model.wire);
         self.rules.finish(scene, &self.model, &end);
-        swap(&mut self.wire, &mut self.model.wire);
+
         Judged {
             groups: self.model.groups.totals(),
             findings: self.findings,
@@ -203,6 +175,14 @@ impl Checks {
             promised,
             over_budget: self.over_budget,
             is_explained,
+        }
+    }
+
+    fn settling(&self) -> Settling<'_> {
+        Settling {
+            model: &self.model,
+            nodes: &self.nodes,
+            now: self.now,
         }
     }
 
@@ -215,7 +195,7 @@ impl Checks {
             self.over_budget =
                 durability::budget::exceeded(&self.model, &self.nodes).map(|how| format!("at {}: {how}", at.time));
         }
-        self.wire.libraries.forget(node);
+        self.model.wire.clients.forget(node);
         let crashed = match event {
             Environment::DiskFailed { .. } | Environment::DiskFull { .. } => Noted::WentOffline,
             _ => Noted::Crashed(loss),
@@ -230,15 +210,8 @@ impl Observer for Checks {
     fn fact(&mut self, at: At, node: NodeId, event: &Event) {
         self.now = at;
         let scene = &mut scene!(self, at, node);
-        self.wire
-            .fact(scene, (&self.model, &self.model.quorum), &self.model.sends, event);
         self.rules.before_fact(scene, &self.model, event);
-        if let Event::BrokerChanged(fact) = event
-            && !self.model.quorum.is_applied(fact.offset)
-        {
-            self.wire.heartbeats.broker_changed(scene, &self.model, fact);
-        }
-        swap(&mut self.wire, &mut self.model.wire);
+        self.model.wire.apply(scene, event);
         loop {
             let change = self.model.apply(scene, event);
             self.rules.dispatch(scene, &self.model, &change);
@@ -246,7 +219,6 @@ impl Observer for Checks {
                 break;
             }
         }
-        swap(&mut self.wire, &mut self.model.wire);
         self.route_fact(at, node, event);
         self.rules.fact(&mut scene!(self, at, node), &self.model, event);
     }
@@ -254,12 +226,10 @@ impl Observer for Checks {
     fn entry(&mut self, entry: &Entry) {
         self.now = entry.at;
         let scene = &mut scene!(self, entry.at, entry.process);
-        swap(&mut self.wire, &mut self.model.wire);
         self.rules.before_entry(scene, &self.model, entry);
-        swap(&mut self.wire, &mut self.model.wire);
         self.model.apply_entry(entry);
         let scene = &mut scene!(self, entry.at, entry.process);
-        self.wire.entry(scene, &self.model, &self.model.sends, &entry.what);
+        self.model.wire.clients.apply_entry(scene, &entry.what);
         self.route_entry(entry);
         if let What::Environment(event) = &entry.what
             && *event != Environment::Healed
@@ -271,22 +241,15 @@ impl Observer for Checks {
     }
 
     fn traffic(&mut self, at: At, link: Link, traffic: Traffic<'_>) {
-        if !traffic.is_routine() {
-            self.route_group_traffic(at, link, traffic);
-        }
-        let scene = &mut scene!(self, at, link.client);
-        self.wire
-            .traffic(scene, (&self.model, &self.model.quorum), link, traffic);
-        self.rules.traffic(scene, &self.model, link, traffic);
+        self.route_traffic(at, link, traffic);
     }
 
     fn look(&mut self, at: At, awaited: &[NodeId], hindered: &[NodeId]) {
         self.settle_groups(at);
         self.model.partitions.mark_idle(model::Partition::is_idle);
         let scene = &mut scene!(self, at, NodeId::default());
-        self.wire.look(scene, &self.model, &self.model.quorum);
+        self.model.wire.tick(scene, &self.model.config);
         self.rules.tick(scene, &self.model, awaited, hindered);
-        self.look_for_stalls(at, awaited, hindered);
     }
 
     fn segments(&mut self, node: NodeId, segments: &[(TopicPartition, Offset, Bytes)]) {
@@ -295,24 +258,6 @@ impl Observer for Checks {
 
     fn spins(&mut self, at: At, node: NodeId, wakes: u32) {
         self.rules.spins(&mut scene!(self, at, node), &self.model, wakes);
-        let config = &self.model.config;
-        let periods = [
-            config.log_flush_scheduler_interval_ms,
-            config.log_cleaner_backoff_ms,
-            config.log_retention_check_interval_ms,
-            config.offsets_retention_check_interval_ms,
-            config.producer_id_expiration_check_interval_ms,
-            config.replica_high_watermark_checkpoint_interval_ms,
-            config.replica_lag_time_max_ms / 2,
-        ];
-        if u64::from(wakes) <= periods.iter().map(|period| 1400 / period.max(&1)).sum() {
-            return;
-        }
-        let scene = &mut scene!(self, at, node);
-        let name = scene.name();
-        scene.finds(Check::L11, "a node spins", || {
-            format!("{name} was woken for its deadline {wakes} times within a second")
-        });
     }
 
     fn congested(&mut self, at: At) {
@@ -334,6 +279,6 @@ impl Observer for Checks {
     }
 
     fn is_settled(&self, _now: At) -> bool {
-        !self.model.groups.is_any_behind(&self.nodes, &self.model) && self.waits().is_empty()
+        !self.model.groups.is_any_behind(&self.nodes, &self.model) && self.settling().waits().is_empty()
     }
 }

@@ -2,12 +2,11 @@
 //!
 //! The rules see a group's event before the model applies it, so that they can compare it with the state before.
 
-use broker_core::config::millis;
 use broker_core::trace::Event;
 use broker_core::types::NodeId;
 
 use crate::Checks;
-use crate::history::{At, Entry, Environment, Link, SendPromise, Traffic, What};
+use crate::history::{At, Entry, Environment, SendPromise, What};
 use crate::model::groups::group_of;
 use crate::model::placement::PlacedBatch;
 
@@ -117,7 +116,7 @@ impl Checks {
             }
             What::Paused(paused) => model.stream(scene, paused.partition).is_paused = paused.is_paused,
             What::ConsumerFailed(failure) => {
-                let has_own_instance = self.wire.libraries.has_own_instance(node);
+                let has_own_instance = model.wire.clients.has_own_instance(node);
                 model
                     .clients
                     .fail(at, node, failure, has_own_instance, model.groups.has_stray_join(node));
@@ -145,33 +144,6 @@ impl Checks {
                 model.sends.healed(at);
                 model.groups.healed(at.time);
                 model.clients.healed(at.time);
-            }
-            _ => {}
-        }
-    }
-
-    pub(crate) fn route_group_traffic(&mut self, at: At, link: Link, traffic: Traffic<'_>) {
-        let (scene, model) = (&mut scene!(self, at, link.client), &mut self.model);
-        match traffic {
-            Traffic::Asked(_, request) => {
-                let timeout = millis(model.config.group_consumer_session_timeout_ms);
-                model.groups.request_sent(at.time, link.client, request, timeout);
-                self.rules.group_request_sent(scene, model, request);
-            }
-            Traffic::Answered(id, response) => {
-                let Some((exchange, _)) = self.wire.exchange(link, id) else {
-                    return;
-                };
-                self.rules.group_response_sent(scene, model, exchange, response);
-                model.groups.response_sent(exchange, response);
-            }
-            Traffic::Returned(id, response) => {
-                let Some((exchange, true)) = self.wire.exchange(link, id) else {
-                    return;
-                };
-                model.groups.response_received(link.client, exchange.request);
-                self.rules
-                    .group_response_received(scene, model, exchange.request, response);
             }
             _ => {}
         }

@@ -10,12 +10,13 @@ use broker_core::types::{LeaderEpoch, NodeId, Offset, PartitionEpoch, TopicParti
 use crate::Finish;
 use crate::contract::Contract;
 use crate::history::{At, CommitEnded, PolledRecord, ProcessEnded, Processing};
-use crate::history::{Entry, Link, Neglect, Traffic};
+use crate::history::{Entry, Link, Neglect};
 use crate::model::groups::Group;
 use crate::model::groups::coordinators::Term;
 use crate::model::groups::sessions::GroupExchange;
 use crate::model::placement::PlacedBatch;
 use crate::model::reads::Poll;
+use crate::model::wire::{Connection, Exchange};
 use crate::model::{
     Append, FollowerFetch, Log, Model, Proposal, Quorum, QuorumRoleChange, Recovered, Registration, ReplicaRef,
     ReplicaSet, Restart, RoleChange, Scene, StateChange, Truncation, Watermark,
@@ -85,8 +86,6 @@ hooks! {
     fn before_entry(model: &Model, entry: &Entry);
     /// The history has a new entry.
     fn entry(model: &Model, entry: &Entry);
-    /// Something happened on a connection. The scene's node is its client.
-    fn traffic(model: &Model, link: Link, traffic: Traffic<'_>);
     /// About a second has passed. Programs wait for the `awaited` consumers, and a fault affects the `hindered` nodes.
     fn tick(model: &Model, awaited: &[NodeId], hindered: &[NodeId]);
     /// The trial has ended.
@@ -152,6 +151,17 @@ hooks! {
     fn batch_placed(model: &Model, placed: &PlacedBatch);
     /// After that, before `finish`. Unless `is_drained`, records may still have been on their way.
     fn sends_placed(model: &Model, is_drained: bool);
+
+    // The scene's node is the connection's client. Produce and Fetch traffic may be seen before earlier facts.
+    fn connecting(model: &Model, connection: &Connection);
+    fn request_sent(model: &Model, connection: &Connection, request: &Request);
+    fn request_read(model: &Model, link: Link, exchange: &Exchange);
+    fn response_sent(model: &Model, link: Link, exchange: &Exchange, response: &Response);
+    fn response_received(model: &Model, link: Link, exchange: &Exchange, response: &Response);
+    /// The server closes a connection, which the model does not reflect yet.
+    fn hanging_up(model: &Model, connection: &Connection);
+    /// The client closed a connection, or learnt that it is broken.
+    fn disconnected(model: &Model, connection: &Connection, by_client: bool);
 
     // Requests other than Produce and Fetch. The scene's node is the client.
     fn group_request_sent(model: &Model, request: &Request);

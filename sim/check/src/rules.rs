@@ -2,7 +2,7 @@
 
 use crate::contract::Contract;
 use crate::rule::{Rule, Tier};
-use crate::{client, durability, groups, log, quorum, replication};
+use crate::{client, durability, groups, liveness, log, quorum, replication, settings, wire};
 
 /// What callers select a rule by.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -132,4 +132,40 @@ rules! {
     position_resets: groups::resets::PositionResets,
     skipped_processing: groups::skipping::SkippedProcessing,
     terminal_outcomes: groups::skipping::TerminalOutcomes,
+
+    admin_results: wire::admin::AdminResults,
+    unexpected_errors: wire::answers::UnexpectedErrors,
+    leader_responses: wire::answers::LeaderResponses,
+    metadata_responses: wire::answers::MetadataResponses,
+    commit_outcomes: wire::commits::CommitOutcomes,
+    rebalance_callbacks: wire::commits::RebalanceCallbacks,
+    clean_close: wire::commits::CleanClose,
+    broker_sessions: wire::controller::BrokerSessions,
+    controlled_shutdown: wire::controller::ControlledShutdown,
+    controller_responses: wire::controller::ControllerResponses,
+    record_delays: wire::delays::RecordDelays,
+    coordinator_delays: wire::delays::CoordinatorDelays,
+    fetch_sessions: wire::fetches::FetchSessions,
+    fetch_contents: wire::fetches::FetchContents,
+    fetch_fairness: wire::fetches::FetchFairness,
+    parked_requests: wire::parked::ParkedRequests,
+    positions: wire::positions::Positions,
+    backoffs: wire::spinning::Backoffs,
+
+    fetch_limits: settings::brokers::FetchLimits,
+    broker_heartbeats: settings::brokers::BrokerHeartbeats,
+    client_timeouts: settings::connections::ClientTimeouts,
+    reconnects: settings::connections::Reconnects,
+    idle_connections: settings::connections::IdleConnections,
+    consumer_limits: settings::consumers::ConsumerLimits,
+    producer_limits: settings::producers::ProducerLimits,
+    producer_retries: settings::producers::ProducerRetries,
+    linger: settings::producers::Linger,
+    quorum_timers: settings::quorum::QuorumTimers,
+
+    outages: liveness::outages::Outages,
+    sends_expire: liveness::stalls::clients::SendsExpire,
+    client_stalls: liveness::stalls::clients::ClientStalls,
+    group_stalls: liveness::stalls::groups::GroupStalls,
+    replica_stalls: liveness::stalls::replicas::ReplicaStalls,
 }

@@ -7,8 +7,6 @@
 //! A fault excuses only the nodes that it affects, and only while it lasts: the budget starts again when it ends. A wrong
 //! clock excuses no timer at all, because a timer is measured on the clock of its node.
 
-mod clocks;
-mod disturbances;
 #[cfg(test)]
 mod tests;
 
@@ -19,24 +17,8 @@ use broker_core::types::NodeId;
 
 use crate::history::SimTime;
 use crate::model::Scene;
-pub(crate) use clocks::{ClockError, Clocks};
-pub(crate) use disturbances::{Disturbances, Excuses, Who};
-
-/// The time that the checks allow on top of what Kafka's settings say.
-pub(crate) mod slack {
-    use core::time::Duration;
-
-    /// How late a busy process may notice that a timer has expired. A longer delay is reported as congestion.
-    pub const TIMER: Duration = Duration::from_millis(300);
-    /// The same, if the process also has to wait for its disk.
-    pub const IO: Duration = Duration::from_millis(600);
-    /// The interval between two periodic checks.
-    pub const TICK: Duration = Duration::from_secs(1);
-    /// How long healthy nodes may take for a step that involves several of them.
-    pub const PROGRESS: Duration = Duration::from_secs(2);
-    /// How long after a fault clients may still be finding their brokers and catching up.
-    pub const RECOVERY: Duration = Duration::from_secs(10);
-}
+use crate::model::clocks::ClockError;
+pub(crate) use crate::model::disturbances::{Excuses, Who, slack};
 
 /// Something that must happen within `budget` of `since`.
 #[derive(Clone, Copy, Debug)]
@@ -141,7 +123,7 @@ impl<K> Default for Obligations<K> {
 
 impl<K: Ord + Clone> Obligations<K> {
     /// Opens an obligation. One that is open already keeps its start.
-    pub fn open(&mut self, key: K, deadline: Deadline) {
+    fn open(&mut self, key: K, deadline: Deadline) {
         let is_reported = false;
         let open = self.0.entry(key).or_insert(Obligation { deadline, is_reported });
         open.deadline = Deadline {
@@ -150,12 +132,7 @@ impl<K: Ord + Clone> Obligations<K> {
         };
     }
 
-    /// Closes an obligation that was met, or that no longer applies.
-    pub fn close(&mut self, key: &K) {
-        self.0.remove(key);
-    }
-
-    /// Opens all of `owed` and closes the others. This is for rules that list what is owed at each tick.
+    /// Opens all of `owed`, and closes the others: they were met, or no longer apply. Call it at each tick.
     pub fn renew(&mut self, owed: Vec<(K, Deadline)>) {
         let mut before = core::mem::take(self);
         for (key, deadline) in owed {

@@ -16,6 +16,7 @@ use crate::model::groups::coordinators::Term;
 use crate::model::groups::members::Status;
 use crate::model::{Model, Scene};
 use crate::rule::{Rule, Tier};
+use crate::settings;
 use crate::verdict::{Check, Ruling};
 use crate::words::group_state;
 
@@ -54,11 +55,10 @@ impl Rule for GroupEpochs {
         }
         let policy = model.config.group_consumer_migration_policy;
         let is_downgrade = fact.state == S::PreparingRebalance && !members.is_classic && group.member_count() > Some(0);
-        if is_downgrade && matches!(policy, MigrationPolicy::Upgrade | MigrationPolicy::Disabled) {
-            scene.setting_not_kept("group.consumer.migration.policy", || {
-                format!("group {id} went back to the classic protocol while it had members")
-            });
-        }
+        let may_downgrade = !matches!(policy, MigrationPolicy::Upgrade | MigrationPolicy::Disabled);
+        scene.observe(settings::MIGRATION, is_downgrade, may_downgrade, || {
+            format!("group {id}")
+        });
         let starts_over = fact.state == S::Dead || matches!(members.last_state, None | Some(S::Empty | S::Dead));
         let (floor, node) = (members.epoch_floor(), scene.name());
         if epoch < floor && !starts_over {

@@ -9,7 +9,7 @@ use crate::Finish;
 use crate::deadline::slack;
 use crate::history::{At, Entry, Environment, SimTime, What};
 use crate::liveness::flow::Flow;
-use crate::liveness::wait::{On, Wait};
+use crate::liveness::wait::{Fate, On, Wait};
 use crate::model::clients::BUSY;
 use crate::model::groups::{Group, Groups};
 use crate::model::nodes::Nodes;
@@ -20,16 +20,6 @@ use crate::units::show_duration;
 use crate::verdict::{Check, Finding, Ruling, Unit, with_way_out};
 
 const IDLE: &str = "a group processes nothing";
-
-/// What became of a group.
-pub(crate) enum Fate {
-    /// All workers that it waits for have failed, which is a finding of its own.
-    Gone,
-    /// This finding explains it.
-    Found(Box<Finding>),
-    /// It was catching up, at this many records per second.
-    CatchingUp(f64),
-}
 
 impl Groups {
     /// Why these waits, all of one group, were never met, if the cluster is not to blame.

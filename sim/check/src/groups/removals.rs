@@ -143,7 +143,7 @@ fn despite_running(
         && group.owners.is_running(scene.nodes, &fact.member)
         && !has_left
         && model
-            .groups
+            .wire
             .held_up
             .get(&node)
             .is_none_or(|at| scene.at.time.since(*at) > needed)

@@ -1,146 +1,255 @@
-//! What never came after the heal: L1, L2, L5, L7, L8, L9, and what takes their place when clients are to blame.
+//! Rules on what is still missing when the trial ends, and says which event each finding waits for.
 
-use std::time::Duration;
+use core::time::Duration;
 
 use broker_core::sorted::SortedMap;
 use broker_core::types::{GroupId, NodeId};
 
-use crate::Checks;
+use super::outages::{Unavailable, replicas};
+use super::settling::Settling;
+use super::wait::{Fate, On, Wait, last_error};
 use crate::Finish;
-use crate::groups::fate::Fate;
-use crate::liveness::wait::{On, Wait};
-use crate::verdict::{Check, Finding, Ruling};
+use crate::deadline::slack;
+use crate::model::witness::{Evidence, Line, Notes, SHOWN, shown};
+use crate::verdict::{Check, Finding, Findings, Ruling};
 
-/// What began less than this before the end is no sign that anything is wrong: a healthy cluster commits in milliseconds,
-/// and a request that found its leader gone is answered within a few back-offs.
-const RECENT: Duration = Duration::from_secs(2);
+/// A producer that still sends this long after `duration` is behind its schedule: the cluster cannot take its load.
+const BEHIND: Duration = slack::RECOVERY.saturating_mul(3);
 
-/// A load that sends so long after the heal is behind its schedule: more is asked of the cluster than it takes.
-const BEHIND: Duration = Duration::from_secs(30);
-
-impl Checks {
-    /// What never came after the heal: L1, L2, L5, L7, L8, L9, and what takes their place when the cluster is not to
-    /// blame. True if that explains all of it.
-    pub(crate) fn judge_progress(&mut self, end: &Finish) -> bool {
-        if !self.model.sends.are_healed() {
+impl Settling<'_> {
+    /// Reports what is still missing. Returns whether findings about clients explain all of it.
+    pub fn judge(self, end: &Finish<'_>, findings: &mut Findings) -> bool {
+        let sends = &self.model.sends;
+        if !sends.are_healed() {
             return false;
         }
         let mut waits = self.waits();
         waits.retain(|wait| !end.settled || wait.check == Check::L5);
-        if !end.settled && end.cut_off.is_none() && !self.set_recent_apart(&mut waits) {
-            return false;
-        }
-        let of_load = |wait: &Wait| matches!(wait.on, On::Send(_) | On::Reader(_) | On::Group(..));
-        // Who cannot send somewhere at all is not only late.
-        let are_late = self.model.sends.is_behind(BEHIND) && self.model.sends.unreached(&self.nodes).next().is_none();
-        if !end.settled && are_late && waits.iter().all(of_load) {
-            for wait in &waits {
-                let reason = "producers were still sending what was due before: raise `settle`, or lower `rate`";
-                self.waited(wait, Ruling::Unknown(reason.to_owned()));
+        // The cluster had no time for what began just before the end.
+        let is_recent = |wait: &Wait| wait.since.step > 0 && self.now.time.since(wait.since.time) < slack::PROGRESS;
+        let timed_out = !end.settled && end.cut_off.is_none();
+        let only_recent = timed_out && waits.iter().all(is_recent);
+        waits.retain(|wait| only_recent || !timed_out || !is_recent(wait));
+        // A producer that cannot reach a partition at all is not merely late.
+        let is_load_late = !end.settled
+            && sends.is_behind(BEHIND)
+            && sends.unreached(self.nodes).next().is_none()
+            && waits
+                .iter()
+                .all(|wait| matches!(wait.on, On::Send(_) | On::Reader(_) | On::Group(..)));
+        let unknown = match &end.cut_off {
+            _ if only_recent => Some("it began just before the end: raise `settle`".to_owned()),
+            _ if is_load_late => {
+                Some("producers were still behind their schedule: raise `settle`, or lower `rate`".to_owned())
             }
-            return false;
-        }
-        let mut is_explained = !waits.is_empty();
-        if end.cut_off.is_none() {
-            is_explained &= self.explain(&mut waits);
-        }
-        let ruling = match &end.cut_off {
-            None => Ruling::Violation,
-            Some(limit) => Ruling::Unknown(format!("the trial was cut off: {limit}")),
+            limit => limit.as_ref().map(|limit| format!("the trial was cut off: {limit}")),
         };
-        for wait in &waits {
-            self.waited(wait, ruling.clone());
-        }
+        let is_explained = unknown.is_none() && !waits.is_empty() && self.explain(&mut waits, findings);
+        let ruling = unknown.map_or(Ruling::Violation, Ruling::Unknown);
+        waits
+            .iter()
+            .for_each(|wait| findings.add(self.finding(wait, ruling.clone())));
         is_explained && waits.is_empty()
     }
 
-    /// Takes out what began only just before the end: the cluster was given no time for it. False if there is nothing else,
-    /// so that nothing says why the trial did not settle.
-    fn set_recent_apart(&mut self, waits: &mut Vec<Wait>) -> bool {
-        let is_recent = |wait: &Wait| self.now.time.0.saturating_sub(wait.since.time.0) < RECENT.as_nanos() as u64;
-        let (recent, old): (Vec<Wait>, Vec<Wait>) =
-            waits.drain(..).partition(|wait| wait.since.step > 0 && is_recent(wait));
-        *waits = old;
-        if recent.is_empty() || !waits.is_empty() {
-            return true;
-        }
-        for wait in &recent {
-            let reason = "it began just before the end: raise `settle`".to_owned();
-            self.waited(wait, Ruling::Unknown(reason));
-        }
-        false
-    }
-
-    /// Takes out what is waited for in vain because of clients, and says so. False if some of them were only slow.
-    fn explain(&mut self, waits: &mut Vec<Wait>) -> bool {
+    /// Removes the waits that clients are to blame for, and reports why. Returns false if some client was only slow.
+    fn explain(self, waits: &mut Vec<Wait>, findings: &mut Findings) -> bool {
         // Whatever is wrong with the cluster comes first.
-        let of_clients = |wait: &Wait| matches!(wait.on, On::Group(..) | On::Reader(_));
-        if !waits.iter().all(of_clients) {
+        if !waits
+            .iter()
+            .all(|wait| matches!(wait.on, On::Group(..) | On::Reader(_)))
+        {
             return false;
         }
-        let mut is_all = true;
-        let mut fates: SortedMap<GroupId, Option<Fate>> = SortedMap::new();
-        for wait in waits.iter() {
-            if let On::Group(id, _) = &wait.on
-                && !fates.contains_key(id)
-            {
-                let of_group = |wait: &&Wait| matches!(&wait.on, On::Group(of, _) if of == id);
-                let of_group: Vec<&Wait> = waits.iter().filter(of_group).collect();
-                let seen = (&self.model, &self.nodes);
-                let fate = self.model.groups.fate(id, &of_group, seen, self.now);
-                fates.insert(id.clone(), fate);
+        /// A group or a consumer may lag in several partitions, and gets one finding.
+        #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+        enum Client {
+            Group(GroupId),
+            Consumer(NodeId),
+        }
+        let (mut fates, mut none_is_slow) = (SortedMap::new(), true);
+        let clients: Vec<Option<Client>> = waits
+            .iter()
+            .map(|wait| {
+                let (client, fate) = match &wait.on {
+                    On::Group(id, _) if fates.contains_key(&Client::Group(id.clone())) => {
+                        return Some(Client::Group(id.clone()));
+                    }
+                    On::Group(id, _) => {
+                        let of_group: Vec<&Wait> = waits
+                            .iter()
+                            .filter(|wait| matches!(&wait.on, On::Group(of, _) if of == id))
+                            .collect();
+                        (
+                            Client::Group(id.clone()),
+                            self.model
+                                .groups
+                                .fate(id, &of_group, (self.model, self.nodes), self.now),
+                        )
+                    }
+                    On::Reader(index) => self
+                        .fate_of_reader(*index, &wait.text)
+                        .map(|(node, fate)| (Client::Consumer(node), Some(fate)))?,
+                    _ => return None,
+                };
+                fates.entry(client.clone()).or_insert(fate);
+                Some(client)
+            })
+            .collect();
+        for (wait, client) in core::mem::take(waits).into_iter().zip(clients) {
+            match client.and_then(|client| fates.get(&client)?.as_ref()) {
+                None => waits.push(wait),
+                Some(Fate::CatchingUp(rate)) => {
+                    none_is_slow = false;
+                    let reason = format!("it was still catching up, at {rate:.0} records/s: raise `settle`");
+                    findings.add(self.finding(&wait, Ruling::Unknown(reason)));
+                }
+                Some(Fate::Gone | Fate::Found(_)) => {}
             }
         }
-        // One consumer may be behind in several partitions.
-        let mut behind: SortedMap<usize, NodeId> = SortedMap::new();
-        let mut of_readers: SortedMap<NodeId, Fate> = SortedMap::new();
-        for wait in waits.iter() {
-            if let On::Reader(place) = wait.on
-                && let Some((node, fate)) = self.fate_of_reader(place, &wait.text)
-            {
-                behind.insert(place, node);
-                of_readers.entry(node).or_insert(fate);
-            }
-        }
-        let explained = |wait: &Wait| match &wait.on {
-            On::Group(id, _) => fates.get(id).and_then(Option::as_ref),
-            On::Reader(place) => of_readers.get(behind.get(place)?),
-            _ => None,
-        };
-        for wait in waits.iter() {
-            if let Some(Fate::CatchingUp(rate)) = explained(wait) {
-                is_all = false;
-                let reason = format!("it was still catching up, at {rate:.0} records/s: raise `settle`");
-                self.waited(wait, Ruling::Unknown(reason));
-            }
-        }
-        waits.retain(|wait| explained(wait).is_none());
-        for fate in fates.into_values().flatten().chain(of_readers.into_values()) {
+        for fate in fates.into_values().flatten() {
             if let Fate::Found(finding) = fate {
-                self.findings.add(*finding);
+                findings.add(*finding);
             }
         }
-        is_all
+        none_is_slow
     }
 
-    /// Something is still waited for.
-    fn waited(&mut self, wait: &Wait, ruling: Ruling) {
+    fn finding(self, wait: &Wait, ruling: Ruling) -> Finding {
         let shape = match wait.check {
             Check::L1 => "no single controller after the heal",
-            Check::L2 => "a partition does not work after the heal",
+            Check::L2 => "a partition did not recover after the heal",
             Check::L5 => "a send did not succeed after the heal",
             Check::L7 => "a group did not become stable after the heal",
             Check::L9 => "a retry topic was not drained after the heal",
             _ => "a replica or a consumer did not catch up after the heal",
         };
-        let finding = Finding {
+        let waiting = format!("the trial ended waiting for {}", self.awaited(wait));
+        let obstacle = self
+            .obstacle(wait)
+            .map(|obstacle| format!("; {obstacle}"))
+            .unwrap_or_default();
+        let evidence = format!("{}: {waiting}{obstacle}", wait.text);
+        let mut witness = self.causes(wait);
+        witness.drain(..witness.len().saturating_sub(SHOWN - 1));
+        witness.extend(shown(vec![Line {
+            at: self.now,
+            text: waiting,
+        }]));
+        Finding {
             check: wait.check,
             ruling,
             shape: shape.to_owned(),
-            witness: self.why(wait),
-            evidence: wait.text.clone(),
+            evidence,
             at: self.now,
+            witness,
+        }
+    }
+
+    /// The event that would end a wait.
+    fn awaited(self, wait: &Wait) -> String {
+        let Settling { model, nodes, .. } = self;
+        let label = |index: &usize| &model.partitions[*index].label;
+        match &wait.on {
+            On::Quorum => "all voters to agree on one leader".to_owned(),
+            On::Node(node) => format!("{} to start", nodes.named(*node)),
+            On::Partition(index) if wait.check == Check::L2 => {
+                format!("a leader of {} to commit its whole log", label(index))
+            }
+            On::Partition(index) => format!("every replica of {} to catch up and be in the ISR", label(index)),
+            On::Reader(index) => format!("a poll that returns the last record of {}", label(index)),
+            On::Send(index) => {
+                let send = &model.sends.sends[*index];
+                format!(
+                    "an acknowledgement to {} from {}",
+                    model.sends.sender(send, nodes),
+                    model.sends.topic(send)
+                )
+            }
+            On::Group(id, Some(partition)) if wait.check != Check::L7 => {
+                format!(
+                    "group {id} to process and commit the last record of {}",
+                    model.label(*partition)
+                )
+            }
+            On::Group(id, _) => {
+                format!("a rebalance of group {id} that admits every member and gives each partition one owner")
+            }
+        }
+    }
+
+    /// What keeps that event from happening, if it is known: a partition out of service, or else a client's last error.
+    fn obstacle(self, wait: &Wait) -> Option<String> {
+        let Settling { model, nodes, .. } = self;
+        let (partitions, clients): (Vec<_>, Vec<_>) = match &wait.on {
+            On::Quorum | On::Node(_) => return None,
+            On::Partition(index) => (vec![&model.partitions[*index]], Vec::new()),
+            On::Reader(index) => {
+                let streams = model.reads.streams().iter().filter(|stream| stream.partition == *index);
+                (
+                    vec![&model.partitions[*index]],
+                    streams.map(|stream| stream.node).collect(),
+                )
+            }
+            On::Send(index) => {
+                let send = &model.sends.sends[*index];
+                (
+                    model.partitions_of(&model.sends.topic(send).0).collect(),
+                    vec![model.sends.nodes[send.program as usize]],
+                )
+            }
+            On::Group(id, partition) => {
+                let log = model.groups.named(&id.0).and_then(|group| group.log(model));
+                let partitions = log.into_iter().chain(partition.and_then(|id| model.find(id)));
+                (
+                    partitions.collect(),
+                    model.wire.clients.members(nodes, id).map(|(node, _)| node).collect(),
+                )
+            }
         };
-        self.findings.add(finding);
+        let outage = partitions.into_iter().find_map(|partition| {
+            let reason = Unavailable::of(partition, nodes)?.describe(partition);
+            Some(format!("{reason} ({})", replicas(model, nodes, partition)))
+        });
+        let errors = clients
+            .into_iter()
+            .filter_map(|client| last_error(model, nodes, client));
+        let recent = errors.filter(|error| self.now.time.since(error.at.time) < BEHIND);
+        outage.or_else(|| Some(recent.max()?.text))
+    }
+
+    /// The events that led to a wait.
+    fn causes(self, wait: &Wait) -> Vec<String> {
+        let Settling { model, nodes, now } = self;
+        let of = |notes: &Notes| notes.witness(wait.check, now, &mut Evidence::default(), nodes);
+        match &wait.on {
+            On::Quorum => of(&model.quorum.notes),
+            On::Node(node) => {
+                let text = format!("the process of {} ended", nodes.named(*node));
+                shown(vec![Line {
+                    at: nodes.down_since(*node).unwrap_or(now),
+                    text,
+                }])
+            }
+            On::Partition(index) | On::Reader(index) => of(&model.partitions[*index].notes),
+            On::Send(index) => {
+                let send = &model.sends.sends[*index];
+                let (sender, record, topic) = (
+                    model.sends.sender(send, nodes),
+                    model.sends.record(send),
+                    model.sends.topic(send),
+                );
+                let sent = Line {
+                    at: send.invoked,
+                    text: format!("{sender} sent {record} to {topic}"),
+                };
+                let elections = model.partitions_of(&topic.0).filter_map(|partition| {
+                    let elected = partition.notes.newest_first().find(|note| note.what.is_election())?;
+                    Some(partition.notes.line(elected, nodes))
+                });
+                shown([sent].into_iter().chain(elections).take(SHOWN - 1).collect())
+            }
+            On::Group(group, partition) => model.groups.why(model, nodes, (wait.check, now), (group, *partition)),
+        }
     }
 }

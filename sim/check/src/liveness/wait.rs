@@ -1,47 +1,59 @@
-//! What is still waited for after the heal.
+//! What clients and the trial wait for.
 
 use broker_core::types::{GroupId, NodeId, TopicPartition};
 
 use crate::history::At;
-use crate::verdict::Check;
+use crate::model::Model;
+use crate::model::nodes::Nodes;
+use crate::model::witness::Line;
+use crate::verdict::{Check, Finding};
+use crate::words;
 
-/// Something that is still waited for.
+/// Something that is missing before the trial has settled.
 pub(crate) struct Wait {
-    /// By which check.
     pub check: Check,
-    /// What, for people.
+    /// The present state, in words.
     pub text: String,
-    /// What it depends on: there the cause is looked for.
     pub on: On,
-    /// When it began, at the latest; at the beginning, if that is not known.
+    /// When it began at the latest; the start of the trial if that is not known.
     pub since: At,
 }
 
-/// What a wait depends on.
+/// What a wait depends on. The numbers are indexes in the model.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum On {
-    /// The metadata quorum.
     Quorum,
     /// A node that is down.
     Node(NodeId),
-    /// A partition, by its place in the model.
     Partition(usize),
-    /// A group, and one of its partitions, if it is about a single one.
+    /// A group, and the partition if it is about a single one.
     Group(GroupId, Option<TopicPartition>),
-    /// A send, by its place among all of them.
     Send(usize),
-    /// A plain consumer's way through a partition, by its place in the model.
+    /// The consumers that have assigned themselves a partition.
     Reader(usize),
 }
 
 impl Wait {
-    /// It may have begun at any time.
     pub(crate) fn new(check: Check, on: On, text: String) -> Wait {
-        Wait {
-            check,
-            text,
-            on,
-            since: At::default(),
-        }
+        let since = At::default();
+        Wait { check, text, on, since }
     }
+}
+
+/// Why a group or a consumer lags although the cluster works.
+pub(crate) enum Fate {
+    /// All of its workers have failed, which is a finding of its own.
+    Gone,
+    /// This finding explains it.
+    Found(Box<Finding>),
+    /// It would have caught up, at this many records a second.
+    CatchingUp(f64),
+}
+
+/// The last error that a client received.
+pub(super) fn last_error(model: &Model, nodes: &Nodes, client: NodeId) -> Option<Line> {
+    let (at, server, api, error) = model.wire.clients.get(client)?.last_error?;
+    let (client, server, error) = (nodes.named(client), nodes.named(server), words::error_name(error));
+    let text = format!("{server} answered a {api:?} request of {client} with {error}");
+    Some(Line { at, text })
 }

@@ -1,11 +1,14 @@
 //! What may be appended to a log, the metadata log included.
 
+use broker_core::config::NEVER;
 use broker_core::trace::ReplicaRole;
 use broker_core::types::Offset;
+use broker_core::types::TimestampType;
 
 use super::format;
 use crate::model::{Append, Log, ReplicaRef, Scene, span};
 use crate::rule::{Rule, Tier, violation};
+use crate::settings;
 use crate::verdict::Check;
 
 /// R2, R9: a log grows at its end, its leader epochs never decrease, and no offset that it reports is beyond its end.
@@ -91,30 +94,34 @@ impl Rule for TopicLimits {
 
     fn appended(&mut self, scene: &mut Scene<'_>, replica: ReplicaRef<'_>, append: &Append<'_>) {
         let (batch, promise) = (append.batch, &replica.partition.promise);
-        let size = batch.size();
-        let time = batch.max_timestamp().0;
-        let leads = append.role == ReplicaRole::Leader;
-        let is_too_old = || {
-            time > 0
-                && time.saturating_add_unsigned(promise.oldest_ms) < scene.earliest_wall(replica.node, scene.at.time)
-        };
-        let setting = match append.segment {
-            _ if leads && size > promise.max_batch_bytes => "max.message.bytes",
-            _ if leads && promise.timestamps.is_some_and(|kind| kind != batch.timestamp_type()) => {
-                "message.timestamp.type"
+        let (size, time) = (batch.size(), batch.max_timestamp().0);
+        let (node, nodes, label) = (replica.node, scene.nodes, &replica.partition.label);
+        let subject = || format!("{} appended {} to {label}", nodes.named(node), span(batch));
+        if append.role == ReplicaRole::Leader {
+            scene.observe(settings::MESSAGE_BYTES, size, promise.max_batch_bytes, subject);
+            if let Some(configured) = promise.timestamps {
+                let [found, configured] =
+                    [batch.timestamp_type(), configured].map(|kind| kind == TimestampType::LogAppendTime);
+                scene.observe(settings::TIMESTAMP_TYPE, found, configured, subject);
             }
-            _ if leads && is_too_old() => "message.timestamp.before.max.ms",
-            // A segment does not roll until its truncation is durable.
-            _ if replica.mirror.has_unsynced_cut() => return,
-            Some((bytes, Some(_))) if bytes + size > promise.segment_bytes => "segment.bytes",
-            Some((_, Some(first))) if first.0 > 0 && time > first.0.saturating_add_unsigned(promise.segment_ms) => {
-                "segment.ms"
+            if time > 0 && promise.oldest_ms < NEVER {
+                let age = scene.earliest_wall(node, scene.at.time).saturating_sub(time).max(0);
+                scene.observe(settings::TIMESTAMP_AGE, age.cast_unsigned(), promise.oldest_ms, subject);
             }
-            _ => return,
-        };
-        let (node, label) = (scene.name(), &replica.partition.label);
-        scene.setting_not_kept(setting, || {
-            format!("{node} appended {} to {label}, {size} bytes", span(batch))
-        });
+        }
+        // A segment does not roll until its truncation is durable.
+        if let Some((bytes, Some(first))) = append.segment
+            && !replica.mirror.has_unsynced_cut()
+        {
+            scene.observe(settings::SEGMENT_BYTES, bytes + size, promise.segment_bytes, subject);
+            if first.0 > 0 && time > first.0 {
+                scene.observe(
+                    settings::SEGMENT_AGE,
+                    time.abs_diff(first.0),
+                    promise.segment_ms,
+                    subject,
+                );
+            }
+        }
     }
 }

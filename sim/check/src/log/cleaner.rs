@@ -16,6 +16,7 @@ use crate::deadline::{Excuses, Who};
 use crate::history::SimTime;
 use crate::model::{CLOCKS, Model, PerReplica, ReplicaRef, Restart, Scene, Truncation, bytes, count_below};
 use crate::rule::{Rule, Tier, violation};
+use crate::settings;
 use crate::units::show_seconds;
 use crate::verdict::Check;
 use crate::words;
@@ -92,10 +93,11 @@ impl Rule for CleanerPasses {
         let may_wait = new.iter().all(|batch| batch.timestamp.0 > oldest);
         // The margin is for batches that grew by their delete horizons before a follower copied them.
         let dirty = bytes(new);
-        if is_unchanged && may_wait && (dirty as f64) < 0.8 * promise.min_dirty_ratio * (clean + dirty) as f64 {
+        if is_unchanged && may_wait {
+            let least = (0.8 * promise.min_dirty_ratio * (clean + dirty) as f64).ceil() as u64;
             let (node, label) = (scene.name(), &replica.partition.label);
-            scene.setting_not_kept("min.cleanable.dirty.ratio", || {
-                format!("{node} compacted {label} with {dirty} dirty and {clean} clean bytes")
+            scene.observe(settings::DIRTY_RATIO, dirty, least, || {
+                format!("{node} compacted {label} with {clean} clean bytes")
             });
         }
     }

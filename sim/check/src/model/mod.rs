@@ -8,7 +8,9 @@ mod apply_log;
 mod apply_replication;
 mod change;
 pub(crate) mod clients;
+pub(crate) mod clocks;
 pub(crate) mod disks;
+pub(crate) mod disturbances;
 pub(crate) mod groups;
 pub(crate) mod keys;
 pub(crate) mod ledger;
@@ -28,6 +30,7 @@ mod scene;
 pub(crate) mod send_counts;
 pub(crate) mod sends;
 pub(crate) mod sent_keys;
+pub(crate) mod wire;
 pub(crate) mod witness;
 
 use core::time::Duration;
@@ -38,7 +41,6 @@ use broker_core::types::{BrokerEpoch, NodeId, TopicId, TopicPartition};
 
 use crate::contract::Contract;
 use crate::history::At;
-use crate::wire::Wire;
 use activity::Activity;
 pub(crate) use change::*;
 use clients::Clients;
@@ -55,6 +57,7 @@ pub(crate) use replica::*;
 pub(crate) use replica_set::ReplicaSet;
 pub(crate) use scene::{CLOCKS, Scene, wall};
 use sends::Sends;
+use wire::Wire;
 pub(crate) use witness::{Evidence, Noted, Notes};
 
 /// A topic of the scenario.
@@ -85,7 +88,7 @@ pub(crate) struct Model {
     /// The metadata quorum.
     pub quorum: Quorum,
     /// What was sent over the network; filled in only while rules run.
-    pub wire: Box<Wire>,
+    pub wire: Wire,
     pub sends: Sends,
     pub reads: Reads,
     pub clients: Clients,
@@ -137,7 +140,7 @@ impl Model {
             config: contract.config.clone(),
             round_trips: contract.round_trips,
             quorum: Quorum::new(contract),
-            wire: Box::default(),
+            wire: Wire::default(),
             sends: Sends::new(contract),
             reads: Reads::default(),
             clients: Clients::default(),

@@ -6,7 +6,8 @@ use core::time::Duration;
 use broker_core::sorted::SortedMap;
 use broker_core::types::NodeId;
 
-use crate::deadline::{Clocks, Disturbances};
+use super::clocks::Clocks;
+use super::disturbances::Disturbances;
 use crate::history::{At, Environment, SimTime};
 use crate::model::disks::Disks;
 

@@ -8,8 +8,8 @@ use broker_core::sorted::SortedMap;
 use broker_core::types::{LeaderEpoch, NodeId, Offset, PartitionEpoch, TopicName, TopicPartition};
 
 use super::{Leading, Ledger, Model, Nodes, Notes, Promise, Replica, ReplicaRef, ReplicaSet, Scene, Topic, uid_at};
-use crate::deadline::{Excuses, Who};
 use crate::history::{At, SimTime, Uid};
+use crate::model::disturbances::{Excuses, Who};
 use crate::verdict::Check;
 
 pub(crate) struct Partition {

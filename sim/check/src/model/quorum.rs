@@ -97,6 +97,13 @@ impl Quorum {
         all.filter(|(node, voter)| nodes.is_in_run(*node, voter.mirror.life))
     }
 
+    /// The state of a node, if it is of the node's latest run.
+    pub fn current(&self, nodes: &Nodes, node: NodeId) -> Option<&Voter> {
+        self.nodes
+            .get(&node)
+            .filter(|voter| voter.mirror.life == nodes.life(node))
+    }
+
     /// When the newest leader was elected.
     pub fn led_since(&self) -> SimTime {
         let leaders = self.nodes.values().filter(|voter| voter.role == QuorumRole::Leader);
@@ -126,11 +133,6 @@ impl Quorum {
             1 => None,
             count => Some(format!("{count} nodes lead the metadata quorum: {}", names.join(", "))),
         }
-    }
-
-    /// Whether some node has applied the metadata record at `offset`.
-    pub fn is_applied(&self, offset: Offset) -> bool {
-        self.records.contains_key(&offset)
     }
 
     /// A node applied the metadata record at `offset`. Returns `None` if it is the first to do so.

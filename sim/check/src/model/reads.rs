@@ -237,3 +237,24 @@ impl Partition {
         })
     }
 }
+
+impl super::Partition {
+    /// Whether a consumer at this position has got everything visible that is still there.
+    pub fn is_drained(&self, position: Offset) -> bool {
+        !self.rest(position).iter().any(super::ledger::Committed::is_due)
+    }
+
+    /// Whether a program whose work ends at this position has got everything that is for programs.
+    pub fn is_worked_off(&self, position: Offset) -> bool {
+        !self
+            .rest(position)
+            .iter()
+            .any(super::ledger::Committed::is_for_programs)
+    }
+
+    /// What a consumer at this position has still to get.
+    fn rest(&self, position: Offset) -> &[super::ledger::Committed] {
+        let next = position.max(self.deleted_below);
+        self.ledger.records.get(next.0 as usize..).unwrap_or(&[])
+    }
+}

@@ -6,8 +6,8 @@ use broker_core::types::{NodeId, Timestamp};
 
 use super::{Evidence, Named, Nodes, Noted, Notes};
 use crate::clocks;
-use crate::deadline::{Excuses, Who};
 use crate::history::{At, SimTime};
+use crate::model::disturbances::{Excuses, Who};
 use crate::verdict::{Check, Count, Finding, Findings, Ruling};
 
 /// How far a wall clock may be off without a fault, in milliseconds, with a wide margin.
@@ -79,12 +79,6 @@ impl<'a> Scene<'a> {
     #[cold]
     pub fn finds(&mut self, check: Check, shape: &str, evidence: impl FnOnce() -> String) {
         self.violation(check, shape, &Notes::default(), evidence);
-    }
-
-    /// Adds that somebody has not kept to a setting.
-    #[cold]
-    pub fn setting_not_kept(&mut self, setting: &str, evidence: impl FnOnce() -> String) {
-        self.finds(Check::SettingNotKept, setting, || format!("{setting}: {}", evidence()));
     }
 
     /// Adds a finding. Its witness are the causes that the evidence names, and those of `notes` that bear on the check.

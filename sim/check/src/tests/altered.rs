@@ -2,6 +2,7 @@
 //! checks.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use broker_core::config::{AutoOffsetReset, ConsumerConfig, ProducerConfig};
 use broker_core::protocol::{Acks, ErrorCode, Request, Response};
@@ -95,6 +96,8 @@ pub(super) enum Altered {
     Responses(fn(&mut Response)),
     /// Each such answer is given a thousand times.
     Repeated(fn(&Response) -> bool),
+    /// Each such response is sent this many seconds later.
+    Late(u64, fn(&Response) -> bool),
     /// The last byte of each segment is missing.
     Disks,
 }
@@ -108,7 +111,7 @@ pub(super) const BROKEN: &[(Altered, Check, &str)] = &[
             }
         }),
         Check::SettingNotKept,
-        "gave a commit up",
+        "default.api.timeout.ms",
     ),
     (
         Altered::Facts(|seen| {
@@ -120,6 +123,11 @@ pub(super) const BROKEN: &[(Altered, Check, &str)] = &[
         }),
         Check::WrongAnswer,
         "before its decision was committed",
+    ),
+    (
+        Altered::Late(1, |response| matches!(response, Response::Produce(_))),
+        Check::LateResponse,
+        "Produce response",
     ),
     (
         Altered::Scenario("murmur2", "crc32"),
@@ -169,7 +177,7 @@ pub(super) const BROKEN: &[(Altered, Check, &str)] = &[
     (
         Altered::Repeated(|response| matches!(response, Response::Heartbeat(_))),
         Check::L11,
-        "without a back-off",
+        "without a backoff",
     ),
     (
         Altered::Requests(|request| {
@@ -208,7 +216,7 @@ pub(super) const BROKEN: &[(Altered, Check, &str)] = &[
             }
         }),
         Check::WrongAnswer,
-        "NotLeaderOrFollower",
+        "NOT_LEADER_OR_FOLLOWER",
     ),
     (
         Altered::Responses(|response| {
@@ -217,7 +225,7 @@ pub(super) const BROKEN: &[(Altered, Check, &str)] = &[
             }
         }),
         Check::WrongAnswer,
-        "NotEnoughReplicas",
+        "NOT_ENOUGH_REPLICAS",
     ),
 ];
 
@@ -247,7 +255,7 @@ const BROKEN_UNDER_FAULTS: &[(Altered, Check, &str)] = &[
     (
         Altered::Scenario("2001", "9000"),
         Check::SettingNotKept,
-        "gave up a leader",
+        "gave up its leader",
     ),
     (
         Altered::Scenario("2001", "900"),
@@ -395,6 +403,10 @@ impl Observer for Between {
                 alter(&mut response);
                 self.1.traffic(at, link, Traffic::Returned(id, &response));
             }
+            (Altered::Late(seconds, is_late), Traffic::Answered(_, response)) if is_late(response) => {
+                let time = at.time + Duration::from_secs(seconds);
+                self.1.traffic(At { time, ..at }, link, traffic);
+            }
             (Altered::Repeated(is_repeated), Traffic::Answered(_, response)) if is_repeated(response) => {
                 (0..1000).for_each(|_| self.1.traffic(at, link, traffic));
             }
@@ -421,7 +433,7 @@ impl Observer for Between {
     }
 }
 
-fn findings(text: &str, altered: Altered) -> Findings {
+pub(super) fn findings(text: &str, altered: Altered) -> Findings {
     let read = |text: &str| parse("altered", "altered.toml", text).expect("it is valid").scenario;
     let scenario = read(text);
     let judged = match altered {

@@ -787,6 +787,7 @@ fn every_check_has_a_story() {
         let is_caught = match check {
             // These break no word.
             Check::Overload => super::groups::OVERLOAD.3 == "(overload)",
+            Check::UnavailablePartition => !super::outages::OUTAGES.is_empty(),
             Check::DeletedUnread => super::retention::GONE.3 == "(deleted-unread)",
             _ => finds.iter().any(|finds| finds.split(' ').any(|found| found == name)),
         };

@@ -499,26 +499,26 @@ fn the_cluster_has_settled_when_nothing_is_waited_for() {
     let story = [
         (
             "elect 1 isr 1,2",
-            "no node leads the metadata quorum; orders/0 has no leader that leads; 0 of 1 consumers have read orders/0 up to 0",
+            "no node leads the metadata quorum; orders/0 has no active leader; 0 of 1 consumers have read orders/0 up to 0",
         ),
         (
             "meta 1 leader 1",
-            "orders/0 has no leader that leads; 0 of 1 consumers have read orders/0 up to 0",
+            "orders/0 has no active leader; 0 of 1 consumers have read orders/0 up to 0",
         ),
         (
             "1 leads",
-            "broker 3 is not in sync for orders/0; 0 of 1 consumers have read orders/0 up to 0",
+            "broker 3 is not in the ISR of orders/0; 0 of 1 consumers have read orders/0 up to 0",
         ),
-        ("reset - 0", "broker 3 is not in sync for orders/0"),
+        ("reset - 0", "broker 3 is not in the ISR of orders/0"),
         ("isr 1,2,3", ""),
-        ("send a", "1 sends have not ended"),
+        ("send a", "1 sends have not completed"),
         (
             "1 appends a",
-            "the high watermark of orders/0 is 0 of 1; 1 sends have not ended",
+            "the high watermark of orders/0 is 0 of 1; 1 sends have not completed",
         ),
         (
             "2 copies\n2 fetches\n3 copies\n3 fetches\n1 hw 1",
-            "1 sends have not ended; 0 of 1 consumers have read orders/0 up to 1",
+            "1 sends have not completed; 0 of 1 consumers have read orders/0 up to 1",
         ),
         ("ok a@0", "0 of 1 consumers have read orders/0 up to 1"),
         ("poll a@0", ""),
@@ -532,9 +532,9 @@ fn the_cluster_has_settled_when_nothing_is_waited_for() {
         ("send d\nok d@1", ""),
         (
             "kill 2",
-            "broker 2 is not running; broker 2 has not taken up its replica of orders/0",
+            "broker 2 is not running; broker 2 has not opened its replica of orders/0",
         ),
-        ("start 2", "broker 2 has not taken up its replica of orders/0"),
+        ("start 2", "broker 2 has not opened its replica of orders/0"),
         ("2 recovers 0", "broker 2 lacks committed records of orders/0"),
         ("2 copies 1", ""),
         ("kill 201\nstart 201", "0 of 1 consumers have read orders/0 up to 1"),

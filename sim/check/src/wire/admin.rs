@@ -1,56 +1,72 @@
-//! wrong-answer: what an administrator is answered has been done by then, and what is refused has its reason.
+//! What an admin client is told has been done by then, and each rejection has a reason.
 
 use broker_core::config::{CleanupPolicy, millis};
 use broker_core::protocol::{CreatePartitionsRequest, ErrorCode, NewTopic, Request, Response, TopicReference};
 use broker_core::types::{Offset, TopicId, TopicPartition};
 
 use crate::history::{Link, SimTime};
+use crate::model::wire::Exchange;
 use crate::model::{Model, Partition, Scene};
+use crate::rule::{Rule, Tier};
 use crate::verdict::Check;
+use crate::words;
 
-/// A node answers a request that was sent at that time.
-pub(super) fn check(
-    scene: &mut Scene<'_>,
-    model: &Model,
-    link: Link,
-    sent: SimTime,
-    request: &Request,
-    response: &Response,
-) {
-    let flaw = match (request, response) {
-        (Request::CreateTopics(asked), Response::CreateTopics(answer)) => {
-            let created = asked
-                .topics
-                .iter()
-                .zip(&answer.topics)
-                .filter(|(_, (_, error, _))| error.is_ok());
-            created
-                .into_iter()
-                .find_map(|(topic, (.., id))| of_creation(model, topic, (*id)?))
-        }
-        (_, Response::DeleteTopics(answer)) => answer.topics.iter().find_map(|(topic, error)| match topic {
-            TopicReference::Id(id) if error.is_ok() && !model.is_deleted(TopicPartition::new(*id, 0)) => {
-                Some("a topic was reported as deleted but still exists")
+#[derive(Default)]
+pub(crate) struct AdminResults;
+
+impl Rule for AdminResults {
+    const EVIDENCE: Tier = Tier::Brokers;
+
+    fn response_sent(
+        &mut self,
+        scene: &mut Scene<'_>,
+        model: &Model,
+        link: Link,
+        exchange: &Exchange,
+        response: &Response,
+    ) {
+        let (Some(request), sent) = (exchange.request(), exchange.sent) else {
+            return;
+        };
+        let flaw = match (request, response) {
+            (Request::CreateTopics(asked), Response::CreateTopics(answer)) => {
+                let created = asked
+                    .topics
+                    .iter()
+                    .zip(&answer.topics)
+                    .filter(|(_, (_, error, _))| error.is_ok());
+                created
+                    .into_iter()
+                    .find_map(|(topic, (.., id))| of_creation(model, topic, (*id)?))
+            }
+            (_, Response::DeleteTopics(answer)) => answer.topics.iter().find_map(|(topic, error)| match topic {
+                TopicReference::Id(id) if error.is_ok() && !model.is_deleted(TopicPartition::new(*id, 0)) => {
+                    Some("a topic was reported as deleted but still exists")
+                }
+                _ => None,
+            }),
+            (Request::CreatePartitions(asked), Response::CreatePartitions(answer)) => {
+                of_growth(model, asked, sent, answer.error)
+            }
+            (Request::DeleteRecords(asked), Response::DeleteRecords(answer)) => {
+                let mut pairs = asked.partitions.iter().zip(&answer.partitions);
+                pairs.find_map(|((id, before), (_, result))| match (model.find(*id)?, result) {
+                    (partition, Err(ErrorCode::RequestTimedOut)) => of_timeout(scene, model, partition, sent),
+                    (partition, _) => of_deletion(partition, *before, *result),
+                })
             }
             _ => None,
-        }),
-        (Request::CreatePartitions(asked), Response::CreatePartitions(answer)) => {
-            of_growth(model, asked, sent, answer.error)
+        };
+        if let Some(shape) = flaw {
+            let (client, server) = (scene.name(), scene.nodes.named(link.server));
+            scene.finds(Check::WrongAnswer, shape, || {
+                let error = words::error_name(response.errors().first().copied().unwrap_or(ErrorCode::None));
+                format!(
+                    "{shape}: {server} answered the {:?} request that {client} sent at {sent} with error code {error}",
+                    exchange.api()
+                )
+            });
         }
-        (Request::DeleteRecords(asked), Response::DeleteRecords(answer)) => {
-            let mut pairs = asked.partitions.iter().zip(&answer.partitions);
-            pairs.find_map(|((id, before), (_, result))| match (model.find(*id)?, result) {
-                (partition, Err(ErrorCode::RequestTimedOut)) => of_timeout(scene, model, partition, sent),
-                (partition, _) => of_deletion(partition, *before, *result),
-            })
-        }
-        _ => None,
-    };
-    if let Some(shape) = flaw {
-        let (client, server) = (scene.name(), scene.nodes.named(link.server));
-        scene.finds(Check::WrongAnswer, shape, || {
-            format!("{server} answered the request that {client} had sent at {sent}: {response:?}")
-        });
     }
 }
 
@@ -71,7 +87,7 @@ fn of_growth(model: &Model, asked: &CreatePartitionsRequest, sent: SimTime, erro
     let created = last.filter_map(|partition| partition.created).max();
     match error {
         ErrorCode::None if created < Some(sent) => Some("partitions were reported as added, but none were"),
-        ErrorCode::InvalidPartitions if created.is_none() => Some("more partitions were refused without a reason"),
+        ErrorCode::InvalidPartitions if created.is_none() => Some("CreatePartitions was rejected without a reason"),
         _ => None,
     }
 }
@@ -86,10 +102,8 @@ fn of_deletion(
         Ok(start) if !may_delete || before > Some(start) || start > partition.deleted_below => {
             Some("records were reported as deleted that are not, or must not be")
         }
-        Err(ErrorCode::PolicyViolation) if may_delete => Some("a deletion of records was refused without a reason"),
-        Err(ErrorCode::OffsetOutOfRange) if before.is_none() => {
-            Some("a deletion of records was refused without a reason")
-        }
+        Err(ErrorCode::PolicyViolation) if may_delete => Some("DeleteRecords was rejected without a reason"),
+        Err(ErrorCode::OffsetOutOfRange) if before.is_none() => Some("DeleteRecords was rejected without a reason"),
         _ => None,
     }
 }
@@ -106,5 +120,5 @@ fn of_timeout(scene: &Scene<'_>, model: &Model, partition: &Partition, sent: Sim
     let follows = |slot: usize| partition.is_in_sync(slot) && partition.is_live(slot, scene.nodes);
     let had_time = waited > partition.fetch_wait_max && partition.works_for(scene, scene.node)? > waited + backoff * 2;
     (had_time && (0..partition.replicas.len()).all(|slot| follows(slot) || is_fenced(slot)))
-        .then_some("a deletion of records timed out although all live replicas are healthy")
+        .then_some("DeleteRecords timed out although all live replicas are healthy")
 }

@@ -1,64 +1,189 @@
-//! How a consumer ends a commit, beside what became of its attempts: wrong-answer and setting-not-kept.
+//! What a consumer tells its program about commits and rebalances, and what it does before it closes.
 
-use broker_core::config::{ConsumerConfig, millis};
-use broker_core::protocol::ErrorCode;
+use core::time::Duration;
 
-use crate::history::SimTime;
-use crate::model::Scene;
+use broker_core::client::consumer::Rebalance;
+use broker_core::config::millis;
+use broker_core::protocol::{ApiKey, ErrorCode, Response};
+use broker_core::sorted::{SortedMap, SortedSet};
+use broker_core::trace::Event;
+use broker_core::types::NodeId;
+
+use crate::deadline::{Excuses, Who};
+use crate::history::{Entry, Link, SimTime, What};
+use crate::model::wire::{Connection, Exchange};
+use crate::model::{Model, Scene};
+use crate::rule::{Rule, Tier};
+use crate::units::show_seconds;
 use crate::verdict::Check;
+use crate::{settings, words};
 
-/// The commits of one consumer, which go out one after the other.
+/// A commit that may have been stored is not reported as rejected, and one that can succeed is retried.
 #[derive(Default)]
-pub(crate) struct Commits {
-    /// How many have not ended.
-    open: u32,
-    /// Since when there have been any.
-    pub(super) since: SimTime,
-    /// When the last one ended.
-    pub(super) ended: SimTime,
-    /// An attempt of the oldest may have been stored.
-    is_in_doubt: bool,
-    /// When the consumer last gave up partitions, or lost them: commits of before are not tried again.
-    released: SimTime,
+pub(crate) struct CommitOutcomes {
+    /// The consumers whose oldest commit has had an attempt that may have been stored.
+    in_doubt: SortedSet<NodeId>,
+    /// When each consumer last revoked or lost partitions. Earlier commits are not retried.
+    released: SortedMap<NodeId, SimTime>,
 }
 
-impl Commits {
-    pub fn invoked(&mut self, now: SimTime) {
-        if self.open == 0 {
-            self.since = now;
+impl CommitOutcomes {
+    fn left_in_doubt(&mut self, scene: &Scene<'_>, model: &Model, attempt: &Exchange) {
+        let consumer = model.wire.clients.consumer(scene.node);
+        if consumer.is_some_and(|consumer| consumer.open_commits > 0 && attempt.sent > consumer.last_commit) {
+            self.in_doubt.insert(scene.node);
         }
-        self.open += 1;
+    }
+}
+
+impl Rule for CommitOutcomes {
+    const EVIDENCE: Tier = Tier::Clients;
+
+    fn response_received(
+        &mut self,
+        scene: &mut Scene<'_>,
+        model: &Model,
+        _: Link,
+        exchange: &Exchange,
+        response: &Response,
+    ) {
+        if matches!(response, Response::OffsetCommit(body) if body.partitions.iter().all(|(_, error)| error.is_retriable()))
+        {
+            self.left_in_doubt(scene, model, exchange);
+        }
     }
 
-    pub fn released(&mut self, now: SimTime) {
-        self.released = now;
+    fn disconnected(&mut self, scene: &mut Scene<'_>, model: &Model, connection: &Connection, _by_client: bool) {
+        let attempts = connection
+            .exchanges
+            .iter()
+            .filter(|exchange| exchange.api() == ApiKey::OffsetCommit);
+        attempts.for_each(|attempt| self.left_in_doubt(scene, model, attempt));
     }
 
-    /// The attempt that was sent at that time has ended without saying whether it is stored.
-    pub(super) fn left_in_doubt(&mut self, sent: SimTime) {
-        self.is_in_doubt |= self.open > 0 && sent > self.ended;
+    fn fact(&mut self, scene: &mut Scene<'_>, _: &Model, event: &Event) {
+        if matches!(event, Event::PartitionsRevoked(_) | Event::PartitionsLost(_)) {
+            self.released.insert(scene.node, scene.at.time);
+        }
     }
 
-    /// A commit ends so. Which one it is, is known only of a single one.
-    pub fn end(&mut self, scene: &mut Scene<'_>, config: &ConsumerConfig, error: ErrorCode) {
-        let (is_single, is_in_doubt, name) = (self.open == 1, core::mem::take(&mut self.is_in_doubt), scene.name());
-        (self.open, self.ended) = (self.open.saturating_sub(1), scene.at.time);
-        if is_single && is_in_doubt && !error.is_ok() && !error.is_retriable() {
+    fn before_entry(&mut self, scene: &mut Scene<'_>, model: &Model, entry: &Entry) {
+        let node = scene.node;
+        let error = match &entry.what {
+            What::ConsumerOpened(_) => {
+                self.in_doubt.remove(&node);
+                return;
+            }
+            What::CommitEnded(commit) => commit.error,
+            _ => return,
+        };
+        let was_in_doubt = self.in_doubt.remove(&node);
+        let Some(consumer) = model.wire.clients.consumer(node).filter(|_| !error.is_ok()) else {
+            return;
+        };
+        // With several commits open, it is not known which one has completed.
+        if was_in_doubt && consumer.open_commits == 1 && !error.is_retriable() {
+            let (name, error) = (scene.name(), words::error_name(error));
             scene.finds(
                 Check::WrongAnswer,
-                "a commit that may be stored was reported as refused",
-                || format!("a commit of {name} ended with {error:?} after an attempt without a definite answer"),
+                "a commit that may be stored was reported as rejected",
+                || format!("a commit of {name} failed with {error} after an attempt whose outcome is unknown"),
             );
         }
         // The member has only reached its next epoch (KIP-848). An auto-commit is not retried.
-        if error == ErrorCode::StaleMemberEpoch
-            && !config.enable_auto_commit
-            && self.released < self.since
-            && scene.is_early(scene.node, self.since, millis(config.default_api_timeout_ms))
+        let (config, since) = (&consumer.config, consumer.committing_since);
+        if error == ErrorCode::StaleMemberEpoch && !config.enable_auto_commit && self.released.get(&node) < Some(&since)
         {
-            scene.setting_not_kept("default.api.timeout.ms", || {
-                format!("{name} gave a commit up ({error:?}), and still owns its partitions")
-            });
+            scene.observe_timer(
+                settings::COMMIT_RETRIES,
+                (node, since),
+                millis(config.default_api_timeout_ms),
+                node,
+            );
         }
+    }
+}
+
+/// A program hears alternately that a partition was assigned and that it was taken away.
+#[derive(Default)]
+pub(crate) struct RebalanceCallbacks;
+
+impl Rule for RebalanceCallbacks {
+    const EVIDENCE: Tier = Tier::Clients;
+
+    fn before_entry(&mut self, scene: &mut Scene<'_>, model: &Model, entry: &Entry) {
+        let What::Notified(rebalance) = &entry.what else { return };
+        let Some(consumer) = model.wire.clients.consumer(scene.node) else {
+            return;
+        };
+        let (partitions, was_owned, what) = match rebalance {
+            Rebalance::Assigned(partitions) => (partitions, false, "assigned, but it already owned it"),
+            Rebalance::Revoked(partitions) | Rebalance::Lost(partitions) => {
+                (partitions, true, "taken away, but it did not own it")
+            }
+        };
+        let unexpected = partitions.iter().enumerate().filter(|(index, partition)| {
+            consumer.owned.contains(*partition) != was_owned || partitions[..*index].contains(partition)
+        });
+        if let Some(partition) = unexpected.map(|(_, partition)| *partition).min() {
+            let name = scene.name();
+            scene.finds(
+                Check::OverlappingOwners,
+                "rebalance callbacks contradict each other",
+                || format!("{name} was told that {} was {what}", model.label(partition)),
+            );
+        }
+    }
+}
+
+/// Kafka's default timeout of `close`, less a second.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(29);
+
+/// A consumer that closes within its timeout has waited for its commits, and has left its group unless it is a static member.
+#[derive(Default)]
+pub(crate) struct CleanClose;
+
+impl Rule for CleanClose {
+    const EVIDENCE: Tier = Tier::Clients;
+
+    fn before_entry(&mut self, scene: &mut Scene<'_>, model: &Model, entry: &Entry) {
+        let (&What::ConsumerClosed(took), node, now) = (&entry.what, scene.node, scene.at.time) else {
+            return;
+        };
+        let Some(consumer) = model.wire.clients.consumer(node) else {
+            return;
+        };
+        let (config, since) = (&consumer.config, consumer.committing_since);
+        let connections = model
+            .wire
+            .connections
+            .of(node)
+            .filter(|of| of.life == scene.nodes.life(node));
+        let mut in_flight = connections.flat_map(|connection| &connection.exchanges);
+        let began = SimTime(now.0.saturating_sub(took.as_nanos() as u64));
+        let shape = if scene.nodes.clocks.elapsed(node, began, now) >= CLOSE_TIMEOUT {
+            let undisturbed = scene.undisturbed_for(Who::ServersAnd(node), Excuses::Impairment);
+            let idle = undisturbed.unwrap_or_default().min(now.since(consumer.last_commit));
+            if consumer.heartbeat_due.is_none() || idle <= CLOSE_TIMEOUT / 2 {
+                return;
+            }
+            "a consumer used its whole close timeout with nothing to wait for"
+        } else if in_flight.any(|exchange| exchange.api() == ApiKey::OffsetCommit && exchange.sent >= since)
+            && scene.is_early(node, since, millis(config.default_api_timeout_ms))
+        {
+            "a consumer closed while a commit was in flight"
+        } else if (consumer.heartbeat_due.is_some() || consumer.is_member)
+            && config.group_instance_id.is_none()
+            // A process that was paused until now finds all its timers expired at once.
+            && scene.undisturbed_for(Who::Node(node), Excuses::Downtime) > Some(Duration::ZERO)
+        {
+            "a consumer closed without leaving its group"
+        } else {
+            return;
+        };
+        let name = scene.name();
+        scene.finds(Check::L5, shape, || {
+            format!("{name} finished closing after {}", show_seconds(took))
+        });
     }
 }

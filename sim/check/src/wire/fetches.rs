@@ -1,183 +1,188 @@
-//! How much a fetch is given, and when (KIP-74): setting-not-kept, stalled-consumer, stale-tail and D3.
+//! Fetch sessions and the contents of Fetch responses (KIP-74, KIP-227).
 
-use core::time::Duration;
-
-use broker_core::protocol::{FetchPartitionResponse, FetchResponse, RecordBatch};
+use broker_core::protocol::{Request, Response};
+use broker_core::sorted::SortedMap;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 
-use super::connections::Fetch;
-use crate::deadline::{Excuses, Who};
 use crate::history::{Link, SimTime};
 use crate::log::format;
-use crate::model::{Model, Partition, Scene};
+use crate::model::wire::{Asked, Connection, Exchange, ROOMY_FETCH};
+use crate::model::{Model, Scene};
+use crate::rule::{Rule, Tier};
 use crate::verdict::Check;
 
-/// Less than this is no delay.
-const MOMENT: Duration = Duration::from_millis(100);
-/// With so much room no record is left out of an answer.
-const PLENTY: u32 = 1 << 20;
-/// So many answers from one look to the next are compared with the logs.
-const SAMPLES: usize = 16;
-
-/// Answers to consumers, to be judged when all facts before them are known.
+/// The epochs of a fetch session are consecutive.
 #[derive(Default)]
-pub(super) struct Fetches(Vec<Given>);
+pub(crate) struct FetchSessions;
 
-struct Given {
-    link: Link,
-    asked: SimTime,
-    answered: SimTime,
-    partition: TopicPartition,
-    high_watermark: Offset,
-    /// Its first record, if any would have done and the fetch waited for all of its time.
-    late: Option<Offset>,
+impl Rule for FetchSessions {
+    const EVIDENCE: Tier = Tier::Requests;
+
+    fn request_sent(&mut self, scene: &mut Scene<'_>, _: &Model, connection: &Connection, request: &Request) {
+        let [(last_session, last), (session, epoch)] = connection.fetch_epochs;
+        if matches!(request, Request::Fetch(_)) && session == last_session && epoch > 0 && last > 0 && epoch - 1 != last
+        {
+            let client = scene.name();
+            scene.finds(
+                Check::WrongAnswer,
+                "the epochs of a fetch session are not consecutive",
+                || format!("{client} sent a fetch with session epoch {epoch} after one with epoch {last}"),
+            );
+        }
+    }
 }
 
-impl Fetches {
-    /// A fetch is answered whose turn came at `asked`.
-    pub fn answered(
+/// How many responses per tick are compared with the ledger.
+const SAMPLES: usize = 16;
+
+/// A Fetch response has intact batches and the leader's current high watermark.
+#[derive(Default)]
+pub(crate) struct FetchContents {
+    /// The fetch's turn and the high watermark in its response. They are checked at the next tick, since the checks may see
+    /// a response before the facts that preceded it.
+    samples: Vec<(Link, SimTime, TopicPartition, Offset)>,
+}
+
+impl Rule for FetchContents {
+    const EVIDENCE: Tier = Tier::Brokers;
+
+    fn response_sent(
         &mut self,
         scene: &mut Scene<'_>,
+        _: &Model,
         link: Link,
-        asked: SimTime,
-        fetch: &Fetch,
-        answer: &FetchResponse,
+        exchange: &Exchange,
+        response: &Response,
     ) {
-        if let Some(setting) = broken(scene, link.server, asked, fetch, answer) {
-            let (client, server, waited) = (scene.name(), scene.nodes.named(link.server), scene.at.time.since(asked));
-            let bytes: u64 = answer.partitions.iter().map(size).sum();
-            scene.setting_not_kept(setting, || {
-                format!("{server} gave {client} {bytes} bytes after {waited:.1?}")
-            });
-        }
-        if scene.nodes.had_damage {
-            check_intact(scene, link, answer);
-        }
-        if !fetch.is_of_consumer || self.0.len() == SAMPLES {
-            return;
-        }
-        let Some(first) = answer.partitions.first().filter(|first| first.error.is_ok()) else {
+        let (Asked::Fetch(fetch), Response::Fetch(response)) = (&exchange.asked, response) else {
             return;
         };
-        let is_late = fetch.min_bytes <= 1 && scene.at.time.since(asked) >= fetch.max_wait;
-        self.0.push(Given {
-            link,
-            asked,
-            answered: scene.at.time,
-            partition: first.partition,
-            high_watermark: first.high_watermark,
-            late: first.records.first().filter(|_| is_late).map(RecordBatch::base_offset),
-        });
+        if scene.nodes.had_damage {
+            let (client, server) = (scene.name(), scene.nodes.named(link.server));
+            let batches = response.partitions.iter().flat_map(|partition| &partition.records);
+            for batch in batches.filter(|batch| batch.crc() != format::content(batch.bytes())) {
+                scene.finds(Check::D3, "a corrupt batch was served", || {
+                    format!(
+                        "{server} sent {client} the batch at offset {}, whose CRC is wrong",
+                        batch.base_offset()
+                    )
+                });
+            }
+        }
+        if fetch.is_of_consumer
+            && self.samples.len() < SAMPLES
+            && let Some(first) = response.partitions.first().filter(|first| first.error.is_ok())
+        {
+            self.samples
+                .push((link, exchange.turn, first.partition, first.high_watermark));
+        }
     }
 
-    pub fn look(&mut self, scene: &mut Scene<'_>, model: &Model) {
-        for given in self.0.drain(..) {
-            if let Some(partition) = model.find(given.partition) {
-                given.check(scene, model, partition);
+    fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _awaited: &[NodeId], _hindered: &[NodeId]) {
+        for (link, turn, id, reported) in self.samples.drain(..) {
+            let Some(partition) = model
+                .find(id)
+                .filter(|of| of.led_by(link.server, turn, scene.nodes).is_some())
+            else {
+                continue;
+            };
+            let (check, shape) = if reported > partition.ledger.ever_end {
+                (
+                    Check::UncommittedRead,
+                    "a leader reported an end offset above the high watermark",
+                )
+            } else if partition
+                .committed_by(link.server, reported, scene.nodes)
+                .is_some_and(|at| at < turn)
+            {
+                (
+                    Check::StaleTail,
+                    "a Fetch response had an older high watermark than the leader",
+                )
+            } else {
+                continue;
+            };
+            let (client, server) = (scene.nodes.named(link.client), scene.nodes.named(link.server));
+            scene.violation(check, shape, &partition.notes, || {
+                format!(
+                    "{server} reported high watermark {reported} of {} to {client} at {turn} or later",
+                    partition.label
+                )
+            });
+        }
+    }
+}
+
+/// When a response has no room for all partitions, they take turns.
+#[derive(Default)]
+pub(crate) struct FetchFairness {
+    /// What the small fetches of each connection ask for, by the number of the connection.
+    sessions: SortedMap<usize, SortedMap<TopicPartition, Wanted>>,
+}
+
+#[derive(Default)]
+struct Wanted {
+    from: Offset,
+    /// As the leader last reported it.
+    high_watermark: Offset,
+    /// How many consecutive responses had none of its records although there were some.
+    skipped: usize,
+}
+
+impl Rule for FetchFairness {
+    const EVIDENCE: Tier = Tier::Requests;
+
+    fn request_sent(&mut self, _: &mut Scene<'_>, _: &Model, connection: &Connection, request: &Request) {
+        let Request::Fetch(fetch) = request else { return };
+        if fetch.max_bytes >= ROOMY_FETCH {
+            return;
+        }
+        let session = self.sessions.entry(connection.link.number).or_default();
+        session.retain(|id, _| match fetch.metadata.is_full() {
+            true => fetch.partitions.iter().any(|of| of.partition == *id),
+            false => !fetch.forgotten.contains(id),
+        });
+        for of in &fetch.partitions {
+            session.entry(of.partition).or_default().from = of.fetch_offset;
+        }
+    }
+
+    fn response_received(
+        &mut self,
+        scene: &mut Scene<'_>,
+        model: &Model,
+        link: Link,
+        exchange: &Exchange,
+        response: &Response,
+    ) {
+        let (Asked::Fetch(fetch), Response::Fetch(response)) = (&exchange.asked, response) else {
+            return;
+        };
+        let Some(session) = self.sessions.get_mut(&link.number).filter(|_| !fetch.is_of_metadata) else {
+            return;
+        };
+        // By then each of the others could have had two turns.
+        let limit = 2 * session.len() + 1;
+        for (id, wanted) in session.iter_mut() {
+            let got = response.partitions.iter().find(|of| of.partition == *id);
+            wanted.high_watermark = got.map_or(wanted.high_watermark, |got| got.high_watermark);
+            let is_served =
+                got.is_some_and(|got| !got.records.is_empty() || !got.error.is_ok() || got.diverging_epoch.is_some());
+            wanted.skipped = if is_served || wanted.from >= wanted.high_watermark {
+                0
+            } else {
+                wanted.skipped + 1
+            };
+            if wanted.skipped == limit {
+                let (client, server, label) = (scene.name(), scene.nodes.named(link.server), model.label(*id));
+                scene.finds(Check::StalledConsumer, "a partition does not get its turn in Fetch responses", || {
+                    format!("{client} waits for records of {label}, which {server} has left out of {limit} responses in a row")
+                });
             }
         }
     }
-}
 
-impl Given {
-    fn check(&self, scene: &mut Scene<'_>, model: &Model, partition: &Partition) {
-        let Some((leader, leading)) = partition.led_by(self.link.server, self.asked, scene.nodes) else {
-            return;
-        };
-        let (client, server) = (scene.nodes.named(self.link.client), scene.nodes.named(self.link.server));
-        let (label, said, ledger) = (&partition.label, self.high_watermark, &partition.ledger);
-        // What earlier leaders have committed, this one learns only from its followers.
-        let committed = |offset: Offset| {
-            let commit = ledger.commits.get(ledger.count_below(offset));
-            commit
-                .filter(|_| offset >= leading.start && leader.epoch == partition.newest_epoch())
-                .map(|commit| commit.at.time)
-        };
-        if committed(said).is_some_and(|at| at < self.asked) {
-            let shape = "a fetch was answered with an older high watermark than its leader had";
-            scene.violation(Check::StaleTail, shape, &partition.notes, || {
-                format!(
-                    "{server} said to {client} that {label} ends at {said}, and had committed more before it was asked"
-                )
-            });
-        }
-        if said > ledger.ever_end {
-            let shape = "a leader reported an end offset above the high watermark";
-            scene.violation(Check::UncommittedRead, shape, &partition.notes, || {
-                format!("{server} said to {client} that {label} ends at {said}")
-            });
-        }
-        let Some(since) = self.late.and_then(committed) else {
-            return;
-        };
-        let delay = self.answered.since(since.max(self.asked));
-        if delay > MOMENT + model.round_trips
-            && since > self.asked
-            && scene.undisturbed_for(Who::Servers, Excuses::Impairment) > Some(scene.at.time.since(self.asked))
-        {
-            let shape = "a fetch waited until its timeout although records had arrived";
-            scene.violation(Check::StalledConsumer, shape, &partition.notes, || {
-                format!("{server} gave {client} records of {label} {delay:.1?} after their commit")
-            });
-        }
+    fn disconnected(&mut self, _: &mut Scene<'_>, _: &Model, connection: &Connection, _by_client: bool) {
+        self.sessions.remove(&connection.link.number);
     }
-}
-
-/// D3: what a disk has damaged is given to nobody.
-fn check_intact(scene: &mut Scene<'_>, link: Link, answer: &FetchResponse) {
-    let (client, server) = (scene.name(), scene.nodes.named(link.server));
-    for batch in answer.partitions.iter().flat_map(|of| &of.records) {
-        if batch.crc() != format::content(batch.bytes()) {
-            scene.finds(Check::D3, "a damaged batch was served", || {
-                format!(
-                    "{server} gave {client} the batch at offset {}, whose checksum is wrong",
-                    batch.base_offset()
-                )
-            });
-        }
-    }
-}
-
-fn size(answer: &FetchPartitionResponse) -> u64 {
-    answer.records.iter().map(RecordBatch::size).sum()
-}
-
-/// The limit of its fetch that an answer does not keep to. A first batch is given whatever its size.
-fn broken(
-    scene: &Scene<'_>,
-    server: NodeId,
-    asked: SimTime,
-    fetch: &Fetch,
-    answer: &FetchResponse,
-) -> Option<&'static str> {
-    let (mut bytes, mut batches) = (0, 0);
-    for of in &answer.partitions {
-        let size = size(of);
-        (bytes, batches) = (bytes + size, batches + of.records.len());
-        if batches > 1 && size > u64::from(fetch.partition_bytes) {
-            return Some(if fetch.is_of_consumer {
-                "max.partition.fetch.bytes"
-            } else {
-                "replica.fetch.max.bytes"
-            });
-        }
-    }
-    if batches > 1 && bytes > u64::from(fetch.max_bytes) {
-        return Some(if fetch.is_of_consumer {
-            "fetch.max.bytes"
-        } else {
-            "replica.fetch.response.max.bytes"
-        });
-    }
-    let is_all = |of: &FetchPartitionResponse| {
-        of.records
-            .last()
-            .is_some_and(|last| last.next_offset() == of.high_watermark)
-    };
-    let is_early = fetch.is_of_consumer
-        && (1..u64::from(fetch.min_bytes)).contains(&bytes)
-        && fetch.max_bytes.min(fetch.partition_bytes) >= PLENTY.max(fetch.min_bytes.saturating_mul(2))
-        && answer.partitions.iter().all(is_all)
-        && scene.is_early(server, asked, fetch.max_wait);
-    is_early.then_some("fetch.min.bytes")
 }

@@ -1,94 +1,99 @@
-//! unanswered: a request that a server has read and not answered has something to wait for, also while others are down or cut off.
+//! Requests that a server has read and not answered.
 
 use core::time::Duration;
 
 use broker_core::config::millis;
 use broker_core::protocol::ApiKey;
 use broker_core::trace::QuorumRole;
+use broker_core::types::NodeId;
 
-use super::connections::{Asked, Connection, Connections};
 use crate::deadline::{Deadline, Excuses, Who, slack};
-use crate::history::{Link, SimTime};
-use crate::model::Quorum;
+use crate::history::Link;
+use crate::model::wire::{Asked, Exchange};
 use crate::model::{Model, Partition, Scene};
+use crate::rule::{Rule, Tier};
 use crate::verdict::Check;
 
-/// A broker waits so long for a block of producer ids.
-const ALLOCATION: Duration = Duration::from_secs(5);
+/// How long a broker waits for a block of producer ids.
+const ALLOCATION_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Looks at the request whose turn it is on a connection; if there is none, at how long the server has kept it open.
-pub(super) fn check(scene: &mut Scene<'_>, model: &Model, quorum: &Quorum, all: &Connections, connection: &Connection) {
-    use ApiKey as A;
-    let (Link { client, server, .. }, now, nodes) = (connection.link, scene.at.time, scene.nodes);
-    // A node that has not read its disk yet says nothing.
-    let voter = quorum
-        .nodes
-        .get(&server)
-        .filter(|voter| voter.mirror.life == nodes.life(server));
-    let (Some(served), Some(voter)) = (connection.served, voter) else {
-        return;
-    };
-    let (client_name, server_name) = (nodes.named(client), nodes.named(server));
-    let is_over = |since: SimTime, time| {
-        scene.is_overdue(Deadline::new(
-            Who::Node(server),
-            Excuses::Io,
-            since.max(voter.since),
-            time,
-        )) && !nodes.has_ended_since(server, since)
-            && !nodes.disturbances.was_congested(since)
-    };
-    let Some(exchange) = connection.exchanges.iter().find(|of| of.is_received && !of.is_answered) else {
-        if is_over(served, millis(model.config.connections_max_idle_ms)) {
-            scene.setting_not_kept("connections.max.idle.ms", || {
-                format!("{server_name} keeps a connection that {client_name} has not used since {served}")
-            });
+/// A request without a response has something to wait for, also while other nodes are down or partitioned.
+#[derive(Default)]
+pub(crate) struct ParkedRequests;
+
+impl Rule for ParkedRequests {
+    const EVIDENCE: Tier = Tier::Brokers;
+
+    fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _awaited: &[NodeId], _hindered: &[NodeId]) {
+        for connection in model
+            .wire
+            .connections
+            .open()
+            .filter(|connection| connection.served.is_some())
+        {
+            let (Link { client, server, .. }, nodes) = (connection.link, scene.nodes);
+            // A node that has not read its disk yet does not respond.
+            if let Some(exchange) = connection
+                .pending()
+                .filter(|of| scene.at.time.since(of.turn) > slack::IO)
+                && let Some(voter) = model.quorum.current(nodes, server)
+                && let Some(budget) = allowed_wait(scene, model, (server, voter.role), exchange)
+                && [exchange.turn, voter.since.max(exchange.turn)]
+                    .into_iter()
+                    .all(|since| scene.is_overdue(Deadline::new(Who::Node(server), Excuses::Io, since, budget)))
+            {
+                let (client, server, api) = (nodes.named(client), nodes.named(server), exchange.api());
+                scene.finds(
+                    Check::Unanswered,
+                    "a request is parked although there is nothing to wait for",
+                    || {
+                        format!(
+                            "{client} waits for the response to a {api:?} request that {server} read at {}",
+                            exchange.turn
+                        )
+                    },
+                );
+            }
         }
-        return;
-    };
-    if now.since(exchange.turn) < slack::IO {
-        return;
     }
-    let is_controller = voter.role == QuorumRole::Leader;
+}
+
+/// How long a server in this quorum role may hold a request; `None` if that depends on other nodes.
+fn allowed_wait(
+    scene: &Scene<'_>,
+    model: &Model,
+    (server, role): (NodeId, QuorumRole),
+    exchange: &Exchange,
+) -> Option<Duration> {
+    use ApiKey as A;
+    let (api, is_controller, connections) = (exchange.api(), role == QuorumRole::Leader, &model.wire.connections);
     let leads = |is_internal: bool| {
-        let is_led =
-            |partition: &Partition| partition.deleted.is_some() || partition.led_by(server, now, nodes).is_some();
+        let is_led = |of: &Partition| of.deleted.is_some() || of.led_by(server, scene.at.time, scene.nodes).is_some();
         model
             .partitions
             .iter()
             .any(|partition| partition.is_internal == is_internal && is_led(partition))
     };
-    let api = exchange.api();
-    let may_wait = match (api, &exchange.asked) {
-        (_, Asked::Fetch(fetch)) if is_controller || !fetch.is_of_metadata => fetch.max_wait,
-        (A::Produce | A::DeleteRecords, _) if leads(false) => return,
-        (A::JoinGroup | A::SyncGroup, _) if leads(true) => return,
+    match (api, &exchange.asked) {
+        (_, Asked::Fetch(fetch)) if is_controller || !fetch.is_of_metadata => Some(fetch.max_wait),
+        (A::Produce | A::DeleteRecords, _) if leads(false) => None,
+        (A::JoinGroup | A::SyncGroup, _) if leads(true) => None,
         (A::Heartbeat | A::LeaveGroup | A::ConsumerGroupHeartbeat | A::OffsetCommit | A::OffsetFetch, _)
             if leads(true) =>
         {
-            millis(model.config.offsets_commit_timeout_ms)
+            Some(millis(model.config.offsets_commit_timeout_ms))
         }
         (A::BrokerRegistration | A::BrokerHeartbeat | A::AlterPartition | A::AllocateProducerIds, _)
             if is_controller =>
         {
-            return;
+            None
         }
-        (A::CreateTopics | A::DeleteTopics | A::CreatePartitions, _) if is_controller || all.awaits(server, api) => {
-            return;
+        (A::CreateTopics | A::DeleteTopics | A::CreatePartitions, _)
+            if is_controller || connections.awaits(server, api) =>
+        {
+            None
         }
-        (A::InitProducerId, _) if all.awaits(server, A::AllocateProducerIds) => ALLOCATION,
-        _ => Duration::ZERO,
-    };
-    if is_over(exchange.turn, may_wait) {
-        scene.finds(
-            Check::Unanswered,
-            "a request waits although there is nothing to wait for",
-            || {
-                format!(
-                    "{server_name} has had a {api:?} request of {client_name} since {}",
-                    exchange.turn
-                )
-            },
-        );
+        (A::InitProducerId, _) if connections.awaits(server, A::AllocateProducerIds) => Some(ALLOCATION_TIMEOUT),
+        _ => Some(Duration::ZERO),
     }
 }

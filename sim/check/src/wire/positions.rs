@@ -1,16 +1,19 @@
-//! What consumers ask leaders about their positions: the offset that the program or `auto.offset.reset` names (unexplained-reset), and
-//! whether a new leader has what they have read (undetected-truncation, KIP-320).
+//! A consumer looks up the offset that its program or `auto.offset.reset` names, and validates its position with a new
+//! leader before it reads on (KIP-320).
 
-use broker_core::config::{AutoOffsetReset, ConsumerConfig};
-use broker_core::protocol::{OffsetCommitRequest, OffsetSpec, Request, Response};
+use broker_core::config::AutoOffsetReset;
+use broker_core::protocol::{OffsetSpec, Request, Response};
 use broker_core::sorted::SortedMap;
-use broker_core::trace::{PositionReset, ResetCause};
+use broker_core::trace::{Event, ResetCause};
 use broker_core::types::{LeaderEpoch, NodeId, Offset, TopicPartition};
 
-use crate::history::PolledRecord;
+use crate::history::{ConsumerFailure, Entry, Link, What};
 use crate::model::wall;
+use crate::model::wire::{Connection, Exchange};
 use crate::model::{Model, Scene};
+use crate::rule::{Rule, Tier};
 use crate::verdict::Check;
+use crate::words;
 
 /// How far a consumer's clock is from the right time at most, in milliseconds, besides its drift.
 const CLOCK: u64 = 100;
@@ -22,9 +25,9 @@ pub(crate) struct Positions(SortedMap<(NodeId, TopicPartition), Position>);
 #[derive(Default)]
 struct Position {
     stage: Stage,
-    /// The step in which its program last moved it. A request of that step may have been made before.
+    /// The step of the last seek.
     sought_in: u64,
-    /// The offset behind the last record that it has read since it last moved, and the leader epoch of that record.
+    /// The offset after the last record read since the last reset, and the leader epoch of that record.
     read: Option<(Offset, LeaderEpoch)>,
 }
 
@@ -40,158 +43,66 @@ enum Stage {
     NothingYoung,
     /// It has asked where the epoch of its last record ends.
     Validating,
-    /// There.
+    /// The leader has said where.
     Validated(Option<Offset>),
 }
 
-impl Positions {
-    fn of(&mut self, scene: &Scene<'_>, partition: TopicPartition) -> &mut Position {
-        self.0.entry((scene.node, partition)).or_default()
-    }
+impl Rule for Positions {
+    const EVIDENCE: Tier = Tier::Clients;
 
-    /// A consumer is opened, and knows nothing.
-    pub fn forget(&mut self, node: NodeId) {
-        self.0.retain(|(of, _), _| *of != node);
-    }
-
-    /// A member is given these.
-    pub fn assigned(&mut self, scene: &Scene<'_>, partitions: &[TopicPartition]) {
-        for partition in partitions {
-            let position = self.of(scene, *partition);
-            if position.sought_in != scene.at.step {
-                position.stage = Stage::Reading;
+    fn fact(&mut self, scene: &mut Scene<'_>, model: &Model, event: &Event) {
+        match event {
+            Event::PartitionsAssigned(fact) => fact
+                .partitions
+                .iter()
+                .for_each(|of| self.advance(scene, *of, Stage::Reading)),
+            Event::PositionReset(fact) => {
+                if let (ResetCause::Truncated, Some(from)) = (fact.cause, fact.from) {
+                    self.check_truncation(scene, model, fact.partition, from);
+                }
+                self.of(scene, fact.partition).read = None;
+                self.advance(scene, fact.partition, Stage::Reading);
             }
+            _ => {}
         }
     }
 
-    /// A program moves a position: to an offset, or to one that a leader has to name.
-    pub fn sought(&mut self, scene: &Scene<'_>, partition: TopicPartition, spec: Option<OffsetSpec>) {
-        let position = self.of(scene, partition);
-        (position.stage, position.sought_in) = (spec.map_or(Stage::Sought, Stage::Seeking), scene.at.step);
-    }
-
-    /// A consumer has moved a position.
-    pub fn reset(&mut self, scene: &mut Scene<'_>, model: &Model, fact: &PositionReset) {
-        if let (ResetCause::Truncated, Some(from)) = (fact.cause, fact.from) {
-            self.check_cut(scene, model, fact.partition, from);
-        }
-        let position = self.of(scene, fact.partition);
-        position.read = None;
-        if position.sought_in != scene.at.step {
-            position.stage = Stage::Reading;
-        }
-    }
-
-    /// A consumer takes its log for cut below this position.
-    pub fn check_cut(&mut self, scene: &mut Scene<'_>, model: &Model, partition: TopicPartition, position: Offset) {
-        if let Stage::Validated(Some(end)) = self.of(scene, partition).stage
-            && end >= position
-        {
-            let (name, label) = (scene.name(), model.label(partition));
-            scene.finds(
-                Check::UnexplainedReset,
-                "a consumer reported a truncation that did not happen",
-                || format!("{name} stood at {position} of {label}, and the epoch of its last record ends at {end}"),
-            );
-        }
-    }
-
-    /// A consumer commits by itself. While a leader has yet to say where its program has sent it, it has no position.
-    pub fn commits(&mut self, scene: &mut Scene<'_>, model: &Model, offsets: &[(TopicPartition, Offset)]) {
-        for (partition, offset) in offsets {
-            let position = self.of(scene, *partition);
-            if matches!(position.stage, Stage::Seeking(_)) && position.sought_in != scene.at.step {
-                let (name, label) = (scene.name(), model.label(*partition));
-                scene.finds(
-                    Check::UnexplainedReset,
-                    "a consumer committed its old position after a seek",
-                    || format!("{name} asked to commit position {offset} of {label}"),
-                );
+    fn entry(&mut self, scene: &mut Scene<'_>, model: &Model, entry: &Entry) {
+        match &entry.what {
+            What::ConsumerOpened(_) => self.0.retain(|(node, _), _| *node != scene.node),
+            What::ConsumerFailed(ConsumerFailure::LogCut(partition, from)) => {
+                self.check_truncation(scene, model, *partition, *from)
             }
-        }
-    }
-
-    /// It sends such a commit: with the leader epoch of the last record read, by which the next owner finds a cut.
-    pub(super) fn sends_commit(&mut self, scene: &mut Scene<'_>, model: &Model, commit: &OffsetCommitRequest) {
-        for (partition, stored) in &commit.partitions {
-            let is_other =
-                |(next, epoch): (Offset, LeaderEpoch)| next == stored.offset && stored.leader_epoch != Some(epoch);
-            // One that has waited may be about an earlier reading of the same offset.
-            let position = self.of(scene, *partition);
-            if position.sought_in == 0
-                && position.read.is_some_and(is_other)
-                && model.find(*partition).is_some_and(|of| of.ledger.versions.is_empty())
-            {
-                let (name, label) = (scene.name(), model.label(*partition));
-                scene.finds(
-                    Check::UndetectedTruncation,
-                    "a position was committed without the leader epoch of its record",
-                    || {
-                        format!(
-                            "{name} committed position {} of {label} with epoch {:?}",
-                            stored.offset, stored.leader_epoch
-                        )
-                    },
-                );
-            }
-        }
-    }
-
-    /// A poll returns records.
-    pub fn polled(&mut self, scene: &mut Scene<'_>, model: &Model, records: &[PolledRecord]) {
-        for of_one in records.chunk_by(|one, next| one.partition == next.partition) {
-            let partition = of_one[0].partition;
-            let position = self.of(scene, partition);
-            position.read = of_one.last().map(|last| (last.offset.next(), last.leader_epoch));
-            if core::mem::take(&mut position.stage) == Stage::Validating {
-                let (name, label) = (scene.name(), model.label(partition));
-                scene.finds(
-                    Check::UndetectedTruncation,
-                    "a consumer continued before a new leader had validated its position",
-                    || {
-                        format!(
-                            "{name} got offset {} of {label} without learning where the previous epoch ends",
-                            of_one[0].offset
-                        )
-                    },
-                );
-            }
-        }
-    }
-
-    /// A consumer with these settings sends a request.
-    pub(super) fn asked(&mut self, scene: &mut Scene<'_>, model: &Model, config: &ConsumerConfig, request: &Request) {
-        let name = scene.name();
-        match request {
-            Request::ListOffsets(body) => {
-                for (partition, _, spec) in &body.partitions {
-                    let position = self.of(scene, *partition);
-                    if position.sought_in != scene.at.step
-                        && !is_wanted(scene, position.stage, config.auto_offset_reset, *spec)
-                    {
-                        let shape =
-                            "a consumer asked for an offset that neither its program nor auto.offset.reset chose";
-                        scene.finds(Check::UnexplainedReset, shape, || {
-                            format!("{name} asked for {spec:?} of {}", model.label(*partition))
-                        });
+            What::Sought(sought) => self.sought(scene, sought.partition, Stage::Sought),
+            What::SoughtTo(sought) => self.sought(scene, sought.partition, Stage::Seeking(sought.spec)),
+            What::Polled(records) => {
+                for records in records.chunk_by(|one, next| one.partition == next.partition) {
+                    let position = self.of(scene, records[0].partition);
+                    position.read = records.last().map(|last| (last.offset.next(), last.leader_epoch));
+                    if core::mem::take(&mut position.stage) == Stage::Validating {
+                        let shape = "a consumer read on before a new leader had validated its position";
+                        report(
+                            scene,
+                            model,
+                            Check::UndetectedTruncation,
+                            shape,
+                            (records[0].partition, &format!("offset {}", records[0].offset)),
+                        );
                     }
                 }
             }
-            Request::OffsetForLeaderEpoch(body) => {
-                for (partition, _, epoch) in &body.partitions {
-                    let position = self.of(scene, *partition);
-                    // Batches that the cleaner has emptied move a position without a poll.
-                    if position.sought_in != scene.at.step
-                        && core::mem::replace(&mut position.stage, Stage::Validating) == Stage::Sought
-                        && model.find(*partition).is_some_and(|of| !of.is_cleaned)
-                    {
-                        let shape = "a consumer judges a new position by the leader epoch of its old one";
-                        scene.finds(Check::UnexplainedReset, shape, || {
-                            format!(
-                                "{name} asked where epoch {epoch} of {} ends, and has read nothing since its seek",
-                                model.label(*partition)
-                            )
-                        });
+            // Until a leader has said where a seek leads, the consumer has no position to commit.
+            What::CommitInvoked(commit) if commits_automatically(model, scene.node) => {
+                for (partition, offset) in commit.offsets.iter() {
+                    if matches!(self.stage(scene, *partition), Some(Stage::Seeking(_))) {
+                        let shape = "a consumer committed its old position after a seek";
+                        report(
+                            scene,
+                            model,
+                            Check::UnexplainedReset,
+                            shape,
+                            (*partition, &format!("offset {offset}")),
+                        );
                     }
                 }
             }
@@ -199,11 +110,79 @@ impl Positions {
         }
     }
 
-    /// A consumer gets an answer.
-    pub(super) fn returned(&mut self, scene: &Scene<'_>, response: &Response) {
+    fn request_sent(&mut self, scene: &mut Scene<'_>, model: &Model, _: &Connection, request: &Request) {
+        let consumer = || model.wire.clients.consumer(scene.node);
+        match request {
+            Request::ListOffsets(request) => {
+                let Some(policy) = consumer().map(|consumer| consumer.config.auto_offset_reset) else {
+                    return;
+                };
+                for (partition, _, spec) in &request.partitions {
+                    if self
+                        .stage(scene, *partition)
+                        .is_some_and(|stage| !is_wanted(scene, stage, policy, *spec))
+                    {
+                        let shape =
+                            "a consumer asked for an offset that neither its program nor auto.offset.reset chose";
+                        report(
+                            scene,
+                            model,
+                            Check::UnexplainedReset,
+                            shape,
+                            (*partition, &words::edge(*spec)),
+                        );
+                    }
+                }
+            }
+            Request::OffsetForLeaderEpoch(request) if consumer().is_some() => {
+                for (partition, _, epoch) in &request.partitions {
+                    // Batches that the cleaner has emptied move a position without a poll.
+                    if self.stage(scene, *partition) == Some(Stage::Sought)
+                        && model.find(*partition).is_some_and(|of| !of.is_cleaned)
+                    {
+                        let shape =
+                            "a consumer validated the position after a seek with the leader epoch of the old one";
+                        report(
+                            scene,
+                            model,
+                            Check::UnexplainedReset,
+                            shape,
+                            (*partition, &format!("epoch {epoch}")),
+                        );
+                    }
+                    self.advance(scene, *partition, Stage::Validating);
+                }
+            }
+            // The next owner needs the leader epoch of the last record read to detect a truncation.
+            Request::OffsetCommit(commit) if commits_automatically(model, scene.node) => {
+                for (partition, stored) in &commit.partitions {
+                    let position = self.of(scene, *partition);
+                    // After a seek or a truncation, a commit that has waited may be about an earlier read of the offset.
+                    if position.sought_in == 0
+                        && position
+                            .read
+                            .is_some_and(|(next, epoch)| next == stored.offset && stored.leader_epoch != Some(epoch))
+                        && model.find(*partition).is_some_and(|of| of.ledger.versions.is_empty())
+                    {
+                        let shape = "an offset was committed without the leader epoch of its record";
+                        report(
+                            scene,
+                            model,
+                            Check::UndetectedTruncation,
+                            shape,
+                            (*partition, &format!("offset {}", stored.offset)),
+                        );
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn response_received(&mut self, scene: &mut Scene<'_>, _: &Model, _: Link, _: &Exchange, response: &Response) {
         match response {
-            Response::ListOffsets(answer) => {
-                for of in answer
+            Response::ListOffsets(response) => {
+                for of in response
                     .partitions
                     .iter()
                     .filter(|of| of.error.is_ok() && of.offset.is_none())
@@ -214,8 +193,8 @@ impl Positions {
                     }
                 }
             }
-            Response::OffsetForLeaderEpoch(answer) => {
-                for (partition, error, end) in &answer.partitions {
+            Response::OffsetForLeaderEpoch(response) => {
+                for (partition, error, end) in &response.partitions {
                     let stage = &mut self.of(scene, *partition).stage;
                     if error.is_ok() && matches!(stage, Stage::Validating | Stage::Validated(_)) {
                         *stage = Stage::Validated(end.map(|end| end.end_offset));
@@ -225,6 +204,64 @@ impl Positions {
             _ => {}
         }
     }
+}
+
+impl Positions {
+    fn of(&mut self, scene: &Scene<'_>, partition: TopicPartition) -> &mut Position {
+        self.0.entry((scene.node, partition)).or_default()
+    }
+
+    /// The stage of a position; `None` in the step of a seek, whose requests may have been made before it.
+    fn stage(&mut self, scene: &Scene<'_>, partition: TopicPartition) -> Option<Stage> {
+        let position = self.of(scene, partition);
+        (position.sought_in != scene.at.step).then_some(position.stage)
+    }
+
+    fn advance(&mut self, scene: &Scene<'_>, partition: TopicPartition, stage: Stage) {
+        if self.stage(scene, partition).is_some() {
+            self.of(scene, partition).stage = stage;
+        }
+    }
+
+    fn sought(&mut self, scene: &Scene<'_>, partition: TopicPartition, stage: Stage) {
+        let position = self.of(scene, partition);
+        (position.stage, position.sought_in) = (stage, scene.at.step);
+    }
+
+    /// The consumer reports that the log was truncated below `position`.
+    fn check_truncation(&mut self, scene: &mut Scene<'_>, model: &Model, partition: TopicPartition, position: Offset) {
+        if let Stage::Validated(Some(end)) = self.of(scene, partition).stage
+            && end >= position
+        {
+            let shape = "a consumer reported a truncation that did not happen";
+            let detail = format!("position {position}, in an epoch that ends at {end},");
+            report(scene, model, Check::UnexplainedReset, shape, (partition, &detail));
+        }
+    }
+}
+
+/// Whether all commits of a consumer are auto-commits. A user's program may commit what it likes besides.
+fn commits_automatically(model: &Model, node: NodeId) -> bool {
+    !model.contract.has_user_programs
+        && model
+            .wire
+            .clients
+            .consumer(node)
+            .is_some_and(|of| of.config.enable_auto_commit)
+}
+
+#[cold]
+fn report(
+    scene: &mut Scene<'_>,
+    model: &Model,
+    check: Check,
+    shape: &str,
+    (partition, detail): (TopicPartition, &str),
+) {
+    let name = scene.name();
+    scene.finds(check, shape, || {
+        format!("{shape}: {name}, {detail} of {}", model.label(partition))
+    });
 }
 
 fn is_wanted(scene: &Scene<'_>, stage: Stage, policy: AutoOffsetReset, spec: OffsetSpec) -> bool {

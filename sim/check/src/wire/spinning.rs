@@ -1,30 +1,111 @@
-//! L11: who gets nothing of a request or a connection pauses before the next one.
+//! L11: a node backs off after a request or a connection that got it nowhere, and sleeps when it has nothing to do.
 
-use core::time::Duration;
-
-use broker_core::config::{BrokerConfig, millis};
+use broker_core::config::millis;
 use broker_core::protocol::{ApiKey, ErrorCode, Response};
 use broker_core::sorted::SortedMap;
 use broker_core::types::NodeId;
 
-use super::clients::Libraries;
-use super::connections::{Asked, Exchange};
 use crate::history::{Link, SimTime};
-use crate::model::Quorum;
+use crate::model::wire::{Asked, Connection, Exchange};
 use crate::model::{Model, Scene};
+use crate::rule::{Rule, Tier};
 use crate::verdict::Check;
 
-/// So many in a second may have reasons of their own.
+/// Requests per second tolerated as a burst.
 const BURST: u128 = 20;
-/// A broker has a connection to another one for each of so many purposes.
-const PURPOSES: u128 = 4;
 
-/// How often each client has asked each server in vain since the last look; without an API, how often it has connected.
+/// Fruitless requests since the last tick, by client, server and API. Those without an API are connections.
 #[derive(Default)]
-pub(super) struct Spinning(SortedMap<(NodeId, NodeId, Option<ApiKey>), u32>);
+pub(crate) struct Backoffs(SortedMap<(NodeId, NodeId, Option<ApiKey>), u32>);
+
+impl Rule for Backoffs {
+    const EVIDENCE: Tier = Tier::Requests;
+
+    fn connecting(&mut self, _: &mut Scene<'_>, _: &Model, connection: &Connection) {
+        *self
+            .0
+            .entry((connection.link.client, connection.link.server, None))
+            .or_default() += 1;
+    }
+
+    fn response_sent(
+        &mut self,
+        scene: &mut Scene<'_>,
+        _: &Model,
+        link: Link,
+        exchange: &Exchange,
+        response: &Response,
+    ) {
+        if is_fruitless(scene.at.time, exchange, response) {
+            *self
+                .0
+                .entry((link.client, link.server, Some(exchange.api())))
+                .or_default() += 1;
+        }
+    }
+
+    fn spins(&mut self, scene: &mut Scene<'_>, model: &Model, wakes: u32) {
+        let config = &model.config;
+        let periods = [
+            config.log_flush_scheduler_interval_ms,
+            config.log_cleaner_backoff_ms,
+            config.log_retention_check_interval_ms,
+            config.offsets_retention_check_interval_ms,
+            config.producer_id_expiration_check_interval_ms,
+            config.replica_high_watermark_checkpoint_interval_ms,
+            config.replica_lag_time_max_ms / 2,
+        ];
+        if u64::from(wakes) > periods.iter().map(|period| 1400 / period.max(&1)).sum() {
+            let name = scene.name();
+            scene.finds(Check::L11, "a node spins", || {
+                format!("{name} woke up {wakes} times within a second and did nothing")
+            });
+        }
+    }
+
+    fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _awaited: &[NodeId], _hindered: &[NodeId]) {
+        use ApiKey as A;
+        let config = &model.config;
+        let of_servers = (config
+            .controller_quorum_retry_backoff_ms
+            .min(config.replica_fetch_backoff_ms))
+        .min(config.broker_heartbeat_interval_ms)
+        .min(50);
+        for ((client, server, api), count) in core::mem::take(&mut self.0) {
+            let (backoff, connections) = match model.wire.clients.get(client) {
+                Some(library) => (
+                    library
+                        .timing
+                        .least_backoff
+                        .min(millis(config.group_consumer_heartbeat_interval_ms)),
+                    2,
+                ),
+                None if model.brokers.contains_key(&client) || model.quorum.nodes.contains_key(&client) => {
+                    (millis(of_servers), 4)
+                }
+                None => continue,
+            };
+            // Each connection and each partition has a backoff of its own.
+            let in_parallel = match api {
+                None => connections,
+                Some(A::Fetch | A::ListOffsets | A::OffsetForLeaderEpoch | A::OffsetFetch | A::AlterPartition) => {
+                    model.partitions.len().div_ceil(2).max(1) as u128
+                }
+                Some(_) => 1,
+            };
+            if u128::from(count).saturating_sub(BURST) * backoff.as_millis() > 2000 * in_parallel {
+                let (client, server) = (scene.nodes.named(client), scene.nodes.named(server));
+                let what = api.map_or_else(|| "connections".to_owned(), |api| format!("{api:?} requests"));
+                scene.finds(Check::L11, "a node repeats requests without a backoff", || {
+                    format!("{count} {what} from {client} to {server} within a second made no progress")
+                });
+            }
+        }
+    }
+}
 
 /// Whether nothing but a timer is a reason to ask the same again.
-pub(super) fn is_fruitless(now: SimTime, exchange: &Exchange, response: &Response) -> bool {
+fn is_fruitless(now: SimTime, exchange: &Exchange, response: &Response) -> bool {
     match (&exchange.asked, response) {
         (Asked::Fetch(fetch), Response::Fetch(answer)) => {
             let is_news = fetch.is_of_metadata
@@ -58,56 +139,4 @@ pub(super) fn is_fruitless(now: SimTime, exchange: &Exchange, response: &Respons
             .into_iter()
             .any(|error| error != ErrorCode::IneligibleReplica),
     }
-}
-
-impl Spinning {
-    pub fn count(&mut self, link: Link, api: Option<ApiKey>) {
-        *self.0.entry((link.client, link.server, api)).or_default() += 1;
-    }
-
-    pub fn look(&mut self, scene: &mut Scene<'_>, model: &Model, quorum: &Quorum, libraries: &Libraries) {
-        for ((client, server, api), count) in core::mem::take(&mut self.0) {
-            let (pause, purposes) = match libraries.timing(client) {
-                Some(timing) => (
-                    timing
-                        .least_pause
-                        .min(millis(model.config.group_consumer_heartbeat_interval_ms)),
-                    2,
-                ),
-                None if model.brokers.contains_key(&client) || quorum.nodes.contains_key(&client) => {
-                    (least_pause(&model.config), PURPOSES)
-                }
-                None => continue,
-            };
-            // Each partition has pauses of its own.
-            let side_by_side = match api {
-                None => purposes,
-                Some(
-                    ApiKey::Fetch
-                    | ApiKey::ListOffsets
-                    | ApiKey::OffsetForLeaderEpoch
-                    | ApiKey::OffsetFetch
-                    | ApiKey::AlterPartition,
-                ) => model.partitions.len().div_ceil(2).max(1) as u128,
-                Some(_) => 1,
-            };
-            if u128::from(count).saturating_sub(BURST) * pause.as_millis() > 2000 * side_by_side {
-                let (client, server) = (scene.nodes.named(client), scene.nodes.named(server));
-                let what = api.map_or_else(|| "connections".to_owned(), |api| format!("{api:?} requests"));
-                scene.finds(Check::L11, "a node repeats requests without a back-off", || {
-                    format!("{count} {what} of {client} to {server} within a second made no progress")
-                });
-            }
-        }
-    }
-}
-
-fn least_pause(config: &BrokerConfig) -> Duration {
-    millis(
-        config
-            .controller_quorum_retry_backoff_ms
-            .min(config.replica_fetch_backoff_ms)
-            .min(config.broker_heartbeat_interval_ms)
-            .min(50),
-    )
 }

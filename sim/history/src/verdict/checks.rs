@@ -89,6 +89,8 @@ checks! {
     SlowPoll = "slow-poll", Groups: "members are evicted repeatedly because processing takes longer than max.poll.interval.ms";
     IdleGroup = "idle-group", Groups: "a group with records to read never processes any";
     Overload = "overload", Times: "records arrive faster than busy consumers process them";
+    UnavailablePartition = "unavailable-partition", Times: "clients stood still for longer than a failover takes, because a \
+        partition that they need had no leader or too few in-sync replicas";
     FullDisk = "full-disk", Times: "a node halted because its disk is full: the topics retain more than fits";
     Own = "own", Times: "a user-defined check or invariant failed";
     R1 = "R1" "committed-record-differs", Times: "an entry below a replica's high watermark differs from the committed one";
@@ -155,6 +157,8 @@ checks! {
     WrongAnswer = "wrong-answer", Times: "a node responded with an unjustified error, or with data that contradicts its log or the metadata";
     SettingNotKept = "setting-not-kept", Times: "a client or broker did not respect a configured size, count or time; the finding \
         names the setting";
+    LateResponse = "late-response", Requests: "a broker held a Fetch, Produce, JoinGroup, SyncGroup or OffsetCommit response \
+        after it had everything that the request waits for";
     StalledProducer = "stalled-producer", Times: "a send waited longer than linger.ms and all back-offs although every partition of its topic was available";
     StalledConsumer = "stalled-consumer", Times: "a consumer received nothing for longer than its back-offs explain although its leader was available and had records";
 }

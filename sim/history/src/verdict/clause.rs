@@ -84,6 +84,8 @@ clauses! {
         "auto.offset.reset=latest: a group without a committed offset starts at the end of the log";
     DeletionIgnoresConsumers = "deletion-ignores-consumers", [DeletedUnread]:
         "deleted before read: neither retention nor DeleteRecords waits for consumers";
+    PartitionUnavailable = "partition-unavailable", [UnavailablePartition]:
+        "a partition needs a leader to be served, and min.insync.replicas replicas in sync to commit";
     Overload = "overload", [Overload]:
         "the scenario produces more than its consumers can process";
 

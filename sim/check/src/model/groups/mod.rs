@@ -20,7 +20,6 @@ use broker_core::types::{GroupEpoch, GroupId, NodeId, Offset, PartitionIndex, To
 use reports::record::GroupTotals;
 
 use crate::contract::Contract;
-use crate::history::SimTime;
 use crate::model::nodes::Nodes;
 use crate::model::witness::Notes;
 use crate::model::{Model, Partition};
@@ -41,8 +40,6 @@ pub(crate) struct Groups {
     pub coordinators: Coordinators,
     pub copies: Copies,
     pub is_healed: bool,
-    /// When each node was last seen to wait for one that is slow or gone.
-    pub held_up: SortedMap<NodeId, SimTime>,
     list: Vec<Group>,
     indexes: SortedMap<GroupId, usize>,
     /// The index that was looked up last.
@@ -77,7 +74,6 @@ impl Groups {
             coordinators: Coordinators::new(&contract.config),
             copies: Copies::default(),
             is_healed: false,
-            held_up: SortedMap::new(),
             list: Vec::new(),
             indexes: SortedMap::new(),
             last: 0,

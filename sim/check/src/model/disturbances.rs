@@ -7,6 +7,22 @@ use broker_core::types::NodeId;
 
 use crate::history::{At, Effect, Environment, SimTime};
 
+/// The time that the checks allow on top of what Kafka's settings say.
+pub(crate) mod slack {
+    use core::time::Duration;
+
+    /// How late a busy process may notice that a timer has expired. A longer delay is reported as congestion.
+    pub const TIMER: Duration = Duration::from_millis(300);
+    /// The same, if the process also has to wait for its disk.
+    pub const IO: Duration = Duration::from_millis(600);
+    /// The interval between two periodic checks.
+    pub const TICK: Duration = Duration::from_secs(1);
+    /// How long healthy nodes may take for a step that involves several of them.
+    pub const PROGRESS: Duration = Duration::from_secs(2);
+    /// How long after a fault clients may still be finding their brokers and catching up.
+    pub const RECOVERY: Duration = Duration::from_secs(10);
+}
+
 /// The nodes on which something depends. A fault that affects none of them is no excuse.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Who {
@@ -169,7 +185,7 @@ impl Disturbances {
     }
 
     /// Since when these nodes have had no excuse, but not before `earliest`; `None` while they have one.
-    pub(super) fn undisturbed_since(&self, who: Who, excuses: Excuses, earliest: SimTime) -> Option<SimTime> {
+    pub fn undisturbed_since(&self, who: Who, excuses: Excuses, earliest: SimTime) -> Option<SimTime> {
         let mut since = earliest;
         for open in self.open.iter().filter(|open| self.affects(open, who)) {
             if excuses.cover(&open.cause) {
@@ -196,6 +212,15 @@ impl Disturbances {
     pub fn was_disturbed(&self, who: Who, excuses: Excuses, from: SimTime, until: SimTime) -> bool {
         let mut during = self.during(from, until);
         during.any(|of| excuses.cover(&of.cause) && self.affects(of, who))
+    }
+
+    /// Whether a fault with this effect lasts on a node.
+    pub fn is_under(&self, node: NodeId, effect: &Effect) -> bool {
+        let has_effect = |open: &&Disturbance| matches!(&open.cause, Cause::Fault(_, of) if of == effect);
+        self.open
+            .iter()
+            .filter(has_effect)
+            .any(|open| self.affects(open, Who::Node(node)))
     }
 
     fn during(&self, from: SimTime, until: SimTime) -> impl Iterator<Item = &Disturbance> {

@@ -1,0 +1,194 @@
+//! `unavailable-partition`: clients stand still because a partition that they need is out of service. Kafka allows that,
+//! and the finding says why.
+
+use broker_core::config::millis;
+use broker_core::sorted::SortedMap;
+use broker_core::types::NodeId;
+
+use crate::Finish;
+use crate::deadline::{Excuses, Who, slack};
+use crate::history::At;
+use crate::model::nodes::Nodes;
+use crate::model::witness::Evidence;
+use crate::model::{Model, Partition, Scene};
+use crate::rule::{Rule, Tier};
+use crate::units::show_seconds;
+use crate::verdict::{Check, Clause};
+
+/// Why a partition is out of service.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Unavailable {
+    NoLeader,
+    /// The controller has not replaced it.
+    LeaderAway,
+    UnderMinIsr,
+}
+
+impl Unavailable {
+    pub fn of(partition: &Partition, nodes: &Nodes) -> Option<Unavailable> {
+        let state = partition.state.as_ref().filter(|_| partition.deleted.is_none())?;
+        match state.leader {
+            None => Some(Unavailable::NoLeader),
+            Some(leader) if !nodes.is_awake(partition.replicas[leader].node) => Some(Unavailable::LeaderAway),
+            Some(_) => (state.isr.len() < partition.effective_min_isr()).then_some(Unavailable::UnderMinIsr),
+        }
+    }
+
+    /// A clause such as `orders/0 had no leader`.
+    pub fn describe(self, partition: &Partition) -> String {
+        let label = &partition.label;
+        match self {
+            Unavailable::NoLeader => format!("{label} had no leader"),
+            Unavailable::LeaderAway => format!("the leader of {label} was down or paused and was not replaced"),
+            Unavailable::UnderMinIsr => format!("the ISR of {label} was smaller than min.insync.replicas"),
+        }
+    }
+}
+
+/// Reports the outages that clients had to sit out, unless they were as short as an ordinary failover.
+#[derive(Default)]
+pub(crate) struct Outages(SortedMap<usize, Outage>);
+
+struct Outage {
+    /// The first and the last tick that saw it.
+    first: At,
+    last: At,
+    /// Written at the first tick at which it has outlasted a failover and a client waits for it.
+    report: Option<Report>,
+}
+
+struct Report {
+    /// What clients could not do, and why.
+    summary: String,
+    /// The state of the replicas.
+    replicas: String,
+    at: At,
+}
+
+impl Rule for Outages {
+    const EVIDENCE: Tier = Tier::Clients;
+
+    fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _awaited: &[NodeId], _hindered: &[NodeId]) {
+        let (at, nodes) = (scene.at, scene.nodes);
+        let failover = millis(model.config.broker_session_timeout_ms) + slack::RECOVERY;
+        let mut look_at = |(index, partition): (usize, &Partition)| {
+            let Some(reason) = Unavailable::of(partition, nodes) else {
+                return;
+            };
+            let outage = self.0.entry(index).or_insert(Outage {
+                first: at,
+                last: at,
+                report: None,
+            });
+            outage.last = at;
+            if outage.report.is_none()
+                && at.time.since(outage.first.time) > failover
+                && let Some(harm) = harm(model, nodes, index, reason)
+            {
+                let summary = format!("{harm}, because {}", reason.describe(partition));
+                outage.report = Some(Report {
+                    summary,
+                    replicas: replicas(model, nodes, partition),
+                    at,
+                });
+            }
+        };
+        // An idle partition can only be out of service for want of its leader's process.
+        match scene.undisturbed_for(Who::Servers, Excuses::Downtime) {
+            Some(_) => model.partitions.active().for_each(&mut look_at),
+            None => model.partitions.iter().enumerate().for_each(&mut look_at),
+        }
+        self.0.retain(|index, outage| {
+            if outage.last != at {
+                outage.conclude(scene, &model.partitions[*index]);
+            }
+            outage.last == at
+        });
+    }
+
+    fn finish(&mut self, scene: &mut Scene<'_>, model: &Model, _: &Finish<'_>) {
+        for (index, outage) in &self.0 {
+            outage.conclude(scene, &model.partitions[*index]);
+        }
+    }
+}
+
+impl Outage {
+    fn conclude(&self, scene: &mut Scene<'_>, partition: &Partition) {
+        let Some(Report { summary, replicas, at }) = &self.report else {
+            return;
+        };
+        let (since, lasted) = (self.first.time, show_seconds(self.last.time.since(self.first.time)));
+        let shape = match partition.is_internal {
+            true => "a group's partition of the offsets topic was unavailable",
+            false => "a partition was unavailable to its clients",
+        };
+        let ruling = Clause::PartitionUnavailable.with(summary);
+        scene
+            .earlier(*at)
+            .rule(Check::UnavailablePartition, ruling, shape, &partition.notes, || {
+                Evidence::from(format!(
+                    "{summary} ({replicas}); it was unavailable for at least {lasted} from {since}"
+                ))
+                .because(
+                    *at,
+                    format!("clients were still waiting for {} to become available", partition.label),
+                )
+            });
+    }
+}
+
+/// What clients cannot do during an outage of a partition; `None` if none needs it.
+fn harm(model: &Model, nodes: &Nodes, index: usize, reason: Unavailable) -> Option<String> {
+    let partition = &model.partitions[index];
+    if partition.is_internal {
+        let groups = model.groups.list().iter().filter(|group| {
+            group.log(model).is_some_and(|log| log.id == partition.id)
+                && model.wire.clients.members(nodes, &group.id).next().is_some()
+        });
+        let groups: Vec<String> = groups.map(|group| format!("group {}", group.id)).collect();
+        return (!groups.is_empty()).then(|| format!("{} could not commit offsets or rebalance", groups.join(" and ")));
+    }
+    let topic = &model.topics[partition.topic?].name;
+    let is_read = model
+        .reads
+        .streams()
+        .iter()
+        .any(|stream| stream.partition == index && nodes.is_in_run(stream.node, stream.life));
+    let is_written = model
+        .sends
+        .oldest_of_each()
+        .any(|(_, send)| *model.sends.topic(&model.sends.sends[send]).0 == **topic);
+    (is_read || is_written).then(|| match reason {
+        Unavailable::UnderMinIsr => "no record could be committed".to_owned(),
+        Unavailable::NoLeader | Unavailable::LeaderAway => "clients could neither produce nor consume".to_owned(),
+    })
+}
+
+/// The state of each replica: `its only replica: broker 2 down`.
+pub(super) fn replicas(model: &Model, nodes: &Nodes, partition: &Partition) -> String {
+    let Some(state) = &partition.state else {
+        return String::new();
+    };
+    let describe = |slot: usize| {
+        let node = partition.replicas[slot].node;
+        let condition = match model.brokers.get(&node) {
+            _ if !nodes.is_up(node) => "down",
+            _ if !nodes.is_awake(node) => "paused",
+            Some(registration) if registration.fenced => "fenced",
+            _ if state.isr.contains(slot) => "in sync",
+            _ => "out of sync",
+        };
+        format!("{} {condition}", nodes.named(node))
+    };
+    let replicas: Vec<String> = state.replicas.iter().map(describe).collect();
+    format!(
+        "{}: {}",
+        if replicas.len() == 1 {
+            "its only replica"
+        } else {
+            "its replicas"
+        },
+        replicas.join(", ")
+    )
+}

@@ -1,0 +1,179 @@
+//! The state that a cluster must reach once the faults have ended: L1, L2, L5 and L8. Groups add L7 and L9.
+
+use broker_core::config::AutoOffsetReset;
+use broker_core::types::NodeId;
+
+use super::flow::Flow;
+use super::wait::{Fate, On, Wait};
+use crate::history::At;
+use crate::model::nodes::Nodes;
+use crate::model::reads::Stream;
+use crate::model::{Model, Partition};
+use crate::scenario::ConsumerGroup;
+use crate::verdict::Check;
+
+/// The cluster at one moment of the settle period.
+#[derive(Clone, Copy)]
+pub(crate) struct Settling<'a> {
+    pub model: &'a Model,
+    pub nodes: &'a Nodes,
+    pub now: At,
+}
+
+impl<'a> Settling<'a> {
+    /// What is still missing. Empty when the cluster has recovered and drained.
+    pub fn waits(self) -> Vec<Wait> {
+        let Settling { model, nodes, .. } = self;
+        let mut waits = Vec::from_iter(
+            model
+                .quorum
+                .waits_for(nodes)
+                .map(|text| Wait::new(Check::L1, On::Quorum, text)),
+        );
+        let down = nodes
+            .down()
+            .map(|node| (node, format!("{} is not running", nodes.named(node))));
+        waits.extend(down.map(|(node, text)| Wait::new(Check::L8, On::Node(node), text)));
+        let partitions = || model.partitions.iter().filter(|partition| partition.deleted.is_none());
+        partitions().for_each(|partition| self.replicas(partition, &mut waits));
+        if let Some(oldest) = model.sends.oldest_pending() {
+            let text = format!("{} sends have not completed", model.sends.pending());
+            waits.push(Wait {
+                since: model.sends.sends[oldest].invoked,
+                ..Wait::new(Check::L5, On::Send(oldest), text)
+            });
+        }
+        waits.extend(
+            model
+                .sends
+                .unreached(nodes)
+                .map(|(text, send)| Wait::new(Check::L5, On::Send(send), text)),
+        );
+        waits.extend(partitions().filter_map(|partition| self.consumers(partition)));
+        model.groups.waits(nodes, model, &mut waits);
+        waits
+    }
+
+    /// A partition has a leader that has committed everything, and all replicas are in sync.
+    fn replicas(self, partition: &Partition, waits: &mut Vec<Wait>) {
+        let (Some(state), label) = (&partition.state, &partition.label) else {
+            return;
+        };
+        let wait = |check, text| Wait::new(check, On::Partition(partition.index), text);
+        let leader = state
+            .leader
+            .filter(|slot| partition.is_live(*slot, self.nodes))
+            .map(|slot| &partition.replicas[slot]);
+        let Some(leader) = leader.filter(|leader| leader.leading.is_some() && leader.epoch == state.leader_epoch)
+        else {
+            return waits.push(wait(Check::L2, format!("{label} has no active leader")));
+        };
+        let (end, high_watermark) = (leader.mirror.end(), leader.high_watermark);
+        if high_watermark < end {
+            let since = partition
+                .append_of(high_watermark, self.now)
+                .map_or(At::default(), |append| append.at);
+            let text = format!("the high watermark of {label} is {high_watermark} of {end}");
+            waits.push(Wait {
+                since,
+                ..wait(Check::L2, text)
+            });
+        }
+        for slot in state.replicas.iter() {
+            let missing = match () {
+                () if !partition.is_live(slot, self.nodes) => "has not opened its replica of",
+                () if !partition.holds_all(slot) => "lacks committed records of",
+                () if !state.isr.contains(slot) => "is not in the ISR of",
+                () => continue,
+            };
+            waits.push(wait(
+                Check::L8,
+                format!("{} {missing} {label}", self.nodes.named(partition.replicas[slot].node)),
+            ));
+        }
+    }
+
+    /// The scenario's consumers that assign themselves partitions.
+    fn readers(self) -> impl Iterator<Item = &'a ConsumerGroup> {
+        let contract = &self.model.contract;
+        contract
+            .consumers
+            .iter()
+            .filter(|reader| reader.start < contract.duration)
+    }
+
+    /// The streams of the consumers' current processes.
+    fn streams(self) -> impl Iterator<Item = &'a Stream> {
+        self.model
+            .reads
+            .streams()
+            .iter()
+            .filter(move |stream| stream.life == self.nodes.life(stream.node))
+    }
+
+    /// Those consumers have read a partition to its end, unless it was added after they had started.
+    fn consumers(self, partition: &Partition) -> Option<Wait> {
+        let topic = &self.model.topics[partition.topic?];
+        let reads = |reader: &&ConsumerGroup| {
+            reader.topic == topic.name && reader.config.auto_offset_reset != AutoOffsetReset::None
+        };
+        let wanted = self.readers().filter(reads).count();
+        if wanted == 0
+            || topic
+                .partitions
+                .is_some_and(|initial| partition.id.partition.0 >= initial as i32)
+        {
+            return None;
+        }
+        let done = self
+            .streams()
+            .filter(|stream| stream.partition == partition.index && is_drained(stream, partition))
+            .count();
+        (done < wanted).then(|| {
+            let text = format!(
+                "{done} of {wanted} consumers have read {} up to {}",
+                partition.label,
+                partition.ledger.end()
+            );
+            Wait::new(Check::L8, On::Reader(partition.index), text)
+        })
+    }
+
+    /// Why the slowest of the consumers that lag in a partition does, if all of them are busy all the time.
+    pub(super) fn fate_of_reader(self, index: usize, waits_for: &str) -> Option<(NodeId, Fate)> {
+        let Settling { model, nodes, now } = self;
+        let partition = &model.partitions[index];
+        let lagging = self
+            .streams()
+            .filter(|stream| stream.partition == index && !is_drained(stream, partition));
+        let rates = lagging.map(|&Stream { node, .. }| {
+            let reader = self.readers().find(|reader| nodes.is_of(node, &reader.name))?;
+            let rate = model.clients.busy_rate(node, reader.processing, now)?;
+            model.clients.gets_on(node, partition.id, now).then_some((rate, node))
+        });
+        let (rate, node) = rates
+            .collect::<Option<Vec<_>>>()?
+            .into_iter()
+            .min_by(|a, b| a.0.total_cmp(&b.0))?;
+        // A consumer shares its time between all partitions that it reads.
+        let flow = Flow::to(
+            self.streams()
+                .filter(|stream| stream.node == node)
+                .map(|stream| &model.partitions[stream.partition]),
+        );
+        let fate = match flow.rate() > rate {
+            true => Fate::Found(Box::new(flow.overload(
+                &nodes.named(node).to_string(),
+                rate,
+                waits_for,
+                now,
+            ))),
+            false => Fate::CatchingUp(rate),
+        };
+        Some((node, fate))
+    }
+}
+
+fn is_drained(stream: &Stream, partition: &Partition) -> bool {
+    stream.next().is_some_and(|next| partition.is_drained(next))
+}

@@ -1,0 +1,228 @@
+//! Stalls of producers and consumers.
+
+use core::time::Duration;
+
+use broker_core::config::{AutoOffsetReset, millis};
+use broker_core::types::{NodeId, Offset};
+
+use super::{Kind, Stall, Stalled, Survey, survey};
+use crate::deadline::{Deadline, Obligations, Who, slack};
+use crate::history::SimTime;
+use crate::model::groups::Group;
+use crate::model::reads::Stream;
+
+use crate::model::witness::{Evidence, Notes};
+use crate::model::{Model, Scene};
+use crate::rule::{Rule, Tier};
+use crate::settings;
+use crate::verdict::Check;
+
+/// Whatever is wrong, a send completes once it has waited for metadata and for its delivery (KIP-91).
+#[derive(Default)]
+pub(crate) struct SendsExpire;
+
+impl Rule for SendsExpire {
+    const EVIDENCE: Tier = Tier::Clients;
+
+    fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _awaited: &[NodeId], _hindered: &[NodeId]) {
+        for (node, oldest) in model.sends.oldest_of_each() {
+            let (Some(config), send) = (model.wire.clients.producer(node), &model.sends.sends[oldest]) else {
+                continue;
+            };
+            let budget = millis(config.max_block_ms) + millis(config.delivery_timeout_ms) + slack::PROGRESS;
+            if scene.is_overdue(Deadline::timer(node, send.invoked.time, budget)) {
+                let (at, nodes) = (scene.at, scene.nodes);
+                scene.violation(
+                    Check::L5,
+                    "a producer does not expire a batch in time",
+                    &Notes::default(),
+                    || {
+                        let (record, producer) = (model.sends.record(send), nodes.named(node));
+                        let waits =
+                            format!("{producer} was still waiting for {record} to be acknowledged or to expire");
+                        Evidence::from(format!("{waits}, after max.block.ms and delivery.timeout.ms"))
+                            .because(send.invoked, format!("{producer} sent {record}"))
+                            .because(at, waits)
+                    },
+                );
+            }
+        }
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct ClientStalls(Obligations<Owed>);
+
+/// The numbers are indexes of sends and of partitions.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum Owed {
+    Ack(NodeId, usize),
+    Metadata(NodeId, SimTime),
+    Records(NodeId, usize, Option<Offset>),
+    AutoCommit(NodeId, usize, Option<Offset>),
+    Heartbeat(NodeId, SimTime),
+}
+
+impl Stall for Owed {
+    fn describe<'a>(&self, model: &'a Model, scene: &Scene<'_>) -> Stalled<'a> {
+        let label = |index: usize| &model.partitions[index].label;
+        let (kind, node, partition, awaited) = match *self {
+            Owed::Ack(node, send) => {
+                let kind = Kind::Check(
+                    Check::StalledProducer,
+                    "a send waits although its topic has all of its leaders",
+                );
+                let send = &model.sends.sends[send];
+                let (record, topic) = (model.sends.record(send), model.sends.topic(send));
+                (kind, node, None, format!("the acknowledgement of {record} by {topic}"))
+            }
+            Owed::Metadata(node, _) => (
+                Kind::Setting(settings::METADATA_AGE),
+                node,
+                None,
+                "a Metadata response".to_owned(),
+            ),
+            Owed::Records(node, index, next) => {
+                let kind = Kind::Check(
+                    Check::StalledConsumer,
+                    "a consumer makes no progress although its leader is healthy",
+                );
+                let what = next.map_or("a position in".to_owned(), |next| {
+                    format!("records from offset {next} of")
+                });
+                (kind, node, Some(index), format!("{what} {}", label(index)))
+            }
+            Owed::AutoCommit(node, index, _) => (
+                Kind::Setting(settings::AUTO_COMMIT),
+                node,
+                Some(index),
+                format!("an auto-commit of {}", label(index)),
+            ),
+            Owed::Heartbeat(node, due) => (
+                Kind::Setting(settings::HEARTBEAT),
+                node,
+                None,
+                format!("the heartbeat that was due at {due}"),
+            ),
+        };
+        let notes = partition.map(|index| &model.partitions[index].notes);
+        Stalled {
+            kind,
+            client: Some(node),
+            waiter: scene.nodes.named(node).to_string(),
+            awaited,
+            notes,
+        }
+    }
+}
+
+impl Rule for ClientStalls {
+    const EVIDENCE: Tier = Tier::Clients;
+
+    fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, awaited: &[NodeId], hindered: &[NodeId]) {
+        survey(&mut self.0, (scene, model), hindered, |survey| {
+            // A client may ask any broker for metadata.
+            let (nodes, brokers) = (survey.scene.nodes, || model.brokers.keys().copied());
+            if brokers().any(|node| nodes.is_awake(node) && !survey.has_current_metadata(node))
+                || !brokers().any(|node| survey.serves(node))
+            {
+                return;
+            }
+            for (node, oldest) in model.sends.oldest_of_each() {
+                survey.metadata(node);
+                survey.producer(node, oldest);
+            }
+            awaited.iter().for_each(|node| survey.metadata(*node));
+            for stream in model.reads.streams() {
+                if awaited.contains(&stream.node)
+                    && stream.life == nodes.life(stream.node)
+                    && survey.is_free(stream.node)
+                {
+                    survey.consumer(stream);
+                }
+            }
+        });
+    }
+}
+
+impl Survey<'_, '_, Owed> {
+    fn metadata(&mut self, node: NodeId) {
+        if let Some(client) = self.model.wire.clients.get(node)
+            && let Some(refreshed) = client.refreshed
+            && self.scene.at.time.since(refreshed) > client.timing.metadata_max_age
+            && self.is_free(node)
+        {
+            self.owe(
+                Owed::Metadata(node, refreshed),
+                Who::ServersAnd(node),
+                client.timing.backoffs,
+            );
+        }
+    }
+
+    fn producer(&mut self, node: NodeId, oldest: usize) {
+        let (model, send) = (self.model, &self.model.sends.sends[oldest]);
+        let (Some(config), Some(client)) = (model.wire.clients.producer(node), model.wire.clients.get(node)) else {
+            return;
+        };
+        if self.scene.at.time.since(send.invoked.time) < millis(config.linger_ms) + slack::TICK {
+            return;
+        }
+        let mut partitions = model
+            .partitions_of(&model.sends.topic(send).0)
+            .filter(|of| of.deleted.is_none())
+            .peekable();
+        // Each split of a batch that is too large takes its own backoff.
+        let can_complete = partitions.peek().is_some() && partitions.all(|of| self.works(of) && !of.has_refused_large);
+        // A producer keeps asking the broker that it is connected to, which has no ids until it is registered.
+        if can_complete && client.denied_id_by.is_none_or(|broker| self.serves(broker)) && self.is_free(node) {
+            self.owe(Owed::Ack(node, oldest), Who::ServersAnd(node), client.timing.backoffs);
+        }
+    }
+
+    fn consumer(&mut self, stream: &Stream) {
+        let (model, nodes, node, index) = (self.model, self.scene.nodes, stream.node, stream.partition);
+        let (Some(client), Some(consumer)) = (model.wire.clients.get(node), model.wire.clients.consumer(node)) else {
+            return;
+        };
+        let (config, next, partition) = (&consumer.config, stream.next(), &model.partitions[index]);
+        let membership = model.groups.of_member(node);
+        // Another member that starts or stops causes a rebalance, after which the consumer looks up its position again.
+        let who = membership.map_or(Who::ServersAnd(node), |_| Who::Everyone);
+        if let Some(group) = membership {
+            if !group.owns(nodes, node, partition.id) || !self.has_coordinator(group) {
+                return;
+            }
+            if let Some(due) = consumer.heartbeat_due.filter(|due| *due < self.scene.at.time) {
+                self.owe(Owed::Heartbeat(node, due), who, Duration::ZERO);
+            }
+        } else if !model
+            .contract
+            .consumers
+            .iter()
+            .any(|reader| nodes.is_of(node, &reader.name))
+        {
+            // A user's program may have moved on to other partitions.
+            return;
+        }
+        // A consumer that assigns itself partitions can commit only to a group without members.
+        let is_its_own =
+            |group: &&Group| config.group_id.as_deref() == Some(&group.id.0) && group.has_never_had_members();
+        if config.enable_auto_commit
+            && let Some(group) = membership.or_else(|| model.groups.list().iter().find(is_its_own))
+            && group.rebalance().is_none()
+            && group.position(partition.id) < next
+            && partition.deleted.is_none()
+            && !stream.is_seeking()
+            && self.has_coordinator(group)
+        {
+            let budget = millis(config.auto_commit_interval_ms) + client.timing.backoffs;
+            self.owe(Owed::AutoCommit(node, index, group.position(partition.id)), who, budget);
+        }
+        let wants_more =
+            !stream.is_paused && (stream.is_seeking() || next.is_none_or(|next| !partition.is_drained(next)));
+        if wants_more && config.auto_offset_reset != AutoOffsetReset::None && self.works(partition) {
+            self.owe(Owed::Records(node, index, next), who, client.timing.backoffs);
+        }
+    }
+}

@@ -1,0 +1,150 @@
+//! Progress while the trial runs, also during faults.
+//!
+//! At each tick these rules list what could make progress and has not, each with the backoffs and timers that may explain
+//! the wait. What stays on the list for longer is stalled. A node that waits for one which is slow or gone is not listed:
+//! its timeouts deal with that. Nor is one whose own links, disk or clock are faulty.
+
+pub(crate) mod clients;
+pub(crate) mod groups;
+pub(crate) mod replicas;
+
+use core::time::Duration;
+
+use broker_core::types::NodeId;
+
+use crate::deadline::{Deadline, Excuses, Obligations, Who};
+use crate::liveness::wait::last_error;
+use crate::model::groups::Group;
+use crate::model::witness::{Evidence, Notes};
+use crate::model::{Model, Partition, Scene};
+use crate::settings::Setting;
+use crate::verdict::Check;
+
+/// Something that is owed. It includes how far its owner is, so that any progress makes it another one.
+trait Stall: Ord + Clone {
+    fn describe<'a>(&self, model: &'a Model, scene: &Scene<'_>) -> Stalled<'a>;
+}
+
+/// A stall in words.
+struct Stalled<'a> {
+    kind: Kind,
+    /// The waiter, if it is a client.
+    client: Option<NodeId>,
+    waiter: String,
+    /// The event that it waits for.
+    awaited: String,
+    notes: Option<&'a Notes>,
+}
+
+enum Kind {
+    Check(Check, &'static str),
+    Setting(&'static Setting),
+}
+
+/// The health of the cluster at one tick, and the stalls listed so far.
+struct Survey<'a, 'b, S> {
+    model: &'a Model,
+    scene: &'a Scene<'b>,
+    hindered: &'a [NodeId],
+    owed: Vec<(S, Deadline)>,
+}
+
+/// Lets `list` say what is owed now, and reports what has been for too long.
+fn survey<S: Stall>(
+    open: &mut Obligations<S>,
+    (scene, model): (&mut Scene<'_>, &Model),
+    hindered: &[NodeId],
+    list: impl FnOnce(&mut Survey<'_, '_, S>),
+) {
+    let mut survey = Survey {
+        model,
+        scene,
+        hindered,
+        owed: Vec::new(),
+    };
+    if model.quorum.works(scene.nodes, hindered) {
+        list(&mut survey);
+    }
+    open.renew(survey.owed);
+    for (stall, Deadline { since, budget, .. }) in open.overdue(scene) {
+        let Stalled {
+            kind,
+            client,
+            waiter,
+            awaited,
+            notes,
+        } = stall.describe(model, scene);
+        let (check, shape, prefix) = match kind {
+            Kind::Check(check, shape) => (check, shape, String::new()),
+            Kind::Setting(setting) => {
+                let waited = scene.at.time.since(since).as_millis();
+                (
+                    Check::SettingNotKept,
+                    setting.key,
+                    setting.breach(&waited, &budget.as_millis()) + "; ",
+                )
+            }
+        };
+        let error = client
+            .and_then(|client| last_error(model, scene.nodes, client))
+            .filter(|error| error.at.time >= since);
+        let reason = error
+            .as_ref()
+            .map_or("no fault or timer explains it", |error| &error.text);
+        let evidence = Evidence::from(format!(
+            "{prefix}{waiter} has waited for {awaited} since {since}: {reason}"
+        ));
+        let evidence = evidence
+            .because(scene.at, format!("{waiter} was still waiting for {awaited}"))
+            .and(error);
+        scene.violation(check, shape, notes.unwrap_or(&Notes::default()), || evidence);
+    }
+}
+
+impl<S> Survey<'_, '_, S> {
+    /// Lists a stall. Whenever something changes for `who`, its budget starts again.
+    fn owe(&mut self, stall: S, who: Who, budget: Duration) {
+        self.owed.push((
+            stall,
+            Deadline::new(who, Excuses::OnlyChanges, self.scene.at.time, budget),
+        ));
+    }
+
+    /// Whether a node runs, has no fault of its own and waits for no other.
+    fn is_free(&self, node: NodeId) -> bool {
+        self.scene.nodes.is_awake(node)
+            && !self.hindered.contains(&node)
+            && self.model.wire.held_up.get(&node) != Some(&self.scene.at.time)
+    }
+
+    /// Whether a broker is free, registered and unfenced, and not shutting down.
+    fn serves(&self, node: NodeId) -> bool {
+        self.is_free(node)
+            && self.model.brokers.get(&node).is_some_and(|of| {
+                !of.fenced
+                    && of.since > self.scene.nodes.started_at(node)
+                    && !self.model.wire.heartbeats.is_leaving(of.epoch)
+            })
+    }
+
+    fn has_current_metadata(&self, node: NodeId) -> bool {
+        self.model.wire.applied.is_current(self.scene, node)
+    }
+
+    /// Whether the group's partition of the offsets topic works.
+    fn has_coordinator(&self, group: &Group) -> bool {
+        group.log(self.model).is_some_and(|log| self.works(log))
+    }
+
+    /// Whether a partition can accept and serve records.
+    fn works(&self, partition: &Partition) -> bool {
+        let serves =
+            |slot: usize| partition.is_live(slot, self.scene.nodes) && self.serves(partition.replicas[slot].node);
+        partition.deleted.is_none()
+            && partition.is_led_for(self.scene).is_some()
+            && partition
+                .state
+                .as_ref()
+                .is_some_and(|state| state.isr.iter().all(serves))
+    }
+}

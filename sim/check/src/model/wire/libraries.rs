@@ -1,0 +1,280 @@
+//! The producers and consumers that are open: their settings, and what they know.
+
+use core::time::Duration;
+use std::sync::Arc;
+
+use broker_core::client::consumer::Rebalance;
+use broker_core::config::{ConsumerConfig, ProducerConfig, millis};
+use broker_core::protocol::{ApiKey, ErrorCode, Request, Response};
+use broker_core::sorted::{SortedMap, SortedSet};
+use broker_core::types::{GroupEpoch, GroupId, NodeId, TopicPartition};
+
+use super::is_routine;
+use crate::history::{At, SimTime, What};
+use crate::model::Scene;
+use crate::model::nodes::Nodes;
+
+#[derive(Default)]
+pub(crate) struct Libraries(SortedMap<NodeId, Library>);
+
+/// A producer or a consumer.
+pub(crate) struct Library {
+    kind: Kind,
+    pub timing: Timing,
+    /// When it last received metadata.
+    pub refreshed: Option<SimTime>,
+    /// The broker that last denied it a producer id, while they are connected and it has none.
+    pub denied_id_by: Option<NodeId>,
+    /// When it last did anything but exchange records without an error.
+    pub interrupted: SimTime,
+    /// The last error that it received: when, from whom, and to which request.
+    pub last_error: Option<(At, NodeId, ApiKey, ErrorCode)>,
+}
+
+enum Kind {
+    Producer(Arc<ProducerConfig>),
+    Consumer(Consumer),
+}
+
+#[derive(Default)]
+pub(crate) struct Consumer {
+    pub config: Arc<ConsumerConfig>,
+    /// When its next heartbeat is due, if nothing has failed since the response to its last.
+    pub heartbeat_due: Option<SimTime>,
+    /// A heartbeat succeeded while it owned partitions, and it has had no reason since to doubt its membership.
+    pub is_member: bool,
+    /// What its program owns, according to the rebalance callbacks.
+    pub owned: SortedSet<TopicPartition>,
+    /// How many of its commits have not completed.
+    pub open_commits: u32,
+    /// Since when there have been any.
+    pub committing_since: SimTime,
+    /// When the last one completed.
+    pub last_commit: SimTime,
+    /// Its last request to the coordinator gave up its generation.
+    is_leaving: bool,
+}
+
+/// The times for which both producers and consumers have settings.
+pub(crate) struct Timing {
+    pub request_timeout: Duration,
+    pub max_idle: Duration,
+    pub setup_timeout: Duration,
+    pub metadata_max_age: Duration,
+    /// The shortest pause before anything is retried.
+    pub least_backoff: Duration,
+    /// How long it may pause in all to find a leader, connect to it and get its turn.
+    pub backoffs: Duration,
+}
+
+macro_rules! timing {
+    ($config:expr) => {{
+        let (config, setup) = ($config, $config.socket_connection_setup_timeout_ms);
+        let (retry, reconnect) = (config.retry_backoff_ms, config.reconnect_backoff_ms);
+        Timing {
+            request_timeout: millis(config.request_timeout_ms),
+            max_idle: millis(config.connections_max_idle_ms),
+            setup_timeout: millis(setup.max(config.socket_connection_setup_timeout_max_ms)),
+            metadata_max_age: millis(config.metadata_max_age_ms),
+            least_backoff: millis(retry.min(config.retry_backoff_max_ms).min(reconnect)),
+            backoffs: millis(retry.max(config.retry_backoff_max_ms)) * 2
+                + millis(reconnect.max(config.reconnect_backoff_max_ms)),
+        }
+    }};
+}
+
+impl Libraries {
+    pub fn get(&self, node: NodeId) -> Option<&Library> {
+        self.0.get(&node)
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = (NodeId, &Library)> {
+        self.0.iter().map(|(node, library)| (*node, library))
+    }
+
+    pub fn producer(&self, node: NodeId) -> Option<&ProducerConfig> {
+        match &self.get(node)?.kind {
+            Kind::Producer(config) => Some(config),
+            Kind::Consumer(_) => None,
+        }
+    }
+
+    pub fn consumer(&self, node: NodeId) -> Option<&Consumer> {
+        self.get(node)?.consumer()
+    }
+
+    pub fn consumers(&self) -> impl Iterator<Item = (NodeId, &Consumer)> {
+        self.iter()
+            .filter_map(|(node, library)| Some((node, library.consumer()?)))
+    }
+
+    /// The consumers of a group that are neither down nor paused.
+    pub fn members<'a>(&'a self, nodes: &'a Nodes, group: &'a GroupId) -> impl Iterator<Item = (NodeId, &'a Library)> {
+        let is_of_group = |consumer: &Consumer| consumer.config.group_id.as_deref() == Some(&group.0);
+        self.iter()
+            .filter(move |(node, library)| library.consumer().is_some_and(is_of_group) && nodes.is_awake(*node))
+    }
+
+    /// Whether it is known that no other consumer has the instance id of this one.
+    pub fn has_own_instance(&self, node: NodeId) -> bool {
+        let Some(own) = self.consumer(node) else { return false };
+        self.consumers()
+            .all(|(other, of)| other == node || of.config.group_instance_id != own.config.group_instance_id)
+    }
+
+    fn consumer_mut(&mut self, node: NodeId) -> Option<&mut Consumer> {
+        self.0.get_mut(&node)?.consumer_mut()
+    }
+
+    /// The process of this node has ended.
+    pub fn forget(&mut self, node: NodeId) {
+        self.0.remove(&node);
+    }
+
+    #[inline]
+    pub fn apply_entry(&mut self, scene: &Scene<'_>, what: &What) {
+        let (node, now) = (scene.node, scene.at.time);
+        match what {
+            What::ProducerOpened(config) => self.open(scene, Kind::Producer(Arc::clone(config)), timing!(config)),
+            What::ConsumerOpened(config) => {
+                let mut timing = timing!(config);
+                timing.least_backoff = timing.least_backoff.min(millis(config.heartbeat_interval_ms));
+                // Each request about a position may wait for a fetch on the same connection.
+                timing.backoffs += millis(config.fetch_max_wait_ms) * 4;
+                let consumer = Consumer {
+                    config: Arc::clone(config),
+                    ..Consumer::default()
+                };
+                self.open(scene, Kind::Consumer(consumer), timing);
+            }
+            What::ConsumerClosed(_) => self.forget(node),
+            What::Notified(_) | What::CommitInvoked(_) | What::CommitEnded(_) => {
+                if let Some(consumer) = self.consumer_mut(node) {
+                    consumer.apply_entry(now, what);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn open(&mut self, scene: &Scene<'_>, kind: Kind, timing: Timing) {
+        let library = Library {
+            kind,
+            timing,
+            refreshed: None,
+            denied_id_by: None,
+            interrupted: scene.at.time,
+            last_error: None,
+        };
+        self.0.insert(scene.node, library);
+    }
+
+    pub fn lost_membership(&mut self, node: NodeId) {
+        if let Some(consumer) = self.consumer_mut(node) {
+            (consumer.is_member, consumer.heartbeat_due) = (false, None);
+        }
+    }
+
+    pub fn interrupted(&mut self, scene: &Scene<'_>) -> Option<&mut Library> {
+        let library = self.0.get_mut(&scene.node)?;
+        library.interrupted = scene.at.time;
+        Some(library)
+    }
+
+    #[inline]
+    pub fn asked(&mut self, node: NodeId, request: &Request) {
+        let is_leaving = match request {
+            Request::Heartbeat(_) => false,
+            Request::ConsumerGroupHeartbeat(heartbeat) => heartbeat.member_epoch < GroupEpoch::ZERO,
+            Request::JoinGroup(_) | Request::LeaveGroup(_) => true,
+            _ => return,
+        };
+        if let Some(consumer) = self.consumer_mut(node) {
+            (consumer.heartbeat_due, consumer.is_leaving) = (None, is_leaving);
+            consumer.is_member &= !is_leaving;
+        }
+    }
+
+    #[inline]
+    pub fn returned(&mut self, scene: &Scene<'_>, server: NodeId, response: &Response) {
+        if is_routine(response) {
+            return;
+        }
+        let Some(library) = self.interrupted(scene) else { return };
+        let errors = response.errors();
+        if let Some(error) = errors.first() {
+            library.last_error = Some((scene.at, server, response.api_key(), *error));
+        }
+        match response {
+            Response::Produce(_) | Response::Fetch(_) => {}
+            Response::Metadata(_) => library.refreshed = Some(scene.at.time),
+            Response::InitProducerId(body) => library.denied_id_by = (!body.error.is_ok()).then_some(server),
+            _ => {
+                if let Some(consumer) = library.consumer_mut() {
+                    consumer.returned(scene.at.time, response, &errors);
+                }
+            }
+        }
+    }
+
+    pub fn disconnected(&mut self, scene: &Scene<'_>, server: NodeId) {
+        let Some(library) = self.interrupted(scene) else { return };
+        library.denied_id_by.take_if(|broker| *broker == server);
+        if let Some(consumer) = library.consumer_mut() {
+            consumer.heartbeat_due = None;
+        }
+    }
+}
+
+impl Library {
+    pub fn consumer(&self) -> Option<&Consumer> {
+        match &self.kind {
+            Kind::Consumer(consumer) => Some(consumer),
+            Kind::Producer(_) => None,
+        }
+    }
+
+    fn consumer_mut(&mut self) -> Option<&mut Consumer> {
+        match &mut self.kind {
+            Kind::Consumer(consumer) => Some(consumer),
+            Kind::Producer(_) => None,
+        }
+    }
+}
+
+impl Consumer {
+    fn apply_entry(&mut self, now: SimTime, what: &What) {
+        match what {
+            What::Notified(Rebalance::Assigned(partitions)) => self.owned.extend(partitions.iter().copied()),
+            What::Notified(rebalance @ (Rebalance::Revoked(partitions) | Rebalance::Lost(partitions))) => {
+                self.is_member &= !matches!(rebalance, Rebalance::Lost(_));
+                partitions.iter().for_each(|partition| _ = self.owned.remove(partition));
+            }
+            What::CommitInvoked(_) => {
+                if self.open_commits == 0 {
+                    self.committing_since = now;
+                }
+                self.open_commits += 1;
+            }
+            What::CommitEnded(_) => (self.open_commits, self.last_commit) = (self.open_commits.saturating_sub(1), now),
+            _ => {}
+        }
+    }
+
+    fn returned(&mut self, now: SimTime, response: &Response, errors: &[ErrorCode]) {
+        let interval = match response {
+            Response::Heartbeat(body) if body.error.is_ok() => Some(millis(self.config.heartbeat_interval_ms)),
+            Response::ConsumerGroupHeartbeat(body) if body.error.is_ok() => {
+                (body.member_epoch > GroupEpoch::ZERO).then_some(body.heartbeat_interval)
+            }
+            Response::LeaveGroup(_) | Response::JoinGroup(_) => None,
+            _ if errors.is_empty() => return,
+            _ => None,
+        };
+        self.is_member = match interval {
+            Some(_) => !self.is_leaving && !self.owned.is_empty(),
+            None => self.is_member && errors.iter().all(|error| error.is_retriable()),
+        };
+        self.heartbeat_due = interval.filter(|_| !self.is_leaving).map(|interval| now + interval);
+    }
+}

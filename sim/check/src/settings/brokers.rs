@@ -1,0 +1,148 @@
+//! The settings that brokers keep to in their heartbeats and Fetch responses.
+
+use broker_core::config::millis;
+use broker_core::protocol::{ApiKey, FetchPartitionResponse, RecordBatch, Request, Response};
+use broker_core::sorted::SortedMap;
+use broker_core::trace::Event;
+use broker_core::types::NodeId;
+
+use crate::history::{Link, SimTime};
+use crate::model::wire::{Asked, Connection, Exchange, ROOMY_FETCH};
+use crate::model::{Model, Scene};
+use crate::rule::{Rule, Tier};
+use crate::settings::*;
+
+/// A Fetch response keeps to the sizes and the wait of its request. The first batch may have any size (KIP-74).
+#[derive(Default)]
+pub(crate) struct FetchLimits;
+
+impl Rule for FetchLimits {
+    const EVIDENCE: Tier = Tier::Brokers;
+
+    fn response_sent(
+        &mut self,
+        scene: &mut Scene<'_>,
+        model: &Model,
+        link: Link,
+        exchange: &Exchange,
+        response: &Response,
+    ) {
+        let (Asked::Fetch(fetch), Response::Fetch(response)) = (&exchange.asked, response) else {
+            return;
+        };
+        let (of_partition, of_response, wait) = match fetch.is_of_consumer {
+            true => (FETCH_PARTITION_BYTES, FETCH_BYTES, FETCH_WAIT),
+            false => (REPLICA_PARTITION_BYTES, REPLICA_BYTES, REPLICA_WAIT),
+        };
+        let (mut bytes, mut batches) = (0, 0);
+        for partition in &response.partitions {
+            let size: u64 = partition.records.iter().map(RecordBatch::size).sum();
+            (bytes, batches) = (bytes + size, batches + partition.records.len());
+            if batches > 1 {
+                scene.observe(of_partition, size, fetch.partition_bytes.into(), link);
+            }
+        }
+        if batches > 1 {
+            scene.observe(of_response, bytes, fetch.max_bytes.into(), link);
+        }
+        let is_complete = |partition: &FetchPartitionResponse| {
+            partition
+                .records
+                .last()
+                .is_some_and(|last| last.next_offset() == partition.high_watermark)
+        };
+        if fetch.is_of_consumer
+            && (1..u64::from(fetch.min_bytes)).contains(&bytes)
+            && fetch.max_bytes.min(fetch.partition_bytes) >= ROOMY_FETCH.max(fetch.min_bytes.saturating_mul(2))
+            && response.partitions.iter().all(is_complete)
+        {
+            scene.observe_timer(FETCH_MIN_BYTES, (link.server, exchange.turn), fetch.max_wait, link);
+        }
+        // A response without records needs no disk, but a server that is starting reads its requests late.
+        if batches == 0
+            && !fetch.is_of_metadata
+            && response.error.is_ok()
+            && response.partitions.iter().all(|partition| partition.error.is_ok())
+            && let Some(voter) = model.quorum.current(scene.nodes, link.server)
+            && voter.since < exchange.turn
+        {
+            scene.observe_timer(wait, (link.server, exchange.turn), fetch.max_wait, link);
+        }
+    }
+}
+
+/// A broker that knows the controller and waits for no response sends its next heartbeat within
+/// `broker.heartbeat.interval.ms` (KIP-631). A registration counts as a heartbeat.
+#[derive(Default)]
+pub(crate) struct BrokerHeartbeats(SortedMap<NodeId, Lifecycle>);
+
+#[derive(Default)]
+struct Lifecycle {
+    controller: Option<NodeId>,
+    /// When the last heartbeat was sent.
+    sent: SimTime,
+    /// Since when nothing has kept the broker from sending the next.
+    free: Option<SimTime>,
+}
+
+impl BrokerHeartbeats {
+    fn completed(&mut self, scene: &Scene<'_>, exchange: &Exchange) {
+        if matches!(exchange.api(), ApiKey::BrokerHeartbeat | ApiKey::BrokerRegistration)
+            && let Some(broker) = self
+                .0
+                .get_mut(&scene.node)
+                .filter(|broker| broker.sent == exchange.sent)
+        {
+            broker.free = Some(scene.at.time);
+        }
+    }
+}
+
+impl Rule for BrokerHeartbeats {
+    const EVIDENCE: Tier = Tier::Brokers;
+
+    fn fact(&mut self, scene: &mut Scene<'_>, _: &Model, event: &Event) {
+        let Event::QuorumRoleChanged(fact) = event else { return };
+        let broker = self.0.entry(scene.node).or_default();
+        if broker.controller != fact.leader {
+            (broker.controller, broker.free) = (fact.leader, Some(scene.at.time));
+        }
+    }
+
+    fn request_sent(&mut self, scene: &mut Scene<'_>, model: &Model, _: &Connection, request: &Request) {
+        let (node, config) = (scene.node, &model.config);
+        match request {
+            Request::BrokerRegistration(_) => {}
+            Request::BrokerHeartbeat(heartbeat) => {
+                scene.observe(
+                    CONTROLLED_SHUTDOWN,
+                    heartbeat.want_shut_down,
+                    config.controlled_shutdown_enable,
+                    node,
+                );
+            }
+            _ => return,
+        }
+        let broker = self.0.entry(node).or_default();
+        broker.sent = scene.at.time;
+        if let Some(since) = broker.free.take() {
+            scene.observe_timer(
+                BROKER_HEARTBEAT,
+                (node, since),
+                millis(config.broker_heartbeat_interval_ms),
+                node,
+            );
+        }
+    }
+
+    fn response_received(&mut self, scene: &mut Scene<'_>, _: &Model, _: Link, exchange: &Exchange, _: &Response) {
+        self.completed(scene, exchange);
+    }
+
+    fn disconnected(&mut self, scene: &mut Scene<'_>, _: &Model, connection: &Connection, _by_client: bool) {
+        connection
+            .exchanges
+            .iter()
+            .for_each(|exchange| self.completed(scene, exchange));
+    }
+}

@@ -1,0 +1,101 @@
+//! The settings of consumers.
+
+use broker_core::config::wire_millis;
+use broker_core::protocol::Request;
+use broker_core::types::GroupEpoch;
+
+use crate::history::{Entry, What};
+use crate::model::wire::Connection;
+use crate::model::{Model, Scene};
+use crate::rule::{Rule, Tier};
+use crate::settings::*;
+
+/// Requests and polls match the consumer's settings.
+#[derive(Default)]
+pub(crate) struct ConsumerLimits;
+
+impl Rule for ConsumerLimits {
+    const EVIDENCE: Tier = Tier::Clients;
+
+    fn request_sent(&mut self, scene: &mut Scene<'_>, model: &Model, connection: &Connection, request: &Request) {
+        if matches!(request, Request::Produce(_)) || matches!(request, Request::Fetch(fetch) if fetch.replica.is_some())
+        {
+            return;
+        }
+        let Some(consumer) = model.wire.clients.consumer(scene.node) else {
+            return;
+        };
+        let (config, link) = (&consumer.config, connection.link);
+        let poll_interval = config.max_poll_interval_ms.into();
+        let instance = match request {
+            Request::Fetch(fetch) => {
+                let largest = fetch.partitions.iter().map(|partition| partition.max_bytes).max();
+                scene.observe(
+                    ASKED_WAIT,
+                    fetch.max_wait_ms,
+                    wire_millis(config.fetch_max_wait_ms),
+                    link,
+                );
+                scene.observe(ASKED_MIN_BYTES, fetch.min_bytes, config.fetch_min_bytes, link);
+                scene.observe(ASKED_BYTES, fetch.max_bytes, config.fetch_max_bytes, link);
+                scene.observe(
+                    ASKED_PARTITION_BYTES,
+                    largest.unwrap_or(0),
+                    config.max_partition_fetch_bytes,
+                    link,
+                );
+                return;
+            }
+            Request::JoinGroup(join) => {
+                scene.observe(
+                    SESSION_TIMEOUT,
+                    join.session_timeout.as_millis(),
+                    config.session_timeout_ms.into(),
+                    link,
+                );
+                scene.observe(
+                    REBALANCE_TIMEOUT,
+                    join.rebalance_timeout.as_millis(),
+                    poll_interval,
+                    link,
+                );
+                &join.instance
+            }
+            Request::ConsumerGroupHeartbeat(heartbeat) => {
+                if let Some(timeout) = heartbeat.rebalance_timeout {
+                    scene.observe(REBALANCE_TIMEOUT, timeout.as_millis(), poll_interval, link);
+                }
+                // A static member leaves with another epoch than a dynamic one (KIP-848).
+                if heartbeat.member_epoch == GroupEpoch::NONE {
+                    &None
+                } else {
+                    &heartbeat.instance
+                }
+            }
+            Request::SyncGroup(sync) => &sync.instance,
+            Request::Heartbeat(heartbeat) => &heartbeat.instance,
+            Request::LeaveGroup(leave) => &leave.instance,
+            _ => return,
+        };
+        let configured = config.group_instance_id.as_deref().unwrap_or("null");
+        scene.observe(
+            INSTANCE,
+            instance.as_ref().map_or("null", |id| &*id.0),
+            configured,
+            link,
+        );
+    }
+
+    fn entry(&mut self, scene: &mut Scene<'_>, model: &Model, entry: &Entry) {
+        if let What::Polled(records) = &entry.what
+            && let Some(consumer) = model.wire.clients.consumer(scene.node)
+        {
+            scene.observe(
+                POLL_RECORDS,
+                records.len(),
+                consumer.config.max_poll_records as usize,
+                scene.node,
+            );
+        }
+    }
+}

@@ -1,0 +1,201 @@
+//! `setting-not-kept`: a table of settings, each with what is observed and how the setting bounds that.
+//!
+//! A rule measures something and passes it to [`Scene::observe`] or [`Scene::observe_timer`] with the row and the configured
+//! limit. The signature of a finding is the key of its setting. Times are in milliseconds and sizes in bytes, as in the
+//! settings.
+
+pub(crate) mod brokers;
+pub(crate) mod connections;
+pub(crate) mod consumers;
+pub(crate) mod producers;
+pub(crate) mod quorum;
+
+use core::fmt::Display;
+use core::time::Duration;
+
+use broker_core::types::NodeId;
+
+use crate::deadline::Deadline;
+use crate::history::{Link, SimTime};
+use crate::model::Scene;
+use crate::model::nodes::Nodes;
+use crate::verdict::Check;
+
+/// A row of the table.
+pub(crate) struct Setting {
+    pub key: &'static str,
+    bound: Bound,
+    observation: &'static str,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Bound {
+    AtMost,
+    AtLeast,
+    Exactly,
+}
+
+macro_rules! settings {
+    ($($name:ident = $key:literal, $bound:ident, $observation:literal;)*) => {
+        $(pub(crate) const $name: &Setting = &Setting { key: $key, bound: Bound::$bound, observation: $observation };)*
+    };
+}
+
+settings! {
+    // Producers
+    ACKS = "acks", Exactly, "acks in a Produce request";
+    IDEMPOTENCE = "enable.idempotence", Exactly, "whether a batch had a producer id";
+    IN_FLIGHT = "max.in.flight.requests.per.connection", AtMost, "the number of requests in flight";
+    COMPRESSION = "compression.type", Exactly, "the codec id of a batch";
+    BATCH_SIZE = "batch.size", AtMost, "the size of a batch of several records";
+    REQUEST_SIZE = "max.request.size", AtMost, "the size of the batches in a Produce request";
+    BUFFER = "buffer.memory", Exactly, "the memory still allocated after all sends had completed";
+    LINGER = "linger.ms", AtMost, "the time that an idle producer held a record back";
+    RETRIES = "retries", AtMost, "the number of retries of a batch";
+    DELIVERY = "delivery.timeout.ms", AtLeast, "the time until a retriable error failed a batch with retries left";
+    BLOCK = "max.block.ms", Exactly, "the time until a send failed for lack of metadata";
+
+    // Consumers
+    ASKED_WAIT = "fetch.max.wait.ms", Exactly, "the maximum wait in a Fetch request";
+    ASKED_MIN_BYTES = "fetch.min.bytes", Exactly, "the minimum size in a Fetch request";
+    ASKED_BYTES = "fetch.max.bytes", AtMost, "the maximum size in a Fetch request";
+    ASKED_PARTITION_BYTES = "max.partition.fetch.bytes", AtMost, "the maximum size for a partition in a Fetch request";
+    SESSION_TIMEOUT = "session.timeout.ms", Exactly, "the session timeout in a JoinGroup request";
+    REBALANCE_TIMEOUT = "max.poll.interval.ms", Exactly, "the rebalance timeout in a request";
+    INSTANCE = "group.instance.id", Exactly, "the instance id in a request";
+    POLL_RECORDS = "max.poll.records", AtMost, "the number of records that a poll returned";
+    COMMIT_RETRIES = "default.api.timeout.ms", AtLeast, "the time until a commit failed with STALE_MEMBER_EPOCH";
+    AUTO_COMMIT = "auto.commit.interval.ms", AtMost, "the time that a position stayed uncommitted";
+    HEARTBEAT = "heartbeat.interval.ms", AtMost, "the time by which a heartbeat was overdue";
+
+    // Connections of clients
+    REQUEST_WAIT = "request.timeout.ms", AtMost, "the time that a client waited for a response";
+    REQUEST_ABORT = "request.timeout.ms", AtLeast, "the time until a client timed out a request";
+    JOIN_WAIT = "max.poll.interval.ms", AtMost, "the time that a consumer waited for a JoinGroup response";
+    JOIN_ABORT = "max.poll.interval.ms", AtLeast, "the time until a consumer timed out a JoinGroup request";
+    FIRST_SETUP = "socket.connection.setup.timeout.ms", AtMost, "the time spent on a first attempt to connect";
+    SETUP = "socket.connection.setup.timeout.max.ms", AtMost, "the time spent on an attempt to connect";
+    RECONNECT = "reconnect.backoff.ms", AtLeast, "the backoff before a new connection";
+    IDLE_KEPT = "connections.max.idle.ms", AtMost, "the time that an idle connection stayed open";
+    IDLE_CLOSED = "connections.max.idle.ms", AtLeast, "the idle time after which a server closed a connection";
+    METADATA_AGE = "metadata.max.age.ms", AtMost, "the time by which a metadata refresh was overdue";
+
+    // Fetch responses
+    FETCH_BYTES = "fetch.max.bytes", AtMost, "the size of a Fetch response";
+    FETCH_PARTITION_BYTES = "max.partition.fetch.bytes", AtMost, "the size of a partition in a Fetch response";
+    REPLICA_BYTES = "replica.fetch.response.max.bytes", AtMost, "the size of a Fetch response";
+    REPLICA_PARTITION_BYTES = "replica.fetch.max.bytes", AtMost, "the size of a partition in a Fetch response";
+    FETCH_MIN_BYTES = "fetch.min.bytes", AtLeast, "the time that a broker held a fetch without enough data";
+    FETCH_WAIT = "fetch.max.wait.ms", AtMost, "the time that a broker held a fetch without data";
+    REPLICA_WAIT = "replica.fetch.wait.max.ms", AtMost, "the time that a broker held a fetch without data";
+
+    // Brokers and controllers
+    BROKER_HEARTBEAT = "broker.heartbeat.interval.ms", AtMost, "the time without a heartbeat to the known controller";
+    CONTROLLED_SHUTDOWN = "controlled.shutdown.enable", AtMost, "whether a broker asked for a controlled shutdown";
+    PREFERRED_LEADER = "auto.leader.rebalance.enable", AtMost, "the time that the preferred replica was in sync and did not lead";
+    MIGRATION = "group.consumer.migration.policy", AtMost, "whether a group with members went back to the classic protocol";
+    QUORUM_FETCH = "controller.quorum.fetch.timeout.ms", AtMost, "the time that a voter kept its role without a fetch";
+    QUORUM_FETCH_ABORT = "controller.quorum.fetch.timeout.ms", AtLeast, "the time without a fetch until a follower gave up its leader";
+    ELECTION = "controller.quorum.election.timeout.ms", AtMost, "the time that a voter waited for an election";
+    ELECTION_BACKOFF = "controller.quorum.election.backoff.max.ms", AtMost, "the time that a voter followed a leader that had resigned";
+    QUORUM_REQUEST = "controller.quorum.request.timeout.ms", AtMost, "the time that a node waited for a metadata Fetch response";
+    METADATA_IDLE = "metadata.max.idle.interval.ms", AtMost, "the time without an append to the metadata log";
+
+    // Topics
+    MESSAGE_BYTES = "max.message.bytes", AtMost, "the size of an appended batch";
+    TIMESTAMP_TYPE = "message.timestamp.type", Exactly, "whether an appended batch had LogAppendTime";
+    TIMESTAMP_AGE = "message.timestamp.before.max.ms", AtMost, "the age of an appended batch";
+    SEGMENT_BYTES = "segment.bytes", AtMost, "the size of a segment of several batches";
+    SEGMENT_AGE = "segment.ms", AtMost, "the span of the timestamps in a segment";
+    FLUSH = "flush.messages, flush.ms or segment.bytes", AtMost, "the time that a log stayed unflushed";
+    DIRTY_RATIO = "min.cleanable.dirty.ratio", AtLeast, "the number of dirty bytes in a log that was cleaned";
+}
+
+impl Scene<'_> {
+    /// Compares a value with the limit that a setting gives it. `subject` says where it was observed.
+    #[inline]
+    pub fn observe<T: PartialOrd + Display>(&mut self, setting: &Setting, value: T, limit: T, subject: impl Subject) {
+        let is_kept = match setting.bound {
+            Bound::AtMost => value <= limit,
+            Bound::AtLeast => value >= limit,
+            Bound::Exactly => value == limit,
+        };
+        if !is_kept {
+            self.setting_not_kept(setting, &value, &limit, subject);
+        }
+    }
+
+    /// The same for the time since `node` started a timer. The limit gets the slack and the excuses of a timer.
+    #[inline]
+    pub fn observe_timer(
+        &mut self,
+        setting: &Setting,
+        (node, since): (NodeId, SimTime),
+        limit: Duration,
+        subject: impl Subject,
+    ) {
+        if setting.bound != Bound::AtLeast && self.is_overdue(Deadline::timer(node, since, limit))
+            || setting.bound != Bound::AtMost && self.is_early(node, since, limit)
+        {
+            let elapsed = self.nodes.clocks.elapsed(node, since, self.at.time);
+            self.setting_not_kept(setting, &elapsed.as_millis(), &limit.as_millis(), subject);
+        }
+    }
+
+    /// Reports a value that is known to be out of bounds.
+    #[cold]
+    pub fn setting_not_kept(
+        &mut self,
+        setting: &Setting,
+        value: &dyn Display,
+        limit: &dyn Display,
+        subject: impl Subject,
+    ) {
+        let nodes = self.nodes;
+        self.finds(Check::SettingNotKept, setting.key, || {
+            format!("{} ({})", setting.breach(value, limit), subject.describe(nodes))
+        });
+    }
+}
+
+impl Setting {
+    /// Says that a value is out of bounds.
+    pub fn breach(&self, value: &dyn Display, limit: &dyn Display) -> String {
+        let bound = match self.bound {
+            Bound::AtMost => "at most ",
+            Bound::AtLeast => "at least ",
+            Bound::Exactly => "",
+        };
+        format!(
+            "{}: {} was {value}, expected {bound}{limit}",
+            self.key, self.observation
+        )
+    }
+}
+
+/// Where something was observed: on a node, on a connection, or as a closure says.
+pub(crate) trait Subject {
+    fn describe(self, nodes: &Nodes) -> String;
+}
+
+impl Subject for NodeId {
+    fn describe(self, nodes: &Nodes) -> String {
+        nodes.named(self).to_string()
+    }
+}
+
+impl Subject for Link {
+    fn describe(self, nodes: &Nodes) -> String {
+        format!(
+            "connection from {} to {}",
+            nodes.named(self.client),
+            nodes.named(self.server)
+        )
+    }
+}
+
+impl<F: FnOnce() -> String> Subject for F {
+    fn describe(self, _: &Nodes) -> String {
+        self()
+    }
+}

@@ -1,0 +1,137 @@
+//! The settings of producers.
+
+use broker_core::config::{AcksSetting, millis};
+use broker_core::protocol::{ErrorCode, Request};
+use broker_core::trace::Event;
+use broker_core::types::{NodeId, ProducerId};
+
+use crate::deadline::{Excuses, Who};
+use crate::history::{Entry, SendPromise, What};
+use crate::model::wire::Connection;
+use crate::model::{Model, Scene};
+use crate::rule::{Rule, Tier};
+use crate::settings::*;
+use crate::words;
+
+/// Produce requests match the producer's settings.
+#[derive(Default)]
+pub(crate) struct ProducerLimits;
+
+impl Rule for ProducerLimits {
+    const EVIDENCE: Tier = Tier::Clients;
+
+    fn request_sent(&mut self, scene: &mut Scene<'_>, model: &Model, connection: &Connection, request: &Request) {
+        let Request::Produce(request) = request else { return };
+        let Some(config) = model.wire.clients.producer(scene.node) else {
+            return;
+        };
+        let (link, codec) = (connection.link, config.compression_type as i16);
+        let max_in_flight = config.max_in_flight_requests_per_connection as usize;
+        let is_idempotent =
+            config.enable_idempotence && config.acks == AcksSetting::All && config.retries > 0 && max_in_flight <= 5;
+        scene.observe(
+            ACKS,
+            words::acks(request.acks),
+            words::acks(SendPromise::of(config).acks),
+            link,
+        );
+        scene.observe(IN_FLIGHT, connection.exchanges.len(), max_in_flight, link);
+        // A producer can only estimate compressed sizes, and the first record of a batch may exceed `batch.size`.
+        let (is_plain, mut size) = (codec == 0, 0);
+        for (_, batch) in &request.partitions {
+            scene.observe(
+                IDEMPOTENCE,
+                batch.producer_id() != ProducerId::NONE,
+                is_idempotent,
+                link,
+            );
+            scene.observe(COMPRESSION, batch.compression(), codec, link);
+            if is_plain && batch.count() > 2 {
+                scene.observe(BATCH_SIZE, batch.size(), config.batch_size.into(), link);
+            }
+            size += batch.size();
+        }
+        if is_plain && !matches!(&request.partitions[..], [(_, only)] if only.count() > 1) {
+            scene.observe(REQUEST_SIZE, size, config.max_request_size.into(), link);
+        }
+    }
+}
+
+/// A send is retried for as long as the settings say, and frees its memory when it completes.
+#[derive(Default)]
+pub(crate) struct ProducerRetries;
+
+impl Rule for ProducerRetries {
+    const EVIDENCE: Tier = Tier::Clients;
+
+    fn fact(&mut self, scene: &mut Scene<'_>, model: &Model, event: &Event) {
+        let (node, clients) = (scene.node, &model.wire.clients);
+        match event {
+            Event::BatchSent(batch) if batch.attempt > 1 => {
+                if let Some(config) = clients.producer(node) {
+                    scene.observe(RETRIES, batch.attempt - 1, config.retries, node);
+                }
+            }
+            Event::BatchCompleted(batch) if batch.error.is_retriable() => {
+                let partition = model.find(batch.partition);
+                if partition.is_some_and(|partition| partition.deleted.is_none() && !partition.has_refused_large)
+                    && let Some(config) = clients.producer(node).filter(|config| batch.attempts <= config.retries)
+                    && let Some((_, oldest)) = model.sends.oldest_of_each().find(|(producer, _)| *producer == node)
+                {
+                    let since = model.sends.sends[oldest].invoked.time;
+                    scene.observe_timer(DELIVERY, (node, since), millis(config.delivery_timeout_ms), node);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn entry(&mut self, scene: &mut Scene<'_>, model: &Model, entry: &Entry) {
+        let node = scene.node;
+        match &entry.what {
+            What::SendFailed(failed) if failed.partition.is_none() && failed.error == ErrorCode::RequestTimedOut => {
+                // A send that found the buffer full enters the history at the moment it fails.
+                if let Some(config) = model.wire.clients.producer(node)
+                    && let Some(send) = model
+                        .sends
+                        .find(failed.uid)
+                        .filter(|send| send.invoked.time < entry.at.time)
+                {
+                    scene.observe_timer(BLOCK, (node, send.invoked.time), millis(config.max_block_ms), node);
+                }
+            }
+            What::BufferHeld(bytes) => scene.observe(BUFFER, *bytes, 0, node),
+            _ => {}
+        }
+    }
+}
+
+/// A producer with nothing in flight and nothing to back off from sends a record once it has lingered.
+#[derive(Default)]
+pub(crate) struct Linger;
+
+impl Rule for Linger {
+    const EVIDENCE: Tier = Tier::Clients;
+
+    fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _awaited: &[NodeId], _hindered: &[NodeId]) {
+        let wire = &model.wire;
+        for (node, oldest) in model.sends.oldest_of_each() {
+            let (Some(config), Some(client)) = (wire.clients.producer(node), wire.clients.get(node)) else {
+                continue;
+            };
+            let (send, linger) = (&model.sends.sends[oldest], millis(config.linger_ms));
+            let since = send.invoked.time.max(client.interrupted + client.timing.backoffs * 2);
+            let waited = scene.at.time.since(since);
+            // At acks=0 nothing is in flight while a socket is full.
+            if waited > linger
+                && scene.undisturbed_for(Who::ServersAnd(node), Excuses::AnyFault) > Some(waited)
+                && wire.connections.of(node).all(|connection| connection.waits().is_none())
+            {
+                let producer = scene.nodes.named(node);
+                scene.observe_timer(LINGER, (node, since), linger, || {
+                    format!("{} of {producer}", model.sends.record(send))
+                });
+            }
+        }
+    }
+}

@@ -1,0 +1,115 @@
+//! Harm that is only delay: something is held longer than its settings justify.
+
+use broker_core::protocol::{Request, Response};
+
+use super::altered::{Altered, findings};
+use crate::verdict::Check;
+
+/// No partition alone has `fetch.min.bytes` within `fetch.max.wait.ms`; together they have it every 250 ms.
+const MANY_PARTITIONS: &str = r#"
+duration = "12s"
+cluster = { brokers = 1 }
+topics = [{ name = "orders", partitions = 24, replication_factor = 1 }]
+producers = [{ name = "checkout", topic = "orders", rate = 200, record_size = 200, keys = { distribution = "uniform", count = 1000 } }]
+consumers = [{ name = "billing", topic = "orders", config = { "fetch.min.bytes" = 10000, "fetch.max.wait.ms" = 3000 } }]
+"#;
+
+const PATIENT: &str = r#"
+duration = "16s"
+cluster = { brokers = 3, config = { "offsets.topic.num.partitions" = 1, "group.initial.rebalance.delay.ms" = 4001 } }
+topics = [{ name = "orders", partitions = 1 }]
+producers = [{ name = "checkout", topic = "orders", rate = 10, config = { "linger.ms" = 1500 } }]
+workers = [{ name = "billing", count = 2, topics = ["orders"], consumer = { "group.protocol" = "classic" } }]
+"#;
+
+/// The evidence of the violations of a check.
+fn evidence(scenario: &str, altered: Altered, check: Check) -> String {
+    let findings = findings(scenario, altered);
+    let of_check = findings.kept().iter().filter(|finding| finding.check == check);
+    of_check
+        .map(|finding| finding.evidence.as_str())
+        .collect::<Vec<_>>()
+        .join("\n")
+}
+
+#[test]
+fn waiting_as_long_as_the_settings_say_is_no_finding() {
+    for scenario in [MANY_PARTITIONS, PATIENT] {
+        let findings = findings(scenario, Altered::Nothing);
+        assert!(findings.is_clean(), "{findings:#?}");
+    }
+}
+
+#[test]
+fn a_broker_that_wants_fetch_min_bytes_from_each_partition_is_late() {
+    // The broker waits for 24 times what the checks see in the request. At 2000 bytes it answers before the timeout.
+    let per_partition = Altered::Requests(|request| {
+        if let Request::Fetch(fetch) = request {
+            fetch.min_bytes = fetch.min_bytes.div_ceil(24);
+        }
+    });
+    for min_bytes in [10_000, 2_000] {
+        let scenario = MANY_PARTITIONS.replace("10000", &(24 * min_bytes).to_string());
+        let evidence = evidence(&scenario, per_partition, Check::LateResponse);
+        assert!(
+            evidence.contains(&format!("fetch.min.bytes is {min_bytes}")),
+            "{evidence}"
+        );
+    }
+}
+
+#[test]
+fn whatever_is_held_too_long_is_found() {
+    let shorter_wait = Altered::Requests(|request| {
+        if let Request::Fetch(fetch) = request {
+            fetch.max_wait_ms = fetch.max_wait_ms.min(100);
+        }
+    });
+    let table: [(Altered, Check, &str); 9] = [
+        (
+            Altered::Late(1, |of| matches!(of, Response::Fetch(_))),
+            Check::LateResponse,
+            "replica.fetch.min.bytes",
+        ),
+        (
+            Altered::Late(1, |of| matches!(of, Response::Produce(_))),
+            Check::LateResponse,
+            "a Produce response",
+        ),
+        (
+            Altered::Late(1, |of| matches!(of, Response::OffsetCommit(_))),
+            Check::LateResponse,
+            "OffsetCommit response",
+        ),
+        (
+            Altered::Late(3, |of| matches!(of, Response::SyncGroup(_))),
+            Check::LateResponse,
+            "a SyncGroup response",
+        ),
+        (
+            Altered::Scenario("4001", "500"),
+            Check::LateResponse,
+            "a JoinGroup response",
+        ),
+        (
+            Altered::Producer(|config| config.linger_ms = 750),
+            Check::SettingNotKept,
+            "linger.ms: ",
+        ),
+        (
+            Altered::Producer(|config| config.linger_ms = 0),
+            Check::SettingNotKept,
+            "linger.ms: ",
+        ),
+        (shorter_wait, Check::SettingNotKept, "held a fetch without data"),
+        (
+            Altered::Consumer(|config| config.request_timeout_ms = 100),
+            Check::SettingNotKept,
+            "request.timeout.ms: ",
+        ),
+    ];
+    for (altered, check, words) in table {
+        let evidence = evidence(PATIENT, altered, check);
+        assert!(evidence.contains(words), "{words} is not in: {evidence}");
+    }
+}
