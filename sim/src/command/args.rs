@@ -28,6 +28,12 @@ pub struct CommandLine {
 /// What to do.
 #[derive(Subcommand, Debug)]
 pub enum Verb {
+    /// Write a commented starter scenario, with the schema for editors beside it
+    Init {
+        /// The file to write, or a folder for `scenario.toml`
+        #[arg(default_value = super::init::SCENARIO_FILE)]
+        path: PathBuf,
+    },
     /// Run scenario files, or all scenarios in folders
     Run(RunArgs),
     /// Replay one trial

@@ -13,6 +13,7 @@ mod explain;
 mod filter;
 mod follow;
 mod identity;
+mod init;
 mod line;
 mod lint;
 mod meanings;
@@ -89,6 +90,7 @@ pub fn main_with(runner: Runner) -> ExitCode {
         }
     };
     let exit = match &line.verb {
+        Verb::Init { path } => init::init(path),
         Verb::Run(args) => run::run(args, &host),
         Verb::Replay(args) => replay::replay(args, &host),
         Verb::List {

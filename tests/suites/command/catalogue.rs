@@ -12,6 +12,8 @@ pub const TESTS: &[(&str, Test)] = tests![
     lint_judges_all_that_is_there,
     shipped_scenarios_need_no_files,
     the_schema_of_scenario_files_is_printed,
+    init_writes_a_scenario_that_passes,
+    init_replaces_no_file,
 ];
 
 fn shipped_scenarios_need_no_files(place: &Place) {
@@ -208,4 +210,38 @@ fn lint_judges_all_that_is_there(place: &Place) {
         assert_eq!(list.err, error);
         assert_eq!(place.trial("run scenarios").ended(64).err, error);
     }
+}
+
+fn init_writes_a_scenario_that_passes(place: &Place) {
+    let said = place.trial("init").ended(0);
+    assert_eq!(said.last_line(), "run it with: trial run scenario.toml");
+    let schema = fs::read_to_string(place.0.join("trial.schema.json")).expect("the schema");
+    assert_eq!(schema, place.trial("schema").ended(0).out);
+    assert!(place.trial("lint scenario.toml").ended(0).err.is_empty());
+
+    let mut run = place.command("run scenario.toml --seed 0 --json");
+    let trials = Said::by(run.env("TRIAL_STAND_IN", "real")).ended(0).json();
+    assert_eq!(trials[0]["faults_fired"], 1);
+    assert!(trials[0]["records_consumed"].as_u64() > Some(5_000));
+}
+
+fn init_replaces_no_file(place: &Place) {
+    place.write("mine/trial.schema.json", "{}");
+    assert!(
+        place
+            .trial("init mine")
+            .ended(0)
+            .out
+            .contains("kept mine/trial.schema.json")
+    );
+    place.write("mine/scenario.toml", "# edited");
+    assert!(place.trial("init mine").ended(64).err.contains("already exists"));
+    for (file, text) in [("trial.schema.json", "{}"), ("scenario.toml", "# edited")] {
+        assert_eq!(
+            fs::read_to_string(place.0.join("mine").join(file)).expect("it is there"),
+            text
+        );
+    }
+    place.trial("init new/folder/other.toml").ended(0);
+    place.trial("lint new").ended(0);
 }
