@@ -3,8 +3,11 @@
 //!
 //! All of it comes from where the thing itself is defined: the checks, quirks, faults, keys, settings and scenarios.
 
+mod absent;
 mod findings;
 mod keys;
+#[cfg(test)]
+mod reference;
 mod scenarios;
 mod settings;
 #[cfg(test)]
@@ -40,6 +43,7 @@ fn explanation(name: &str) -> Result<String, String> {
     // One of them is looked for as well as all.
     let name = if name == "measure" { "measures" } else { name };
     let mut texts = Vec::new();
+    texts.extend(absent::named(name));
     texts.extend(Check::from_name(name).map(findings::check));
     texts.extend(findings::quirk(name));
     texts.extend(findings::covered(name));
@@ -47,6 +51,9 @@ fn explanation(name: &str) -> Result<String, String> {
     texts.extend(keys::named(name));
     texts.extend(settings::named(name));
     texts.extend(meanings::of(name));
+    if matches!(name, "absent" | "limits") {
+        texts.push(absent::all());
+    }
     if name == "follow" {
         let title = "follow: what `trial replay FILE --seed N --follow WHAT` prints";
         texts.push(columns(title, follow::FORMS));
@@ -72,10 +79,12 @@ fn unknown(name: &str) -> String {
         .chain(keys)
         .chain(settings)
         .chain(shipped)
+        .chain(absent::names())
         .chain(meanings::GLOSSARY.map(|(term, _)| term));
     match nearest(name, names).filter(|_| !name.is_empty()) {
         Some(near) => format!("did you mean `{near}`?"),
-        None => "`trial list` lists checks, quirks, faults and scenarios; `trial explain scenario` the keys of a scenario file"
+        None => "`trial list` lists checks, quirks, faults and scenarios; `trial explain scenario` the keys of a \
+                 scenario file; `trial explain absent` the Kafka features that Trial does not have"
             .to_owned(),
     }
 }

@@ -466,3 +466,25 @@ fn names_that_are_nearly_right_are_found_again() {
         assert!(hint.starts_with("`trial list` lists"), "{hint}");
     }
 }
+
+#[test]
+fn absent_features_are_said_to_be_absent() {
+    for name in [
+        "transactions",
+        "Transaction",
+        "exactly_once",
+        "tiered-storage",
+        "SASL",
+        "kip-932",
+    ] {
+        assert!(said(name).contains("Trial does not have this Kafka feature"), "{name}");
+    }
+    for name in absent::names() {
+        assert!(said(name).contains("(absent)"), "{name}");
+        assert!(!APIS.iter().any(|api| format!("{api:?}") == name), "{name} exists");
+    }
+    assert!(said("absent").contains("share groups"));
+    for name in ["kill", "compact", "acks", "schema"] {
+        assert!(!said(name).contains("(absent)"), "{name}");
+    }
+}

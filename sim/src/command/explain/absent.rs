@@ -1,0 +1,223 @@
+//! Kafka features that Trial does not have.
+
+use crate::command::columns::columns;
+
+/// One such feature.
+pub struct Absent {
+    /// The names that people ask for; the first is its title.
+    pub names: &'static [&'static str],
+    /// What is missing, and what a trial does instead.
+    pub consequence: &'static str,
+}
+
+/// All of them. `docs/limits.md` is generated from this list.
+pub const ABSENT: &[Absent] = &[
+    Absent {
+        names: &[
+            "transactions",
+            "transactional",
+            "transactional producer",
+            "transaction coordinator",
+            "__transaction_state",
+            "exactly-once",
+            "exactly-once semantics",
+            "exactly_once_v2",
+            "eos",
+            "read_committed",
+            "last stable offset",
+            "lso",
+            "AddPartitionsToTxn",
+            "AddOffsetsToTxn",
+            "EndTxn",
+            "TxnOffsetCommit",
+            "WriteTxnMarkers",
+            "KIP-447",
+            "KIP-890",
+            "KIP-939",
+        ],
+        consequence: "`transactional.id` and `isolation.level=read_committed` are rejected. Idempotent producers work",
+    },
+    Absent {
+        names: &[
+            "Kafka's wire protocol",
+            "wire protocol",
+            "real clients",
+            "bootstrap.servers",
+            "serve",
+        ],
+        consequence: "no Kafka client can connect. Load comes from scenario files, or from Rust programs written \
+            against `sim::program`",
+    },
+    Absent {
+        names: &["eligible leader replicas", "elr", "KIP-966"],
+        consequence: "only ISR members are elected, unless unclean elections are on, so a partition can stay offline \
+            longer than in Kafka 4.1",
+    },
+    Absent {
+        names: &[
+            "partition reassignment",
+            "reassignment",
+            "reassign_partitions",
+            "AlterPartitionReassignments",
+            "replication throttling",
+            "adding brokers",
+            "decommissioning",
+        ],
+        consequence: "a partition keeps the replicas it was created with, and a cluster its brokers",
+    },
+    Absent {
+        names: &["automatic topic creation", "auto-create", "auto-create-topics"],
+        consequence: "topics come from the scenario, as with `auto.create.topics.enable=false`",
+    },
+    Absent {
+        names: &[
+            "dynamic configuration",
+            "dynamic config",
+            "AlterConfigs",
+            "IncrementalAlterConfigs",
+            "DescribeConfigs",
+        ],
+        consequence: "settings do not change during a trial",
+    },
+    Absent {
+        names: &[
+            "admin client",
+            "admin",
+            "DescribeCluster",
+            "DescribeGroups",
+            "ListGroups",
+            "DeleteGroups",
+            "OffsetDelete",
+            "ElectLeaders",
+        ],
+        consequence: "programs have no admin API. Faults can add partitions, and delete records and topics",
+    },
+    Absent {
+        names: &["quotas", "client quotas", "throttling"],
+        consequence: "brokers never throttle a client; only the simulated hardware limits it",
+    },
+    Absent {
+        names: &[
+            "rack awareness",
+            "racks",
+            "follower fetching",
+            "fetch-from-follower",
+            "KIP-392",
+        ],
+        consequence: "replicas are placed without regard to racks, and consumers always fetch from the leader",
+    },
+    Absent {
+        names: &["tiered storage", "remote storage", "KIP-405"],
+        consequence: "all segments stay on the brokers' disks",
+    },
+    Absent {
+        names: &["share groups", "share consumer", "queues", "ShareFetch", "KIP-932"],
+        consequence: "only consumer groups exist, with the classic or the consumer protocol",
+    },
+    Absent {
+        names: &[
+            "Kafka Streams",
+            "streams",
+            "streams groups",
+            "KIP-1071",
+            "ksql",
+            "ksqldb",
+        ],
+        consequence: "there are no topologies or state stores. Write the processing as a program",
+    },
+    Absent {
+        names: &[
+            "Kafka Connect",
+            "connect",
+            "MirrorMaker",
+            "mirrormaker2",
+            "mirroring",
+            "geo-replication",
+            "multi-cluster",
+        ],
+        consequence: "a trial has one cluster and no connectors",
+    },
+    Absent {
+        names: &[
+            "security",
+            "tls",
+            "ssl",
+            "mtls",
+            "sasl",
+            "scram",
+            "kerberos",
+            "oauth",
+            "acls",
+            "authentication",
+            "authorization",
+            "encryption",
+            "delegation tokens",
+        ],
+        consequence: "connections are neither encrypted nor authenticated, and every request is authorized",
+    },
+    Absent {
+        names: &[
+            "serializers",
+            "deserializers",
+            "interceptors",
+            "schema registry",
+            "avro",
+            "protobuf",
+        ],
+        consequence: "keys and values are bytes, and clients have no plugins",
+    },
+    Absent {
+        names: &["JBOD", "multiple log directories"],
+        consequence: "a broker has one log directory, and halts when it fails",
+    },
+    Absent {
+        names: &["metadata snapshots", "snapshots", "FetchSnapshot", "KIP-630"],
+        consequence: "a node replays the whole metadata log when it starts",
+    },
+    Absent {
+        names: &["dynamic quorum", "AddRaftVoter", "RemoveRaftVoter"],
+        consequence: "voters cannot be added or removed during a trial",
+    },
+    Absent {
+        names: &["ZooKeeper", "zk"],
+        consequence: "clusters use KRaft, as all of Kafka 4 does",
+    },
+    Absent {
+        names: &["version upgrades", "mixed versions", "metadata.version"],
+        consequence: "all nodes and clients behave as one version of Kafka",
+    },
+    Absent {
+        names: &["JMX", "client telemetry", "KIP-714"],
+        consequence: "Kafka's metrics are not exposed. `trial explain measures` lists Trial's",
+    },
+];
+
+/// Says that the feature of this name is absent. Case, punctuation and a plural `s` do not matter.
+pub fn named(name: &str) -> Option<String> {
+    let wanted = normalized(name);
+    let is_meant = |absent: &&Absent| absent.names.iter().any(|known| normalized(known) == wanted);
+    let absent = ABSENT.iter().find(is_meant)?;
+    Some(format!(
+        "{} (absent)\n  Trial does not have this Kafka feature: {}.\n  All absent features: trial explain absent\n",
+        absent.names[0], absent.consequence
+    ))
+}
+
+/// All names of absent features.
+pub fn names() -> impl Iterator<Item = &'static str> {
+    ABSENT.iter().flat_map(|absent| absent.names.iter().copied())
+}
+
+/// The list of absent features.
+pub fn all() -> String {
+    let rows: Vec<(&str, &str)> = ABSENT
+        .iter()
+        .map(|absent| (absent.names[0], absent.consequence))
+        .collect();
+    columns("absent: Kafka features that Trial does not have", &rows)
+}
+
+fn normalized(name: &str) -> String {
+    let name = name.to_lowercase().replace(|c: char| !c.is_alphanumeric(), "");
+    name.strip_suffix('s').unwrap_or(&name).to_owned()
+}
