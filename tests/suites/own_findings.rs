@@ -96,8 +96,7 @@ fn a_group_that_stops_polling_before_it_has_anything_is_idle() {
         panic!("{evidence:?}")
     };
     assert!(
-        evidence.starts_with("group audit received none of the ")
-            && evidence.contains("audit/1 has owned orders/"),
+        evidence.starts_with("group audit received none of the ") && evidence.contains("audit/1 has owned orders/"),
         "{evidence}"
     );
     assert_eq!(verdict(true), (Verdict::Pass, Vec::new()));
