@@ -163,9 +163,12 @@ pub struct Truth {
     pub keys: BTreeMap<u64, Bytes>,
     /// The original of each retry and dead letter.
     pub origins: BTreeMap<u64, u64>,
-    /// By step and leader: the follower, its partition, and the offset below which it has everything.
-    pub fetches: BTreeMap<(u64, String), Vec<(String, String, i64)>>,
+    /// By step and leader.
+    pub fetches: BTreeMap<(u64, String), Vec<Fetch>>,
 }
+
+/// A follower, its partition, and the offset below which it has everything.
+pub type Fetch = (String, String, i64);
 
 impl Truth {
     pub fn all(&self) -> impl Iterator<Item = &Claim> {
@@ -187,11 +190,11 @@ impl Truth {
     /// Whether a node's log had the record there at some time during a step.
     pub fn holds(&self, node: &str, uid: u64, place: &(String, i64), step: u64) -> bool {
         let here = |claim: &&Claim| claim.node == node && claim.place.as_ref() == Some(place);
-        let changes = self.about(uid).filter(here).filter(|claim| match claim.verb {
+        let mut changes = self.about(uid).filter(here).filter(|claim| match claim.verb {
             Verb::Appended | Verb::Recovered => claim.step <= step,
             verb => verb.removes() && claim.step < step,
         });
-        changes.last().is_some_and(|claim| !claim.verb.removes())
+        changes.next_back().is_some_and(|claim| !claim.verb.removes())
     }
 }
 
