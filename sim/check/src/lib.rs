@@ -3,7 +3,7 @@
 //! [`Checks`] is driven as an [`Observer`]. It keeps an outline of every replica's log ([`model::mirror`]) and, per
 //! partition, a ledger of what was committed ([`model::ledger`]) that no later event can change. Invariants of replication,
 //! quorum and storage are checked at each fact, for what it changed; what clients saw is judged at the end, when every
-//! unknown outcome has shown itself. Only violations and what the contract allows come out: [`durability::blame`] knows which.
+//! unknown outcome has shown itself. Only violations and what the contract allows come out: [`model::blame`] knows which.
 //! Requests and answers are judged by [`wire`], and [`liveness::stalls`] looks once a second for what does not get on.
 //!
 //! The cost of a fact does not depend on the length of any log, except where one is cut, recovered or takes another role.

@@ -4,9 +4,10 @@ use broker_core::digest::digest_of;
 use broker_core::protocol::Acks;
 use broker_core::types::Offset;
 
-use super::{Site, blame, loss};
+use super::{Site, loss};
 use crate::Finish;
 use crate::history::{At, PolledRecord, Uid};
+use crate::model::blame;
 use crate::model::ledger::Committed;
 use crate::model::names::{error_text, record_name};
 use crate::model::reads::Poll;

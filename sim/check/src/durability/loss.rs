@@ -2,8 +2,9 @@
 
 use broker_core::protocol::Acks;
 
-use super::{Site, blame, send_line, with_reason};
+use super::{Site, send_line, with_reason};
 use crate::history::At;
+use crate::model::blame;
 use crate::model::ledger::Version;
 use crate::model::nodes::Nodes;
 use crate::model::sends::{Ack, Send};

@@ -10,7 +10,6 @@
 //! [`blame`] knows when the contract allows a loss, and [`budget`] when a trial has had more losses than a topic tolerates.
 
 pub(crate) mod acks;
-pub(crate) mod blame;
 pub(crate) mod budget;
 pub(crate) mod content;
 pub(crate) mod keys;

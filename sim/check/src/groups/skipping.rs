@@ -8,8 +8,8 @@ use broker_core::types::{NodeId, Offset, TopicPartition};
 
 use super::after_record_loss;
 use crate::Finish;
-use crate::durability::blame;
 use crate::history::{At, Uid};
+use crate::model::blame;
 use crate::model::groups::Group;
 use crate::model::groups::coordinators::Term;
 use crate::model::groups::copies::Copied;

@@ -5,7 +5,7 @@ use broker_core::trace::ReplicaRole;
 use broker_core::types::Offset;
 use broker_core::types::TimestampType;
 
-use super::format;
+use crate::model::format;
 use crate::model::{Append, Log, ReplicaRef, Scene, span};
 use crate::rule::{Rule, Tier, violation};
 use crate::settings;

@@ -3,7 +3,6 @@
 pub(crate) mod appends;
 pub(crate) mod cleaner;
 pub(crate) mod compaction;
-pub(crate) mod format;
 pub(crate) mod numbering;
 pub(crate) mod producers;
 pub(crate) mod retention;

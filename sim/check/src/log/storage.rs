@@ -6,8 +6,8 @@ use broker_core::trace::LogRecovered;
 use broker_core::types::{Offset, TopicPartition};
 use reports::numbers::size;
 
-use super::format::{self, Intact};
 use crate::history::{Entry, Environment, What};
+use crate::model::format::{self, Intact};
 use crate::model::{Evidence, Log, Model, Recovered, Scene};
 use crate::rule::{Rule, Tier, violation};
 use crate::verdict::{Check, with_way_out};

@@ -12,7 +12,7 @@ use broker_core::types::{LeaderEpoch, Offset};
 
 use super::change::{FollowerFetch, RoleChange, Update, Watermark};
 use super::{Commit, ControllerState, Fetched, LeaderAck, Leading, Noted, Partition, Proposal, Scene, grown};
-use crate::durability::blame;
+use crate::model::blame;
 use crate::verdict::Clause;
 
 impl<'a> Partition {

@@ -1,11 +1,11 @@
 //! What is on the nodes' disks when they start or lose power, read from the bytes. No node has a say in it, and no index is
-//! believed: it is a second count of what a restart must find (D2) and of who has lost a record ([`crate::durability::blame`]).
+//! believed: it is a second count of what a restart must find (D2) and of who has lost a record ([`crate::model::blame`]).
 
 use broker_core::sorted::SortedMap;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 use bytes::Bytes;
 
-use crate::log::format::Intact;
+use crate::model::format::Intact;
 
 /// The segments of each log on each node, in order.
 #[derive(Default)]

@@ -9,7 +9,7 @@ use broker_core::trace::LogRecovered;
 use broker_core::types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp};
 
 use crate::history::SimTime;
-use crate::log::format;
+use crate::model::format;
 use crate::words;
 
 /// A batch without its records.

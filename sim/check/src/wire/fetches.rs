@@ -5,7 +5,7 @@ use broker_core::sorted::SortedMap;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 
 use crate::history::{Link, SimTime};
-use crate::log::format;
+use crate::model::format;
 use crate::model::wire::{Asked, Connection, Exchange, ROOMY_FETCH};
 use crate::model::{Model, Scene};
 use crate::rule::{Rule, Tier};
