@@ -1,30 +1,30 @@
 //! What a rule is, and the events that it can subscribe to.
 
-use core::ops::Range;
+// The types of the hooks are re-exported for the expansion of `forward_hooks!`.
+pub(crate) use core::ops::Range;
 
-use broker_core::trace::{
+pub(crate) use broker_core::protocol::{Request, Response};
+pub(crate) use broker_core::trace::PositionReset;
+pub(crate) use broker_core::trace::{
     BrokerChanged, Event, LogStartRaised, LogState, MetadataApplied, ProduceAnswered, SegmentCleaned, VoteStored,
 };
-use broker_core::types::{LeaderEpoch, NodeId, Offset, PartitionEpoch, TopicPartition};
+pub(crate) use broker_core::types::GroupEpoch;
+pub(crate) use broker_core::types::{LeaderEpoch, NodeId, Offset, PartitionEpoch, TopicPartition};
 
-use crate::Finish;
-use crate::contract::Contract;
-use crate::history::{At, CommitEnded, PolledRecord, ProcessEnded, Processing};
-use crate::history::{Entry, Link, Neglect};
-use crate::model::groups::Group;
-use crate::model::groups::coordinators::Term;
-use crate::model::groups::sessions::GroupExchange;
-use crate::model::placement::PlacedBatch;
-use crate::model::reads::Poll;
-use crate::model::wire::{Connection, Exchange};
-use crate::model::{
+pub(crate) use crate::Finish;
+pub(crate) use crate::contract::Contract;
+pub(crate) use crate::history::{At, CommitEnded, PolledRecord, ProcessEnded, Processing};
+pub(crate) use crate::history::{Entry, Link, Neglect};
+pub(crate) use crate::model::groups::Group;
+pub(crate) use crate::model::groups::coordinators::Term;
+pub(crate) use crate::model::groups::sessions::GroupExchange;
+pub(crate) use crate::model::placement::PlacedBatch;
+pub(crate) use crate::model::reads::Poll;
+pub(crate) use crate::model::wire::{Connection, Exchange};
+pub(crate) use crate::model::{
     Append, FollowerFetch, Log, Model, Proposal, Quorum, QuorumRoleChange, Recovered, Registration, ReplicaRef,
     ReplicaSet, Restart, RoleChange, Scene, StateChange, Truncation, Watermark,
 };
-use crate::rules::{Rules, each_rule};
-use broker_core::protocol::{Request, Response};
-use broker_core::trace::PositionReset;
-use broker_core::types::GroupEpoch;
 
 /// The evidence that a rule needs. Each tier includes the ones before it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -46,7 +46,7 @@ macro_rules! violation {
 }
 pub(crate) use violation;
 
-/// Declares each hook as a no-op method of [`Rule`], and as a method of [`Rules`] that calls it on every enabled rule.
+/// Declares each hook as a no-op method of [`Rule`], and as a method of the rule list that calls it on every enabled rule.
 /// The calls are static, so a rule costs nothing for the hooks that it leaves out.
 macro_rules! hooks {
     ($($(#[$doc:meta])* fn $hook:ident($($arg:ident: $type:ty),* $(,)?);)*) => {
@@ -67,13 +67,15 @@ macro_rules! hooks {
             $($(#[$doc])* #[inline] fn $hook(&mut self, scene: &mut Scene<'_>, $($arg: $type),*) {})*
         }
 
-        // A hook may have no subscriber.
-        #[allow(unused_variables)]
-        impl Rules {
-            $(#[inline] pub fn $hook(&mut self, scene: &mut Scene<'_>, $($arg: $type),*) {
-                each_rule!(self.$hook(scene, $($arg),*));
-            })*
+        /// Expands to a method for each hook, which passes it on with `each_rule!`.
+        macro_rules! forward_hooks {
+            () => {
+                $(#[inline] pub fn $hook(&mut self, scene: &mut Scene<'_>, $($arg: $type),*) {
+                    each_rule!(self.$hook(scene, $($arg),*));
+                })*
+            };
         }
+        pub(crate) use forward_hooks;
     };
 }
 

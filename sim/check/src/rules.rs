@@ -1,7 +1,6 @@
 //! The list of rules. To add one, implement [`Rule`] and add a line at the end of this file.
 
-use crate::contract::Contract;
-use crate::rule::{Rule, Tier};
+use crate::rule::*;
 use crate::{client, durability, groups, liveness, log, quorum, replication, settings, wire};
 
 /// What callers select a rule by.
@@ -46,7 +45,10 @@ macro_rules! rules {
                 })*
             };
         }
-        pub(crate) use each_rule;
+
+        impl Rules {
+            forward_hooks!();
+        }
     };
 }
 
