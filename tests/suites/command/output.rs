@@ -10,6 +10,7 @@ use crate::place::Place;
 pub const TESTS: &[(&str, Test)] = tests![
     a_passing_scenario_gets_one_line_unless_more_is_asked_for,
     a_run_ends_with_the_plot_to_open,
+    the_tour_is_short_and_small,
     failed_sends_state_their_cause,
     failed_commits_state_their_cause,
     a_consumer_that_received_nothing_is_reported,
@@ -94,6 +95,23 @@ fn a_run_ends_with_the_plot_to_open(place: &Place) {
     // A sweep that passes writes no plot, and names none.
     let said = place.trial("run scenarios --seeds 0..2 --out out").ended(0);
     assert!(!said.out.contains(".svg"), "{}", said.out);
+}
+
+/// The first command of the README.
+fn the_tour_is_short_and_small(place: &Place) {
+    let said = place.real("run --shipped tour --out out").ended(0);
+    // Lines of progress depend on the machine's speed: one every ten seconds.
+    let errors = said.err.lines().filter(|line| !line.contains(" trials, "));
+    assert_eq!(errors.count(), 0, "{}", said.err);
+    assert!(said.out.lines().count() <= 50, "{}", said.out);
+    let size = |file: &String| fs::metadata(place.0.join(file)).expect("a file").len();
+    let bytes: u64 = place.files().iter().map(size).sum();
+    assert!(bytes < 30_000_000, "{bytes} bytes");
+    let plot = said
+        .last_line()
+        .strip_prefix("plot to open: ")
+        .expect("a plot is named");
+    assert!(plot.contains("compare-") && place.0.join(plot).is_file(), "{plot}");
 }
 
 fn failed_sends_state_their_cause(place: &Place) {
