@@ -59,7 +59,7 @@ fn a_partition_is_silent_and_ends_with_new_connections() {
     let history: Vec<&str> = play.marks(0, Duration::ZERO, S);
     let expected = [
         "FaultBegan(\"partition broker 1 | broker 2\", Isolation)",
-        "FaultTargets([NodeId(1), NodeId(2)])",
+        "FaultTargets([1, 2])",
         "FaultEnded(\"partition broker 1 | broker 2\")",
     ];
     assert_eq!(history, expected);
