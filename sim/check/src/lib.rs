@@ -1,13 +1,12 @@
-//! The checks: they watch the facts and the history as they happen, and rule on them.
+//! The checks of a trial: one model of the cluster, and many small rules that judge it.
 //!
-//! [`Checks`] is driven as an [`Observer`]. It keeps an outline of every replica's log ([`model::mirror`]) and, per
-//! partition, a ledger of what was committed ([`model::ledger`]) that no later event can change. Invariants of replication,
-//! quorum and storage are checked at each fact, for what it changed; what clients saw is judged at the end, when every
-//! unknown outcome has shown itself. Only violations and what the contract allows come out: [`model::blame`] knows which.
-//! Requests and answers are judged by [`wire`], and [`liveness::stalls`] looks once a second for what does not get on.
+//! [`Checks`] is driven as an [`Observer`], and knows nothing in advance but a [`Contract`]. The model applies each event.
+//! It has an outline of every replica's log and, per partition, a ledger of what was committed. The [`RULES`] then read
+//! the model and what changed, and report violations and what the contract allows. Sends are judged at the end, when
+//! every unknown outcome has been resolved.
 //!
-//! The cost of a fact does not depend on the length of any log, except where one is cut, recovered or takes another role.
-//! The periodic checks of replication skip idle partitions ([`model::activity`]).
+//! The cost of a fact does not depend on the length of any log, except at a truncation, a recovery or a role change.
+//! The periodic checks of replication skip idle partitions.
 #![forbid(unsafe_code)]
 
 /// The scene of something that happened at a node. Unlike a method, it leaves the other fields free to be borrowed.

@@ -72,7 +72,7 @@ impl Rule for BatchFormat {
         if let Some(flaw) = format::flaw_of_records(append.batch) {
             report_flaw(scene, replica.log(), append, flaw);
         }
-        let codec = replica.partition.promise.codec;
+        let codec = replica.partition.promise.compression_type.codec();
         if let Some(codec) = codec.filter(|codec| *codec as i16 != append.batch.compression()) {
             violation!(scene, replica, Check::D3 => "a leader stored a batch without the codec of compression.type",
                 "appended {} without {codec:?} compression", span(append.batch));
@@ -98,15 +98,25 @@ impl Rule for TopicLimits {
         let (node, nodes, label) = (replica.node, scene.nodes, &replica.partition.label);
         let subject = || format!("{} appended {} to {label}", nodes.named(node), span(batch));
         if append.role == ReplicaRole::Leader {
-            scene.observe(settings::MESSAGE_BYTES, size, promise.max_batch_bytes, subject);
-            if let Some(configured) = promise.timestamps {
+            scene.observe(
+                settings::MESSAGE_BYTES,
+                size,
+                u64::from(promise.max_message_bytes),
+                subject,
+            );
+            if let Some(configured) = promise.is_declared.then_some(promise.message_timestamp_type) {
                 let [found, configured] =
                     [batch.timestamp_type(), configured].map(|kind| kind == TimestampType::LogAppendTime);
                 scene.observe(settings::TIMESTAMP_TYPE, found, configured, subject);
             }
-            if time > 0 && promise.oldest_ms < NEVER {
+            if time > 0 && promise.message_timestamp_before_max_ms < NEVER {
                 let age = scene.earliest_wall(node, scene.at.time).saturating_sub(time).max(0);
-                scene.observe(settings::TIMESTAMP_AGE, age.cast_unsigned(), promise.oldest_ms, subject);
+                scene.observe(
+                    settings::TIMESTAMP_AGE,
+                    age.cast_unsigned(),
+                    promise.message_timestamp_before_max_ms,
+                    subject,
+                );
             }
         }
         // A segment does not roll until its truncation is durable.

@@ -94,7 +94,7 @@ impl Rule for CleanerPasses {
         // The margin is for batches that grew by their delete horizons before a follower copied them.
         let dirty = bytes(new);
         if is_unchanged && may_wait {
-            let least = (0.8 * promise.min_dirty_ratio * (clean + dirty) as f64).ceil() as u64;
+            let least = (0.8 * f64::from(promise.min_cleanable_dirty_ratio) * (clean + dirty) as f64).ceil() as u64;
             let (node, label) = (scene.name(), &replica.partition.label);
             scene.observe(settings::DIRTY_RATIO, dirty, least, || {
                 format!("{node} compacted {label} with {clean} clean bytes")

@@ -29,7 +29,10 @@ impl Rule for RetentionLimits {
         let (ledger, promise) = (&partition.ledger, &partition.promise);
         let [first, next] = [before, to].map(|offset| count_below(log.batches(), offset));
         let deleted = log.batches().get(first..next).unwrap_or(&[]);
-        let keeps_ms = promise.keeps_ms.get().unwrap_or(u64::MAX);
+        let (keeps_ms, keeps_bytes) = (
+            promise.retention_ms.get().unwrap_or(u64::MAX),
+            promise.retention_bytes.get(),
+        );
         let oldest = scene.latest_wall().saturating_sub_unsigned(keeps_ms);
         // What compaction has left of a batch may be older than the original.
         let is_whole = |batch| !log.is_cleaned || log.shares(&ledger.batches, next) && ledger.is_whole(batch);
@@ -37,12 +40,7 @@ impl Rule for RetentionLimits {
             .iter()
             .any(|batch| batch.timestamp.0 > oldest && is_whole(batch));
         let grown = (partition.cleaned_by.0 - to.0).max(0).cast_unsigned() * GROWTH;
-        let has_room = || {
-            promise
-                .keeps_bytes
-                .get()
-                .is_none_or(|keeps| bytes(log.kept()) + grown < keeps)
-        };
+        let has_room = |keeps| bytes(log.kept()) + grown < keeps;
         let mut peers = partition.replicas.iter().filter(|peer| peer.node != replica.node);
         let (check, shape) = match cause {
             _ if from != before || to <= before => (
@@ -56,17 +54,14 @@ impl Rule for RetentionLimits {
             StartCause::Leader | StartCause::Request => return,
             _ if !log.begins_segment(to) => (Check::C1, "retention deleted a part of a segment"),
             StartCause::Age if is_young => (Check::C1, "retention deleted records too early"),
-            StartCause::Size if has_room() => (Check::C1, "retention deleted records within retention.bytes"),
+            StartCause::Size if keeps_bytes.is_none_or(has_room) => {
+                (Check::C1, "retention deleted records within retention.bytes")
+            }
             StartCause::Age | StartCause::Size => return,
         };
-        let why = match cause {
-            StartCause::Age => "for retention.ms",
-            StartCause::Size => "for retention.bytes",
-            StartCause::Leader => "to follow its leader",
-            StartCause::Request => "for DeleteRecords",
-        };
+        let why = words::deletion(cause);
         violation!(scene, replica, check => shape,
-            "moved its log start offset from {from} to {to} {why}, with high watermark {high_watermark}");
+            "moved its log start offset from {from} to {to} because of {why}, with high watermark {high_watermark}");
     }
 }
 
@@ -109,14 +104,13 @@ impl Rule for RetentionProgress {
         let partitions = model.partitions.iter().filter(|partition| partition.deleted.is_none());
         for replica in partitions.flat_map(|partition| partition.live(nodes)) {
             let start = replica.mirror.start;
-            let deferred = self
+            let is_stuck = |(at, end): &(SimTime, Offset)| replica.lowered < *at && *at < since && start < *end;
+            let stuck = self
                 .deferred
                 .of(replica)
-                .filter(|(at, end)| replica.lowered < *at && *at < since && start < *end);
-            if let Some((shape, end)) = deferred
-                .map(|(_, end)| (TOO_OLD, end))
-                .or_else(|| overdue(scene, replica, since))
-            {
+                .filter(is_stuck)
+                .map(|(_, end)| (TOO_OLD, end));
+            if let Some((shape, end)) = stuck.or_else(|| overdue(scene, replica, since)) {
                 let (offsets, budget) = (words::offsets(start, end.plus(-1)), show_seconds(budget));
                 violation!(scene, replica, Check::L10 => shape,
                     "has not deleted {offsets} in {budget} without a fault");
@@ -154,13 +148,13 @@ fn overdue(scene: &Scene<'_>, replica: ReplicaRef<'_>, since: SimTime) -> Option
     if have_expired(scene, replica, deciding, since) {
         return Some((TOO_OLD, end));
     }
-    let keeps = partition.promise.keeps_bytes.get()?;
+    let keeps = partition.promise.retention_bytes.get()?;
     (!partition.is_cleaned && bytes(others) >= keeps).then_some(("a log keeps more than retention.bytes", end))
 }
 
 /// Whether all of these batches were older than `retention.ms` at that time.
 fn have_expired(scene: &Scene<'_>, replica: ReplicaRef<'_>, batches: &[Batch], at: SimTime) -> bool {
-    replica.partition.promise.keeps_ms.get().is_some_and(|keeps| {
+    replica.partition.promise.retention_ms.get().is_some_and(|keeps| {
         let oldest = scene.earliest_wall(replica.node, at).saturating_sub_unsigned(keeps);
         batches.iter().rev().all(|batch| batch.timestamp.0 < oldest)
     })

@@ -3,13 +3,14 @@
 use broker_core::config::millis;
 use broker_core::protocol::OffsetSpec;
 use broker_core::sorted::SortedMap;
-use broker_core::trace::{Event, ResetCause};
-use broker_core::types::{NodeId, Offset, TopicPartition};
+use broker_core::trace::{PositionReset, ResetCause};
+use broker_core::types::{NodeId, Offset};
 use reports::numbers::counted;
 
 use crate::contract::Contract;
-use crate::history::{Entry, What};
-use crate::model::{CLOCKS, Listed, Model, Partition, Scene, wall};
+use crate::history::PolledRecord;
+use crate::model::reads::Poll;
+use crate::model::{CLOCKS, Listed, Model, Partition, Scene, grown, wall};
 use crate::rule::{Rule, Tier};
 use crate::units::show_duration;
 use crate::verdict::{Check, Clause, Count};
@@ -17,24 +18,19 @@ use crate::verdict::{Check, Clause, Count};
 /// deleted-unread: a consumer's position was deleted, or it starts at the earliest offset and that is no longer 0.
 #[derive(Default)]
 pub(crate) struct DeletedUnread {
-    /// The offset after the last record that each node has polled of each partition.
-    polled: SortedMap<(TopicPartition, NodeId), Offset>,
+    /// By the partition's index: the offset after the last record that each node has polled.
+    polled: Vec<SortedMap<NodeId, Offset>>,
 }
 
 impl Rule for DeletedUnread {
     const EVIDENCE: Tier = Tier::Clients;
 
-    fn entry(&mut self, scene: &mut Scene<'_>, _: &Model, entry: &Entry) {
-        let What::Polled(records) = &entry.what else { return };
-        let runs = records.chunk_by(|one, next| one.partition == next.partition);
-        for last in runs.filter_map(<[_]>::last) {
-            let polled = self.polled.entry((last.partition, scene.node)).or_default();
-            *polled = last.offset.next().max(*polled);
-        }
+    fn polled(&mut self, scene: &mut Scene<'_>, _: &Model, records: &[PolledRecord], poll: &Poll) {
+        let polled = grown(&mut self.polled, poll.partition).entry(scene.node).or_default();
+        *polled = records.last().map_or(*polled, |last| last.offset.next().max(*polled));
     }
 
-    fn fact(&mut self, scene: &mut Scene<'_>, model: &Model, event: &Event) {
-        let Event::PositionReset(fact) = event else { return };
+    fn position_reset(&mut self, scene: &mut Scene<'_>, model: &Model, fact: &PositionReset) {
         let Some(partition) = model.find(fact.partition).filter(|of| of.deleted_below > Offset::ZERO) else {
             return;
         };
@@ -45,11 +41,9 @@ impl Rule for DeletedUnread {
                 // An earlier run of it, or another member of its group, may have read some without committing.
                 let group = group_of(&model.contract, scene.node);
                 let is_peer = |node| node == scene.node || group.is_some() && group_of(&model.contract, node) == group;
-                let polled = self
-                    .polled
-                    .iter()
-                    .filter(|((id, node), _)| *id == fact.partition && is_peer(*node));
-                polled.map(|(_, offset)| *offset).max().unwrap_or_default()
+                let polled = grown(&mut self.polled, partition.index).iter();
+                let of_peers = polled.filter_map(|(node, offset)| is_peer(*node).then_some(*offset));
+                of_peers.max().unwrap_or_default()
             }
             _ => return,
         };
@@ -68,9 +62,8 @@ fn group_of(contract: &Contract, node: NodeId) -> Option<&str> {
 fn report(scene: &mut Scene<'_>, partition: &Partition, from: Offset, to: Offset) {
     let (records, start) = (&partition.ledger.records, partition.deleted_below);
     let deleted = records.get(from.0 as usize..(start.0 as usize).min(records.len()));
-    let unread = (from.0..)
-        .zip(deleted.unwrap_or(&[]))
-        .filter(|(_, record)| record.is_for_programs());
+    let deleted = (from.0..).zip(deleted.unwrap_or(&[]));
+    let unread = deleted.filter(|(_, record)| record.is_for_programs());
     let Some((first, _)) = unread.clone().next() else {
         return;
     };
@@ -86,13 +79,11 @@ fn report(scene: &mut Scene<'_>, partition: &Partition, from: Offset, to: Offset
 
 /// Says so if the record at `offset` expired early because its timestamp was already old when it was committed.
 fn old_timestamps(partition: &Partition, offset: Offset) -> Option<String> {
-    let (ledger, keeps) = (&partition.ledger, partition.promise.keeps_ms.get()?);
+    let (ledger, keeps) = (&partition.ledger, partition.promise.retention_ms.get()?);
     let index = ledger.count_below(offset);
-    let age = wall(ledger.commits[index].at.time).0 - ledger.batches[index].timestamp.0;
-    let age = u64::try_from(age)
-        .ok()
-        .filter(|_| age > CLOCKS && ledger.batches[index].timestamp.0 >= 0)?;
-    (age >= keeps / 2).then(|| {
+    let timestamp = ledger.batches[index].timestamp.0;
+    let age = u64::try_from(wall(ledger.commits[index].at.time).0 - timestamp).ok()?;
+    (timestamp >= 0 && age > (keeps / 2).max(CLOCKS as u64)).then(|| {
         let unit = if age < 3_600_000 { 1_000 } else { 60_000 };
         let age = show_duration(millis((age + unit / 2) / unit * unit));
         format!(

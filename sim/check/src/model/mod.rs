@@ -89,7 +89,7 @@ pub(crate) struct Model {
     pub offsets_topic: Option<TopicId>,
     /// The metadata quorum.
     pub quorum: Quorum,
-    /// What was sent over the network; filled in only while rules run.
+    /// What was sent over the network.
     pub wire: Wire,
     pub sends: Sends,
     pub reads: Reads,

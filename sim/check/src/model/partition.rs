@@ -168,10 +168,10 @@ impl Partition {
     pub(super) fn set_topic(&mut self, index: usize, topic: &Topic) {
         self.label = format!("{}/{}", topic.name, self.id.partition);
         self.notes.about.clone_from(&self.label);
-        (self.topic, self.promise) = (Some(index), topic.promise);
+        (self.topic, self.promise) = (Some(index), topic.promise.clone());
         self.is_internal = topic.name == TopicName::CONSUMER_OFFSETS;
         if self.ledger.batches.is_empty() {
-            self.ledger = Ledger::of(topic.promise.cleanup != CleanupPolicy::Delete);
+            self.ledger = Ledger::of(topic.promise.cleanup_policy != CleanupPolicy::Delete);
         }
     }
 
@@ -282,7 +282,7 @@ impl Partition {
 
     /// Whether a permitted unclean election is under way: what the new leader lacks is given up.
     pub fn is_giving_up(&self) -> bool {
-        self.unclean_pending && self.promise.unclean_election || self.is_bereft
+        self.unclean_pending && self.promise.unclean_leader_election_enable || self.is_bereft
     }
 
     /// The replica on `node`, if it has led in one epoch since before `since`.

@@ -1,103 +1,62 @@
 //! What the settings of a topic promise.
 
+use core::ops::Deref;
 use core::time::Duration;
 
 use broker_core::config::{BrokerConfig, CleanupPolicy, Limit, NEVER, Ratio, TopicConfig};
-use broker_core::types::{Compression, TimestampType};
 
-/// What a topic promises.
-#[derive(Clone, Copy, Debug)]
+/// A topic's settings, and what follows from them.
+#[derive(Clone, Debug)]
 pub(crate) struct Promise {
-    /// `min.insync.replicas`.
-    pub min_insync_replicas: u32,
-    /// `unclean.leader.election.enable`.
-    pub unclean_election: bool,
-    /// `flush.messages` = 1: what is acknowledged is durable.
+    config: TopicConfig,
+    /// The contract declares the topic. Otherwise most of its settings are unknown, and are as loose as they can be.
+    pub is_declared: bool,
+    /// `flush.messages=1`: what is acknowledged is durable.
     pub flushes_each: bool,
-    /// After so long everything is durable, if anything sees to that: `flush.ms`, and the period of the broker's look at it.
+    /// After this long everything is durable, if `flush.ms` sees to that.
     pub flushes_within: Option<Duration>,
-    /// `retention.ms`.
-    pub keeps_ms: Limit,
-    /// `retention.bytes`.
-    pub keeps_bytes: Limit,
-    /// `cleanup.policy`.
-    pub cleanup: CleanupPolicy,
-    /// `delete.retention.ms`.
-    pub delete_retention_ms: u64,
-    /// `min.compaction.lag.ms`.
-    pub min_compaction_lag_ms: u64,
-    /// `max.compaction.lag.ms`.
-    pub max_compaction_lag_ms: u64,
-    /// `min.cleanable.dirty.ratio`.
-    pub min_dirty_ratio: f64,
-    /// `message.timestamp.before.max.ms`.
-    pub oldest_ms: u64,
-    /// Whatever is committed and not written to any more may be compacted at once.
+    /// Whatever is committed and in a closed segment may be compacted at once.
     pub cleans_at_once: bool,
-    /// `compression.type`, unless producers choose the codec.
-    pub codec: Option<Compression>,
-    /// `max.message.bytes`.
-    pub max_batch_bytes: u64,
-    /// `segment.bytes`.
-    pub segment_bytes: u64,
-    /// `segment.ms`.
-    pub segment_ms: u64,
-    /// `flush.messages`.
-    pub flush_messages: u64,
-    /// `message.timestamp.type`, if it is known.
-    pub timestamps: Option<TimestampType>,
+}
+
+impl Deref for Promise {
+    type Target = TopicConfig;
+
+    fn deref(&self) -> &TopicConfig {
+        &self.config
+    }
 }
 
 impl Promise {
-    /// Of a topic that the scenario does not name: brokers give it their defaults.
+    /// That of an undeclared topic.
     pub fn least(broker: &BrokerConfig) -> Promise {
-        Promise {
+        let config = TopicConfig {
             min_insync_replicas: broker.min_insync_replicas,
-            unclean_election: false,
-            flushes_each: broker.log_flush_interval_messages == 1,
-            flushes_within: None,
-            keeps_ms: Limit::NONE,
-            keeps_bytes: Limit::NONE,
-            cleanup: CleanupPolicy::Delete,
+            retention_ms: Limit::NONE,
             delete_retention_ms: 0,
-            min_compaction_lag_ms: 0,
-            max_compaction_lag_ms: NEVER,
-            min_dirty_ratio: 0.0,
-            oldest_ms: NEVER,
-            cleans_at_once: false,
-            codec: None,
-            max_batch_bytes: NEVER,
+            min_cleanable_dirty_ratio: Ratio::of(0, 1),
+            max_message_bytes: u32::MAX,
             segment_bytes: NEVER,
             segment_ms: NEVER,
-            flush_messages: NEVER,
-            timestamps: None,
+            ..TopicConfig::default()
+        };
+        Promise {
+            is_declared: false,
+            flushes_each: broker.log_flush_interval_messages == 1,
+            ..Promise::of(&config, broker)
         }
     }
 
     pub fn of(topic: &TopicConfig, broker: &BrokerConfig) -> Promise {
-        let kept_by = |limit| match topic.cleanup_policy != CleanupPolicy::Compact {
-            true => limit,
-            false => Limit::NONE,
-        };
+        let mut config = topic.clone();
+        if !config.cleanup_policy.deletes() {
+            (config.retention_ms, config.retention_bytes) = (Limit::NONE, Limit::NONE);
+        }
         Promise {
-            min_insync_replicas: topic.min_insync_replicas,
-            unclean_election: topic.unclean_leader_election_enable,
+            config,
+            is_declared: true,
             flushes_each: topic.flush_messages == 1,
             flushes_within: flushes_within(topic, broker),
-            keeps_ms: kept_by(topic.retention_ms),
-            keeps_bytes: kept_by(topic.retention_bytes),
-            cleanup: topic.cleanup_policy,
-            delete_retention_ms: topic.delete_retention_ms,
-            min_compaction_lag_ms: topic.min_compaction_lag_ms,
-            max_compaction_lag_ms: topic.max_compaction_lag_ms,
-            min_dirty_ratio: topic.min_cleanable_dirty_ratio.into(),
-            oldest_ms: topic.message_timestamp_before_max_ms,
-            codec: topic.compression_type.codec(),
-            max_batch_bytes: topic.max_message_bytes.into(),
-            segment_bytes: topic.segment_bytes,
-            segment_ms: topic.segment_ms,
-            flush_messages: topic.flush_messages,
-            timestamps: Some(topic.message_timestamp_type),
             cleans_at_once: broker.log_cleaner_enable
                 && topic.cleanup_policy != CleanupPolicy::Delete
                 && topic.min_cleanable_dirty_ratio < Ratio::ONE

@@ -4,10 +4,9 @@
 //! What may matter later is noted as it happens ([`Notes`]). A check that knows its causes adds them by itself
 //! ([`Evidence::because`]); the rest is chosen from the notes by what each check asks about ([`bears_on`]).
 
-use core::fmt;
+use core::mem::{Discriminant, discriminant};
 use std::collections::VecDeque;
 
-use broker_core::sorted::SortedSet;
 use broker_core::trace::{ReplicaRole, TruncationCause};
 use broker_core::types::{LeaderEpoch, NodeId, Offset, TopicPartition};
 
@@ -132,18 +131,10 @@ impl Noted {
     }
 
     /// Names the kind: of one kind and node the newest counts.
-    fn kind(&self) -> (u8, Option<OfGroup>) {
+    fn kind(&self) -> (Discriminant<Noted>, Option<OfGroup>) {
         match self {
-            Noted::Crashed(_) => (0, None),
-            Noted::Recovered { .. } => (1, None),
-            Noted::WentOffline => (2, None),
-            Noted::Elected { .. } => (3, None),
-            Noted::IsrCommitted { .. } => (4, None),
-            Noted::BecameLeader { .. } => (5, None),
-            Noted::Truncated { .. } => (6, None),
-            Noted::HighWatermarkFell { .. } => (7, None),
-            Noted::OfGroup { what, .. } => (8, Some(*what)),
-            Noted::StartRaised { .. } => (9, None),
+            Noted::OfGroup { what, .. } => (discriminant(self), Some(*what)),
+            _ => (discriminant(self), None),
         }
     }
 
@@ -254,15 +245,52 @@ impl Notes {
 
     /// A note as a line.
     pub fn line(&self, note: &Note, nodes: &Nodes) -> Line {
-        let text = Shown {
-            note,
-            about: &self.about,
-            nodes,
+        let (about, node) = (&self.about, nodes.named(note.node));
+        let text = match &note.what {
+            Noted::Crashed(DiskLoss::Nothing) => format!("{node} stopped"),
+            Noted::Crashed(DiskLoss::Damaged) => format!("{node} halted after reading corrupt batches"),
+            Noted::Crashed(DiskLoss::Everything) => format!("the disk of {node} was replaced with an empty one"),
+            Noted::Crashed(DiskLoss::Unflushed(bytes)) => format!("{node} lost power and {bytes} unflushed bytes"),
+            Noted::Recovered { end, before } if end == before => {
+                format!("{node} recovered {about} completely (log end offset {end})")
+            }
+            Noted::Recovered { end, before } => {
+                format!("{node} recovered {about} with log end offset {end} (was {before})")
+            }
+            Noted::WentOffline => format!("{about} went offline on {node} after a disk error"),
+            Noted::Elected { leader, epoch, isr } => match leader.map(|leader| nodes.named(leader)) {
+                Some(leader) => format!("{leader} was elected leader of {about} (epoch {epoch}, ISR [{isr}])"),
+                None => format!("{about} became leaderless (epoch {epoch}, ISR [{isr}])"),
+            },
+            Noted::IsrCommitted { isr } => format!("the ISR of {about} changed to [{isr}]"),
+            Noted::BecameLeader {
+                epoch,
+                end,
+                high_watermark,
+            } => format!(
+                "{node} became leader of {about} (epoch {epoch}, log end offset {end}, high watermark {high_watermark})"
+            ),
+            Noted::Truncated { from, to, .. } if to > from => {
+                format!("{node} reset {about} from offset {from} to its leader's log start offset {to}")
+            }
+            Noted::Truncated { from, to, epoch, cause } => {
+                let why = words::truncation(*cause);
+                format!("{node} truncated {about} from offset {from} to {to} in epoch {epoch} {why}")
+            }
+            Noted::StartRaised { from, to } => {
+                format!("{node} moved the log start offset of {about} from {from} to {to}")
+            }
+            Noted::HighWatermarkFell { role, from, to } => {
+                let role = if *role == ReplicaRole::Leader {
+                    "leader"
+                } else {
+                    "follower"
+                };
+                format!("{node}, {role} of {about}, lowered its high watermark from {from} to {to}")
+            }
+            Noted::OfGroup { words, .. } => words.clone(),
         };
-        Line {
-            at: note.at,
-            text: text.to_string(),
-        }
+        Line { at: note.at, text }
     }
 
     /// The causes that a finding has by itself, and of the rest the newest that bear on its check: of each kind and
@@ -270,12 +298,13 @@ impl Notes {
     pub fn witness(&self, check: Check, until: At, evidence: &mut Evidence, nodes: &Nodes) -> Vec<String> {
         let mut lines = core::mem::take(&mut evidence.causes);
         if !evidence.is_complete {
-            let mut seen = SortedSet::new();
+            let mut seen = Vec::new();
+            let mut is_new = |key| (!seen.contains(&key)).then(|| seen.push(key)).is_some();
             let bearing = self.newest_first().filter(|note| {
                 note.at <= until
                     && bears_on(check, &note.what)
                     && evidence.partition.is_none_or(|partition| note.what.is_about(partition))
-                    && seen.insert((note.what.kind(), note.node))
+                    && is_new((note.what.kind(), note.node))
             });
             let more = SHOWN.saturating_sub(lines.len());
             lines.extend(bearing.take(more).map(|note| self.line(note, nodes)));
@@ -352,72 +381,5 @@ impl Evidence {
     pub fn alone(mut self) -> Evidence {
         self.is_complete = true;
         self
-    }
-}
-
-/// A note with what it takes to put it in words.
-struct Shown<'a> {
-    note: &'a Note,
-    about: &'a str,
-    nodes: &'a Nodes,
-}
-
-impl fmt::Display for Shown<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (about, node) = (self.about, self.nodes.named(self.note.node));
-        match &self.note.what {
-            Noted::Crashed(DiskLoss::Nothing) => write!(f, "{node} stopped"),
-            Noted::Crashed(DiskLoss::Damaged) => write!(f, "{node} halted after reading corrupt batches"),
-            Noted::Crashed(DiskLoss::Everything) => write!(f, "the disk of {node} was replaced with an empty one"),
-            Noted::Crashed(DiskLoss::Unflushed(bytes)) => write!(f, "{node} lost power and {bytes} unflushed bytes"),
-            Noted::Recovered { end, before } if end == before => {
-                write!(f, "{node} recovered {about} completely (log end offset {end})")
-            }
-            Noted::Recovered { end, before } => {
-                write!(f, "{node} recovered {about} with log end offset {end} (was {before})")
-            }
-            Noted::WentOffline => write!(f, "{about} went offline on {node} after a disk error"),
-            Noted::Elected { leader, epoch, isr } => match leader.map(|leader| self.nodes.named(leader)) {
-                Some(leader) => write!(f, "{leader} was elected leader of {about} (epoch {epoch}, ISR [{isr}])"),
-                None => write!(f, "{about} became leaderless (epoch {epoch}, ISR [{isr}])"),
-            },
-            Noted::IsrCommitted { isr } => write!(f, "the ISR of {about} changed to [{isr}]"),
-            Noted::BecameLeader {
-                epoch,
-                end,
-                high_watermark,
-            } => write!(
-                f,
-                "{node} became leader of {about} (epoch {epoch}, log end offset {end}, high watermark {high_watermark})"
-            ),
-            Noted::Truncated { from, to, .. } if to > from => {
-                write!(
-                    f,
-                    "{node} reset {about} from offset {from} to its leader's log start offset {to}"
-                )
-            }
-            Noted::Truncated { from, to, epoch, cause } => {
-                let why = words::truncation(*cause);
-                write!(
-                    f,
-                    "{node} truncated {about} from offset {from} to {to} in epoch {epoch} {why}"
-                )
-            }
-            Noted::StartRaised { from, to } => {
-                write!(f, "{node} moved the log start offset of {about} from {from} to {to}")
-            }
-            Noted::HighWatermarkFell { role, from, to } => {
-                let role = if *role == ReplicaRole::Leader {
-                    "leader"
-                } else {
-                    "follower"
-                };
-                write!(
-                    f,
-                    "{node}, {role} of {about}, lowered its high watermark from {from} to {to}"
-                )
-            }
-            Noted::OfGroup { words, .. } => f.write_str(words),
-        }
     }
 }

@@ -97,7 +97,7 @@ fn of_deletion(
     before: Option<Offset>,
     result: Result<Offset, ErrorCode>,
 ) -> Option<&'static str> {
-    let may_delete = partition.promise.cleanup != CleanupPolicy::Compact;
+    let may_delete = partition.promise.cleanup_policy != CleanupPolicy::Compact;
     match result {
         Ok(start) if !may_delete || before > Some(start) || start > partition.deleted_below => {
             Some("records were reported as deleted that are not, or must not be")

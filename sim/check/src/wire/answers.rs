@@ -217,7 +217,7 @@ impl<'a> Answer<'a, '_> {
         };
         let has_enough = leading.isr.len() >= partition.effective_min_isr() && leading.isr_since < self.exchange.sent;
         let (promise, asked) = (&partition.promise, &self.exchange.asked);
-        let fits = matches!(asked, Asked::Produce { largest_batch, .. } if *largest_batch <= promise.max_batch_bytes);
+        let fits = matches!(asked, Asked::Produce { largest_batch, .. } if *largest_batch <= u64::from(promise.max_message_bytes));
         let shape = match error {
             E::None if epoch.is_some_and(|epoch| epoch != replica.epoch) => {
                 "a leader served a request with another leader epoch"
@@ -230,7 +230,7 @@ impl<'a> Answer<'a, '_> {
             E::NotEnoughReplicas | E::NotEnoughReplicasAfterAppend if has_enough => {
                 "records were rejected although the ISR is large enough"
             }
-            E::MessageTooLarge if fits && promise.codec.is_none() => {
+            E::MessageTooLarge if fits && promise.compression_type.codec().is_none() => {
                 "a batch within max.message.bytes was rejected as too large"
             }
             _ => return,
