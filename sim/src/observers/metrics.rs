@@ -58,7 +58,7 @@ pub struct Metrics {
 pub struct Series {
     /// The width of a bucket in seconds.
     pub bucket_seconds: f64,
-    /// When every fault was over, in seconds; `None` without faults.
+    /// When every fault was over, in seconds.
     pub healed_at: Option<f64>,
     /// When which fault held, in order of their beginnings.
     pub faults: Vec<FaultBand>,
@@ -202,7 +202,7 @@ impl Metrics {
             times,
             counts,
             bucket_seconds,
-            healed_at: self.healed.filter(|_| !self.bands.is_empty()).map(SimTime::seconds),
+            healed_at: self.healed.map(SimTime::seconds),
             throughput: Throughput {
                 produced: produced.rates(buckets, bucket_seconds),
                 committed: committed.rates(buckets, bucket_seconds),
