@@ -11,7 +11,14 @@ use crate::verdict::{CAUGHT, Check};
 /// What there is to say of a check.
 pub fn check(check: Check) -> String {
     let mut text = format!("{} (check)\n  A violation means: {}.\n", check.title(), check.meaning());
-    let _ = writeln!(text, "  Allowed when: {}.", check.allowed_when().unwrap_or("never"));
+    text += match check.clauses().next() {
+        Some(_) => "  Allowed when:\n",
+        None => "  Allowed when: never.\n",
+    };
+    for clause in check.clauses() {
+        let _ = writeln!(text, "    - {}", clause.sentence());
+    }
+    let _ = writeln!(text, "  Counted in: {}.", check.unit().name());
     if let Some(way_out) = check.way_out() {
         let _ = writeln!(text, "  The way out: {way_out}.");
     }
@@ -28,8 +35,8 @@ pub fn check(check: Check) -> String {
             format!("[\"{name}\"]"),
             "no trial may find it, allowed or not",
         ),
-        ("at_most", format!("{{ {name} = 20 }}"), "so often in one trial"),
-        ("at_least", format!("{{ {name} = 1 }}"), "so often in every trial"),
+        ("at_most", format!("{{ {name} = 20 }}"), "the most in one trial"),
+        ("at_least", format!("{{ {name} = 1 }}"), "the least in every trial"),
     ];
     let rows = examples.map(|(key, example, meaning)| (format!("{key} = {example}"), meaning, default_of(key)));
     let widest = rows.iter().map(|(line, ..)| line.len()).max().unwrap_or(0);

@@ -95,10 +95,10 @@ fn every_check_is_explained_by_its_id_and_by_its_name() {
         let text = text_of(check.id(), &format!("{} (check)", check.title()));
         assert_eq!(text_of(check.name(), &format!("{} (check)", check.title())), text);
         assert_eq!(line(&text, "A violation means:"), format!("{}.", check.meaning()));
-        assert_eq!(
-            line(&text, "Allowed when:"),
-            format!("{}.", check.allowed_when().unwrap_or("never"))
-        );
+        assert_eq!(text.contains("Allowed when: never."), check.allowed_when().is_none());
+        for clause in check.clauses() {
+            assert!(text.contains(clause.sentence()), "{text}");
+        }
         for key in ["expect", "forbid", "at_most", "at_least"] {
             let own = text
                 .lines()
