@@ -252,7 +252,10 @@ impl Rule for IsrShrinking {
 /// stalled-high-watermark: without faults, records are replicated without waiting for a fetch to time out, and followers
 /// learn the high watermark.
 #[derive(Default)]
-pub(crate) struct ReplicationLatency;
+pub(crate) struct ReplicationLatency {
+    /// When the high watermark last rose, while a leader works off the backlog that it had when its ISR last changed.
+    draining: PerReplica<Option<SimTime>>,
+}
 
 impl Rule for ReplicationLatency {
     const EVIDENCE: Tier = Tier::Brokers;
@@ -262,11 +265,17 @@ impl Rule for ReplicationLatency {
         let Some(leading) = leader.leading.as_ref().filter(|_| rose) else {
             return;
         };
+        let (now, fetch_wait) = (scene.at.time, leader.partition.fetch_wait_max);
+        let draining = self.draining.of(leader);
         // Before the ISR last changed there was a replica to wait for.
         let Some(appended) = leading.append_at(change.before).filter(|at| *at >= leading.isr_since) else {
+            *draining = Some(now);
             return;
         };
-        let (delay, fetch_wait) = (scene.at.time.since(appended), leader.partition.fetch_wait_max);
+        // A follower joins the ISR at the high watermark, which may be far below the log end. Later records queue behind
+        // that backlog, so their delay counts from the previous commit.
+        let delay = now.since(draining.map_or(appended, |rose| rose.max(appended)));
+        *draining = draining.and((now.since(appended) > fetch_wait / 2).then_some(now));
         let needed = match delay {
             _ if delay > slack::RECOVERY => slack::RECOVERY,
             _ if delay > fetch_wait / 2 => slack::RECOVERY + delay,
