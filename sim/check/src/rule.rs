@@ -14,7 +14,7 @@ pub(crate) use broker_core::types::{LeaderEpoch, NodeId, Offset, PartitionEpoch,
 pub(crate) use crate::Finish;
 pub(crate) use crate::contract::Contract;
 pub(crate) use crate::history::{At, CommitEnded, PolledRecord, ProcessEnded, Processing};
-pub(crate) use crate::history::{Entry, Link, Neglect};
+pub(crate) use crate::history::{Entry, Neglect};
 pub(crate) use crate::model::groups::Group;
 pub(crate) use crate::model::groups::coordinators::Term;
 pub(crate) use crate::model::groups::sessions::GroupExchange;
@@ -157,9 +157,9 @@ hooks! {
     // The scene's node is the connection's client. Produce and Fetch traffic may be seen before earlier facts.
     fn connecting(model: &Model, connection: &Connection);
     fn request_sent(model: &Model, connection: &Connection, request: &Request);
-    fn request_read(model: &Model, link: Link, exchange: &Exchange);
-    fn response_sent(model: &Model, link: Link, exchange: &Exchange, response: &Response);
-    fn response_received(model: &Model, link: Link, exchange: &Exchange, response: &Response);
+    fn request_read(model: &Model, exchange: &Exchange);
+    fn response_sent(model: &Model, exchange: &Exchange, response: &Response);
+    fn response_received(model: &Model, exchange: &Exchange, response: &Response);
     /// The server closes a connection, which the model does not reflect yet.
     fn hanging_up(model: &Model, connection: &Connection);
     /// The client closed a connection, or learnt that it is broken.

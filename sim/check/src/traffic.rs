@@ -33,14 +33,14 @@ impl Checks {
                 };
                 let exchange = &model.wire.connections[link].exchanges[index];
                 model.wire.heartbeats.received(now, link.client, exchange);
-                rules.request_read(scene, model, link, exchange);
+                rules.request_read(scene, model, exchange);
             }
             Traffic::Answered(id, response) => {
                 let Some(index) = model.wire.connections[link].answered(now, id) else {
                     return;
                 };
                 let exchange = &model.wire.connections[link].exchanges[index];
-                rules.response_sent(scene, model, link, exchange, response);
+                rules.response_sent(scene, model, exchange, response);
                 if let Some(request) = exchange.request() {
                     let exchange = GroupExchange {
                         server: link.server,
@@ -58,7 +58,7 @@ impl Checks {
                 };
                 model.wire.clients.returned(scene, link.server, response);
                 model.wire.heartbeats.returned(link.client, exchange.sent, response);
-                rules.response_received(scene, model, link, &exchange, response);
+                rules.response_received(scene, model, &exchange, response);
                 if let Some(request) = exchange.request() {
                     model.groups.response_received(link.client, request);
                     rules.group_response_received(scene, model, request, response);
@@ -72,12 +72,8 @@ impl Checks {
             Traffic::Closed | Traffic::Lost => {
                 if core::mem::take(&mut model.wire.connections[link].is_open) {
                     model.wire.clients.disconnected(scene, link.server);
-                    rules.disconnected(
-                        scene,
-                        model,
-                        &model.wire.connections[link],
-                        matches!(traffic, Traffic::Closed),
-                    );
+                    let by_client = matches!(traffic, Traffic::Closed);
+                    rules.disconnected(scene, model, &model.wire.connections[link], by_client);
                 }
             }
         }

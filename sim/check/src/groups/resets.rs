@@ -16,9 +16,12 @@ use crate::verdict::{Check, Clause, Count, Unit};
 
 #[derive(Default)]
 pub(crate) struct PositionResets {
-    /// The offsets that coordinators returned to each consumer since it last moved, and whether each was valid.
-    fetched: SortedMap<(NodeId, TopicPartition), Vec<(Option<Offset>, bool)>>,
+    /// The offsets that coordinators returned to each consumer since it last moved.
+    fetched: SortedMap<(NodeId, TopicPartition), Vec<Fetched>>,
 }
+
+/// A committed offset as a coordinator returned it, and whether it was valid.
+type Fetched = (Option<Offset>, bool);
 
 impl Rule for PositionResets {
     const EVIDENCE: Tier = Tier::Clients;

@@ -30,6 +30,14 @@ pub(crate) struct Scene<'a> {
     pub findings: &'a mut Findings,
 }
 
+impl Named<'_> {
+    /// Reports a violation by this node. `did` continues a sentence that starts with its name.
+    #[cold]
+    pub fn violation(self, scene: &mut Scene<'_>, check: Check, shape: &str, did: impl FnOnce() -> String) {
+        scene.finds(check, shape, || format!("{self} {}", did()));
+    }
+}
+
 impl<'a> Scene<'a> {
     /// The display name of the node.
     pub fn name(&self) -> Named<'a> {

@@ -1,12 +1,15 @@
 //! The settings that brokers keep to in their heartbeats and Fetch responses.
 
+use core::time::Duration;
+
 use broker_core::config::millis;
 use broker_core::protocol::{ApiKey, FetchPartitionResponse, RecordBatch, Request, Response};
 use broker_core::sorted::SortedMap;
 use broker_core::trace::Event;
 use broker_core::types::NodeId;
 
-use crate::history::{Link, SimTime};
+use crate::deadline::Deadline;
+use crate::history::{At, Link, SimTime};
 use crate::model::wire::{Asked, Connection, Exchange, ROOMY_FETCH};
 use crate::model::{Model, Scene};
 use crate::rule::{Rule, Tier};
@@ -14,19 +17,17 @@ use crate::settings::*;
 
 /// A Fetch response keeps to the sizes and the wait of its request. The first batch may have any size (KIP-74).
 #[derive(Default)]
-pub(crate) struct FetchLimits;
+pub(crate) struct FetchLimits {
+    /// Empty responses that seem late: the setting, the connection, the fetch's turn and wait, and when they were sent. They are
+    /// checked at the next tick, since the checks may see a response before the congestion that delayed it.
+    late: Vec<(&'static Setting, Link, SimTime, Duration, At)>,
+}
 
 impl Rule for FetchLimits {
     const EVIDENCE: Tier = Tier::Brokers;
 
-    fn response_sent(
-        &mut self,
-        scene: &mut Scene<'_>,
-        model: &Model,
-        link: Link,
-        exchange: &Exchange,
-        response: &Response,
-    ) {
+    fn response_sent(&mut self, scene: &mut Scene<'_>, model: &Model, exchange: &Exchange, response: &Response) {
+        let link = exchange.link;
         let (Asked::Fetch(fetch), Response::Fetch(response)) = (&exchange.asked, response) else {
             return;
         };
@@ -61,12 +62,21 @@ impl Rule for FetchLimits {
         // A response without records needs no disk, but a server that is starting reads its requests late.
         if batches == 0
             && !fetch.is_of_metadata
+            && scene.is_overdue(Deadline::timer(link.server, exchange.turn, fetch.max_wait))
             && response.error.is_ok()
             && response.partitions.iter().all(|partition| partition.error.is_ok())
             && let Some(voter) = model.quorum.current(scene.nodes, link.server)
             && voter.since < exchange.turn
         {
-            scene.observe_timer(wait, (link.server, exchange.turn), fetch.max_wait, link);
+            self.late.push((wait, link, exchange.turn, fetch.max_wait, scene.at));
+        }
+    }
+
+    fn tick(&mut self, scene: &mut Scene<'_>, _: &Model, _awaited: &[NodeId], _hindered: &[NodeId]) {
+        for (setting, link, turn, wait, sent) in self.late.drain(..) {
+            scene
+                .earlier(sent)
+                .observe_timer(setting, (link.server, turn), wait, link);
         }
     }
 }
@@ -135,7 +145,7 @@ impl Rule for BrokerHeartbeats {
         }
     }
 
-    fn response_received(&mut self, scene: &mut Scene<'_>, _: &Model, _: Link, exchange: &Exchange, _: &Response) {
+    fn response_received(&mut self, scene: &mut Scene<'_>, _: &Model, exchange: &Exchange, _: &Response) {
         self.completed(scene, exchange);
     }
 

@@ -12,7 +12,7 @@ use crate::deadline::{Deadline, Excuses, Who};
 use crate::history::{Effect, Link, SimTime};
 use crate::model::wire::Connection;
 use crate::model::{Model, Scene};
-use crate::rule::{Rule, Tier};
+use crate::rule::{Rule, Tier, violation};
 use crate::settings::*;
 use crate::verdict::Check;
 
@@ -163,12 +163,8 @@ impl Rule for IdleConnections {
 
     fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _awaited: &[NodeId], _hindered: &[NodeId]) {
         for server in core::mem::take(&mut self.rejecting) {
-            let server = scene.nodes.named(server);
-            scene.finds(
-                Check::Unanswered,
-                "a producer cannot know that its records were rejected",
-                || format!("{server} rejected records at acks=0 and kept their connection open"),
-            );
+            violation!(scene, scene.nodes.named(server), Check::Unanswered => "a producer cannot know that its records were rejected",
+                "rejected records at acks=0 and kept their connection open");
         }
         let max_idle = millis(model.config.connections_max_idle_ms);
         for connection in model

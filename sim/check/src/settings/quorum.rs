@@ -7,7 +7,7 @@ use broker_core::trace::{Event, QuorumRole};
 use broker_core::types::{NodeId, TopicPartition};
 
 use crate::deadline::{Excuses, Who};
-use crate::history::{Link, SimTime};
+use crate::history::SimTime;
 use crate::model::Voter;
 use crate::model::wire::{Asked, Exchange};
 use crate::model::{Model, Scene};
@@ -32,7 +32,8 @@ pub(crate) struct QuorumTimers {
 impl Rule for QuorumTimers {
     const EVIDENCE: Tier = Tier::Brokers;
 
-    fn request_read(&mut self, scene: &mut Scene<'_>, _: &Model, link: Link, exchange: &Exchange) {
+    fn request_read(&mut self, scene: &mut Scene<'_>, _: &Model, exchange: &Exchange) {
+        let link = exchange.link;
         let now = scene.at.time;
         match (&exchange.asked, exchange.request()) {
             (Asked::Fetch(fetch), _) if fetch.is_of_metadata => {
@@ -44,32 +45,18 @@ impl Rule for QuorumTimers {
         }
     }
 
-    fn response_sent(
-        &mut self,
-        scene: &mut Scene<'_>,
-        model: &Model,
-        link: Link,
-        exchange: &Exchange,
-        response: &Response,
-    ) {
+    fn response_sent(&mut self, scene: &mut Scene<'_>, model: &Model, exchange: &Exchange, response: &Response) {
         if let Response::EndQuorumEpoch(response) = response
-            && let Some(voter) = model.quorum.nodes.get(&link.server)
+            && let Some(voter) = model.quorum.nodes.get(&exchange.link.server)
             && voter.since < exchange.sent
             && response.error.is_ok()
             && response.epoch == voter.epoch
         {
-            self.resignations.insert(link.server, (scene.at.time, true));
+            self.resignations.insert(exchange.link.server, (scene.at.time, true));
         }
     }
 
-    fn response_received(
-        &mut self,
-        scene: &mut Scene<'_>,
-        _: &Model,
-        _: Link,
-        exchange: &Exchange,
-        response: &Response,
-    ) {
+    fn response_received(&mut self, scene: &mut Scene<'_>, _: &Model, exchange: &Exchange, response: &Response) {
         if let (Asked::Fetch(fetch), Response::Fetch(response)) = (&exchange.asked, response)
             && fetch.is_of_metadata
             && response.partitions.iter().any(|partition| partition.error.is_ok())

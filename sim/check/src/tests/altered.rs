@@ -424,6 +424,10 @@ impl Observer for Between {
         self.1.segments(node, &segments);
     }
 
+    fn congested(&mut self, at: At) {
+        self.1.congested(at);
+    }
+
     fn look(&mut self, at: At, awaited: &[NodeId], hindered: &[NodeId]) {
         self.1.look(at, awaited, hindered);
     }

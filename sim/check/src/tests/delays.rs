@@ -41,6 +41,16 @@ fn waiting_as_long_as_the_settings_say_is_no_finding() {
 }
 
 #[test]
+fn a_broker_that_pauses_for_garbage_collection_is_not_late() {
+    let scenario = PATIENT.replace(
+        "brokers = 3,",
+        r#"brokers = 3, hardware = { stall_every = "3s", stall = "400ms" },"#,
+    );
+    let findings = findings(&scenario, Altered::Nothing);
+    assert!(findings.is_clean(), "{findings:#?}");
+}
+
+#[test]
 fn a_broker_that_wants_fetch_min_bytes_from_each_partition_is_late() {
     // The broker waits for 24 times what the checks see in the request. At 2000 bytes it answers before the timeout.
     let per_partition = Altered::Requests(|request| {

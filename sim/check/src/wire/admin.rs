@@ -4,10 +4,10 @@ use broker_core::config::{CleanupPolicy, millis};
 use broker_core::protocol::{CreatePartitionsRequest, ErrorCode, NewTopic, Request, Response, TopicReference};
 use broker_core::types::{Offset, TopicId, TopicPartition};
 
-use crate::history::{Link, SimTime};
+use crate::history::SimTime;
 use crate::model::wire::Exchange;
 use crate::model::{Model, Partition, Scene};
-use crate::rule::{Rule, Tier};
+use crate::rule::{Rule, Tier, violation};
 use crate::verdict::Check;
 use crate::words;
 
@@ -17,14 +17,7 @@ pub(crate) struct AdminResults;
 impl Rule for AdminResults {
     const EVIDENCE: Tier = Tier::Brokers;
 
-    fn response_sent(
-        &mut self,
-        scene: &mut Scene<'_>,
-        model: &Model,
-        link: Link,
-        exchange: &Exchange,
-        response: &Response,
-    ) {
+    fn response_sent(&mut self, scene: &mut Scene<'_>, model: &Model, exchange: &Exchange, response: &Response) {
         let (Some(request), sent) = (exchange.request(), exchange.sent) else {
             return;
         };
@@ -58,14 +51,8 @@ impl Rule for AdminResults {
             _ => None,
         };
         if let Some(shape) = flaw {
-            let (client, server) = (scene.name(), scene.nodes.named(link.server));
-            scene.finds(Check::WrongAnswer, shape, || {
-                let error = words::error_name(response.errors().first().copied().unwrap_or(ErrorCode::None));
-                format!(
-                    "{shape}: {server} answered the {:?} request that {client} sent at {sent} with error code {error}",
-                    exchange.api()
-                )
-            });
+            let error = words::error_name(response.errors().first().copied().unwrap_or(ErrorCode::None));
+            violation!(scene, exchange, Check::WrongAnswer => shape, "{shape} (error code {error})");
         }
     }
 }

@@ -6,20 +6,11 @@ use broker_core::protocol::{ErrorCode, OffsetSpec, Request, Response};
 use broker_core::types::{EpochEndOffset, LeaderEpoch, Timestamp, TopicPartition};
 
 use crate::deadline::{Excuses, Who, slack};
-use crate::history::Link;
 use crate::model::wire::{Asked, Exchange, is_routine};
 use crate::model::{Leading, Model, Partition, Replica, Scene};
-use crate::rule::{Rule, Tier};
+use crate::rule::{Rule, Tier, violation};
 use crate::verdict::Check;
 use crate::words::error_name;
-
-/// A response that is being sent.
-struct Answer<'a, 'b> {
-    scene: &'a mut Scene<'b>,
-    model: &'a Model,
-    link: Link,
-    exchange: &'a Exchange,
-}
 
 /// Some errors are only caused by a defect in a client or a broker.
 #[derive(Default)]
@@ -28,14 +19,7 @@ pub(crate) struct UnexpectedErrors;
 impl Rule for UnexpectedErrors {
     const EVIDENCE: Tier = Tier::Requests;
 
-    fn response_sent(
-        &mut self,
-        scene: &mut Scene<'_>,
-        model: &Model,
-        link: Link,
-        exchange: &Exchange,
-        response: &Response,
-    ) {
+    fn response_sent(&mut self, scene: &mut Scene<'_>, _: &Model, exchange: &Exchange, response: &Response) {
         /// A fetch that a fault delayed may start a session in place of a newer one.
         const DELAYED: Duration = slack::PROGRESS.saturating_add(slack::TICK);
         if is_routine(response) {
@@ -44,25 +28,16 @@ impl Rule for UnexpectedErrors {
         let is_unexpected = |error: &ErrorCode| match error {
             // A voter with a new disk is no voter any more, and the others do not know that.
             ErrorCode::InvalidRequest | ErrorCode::UnknownServerError => {
-                !scene.nodes.has_new_disk_since(link.server, 0)
+                !scene.nodes.has_new_disk_since(exchange.link.server, 0)
             }
             ErrorCode::InvalidFetchSessionEpoch => {
-                scene.undisturbed_for(Who::ServersAnd(link.client), Excuses::AnyFault) >= Some(DELAYED)
+                scene.undisturbed_for(Who::ServersAnd(exchange.link.client), Excuses::AnyFault) >= Some(DELAYED)
             }
             _ => false,
         };
         if let Some(error) = response.errors().into_iter().find(is_unexpected) {
-            let mut answer = Answer {
-                scene,
-                model,
-                link,
-                exchange,
-            };
-            answer.is_wrong(
-                Check::WrongAnswer,
-                "a request was rejected as malformed",
-                &error_name(error),
-            );
+            violation!(scene, exchange, Check::WrongAnswer => "a request was rejected as malformed",
+                "it was rejected with {}", error_name(error));
         }
     }
 }
@@ -74,43 +49,44 @@ pub(crate) struct LeaderResponses;
 impl Rule for LeaderResponses {
     const EVIDENCE: Tier = Tier::Brokers;
 
-    fn response_sent(
-        &mut self,
-        scene: &mut Scene<'_>,
-        model: &Model,
-        link: Link,
-        exchange: &Exchange,
-        response: &Response,
-    ) {
-        let mut answer = Answer {
-            scene,
-            model,
-            link,
-            exchange,
+    fn response_sent(&mut self, scene: &mut Scene<'_>, model: &Model, exchange: &Exchange, response: &Response) {
+        let nodes = scene.nodes;
+        let led = |id: TopicPartition| {
+            let partition = model.find(id).filter(|partition| partition.deleted.is_none())?;
+            let (replica, leading) = partition.led_by(exchange.link.server, exchange.sent, nodes)?;
+            Some(Answer {
+                exchange,
+                partition,
+                replica,
+                leading,
+            })
         };
+        let mut check_error = |id, error| led(id).map_or((), |answer| answer.check_error(scene, None, error));
         match (exchange.request(), response) {
             _ if is_routine(response) => {}
             (_, Response::Produce(body)) => body
                 .partitions
                 .iter()
-                .for_each(|of| answer.check_error(of.partition, None, of.error)),
+                .for_each(|of| check_error(of.partition, of.error)),
             (_, Response::Fetch(body)) => body
                 .partitions
                 .iter()
-                .for_each(|of| answer.check_error(of.partition, None, of.error)),
+                .for_each(|of| check_error(of.partition, of.error)),
             (Some(Request::ListOffsets(request)), Response::ListOffsets(body)) => {
                 for ((partition, epoch, spec), of) in request.partitions.iter().zip(&body.partitions) {
+                    let Some(answer) = led(*partition) else { continue };
                     if let (OffsetSpec::AtTimestamp(time), ErrorCode::None, None) = (spec, of.error, of.offset) {
-                        answer.check_none_since(*partition, *time);
+                        answer.check_none_since(scene, *time);
                     }
-                    answer.check_error(*partition, *epoch, of.error);
+                    answer.check_error(scene, *epoch, of.error);
                 }
             }
             (Some(Request::OffsetForLeaderEpoch(request)), Response::OffsetForLeaderEpoch(body)) => {
                 for ((partition, epoch, wanted), (_, error, end)) in request.partitions.iter().zip(&body.partitions) {
-                    answer.check_error(*partition, *epoch, *error);
+                    let Some(answer) = led(*partition) else { continue };
+                    answer.check_error(scene, *epoch, *error);
                     if error.is_ok() {
-                        answer.check_epoch_end(*partition, *wanted, *end);
+                        answer.check_epoch_end(scene, *wanted, *end);
                     }
                 }
             }
@@ -126,24 +102,12 @@ pub(crate) struct MetadataResponses;
 impl Rule for MetadataResponses {
     const EVIDENCE: Tier = Tier::Brokers;
 
-    fn response_sent(
-        &mut self,
-        scene: &mut Scene<'_>,
-        model: &Model,
-        link: Link,
-        exchange: &Exchange,
-        response: &Response,
-    ) {
+    fn response_sent(&mut self, scene: &mut Scene<'_>, model: &Model, exchange: &Exchange, response: &Response) {
         let Response::Metadata(body) = response else { return };
-        if !model.wire.applied.is_current(scene, link.server) {
+        if !model.wire.applied.is_current(scene, exchange.link.server) {
             return;
         }
-        let mut answer = Answer {
-            scene,
-            model,
-            link,
-            exchange,
-        };
+
         let shape = "metadata differs from what the controller has committed";
         for (broker, registration) in &model.brokers {
             if body.brokers.iter().any(|(listed, _)| listed == broker) == registration.fenced {
@@ -152,7 +116,7 @@ impl Rule for MetadataResponses {
                 } else {
                     "omits unfenced"
                 };
-                answer.is_wrong(Check::WrongAnswer, shape, &format!("it {how} broker {broker}"));
+                violation!(scene, exchange, Check::WrongAnswer => shape, "the response {how} broker {broker}");
             }
         }
         let state_of = |topic, index| {
@@ -169,8 +133,8 @@ impl Rule for MetadataResponses {
             };
             let (label, replicas) = (&partition.label, state.replicas.len());
             if state_of(partition.id.topic, 0).is_some_and(|(_, first)| replicas < first.replicas.len()) {
-                let shape = "a partition was added with too few replicas";
-                answer.is_wrong(Check::R8, shape, &format!("{label} has {replicas} replicas"));
+                violation!(scene, exchange, Check::R8 => "a partition was added with too few replicas",
+                    "{label} has {replicas} replicas");
             }
             let committed = (
                 state.leader.map(|slot| partition.replicas[slot].node),
@@ -179,44 +143,28 @@ impl Rule for MetadataResponses {
             );
             if (listed.leader, listed.leader_epoch, listed.isr.len()) != committed || partition.deleted.is_some() {
                 let leader = listed.leader.map_or("none".to_owned(), |leader| leader.to_string());
-                let (epoch, in_sync) = (listed.leader_epoch, listed.isr.len());
-                answer.is_wrong(
-                    Check::WrongAnswer,
-                    shape,
-                    &format!("{label} has leader {leader} in epoch {epoch} and an ISR of {in_sync}"),
-                );
+                violation!(scene, exchange, Check::WrongAnswer => shape,
+                    "the response gives {label} leader {leader} in epoch {} and an ISR of {}", listed.leader_epoch, listed.isr.len());
             }
         }
     }
 }
 
-impl<'a> Answer<'a, '_> {
-    fn is_wrong(&mut self, check: Check, shape: &str, what: &str) {
-        let (client, server, api) = (
-            self.scene.name(),
-            self.scene.nodes.named(self.link.server),
-            self.exchange.api(),
-        );
-        self.scene.finds(check, shape, || {
-            format!("{api:?} response of {server} to {client}: {what}")
-        });
-    }
+/// A response about a partition that its server has led in one epoch since before the request was sent.
+struct Answer<'a> {
+    exchange: &'a Exchange,
+    partition: &'a Partition,
+    replica: &'a Replica,
+    leading: &'a Leading,
+}
 
-    /// The partition, if the server has led it in one epoch since before the request was sent.
-    fn led(&self, id: TopicPartition) -> Option<(&'a Partition, &'a Replica, &'a Leading)> {
-        let partition = self.model.find(id).filter(|partition| partition.deleted.is_none())?;
-        let (replica, leading) = partition.led_by(self.link.server, self.exchange.sent, self.scene.nodes)?;
-        Some((partition, replica, leading))
-    }
-
+impl Answer<'_> {
     /// Checks the error for a partition. The request may have named a leader epoch (KIP-320).
-    fn check_error(&mut self, id: TopicPartition, epoch: Option<LeaderEpoch>, error: ErrorCode) {
+    fn check_error(&self, scene: &mut Scene<'_>, epoch: Option<LeaderEpoch>, error: ErrorCode) {
         use ErrorCode as E;
-        let Some((partition, replica, leading)) = self.led(id) else {
-            return;
-        };
-        let has_enough = leading.isr.len() >= partition.effective_min_isr() && leading.isr_since < self.exchange.sent;
-        let (promise, asked) = (&partition.promise, &self.exchange.asked);
+        let (exchange, partition, replica, leading) = (self.exchange, self.partition, self.replica, self.leading);
+        let has_enough = leading.isr.len() >= partition.effective_min_isr() && leading.isr_since < exchange.sent;
+        let (promise, asked) = (&partition.promise, &exchange.asked);
         let fits = matches!(asked, Asked::Produce { largest_batch, .. } if *largest_batch <= u64::from(promise.max_message_bytes));
         let shape = match error {
             E::None if epoch.is_some_and(|epoch| epoch != replica.epoch) => {
@@ -235,45 +183,27 @@ impl<'a> Answer<'a, '_> {
             }
             _ => return,
         };
-        let what = format!(
-            "{} for {}, which it leads in epoch {}",
-            error_name(error),
-            partition.label,
-            replica.epoch
-        );
-        self.is_wrong(
-            if error.is_ok() { Check::R12 } else { Check::WrongAnswer },
-            shape,
-            &what,
-        );
+        let check = if error.is_ok() { Check::R12 } else { Check::WrongAnswer };
+        violation!(scene, exchange, check => shape,
+            "{} for {}, which it leads in epoch {}", error_name(error), partition.label, replica.epoch);
     }
 
     /// The response says that no record has this timestamp or a later one.
-    fn check_none_since(&mut self, id: TopicPartition, time: Timestamp) {
-        let Some((partition, replica, _)) = self.led(id).filter(|(partition, ..)| !partition.is_cleaned) else {
-            return;
-        };
-        let (log, committed) = (&replica.mirror, replica.high_watermark_at(self.exchange.sent));
-        let mut batches = log.kept().iter();
+    fn check_none_since(&self, scene: &mut Scene<'_>, time: Timestamp) {
+        let (exchange, partition, replica) = (self.exchange, self.partition, self.replica);
+        let (log, committed) = (&replica.mirror, replica.high_watermark_at(exchange.sent));
+        let mut batches = log.kept().iter().filter(|_| !partition.is_cleaned);
         if let Some(batch) =
             batches.find(|batch| batch.timestamp >= time && log.start <= batch.base && batch.next <= committed)
         {
-            let (label, time, base) = (&partition.label, time.0, batch.base);
-            let what =
-                format!("{label} has no record from timestamp {time} on, but the batch at offset {base} has one");
-            self.is_wrong(
-                Check::OffsetsForTimes,
-                "a lookup by timestamp missed a record that the leader has",
-                &what,
-            );
+            violation!(scene, exchange, Check::OffsetsForTimes => "a lookup by timestamp missed a record that the leader has",
+                "{} is said to have no record from timestamp {} on, but has one at offset {}", partition.label, time.0, batch.base);
         }
     }
 
     /// An epoch ends where the first later one starts (KIP-279).
-    fn check_epoch_end(&mut self, id: TopicPartition, wanted: LeaderEpoch, reported: Option<EpochEndOffset>) {
-        let Some((partition, replica, _)) = self.led(id) else {
-            return;
-        };
+    fn check_epoch_end(&self, scene: &mut Scene<'_>, wanted: LeaderEpoch, reported: Option<EpochEndOffset>) {
+        let (exchange, partition, replica) = (self.exchange, self.partition, self.replica);
         let log = replica.mirror.batches();
         let later = log.get(log.partition_point(|batch| batch.epoch <= wanted));
         let (end, reported) = (
@@ -282,12 +212,8 @@ impl<'a> Answer<'a, '_> {
         );
         if wanted <= replica.epoch && end > replica.mirror.start && reported != Some(end) {
             let (label, reported) = (&partition.label, reported.map_or(-1, |offset| offset.0));
-            let what = format!("epoch {wanted} of {label} ends at offset {reported}, but in its log it ends at {end}");
-            self.is_wrong(
-                Check::WrongAnswer,
-                "a leader reported a wrong end offset for an epoch",
-                &what,
-            );
+            violation!(scene, exchange, Check::WrongAnswer => "a leader reported a wrong end offset for an epoch",
+                "epoch {wanted} of {label} is said to end at offset {reported}, but ends at {end}");
         }
     }
 }

@@ -10,10 +10,10 @@ use broker_core::trace::Event;
 use broker_core::types::NodeId;
 
 use crate::deadline::{Excuses, Who};
-use crate::history::{Entry, Link, SimTime, What};
+use crate::history::{Entry, SimTime, What};
 use crate::model::wire::{Connection, Exchange};
 use crate::model::{Model, Scene};
-use crate::rule::{Rule, Tier};
+use crate::rule::{Rule, Tier, violation};
 use crate::units::show_seconds;
 use crate::verdict::Check;
 use crate::{settings, words};
@@ -39,14 +39,7 @@ impl CommitOutcomes {
 impl Rule for CommitOutcomes {
     const EVIDENCE: Tier = Tier::Clients;
 
-    fn response_received(
-        &mut self,
-        scene: &mut Scene<'_>,
-        model: &Model,
-        _: Link,
-        exchange: &Exchange,
-        response: &Response,
-    ) {
+    fn response_received(&mut self, scene: &mut Scene<'_>, model: &Model, exchange: &Exchange, response: &Response) {
         if matches!(response, Response::OffsetCommit(body) if body.partitions.iter().all(|(_, error)| error.is_retriable()))
         {
             self.left_in_doubt(scene, model, exchange);
@@ -83,12 +76,8 @@ impl Rule for CommitOutcomes {
         };
         // With several commits open, it is not known which one has completed.
         if was_in_doubt && consumer.open_commits == 1 && !error.is_retriable() {
-            let (name, error) = (scene.name(), words::error_name(error));
-            scene.finds(
-                Check::WrongAnswer,
-                "a commit that may be stored was reported as rejected",
-                || format!("a commit of {name} failed with {error} after an attempt whose outcome is unknown"),
-            );
+            violation!(scene, scene.name(), Check::WrongAnswer => "a commit that may be stored was reported as rejected",
+                "failed a commit with {} after an attempt whose outcome is unknown", words::error_name(error));
         }
         // The member has only reached its next epoch (KIP-848). An auto-commit is not retried.
         let (config, since) = (&consumer.config, consumer.committing_since);
@@ -126,12 +115,8 @@ impl Rule for RebalanceCallbacks {
             consumer.owned.contains(*partition) != was_owned || partitions[..*index].contains(partition)
         });
         if let Some(partition) = unexpected.map(|(_, partition)| *partition).min() {
-            let name = scene.name();
-            scene.finds(
-                Check::OverlappingOwners,
-                "rebalance callbacks contradict each other",
-                || format!("{name} was told that {} was {what}", model.label(partition)),
-            );
+            violation!(scene, scene.name(), Check::OverlappingOwners => "rebalance callbacks contradict each other",
+                "was told that {} was {what}", model.label(partition));
         }
     }
 }
@@ -181,9 +166,6 @@ impl Rule for CleanClose {
         } else {
             return;
         };
-        let name = scene.name();
-        scene.finds(Check::L5, shape, || {
-            format!("{name} finished closing after {}", show_seconds(took))
-        });
+        violation!(scene, scene.name(), Check::L5 => shape, "finished closing after {}", show_seconds(took));
     }
 }

@@ -7,10 +7,10 @@ use broker_core::trace::{BrokerChanged, QuorumRole};
 use broker_core::types::{BrokerEpoch, NodeId};
 
 use crate::deadline::{Deadline, slack};
-use crate::history::{Link, SimTime};
+use crate::history::SimTime;
 use crate::model::wire::{Connection, Exchange};
 use crate::model::{Model, Registration, Scene};
-use crate::rule::{Rule, Tier};
+use crate::rule::{Rule, Tier, violation};
 use crate::verdict::Check;
 
 /// A broker is unfenced only once it has caught up, and not fenced within its session. While its heartbeats get through, so
@@ -32,14 +32,7 @@ impl Rule for BrokerSessions {
         }
     }
 
-    fn response_sent(
-        &mut self,
-        scene: &mut Scene<'_>,
-        model: &Model,
-        link: Link,
-        exchange: &Exchange,
-        response: &Response,
-    ) {
+    fn response_sent(&mut self, scene: &mut Scene<'_>, model: &Model, exchange: &Exchange, response: &Response) {
         let (Some(Request::BrokerHeartbeat(request)), Response::BrokerHeartbeat(response)) =
             (exchange.request(), response)
         else {
@@ -53,25 +46,18 @@ impl Rule for BrokerSessions {
         if !response.error.is_ok() || response.is_fenced || is_stale {
             return;
         }
-        self.accepted
-            .insert(request.broker, (link.server, request.broker_epoch, exchange.sent));
+        self.accepted.insert(
+            request.broker,
+            (exchange.link.server, request.broker_epoch, exchange.sent),
+        );
         if request.current_metadata_offset.0 <= request.broker_epoch.0
             && model
                 .brokers
                 .get(&request.broker)
                 .is_some_and(|registration| registration.changed == scene.at)
         {
-            let (broker, controller) = (scene.name(), scene.nodes.named(link.server));
-            scene.finds(
-                Check::WrongAnswer,
-                "a broker was unfenced before it had replayed its own registration",
-                || {
-                    format!(
-                        "{controller} unfenced {broker} at metadata offset {}",
-                        request.current_metadata_offset
-                    )
-                },
-            );
+            violation!(scene, exchange, Check::WrongAnswer => "a broker was unfenced before it had replayed its own registration",
+                "it unfenced the broker at metadata offset {}", request.current_metadata_offset);
         }
     }
 
@@ -82,10 +68,8 @@ impl Rule for BrokerSessions {
             && !model.wire.heartbeats.is_leaving(epoch)
             && scene.is_early(controller, sent, millis(model.config.broker_session_timeout_ms))
         {
-            let (controller, broker) = (scene.name(), scene.nodes.named(fact.broker));
-            scene.finds(Check::L3, "a broker was fenced before its session had expired", || {
-                format!("{controller} fenced {broker}, although it had accepted its heartbeat of {sent}")
-            });
+            violation!(scene, scene.name(), Check::L3 => "a broker was fenced before its session had expired",
+                "fenced broker {}, although it had accepted its heartbeat of {sent}", fact.broker);
         }
     }
 
@@ -96,7 +80,7 @@ impl Rule for BrokerSessions {
             .active()
             .filter(|(_, partition)| partition.deleted.is_none())
         {
-            for replica in &partition.replicas {
+            for (slot, replica) in partition.replicas.iter().enumerate() {
                 let Some(proposal) = replica.leading.as_ref().and_then(|leading| leading.proposal) else {
                     continue;
                 };
@@ -107,10 +91,8 @@ impl Rule for BrokerSessions {
                     && self.proposed.get(&node).is_none_or(was_free)
                     && scene.is_overdue(Deadline::timer(node, since, clocks.elapsed(node, since, heartbeat)))
                 {
-                    let (leader, label) = (scene.nodes.named(node), &partition.label);
-                    scene.violation(Check::L4, "an ISR proposal is not sent", &partition.notes, || {
-                        format!("{leader} has wanted another ISR for {label} since {since}, and has sent no AlterPartition request")
-                    });
+                    violation!(scene, partition.replica(slot), Check::L4 => "an ISR proposal is not sent",
+                        "has wanted another ISR since {since}, and has sent no AlterPartition request");
                 }
             }
         }
@@ -127,14 +109,7 @@ pub(crate) struct ControlledShutdown {
 impl Rule for ControlledShutdown {
     const EVIDENCE: Tier = Tier::Brokers;
 
-    fn response_sent(
-        &mut self,
-        scene: &mut Scene<'_>,
-        model: &Model,
-        link: Link,
-        exchange: &Exchange,
-        response: &Response,
-    ) {
+    fn response_sent(&mut self, scene: &mut Scene<'_>, model: &Model, exchange: &Exchange, response: &Response) {
         let (Some(Request::BrokerHeartbeat(request)), Response::BrokerHeartbeat(response)) =
             (exchange.request(), response)
         else {
@@ -143,7 +118,7 @@ impl Rule for ControlledShutdown {
         if request.want_shut_down && response.error.is_ok() && !response.should_shut_down {
             self.handing_over
                 .entry(request.broker_epoch)
-                .or_insert((link.server, exchange.sent));
+                .or_insert((exchange.link.server, exchange.sent));
         }
         let Some(&(controller, since)) = self.handing_over.get(&request.broker_epoch) else {
             return;
@@ -156,7 +131,7 @@ impl Rule for ControlledShutdown {
                 && heartbeats.sent.get(other).is_some_and(|sent| *sent < since)
         };
         if response.should_shut_down
-            && controller == link.server
+            && controller == exchange.link.server
             && model
                 .quorum
                 .nodes
@@ -165,12 +140,8 @@ impl Rule for ControlledShutdown {
             && scene.is_early(controller, since, millis(model.config.broker_session_timeout_ms))
             && let Some((other, _)) = model.brokers.iter().find(is_unaware)
         {
-            let (broker, other) = (scene.name(), scene.nodes.named(*other));
-            scene.finds(
-                Check::L3,
-                "a broker was allowed to shut down before the others knew the new leaders",
-                || format!("{broker} handed over its partitions at {since}, and {other} has sent no heartbeat since"),
-            );
+            violation!(scene, scene.name(), Check::L3 => "a broker was allowed to shut down before the others knew the new leaders",
+                "handed over its partitions at {since}, and broker {other} has sent no heartbeat since");
         }
     }
 }
@@ -183,16 +154,9 @@ pub(crate) struct ControllerResponses;
 impl Rule for ControllerResponses {
     const EVIDENCE: Tier = Tier::Brokers;
 
-    fn response_sent(
-        &mut self,
-        scene: &mut Scene<'_>,
-        model: &Model,
-        link: Link,
-        exchange: &Exchange,
-        response: &Response,
-    ) {
+    fn response_sent(&mut self, scene: &mut Scene<'_>, model: &Model, exchange: &Exchange, response: &Response) {
         let Some(request) = exchange.request() else { return };
-        let Some(voter) = model.quorum.nodes.get(&link.server) else {
+        let Some(voter) = model.quorum.nodes.get(&exchange.link.server) else {
             return;
         };
         let decision = match response {
@@ -228,18 +192,7 @@ impl Rule for ControllerResponses {
             }
             _ => return,
         };
-        let (client, server, api, sent) = (
-            scene.name(),
-            scene.nodes.named(link.server),
-            exchange.api(),
-            exchange.sent,
-        );
-        scene.finds(check, shape, || {
-            format!(
-                "{shape}: {server}, in epoch {}, on the {api:?} request that {client} sent at {sent}",
-                voter.epoch
-            )
-        });
+        violation!(scene, exchange, check => shape, "in epoch {}, {shape}", voter.epoch);
     }
 }
 

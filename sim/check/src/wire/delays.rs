@@ -81,14 +81,8 @@ const MISSED_WAKE_UP: Duration = Duration::from_millis(100);
 impl Rule for RecordDelays {
     const EVIDENCE: Tier = Tier::Brokers;
 
-    fn response_sent(
-        &mut self,
-        scene: &mut Scene<'_>,
-        _: &Model,
-        link: Link,
-        exchange: &Exchange,
-        response: &Response,
-    ) {
+    fn response_sent(&mut self, scene: &mut Scene<'_>, _: &Model, exchange: &Exchange, response: &Response) {
+        let link = exchange.link;
         if scene.at.time < exchange.turn + MISSED_WAKE_UP {
             return;
         }
@@ -230,6 +224,9 @@ struct Rebalance {
     changed: SimTime,
     /// The member ids that were handed out and have not joined, and when they expire.
     pending: SortedMap<MemberId, SimTime>,
+    /// The same for ids that no response has named, by the client and the time of its request. The coordinator waits for
+    /// these too.
+    unnamed: SortedMap<(NodeId, SimTime), SimTime>,
     /// The group was not empty before the current rebalance, so that there is no initial delay.
     had_members: bool,
 }
@@ -253,28 +250,32 @@ impl Rule for CoordinatorDelays {
         }
     }
 
-    fn request_read(&mut self, scene: &mut Scene<'_>, _: &Model, link: Link, exchange: &Exchange) {
+    fn request_read(&mut self, scene: &mut Scene<'_>, _: &Model, exchange: &Exchange) {
         let (group, member) = match exchange.request() {
             Some(Request::JoinGroup(join)) => (&join.group, join.member.as_ref()),
             Some(Request::SyncGroup(sync)) => (&sync.group, None),
             Some(Request::LeaveGroup(leave)) => (&leave.group, None),
             _ => return,
         };
-        let group = self.of(link.server, group);
+        let group = self.of(exchange.link.server, group);
         group.changed = scene.at.time;
+        if let Some(Request::JoinGroup(join)) = exchange.request()
+            && join.member.is_none()
+            && join.instance.is_none()
+        {
+            let expires = scene.at.time + join.session_timeout;
+            group.unnamed.insert((exchange.link.client, exchange.sent), expires);
+        }
+        group
+            .unnamed
+            .retain(|_, expires| *expires + slack::RECOVERY > scene.at.time);
         group
             .pending
             .retain(|pending, expires| Some(pending) != member && *expires + slack::RECOVERY > scene.at.time);
     }
 
-    fn response_sent(
-        &mut self,
-        scene: &mut Scene<'_>,
-        model: &Model,
-        link: Link,
-        exchange: &Exchange,
-        response: &Response,
-    ) {
+    fn response_sent(&mut self, scene: &mut Scene<'_>, model: &Model, exchange: &Exchange, response: &Response) {
+        let link = exchange.link;
         let Some(request) = exchange.request() else { return };
         let (server, now) = (link.server, scene.at.time);
         let (group, decided, reason) = match (request, response) {
@@ -284,7 +285,8 @@ impl Rule for CoordinatorDelays {
                 (&commit.group, exchange.turn, "the offsets were committed to its log")
             }
             (Request::JoinGroup(join), Response::JoinGroup(body)) if body.error == ErrorCode::MemberIdRequired => {
-                let pending = &mut self.of(server, &join.group).pending;
+                let Rebalance { pending, unnamed, .. } = self.of(server, &join.group);
+                unnamed.remove(&(link.client, exchange.sent));
                 return pending.extend(body.member.clone().map(|member| (member, now + join.session_timeout)));
             }
             // Only the leader's response lists the members. An absent static member is waited for and never removed.
@@ -298,6 +300,7 @@ impl Rule for CoordinatorDelays {
                 let decided = group
                     .pending
                     .values()
+                    .chain(group.unnamed.values())
                     .copied()
                     .fold(group.changed + delay, SimTime::max);
                 (

@@ -8,7 +8,7 @@ use crate::history::{Link, SimTime};
 use crate::model::format;
 use crate::model::wire::{Asked, Connection, Exchange, ROOMY_FETCH};
 use crate::model::{Model, Scene};
-use crate::rule::{Rule, Tier};
+use crate::rule::{Rule, Tier, violation};
 use crate::verdict::Check;
 
 /// The epochs of a fetch session are consecutive.
@@ -22,12 +22,8 @@ impl Rule for FetchSessions {
         let [(last_session, last), (session, epoch)] = connection.fetch_epochs;
         if matches!(request, Request::Fetch(_)) && session == last_session && epoch > 0 && last > 0 && epoch - 1 != last
         {
-            let client = scene.name();
-            scene.finds(
-                Check::WrongAnswer,
-                "the epochs of a fetch session are not consecutive",
-                || format!("{client} sent a fetch with session epoch {epoch} after one with epoch {last}"),
-            );
+            violation!(scene, scene.name(), Check::WrongAnswer => "the epochs of a fetch session are not consecutive",
+                "sent a fetch with session epoch {epoch} after one with epoch {last}");
         }
     }
 }
@@ -46,27 +42,15 @@ pub(crate) struct FetchContents {
 impl Rule for FetchContents {
     const EVIDENCE: Tier = Tier::Brokers;
 
-    fn response_sent(
-        &mut self,
-        scene: &mut Scene<'_>,
-        _: &Model,
-        link: Link,
-        exchange: &Exchange,
-        response: &Response,
-    ) {
+    fn response_sent(&mut self, scene: &mut Scene<'_>, _: &Model, exchange: &Exchange, response: &Response) {
         let (Asked::Fetch(fetch), Response::Fetch(response)) = (&exchange.asked, response) else {
             return;
         };
         if scene.nodes.had_damage {
-            let (client, server) = (scene.name(), scene.nodes.named(link.server));
             let batches = response.partitions.iter().flat_map(|partition| &partition.records);
             for batch in batches.filter(|batch| batch.crc() != format::content(batch.bytes())) {
-                scene.finds(Check::D3, "a corrupt batch was served", || {
-                    format!(
-                        "{server} sent {client} the batch at offset {}, whose CRC is wrong",
-                        batch.base_offset()
-                    )
-                });
+                violation!(scene, exchange, Check::D3 => "a corrupt batch was served",
+                    "the response has a batch with a wrong CRC at offset {}", batch.base_offset());
             }
         }
         if fetch.is_of_consumer
@@ -74,7 +58,7 @@ impl Rule for FetchContents {
             && let Some(first) = response.partitions.first().filter(|first| first.error.is_ok())
         {
             self.samples
-                .push((link, exchange.turn, first.partition, first.high_watermark));
+                .push((exchange.link, exchange.turn, first.partition, first.high_watermark));
         }
     }
 
@@ -147,18 +131,15 @@ impl Rule for FetchFairness {
         }
     }
 
-    fn response_received(
-        &mut self,
-        scene: &mut Scene<'_>,
-        model: &Model,
-        link: Link,
-        exchange: &Exchange,
-        response: &Response,
-    ) {
+    fn response_received(&mut self, scene: &mut Scene<'_>, model: &Model, exchange: &Exchange, response: &Response) {
         let (Asked::Fetch(fetch), Response::Fetch(response)) = (&exchange.asked, response) else {
             return;
         };
-        let Some(session) = self.sessions.get_mut(&link.number).filter(|_| !fetch.is_of_metadata) else {
+        let Some(session) = self
+            .sessions
+            .get_mut(&exchange.link.number)
+            .filter(|_| !fetch.is_of_metadata)
+        else {
             return;
         };
         // By then each of the others could have had two turns.
@@ -174,10 +155,8 @@ impl Rule for FetchFairness {
                 wanted.skipped + 1
             };
             if wanted.skipped == limit {
-                let (client, server, label) = (scene.name(), scene.nodes.named(link.server), model.label(*id));
-                scene.finds(Check::StalledConsumer, "a partition does not get its turn in Fetch responses", || {
-                    format!("{client} waits for records of {label}, which {server} has left out of {limit} responses in a row")
-                });
+                violation!(scene, exchange, Check::StalledConsumer => "a partition does not get its turn in Fetch responses",
+                    "the client waits for records of {}, which {limit} responses in a row have left out", model.label(*id));
             }
         }
     }

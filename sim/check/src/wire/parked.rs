@@ -8,10 +8,10 @@ use broker_core::trace::QuorumRole;
 use broker_core::types::NodeId;
 
 use crate::deadline::{Deadline, Excuses, Who, slack};
-use crate::history::Link;
+
 use crate::model::wire::{Asked, Exchange};
 use crate::model::{Model, Partition, Scene};
-use crate::rule::{Rule, Tier};
+use crate::rule::{Rule, Tier, violation};
 use crate::verdict::Check;
 
 /// How long a broker waits for a block of producer ids.
@@ -25,34 +25,19 @@ impl Rule for ParkedRequests {
     const EVIDENCE: Tier = Tier::Brokers;
 
     fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _awaited: &[NodeId], _hindered: &[NodeId]) {
-        for connection in model
-            .wire
-            .connections
-            .open()
-            .filter(|connection| connection.served.is_some())
-        {
-            let (Link { client, server, .. }, nodes) = (connection.link, scene.nodes);
+        for connection in model.wire.connections.open() {
+            let (server, nodes) = (connection.link.server, scene.nodes);
             // A node that has not read its disk yet does not respond.
-            if let Some(exchange) = connection
-                .pending()
-                .filter(|of| scene.at.time.since(of.turn) > slack::IO)
+            if let Some(exchange) = connection.served.and(connection.pending())
+                && scene.at.time.since(exchange.turn) > slack::IO
                 && let Some(voter) = model.quorum.current(nodes, server)
                 && let Some(budget) = allowed_wait(scene, model, (server, voter.role), exchange)
                 && [exchange.turn, voter.since.max(exchange.turn)]
                     .into_iter()
                     .all(|since| scene.is_overdue(Deadline::new(Who::Node(server), Excuses::Io, since, budget)))
             {
-                let (client, server, api) = (nodes.named(client), nodes.named(server), exchange.api());
-                scene.finds(
-                    Check::Unanswered,
-                    "a request is parked although there is nothing to wait for",
-                    || {
-                        format!(
-                            "{client} waits for the response to a {api:?} request that {server} read at {}",
-                            exchange.turn
-                        )
-                    },
-                );
+                violation!(scene, exchange, Check::Unanswered => "a request is parked although there is nothing to wait for",
+                    "the server read it at {}, and the client still waits for the response", exchange.turn);
             }
         }
     }

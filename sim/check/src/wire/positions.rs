@@ -7,11 +7,11 @@ use broker_core::sorted::SortedMap;
 use broker_core::trace::{Event, ResetCause};
 use broker_core::types::{LeaderEpoch, NodeId, Offset, TopicPartition};
 
-use crate::history::{ConsumerFailure, Entry, Link, What};
+use crate::history::{ConsumerFailure, Entry, What};
 use crate::model::wall;
 use crate::model::wire::{Connection, Exchange};
 use crate::model::{Model, Scene};
-use crate::rule::{Rule, Tier};
+use crate::rule::{Rule, Tier, violation};
 use crate::verdict::Check;
 use crate::words;
 
@@ -80,14 +80,8 @@ impl Rule for Positions {
                     let position = self.of(scene, records[0].partition);
                     position.read = records.last().map(|last| (last.offset.next(), last.leader_epoch));
                     if core::mem::take(&mut position.stage) == Stage::Validating {
-                        let shape = "a consumer read on before a new leader had validated its position";
-                        report(
-                            scene,
-                            model,
-                            Check::UndetectedTruncation,
-                            shape,
-                            (records[0].partition, &format!("offset {}", records[0].offset)),
-                        );
+                        violation!(scene, scene.name(), Check::UndetectedTruncation => "a consumer read on before a new leader had validated its position",
+                            "polled offset {} of {}", records[0].offset, model.label(records[0].partition));
                     }
                 }
             }
@@ -95,14 +89,8 @@ impl Rule for Positions {
             What::CommitInvoked(commit) if commits_automatically(model, scene.node) => {
                 for (partition, offset) in commit.offsets.iter() {
                     if matches!(self.stage(scene, *partition), Some(Stage::Seeking(_))) {
-                        let shape = "a consumer committed its old position after a seek";
-                        report(
-                            scene,
-                            model,
-                            Check::UnexplainedReset,
-                            shape,
-                            (*partition, &format!("offset {offset}")),
-                        );
+                        violation!(scene, scene.name(), Check::UnexplainedReset => "a consumer committed its old position after a seek",
+                            "committed offset {offset} of {}", model.label(*partition));
                     }
                 }
             }
@@ -122,15 +110,8 @@ impl Rule for Positions {
                         .stage(scene, *partition)
                         .is_some_and(|stage| !is_wanted(scene, stage, policy, *spec))
                     {
-                        let shape =
-                            "a consumer asked for an offset that neither its program nor auto.offset.reset chose";
-                        report(
-                            scene,
-                            model,
-                            Check::UnexplainedReset,
-                            shape,
-                            (*partition, &words::edge(*spec)),
-                        );
+                        violation!(scene, scene.name(), Check::UnexplainedReset => "a consumer asked for an offset that neither its program nor auto.offset.reset chose",
+                            "asked for {} of {}", words::edge(*spec), model.label(*partition));
                     }
                 }
             }
@@ -140,15 +121,8 @@ impl Rule for Positions {
                     if self.stage(scene, *partition) == Some(Stage::Sought)
                         && model.find(*partition).is_some_and(|of| !of.is_cleaned)
                     {
-                        let shape =
-                            "a consumer validated the position after a seek with the leader epoch of the old one";
-                        report(
-                            scene,
-                            model,
-                            Check::UnexplainedReset,
-                            shape,
-                            (*partition, &format!("epoch {epoch}")),
-                        );
+                        violation!(scene, scene.name(), Check::UnexplainedReset => "a consumer validated the position after a seek with the leader epoch of the old one",
+                            "asked where epoch {epoch} of {} ends, and has read nothing since its seek", model.label(*partition));
                     }
                     self.advance(scene, *partition, Stage::Validating);
                 }
@@ -164,14 +138,8 @@ impl Rule for Positions {
                             .is_some_and(|(next, epoch)| next == stored.offset && stored.leader_epoch != Some(epoch))
                         && model.find(*partition).is_some_and(|of| of.ledger.versions.is_empty())
                     {
-                        let shape = "an offset was committed without the leader epoch of its record";
-                        report(
-                            scene,
-                            model,
-                            Check::UndetectedTruncation,
-                            shape,
-                            (*partition, &format!("offset {}", stored.offset)),
-                        );
+                        violation!(scene, scene.name(), Check::UndetectedTruncation => "an offset was committed without the leader epoch of its record",
+                            "committed offset {} of {} without that epoch", stored.offset, model.label(*partition));
                     }
                 }
             }
@@ -179,7 +147,7 @@ impl Rule for Positions {
         }
     }
 
-    fn response_received(&mut self, scene: &mut Scene<'_>, _: &Model, _: Link, _: &Exchange, response: &Response) {
+    fn response_received(&mut self, scene: &mut Scene<'_>, _: &Model, _: &Exchange, response: &Response) {
         match response {
             Response::ListOffsets(response) => {
                 for of in response
@@ -233,9 +201,8 @@ impl Positions {
         if let Stage::Validated(Some(end)) = self.of(scene, partition).stage
             && end >= position
         {
-            let shape = "a consumer reported a truncation that did not happen";
-            let detail = format!("position {position}, in an epoch that ends at {end},");
-            report(scene, model, Check::UnexplainedReset, shape, (partition, &detail));
+            violation!(scene, scene.name(), Check::UnexplainedReset => "a consumer reported a truncation that did not happen",
+                "was at offset {position} of {}, in an epoch that ends at {end}", model.label(partition));
         }
     }
 }
@@ -248,20 +215,6 @@ fn commits_automatically(model: &Model, node: NodeId) -> bool {
             .clients
             .consumer(node)
             .is_some_and(|of| of.config.enable_auto_commit)
-}
-
-#[cold]
-fn report(
-    scene: &mut Scene<'_>,
-    model: &Model,
-    check: Check,
-    shape: &str,
-    (partition, detail): (TopicPartition, &str),
-) {
-    let name = scene.name();
-    scene.finds(check, shape, || {
-        format!("{shape}: {name}, {detail} of {}", model.label(partition))
-    });
 }
 
 fn is_wanted(scene: &Scene<'_>, stage: Stage, policy: AutoOffsetReset, spec: OffsetSpec) -> bool {

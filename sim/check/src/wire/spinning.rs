@@ -5,10 +5,10 @@ use broker_core::protocol::{ApiKey, ErrorCode, Response};
 use broker_core::sorted::SortedMap;
 use broker_core::types::NodeId;
 
-use crate::history::{Link, SimTime};
+use crate::history::SimTime;
 use crate::model::wire::{Asked, Connection, Exchange};
 use crate::model::{Model, Scene};
-use crate::rule::{Rule, Tier};
+use crate::rule::{Rule, Tier, violation};
 use crate::verdict::Check;
 
 /// Requests per second tolerated as a burst.
@@ -28,18 +28,11 @@ impl Rule for Backoffs {
             .or_default() += 1;
     }
 
-    fn response_sent(
-        &mut self,
-        scene: &mut Scene<'_>,
-        _: &Model,
-        link: Link,
-        exchange: &Exchange,
-        response: &Response,
-    ) {
+    fn response_sent(&mut self, scene: &mut Scene<'_>, _: &Model, exchange: &Exchange, response: &Response) {
         if is_fruitless(scene.at.time, exchange, response) {
             *self
                 .0
-                .entry((link.client, link.server, Some(exchange.api())))
+                .entry((exchange.link.client, exchange.link.server, Some(exchange.api())))
                 .or_default() += 1;
         }
     }
@@ -56,10 +49,7 @@ impl Rule for Backoffs {
             config.replica_lag_time_max_ms / 2,
         ];
         if u64::from(wakes) > periods.iter().map(|period| 1400 / period.max(&1)).sum() {
-            let name = scene.name();
-            scene.finds(Check::L11, "a node spins", || {
-                format!("{name} woke up {wakes} times within a second and did nothing")
-            });
+            violation!(scene, scene.name(), Check::L11 => "a node spins", "woke up {wakes} times within a second and did nothing");
         }
     }
 
@@ -94,11 +84,10 @@ impl Rule for Backoffs {
                 Some(_) => 1,
             };
             if u128::from(count).saturating_sub(BURST) * backoff.as_millis() > 2000 * in_parallel {
-                let (client, server) = (scene.nodes.named(client), scene.nodes.named(server));
+                let server = scene.nodes.named(server);
                 let what = api.map_or_else(|| "connections".to_owned(), |api| format!("{api:?} requests"));
-                scene.finds(Check::L11, "a node repeats requests without a backoff", || {
-                    format!("{count} {what} from {client} to {server} within a second made no progress")
-                });
+                violation!(scene, scene.nodes.named(client), Check::L11 => "a node repeats requests without a backoff",
+                    "made no progress with {count} {what} to {} within a second", server);
             }
         }
     }

@@ -9,7 +9,8 @@ use super::NewNode;
 use super::engine::World;
 use super::event::WorldEvent;
 use super::node::{Kind, State};
-use crate::history::{Environment, SimTime};
+use super::turn::OVERLOAD;
+use crate::history::{At, Environment, SimTime};
 use crate::panics::Panic;
 use crate::program::Role;
 use crate::program::client::{Admin, ClientMachine};
@@ -257,6 +258,10 @@ impl World<'_> {
         node.busy_until = node.busy_until.max(self.now) + time;
         if let Some(cores) = &mut node.cores {
             cores.stall(self.now, time);
+        }
+        if node.busy_until > self.now + OVERLOAD {
+            let (step, time) = (self.step, SimTime(node.busy_until));
+            self.observer.congested(At { step, time });
         }
         self.schedule_stall(index, self.now + time);
     }

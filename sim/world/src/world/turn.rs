@@ -16,7 +16,7 @@ use crate::codec_time;
 use crate::history::{At, ClockChange, Environment, SimTime, Traffic};
 
 /// A processor or a disk that has work for longer than this holds everybody up.
-const OVERLOAD: u64 = 250_000_000;
+pub(super) const OVERLOAD: u64 = 250_000_000;
 
 impl World<'_> {
     // ---- the way to the machine

@@ -12,6 +12,7 @@ use broker_core::types::{NodeId, TopicPartition};
 use crate::history::{Link, SimTime};
 use crate::model::Scene;
 use crate::model::nodes::Nodes;
+use crate::verdict::Check;
 
 /// Every connection, indexed by its link.
 #[derive(Default)]
@@ -45,6 +46,7 @@ pub(crate) struct Connection {
 
 /// A request whose response has not arrived.
 pub(crate) struct Exchange {
+    pub link: Link,
     id: RequestId,
     pub sent: SimTime,
     /// When the server could start on it: it handles the requests of a connection one at a time.
@@ -160,6 +162,7 @@ impl Connection {
             _ => Asked::Other(Box::new(request.clone())),
         };
         self.exchanges.push_back(Exchange {
+            link: self.link,
             id,
             sent: now,
             turn: now,
@@ -229,6 +232,16 @@ impl Connection {
 }
 
 impl Exchange {
+    /// Reports a violation in the response, or in its absence.
+    #[cold]
+    pub fn violation(&self, scene: &mut Scene<'_>, check: Check, shape: &str, text: impl FnOnce() -> String) {
+        let [client, server] = [self.link.client, self.link.server].map(|node| scene.nodes.named(node));
+        let (api, sent) = (self.api(), self.sent);
+        scene.finds(check, shape, || {
+            format!("{api:?} request from {client} to {server} at {sent}: {}", text())
+        });
+    }
+
     pub fn api(&self) -> ApiKey {
         match &self.asked {
             Asked::Produce { .. } => ApiKey::Produce,
