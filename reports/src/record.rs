@@ -68,7 +68,7 @@ pub struct RunRecord {
     pub faults: Vec<FaultBand>,
     /// The width of a bucket of the series below, in seconds.
     pub bucket_seconds: f64,
-    /// When every fault was over and the cluster had to recover, in seconds; null without faults.
+    /// When every fault was over and the cluster had to recover, in seconds.
     #[serde(default)]
     pub healed_at: Option<f64>,
     /// Records a second, per bucket.

@@ -116,7 +116,7 @@ pub struct RunArgs {
     /// command exits [default: no limit]
     #[arg(long, value_name = "TIME", value_parser = time)]
     pub wall_limit: Option<Duration>,
-    /// Output folder [default: trial-runs/<time>, for a sweep trial-runs/sweeps/<hash>]
+    /// Output folder [default: trial-runs/TIME, for a sweep trial-runs/sweeps/HASH]
     #[arg(long, value_name = "DIR")]
     pub out: Option<PathBuf>,
     #[command(flatten)]

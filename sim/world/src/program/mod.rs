@@ -14,7 +14,7 @@
 //! | `HashMap`, `HashSet`, `RandomState`, `rand::rng()`, `uuid` v4, `getrandom` 0.2 to 0.4, `ahash` | chance that the seed decides |
 //! | thread-locals | new ones in each trial |
 //! | sockets, names of hosts, processes, threads | refused: the call fails with `EPERM`, and the trial ends with a message that names the way out |
-//! | files and folders | refused likewise, except reading what [`Trial::reads`](crate::trial::Trial::reads) allows |
+//! | files and folders | refused likewise, except reading what `Trial::reads` allows |
 //! | `tokio::time` and `tokio::spawn` of the real tokio | panic: they need its runtime |
 //! | tasks (`tokio::spawn` of madsim-tokio, [`Env::spawn`]), `tokio::sync`, `futures`, `select!` | work, and die with the program's node |
 //!
@@ -22,7 +22,7 @@
 //! (`checkout/1`) and `time` (since the trial began).
 //!
 //! The refusals and `getrandom` 0.2 are there on Linux only. What cannot be guarded, and shows itself in
-//! [`Trial::verify`](crate::trial::Trial::verify) at best: statics, addresses, ids of threads and of madsim's tasks; the
+//! `Trial::verify` at best: statics, addresses, ids of threads and of madsim's tasks; the
 //! order in which `select!` without `biased;` looks at its branches (tokio and futures count its users in a static); `hashbrown`'s
 //! own hasher (`foldhash` mixes in addresses); `ahash` if the process used it before its first trial; environment variables;
 //! metadata of files; descriptors opened before the trial; raw system calls (`rustix`); threads of a pool that ran before.
