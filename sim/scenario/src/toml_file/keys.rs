@@ -10,12 +10,12 @@ use crate::units::{show_count, show_signed};
 /// One key. Without a type it does not compile:
 ///
 /// ```
-/// use sim::toml_file::keys::{Default, Key, Type};
+/// use sim_scenario::toml_file::keys::{Default, Key, Type};
 /// let key = Key { name: "count", takes: Type::Whole(1, 9), default: Default::Value("1"), meaning: "how many" };
 /// ```
 ///
 /// ```compile_fail,E0063
-/// use sim::toml_file::keys::{Default, Key, Type};
+/// use sim_scenario::toml_file::keys::{Default, Key, Type};
 /// let key = Key { name: "count", default: Default::Value("1"), meaning: "how many" };
 /// ```
 #[derive(Clone, Copy, Debug)]
