@@ -162,7 +162,7 @@ hooks! {
     fn response_received(model: &Model, exchange: &Exchange, response: &Response);
     /// The server closes a connection, which the model does not reflect yet.
     fn hanging_up(model: &Model, connection: &Connection);
-    /// The client closed a connection, or learnt that it is broken.
+    /// The client closed a connection, or learned that it is broken.
     fn disconnected(model: &Model, connection: &Connection, by_client: bool);
 
     // Requests other than Produce and Fetch. The scene's node is the client.
