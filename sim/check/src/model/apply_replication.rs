@@ -201,7 +201,9 @@ impl<'a> Partition {
                 leader_end,
                 reached_end: reached_end.or(last.and_then(|last| last.reached_end)),
                 broker_epoch: fact.broker_epoch,
-                high_watermark: replica.high_watermark,
+                high_watermark: last
+                    .filter(|last| last.most >= end)
+                    .map_or(replica.high_watermark, |last| last.high_watermark),
             };
             last.replace(fetched)
         });

@@ -138,7 +138,7 @@ pub(crate) struct Fetched {
     /// (`Replica.updateFetchStateOrThrow`); reaching the high watermark, which is enough to join the ISR, is not.
     pub reached_end: Option<Offset>,
     pub broker_epoch: Option<BrokerEpoch>,
-    /// The high watermark in the response.
+    /// The high watermark when it first fetched from `most`. Any response that takes it further has at least this one.
     pub high_watermark: Offset,
 }
 

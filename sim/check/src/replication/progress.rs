@@ -292,10 +292,10 @@ impl Rule for ReplicationLatency {
         let (Some(before), fact, follower) = (fetch.before, fetch.fact, leader.peer(fetch.follower)) else {
             return;
         };
-        // Within one run a follower fetches again only after the response.
+        // Only a fetch beyond all earlier ones proves that a response arrived: an old request may be delivered late.
         let is_same_run = fact.broker_epoch.is_some() && fact.broker_epoch == before.broker_epoch;
         let (sent, known) = (before.high_watermark.min(fact.fetch_offset), follower.high_watermark);
-        if known < sent && is_same_run && fact.fetch_offset > before.end && follower.is_live(scene) {
+        if known < sent && is_same_run && fact.fetch_offset > before.most && follower.is_live(scene) {
             let (name, shape) = (scene.name(), "a follower does not adopt its leader's high watermark");
             violation!(scene, follower, Check::StalledHighWatermark => shape,
                 "has high watermark {known}, but {name} had sent it {sent}");
