@@ -51,7 +51,7 @@ use reports::record::{GroupTotals, Totals};
 use sim_history::{clocks, history, mark, units, verdict, words};
 use sim_scenario::scenario;
 
-use crate::history::{At, Entry, Environment, Link, Neglect, Observer, Traffic, What};
+use crate::history::{At, Entry, Environment, Link, Neglect, Observer, Traffic};
 use crate::scenario::Scenario;
 use crate::verdict::Findings;
 use liveness::settling::Settling;
@@ -208,35 +208,12 @@ impl Checks {
 impl Observer for Checks {
     fn fact(&mut self, at: At, node: NodeId, event: &Event) {
         self.now = at;
-        let scene = &mut scene!(self, at, node);
-        self.rules.before_fact(scene, &self.model, event);
-        self.model.wire.apply(scene, event);
-        loop {
-            let change = self.model.apply(scene, event);
-            self.rules.dispatch(scene, &self.model, &change);
-            if !change.is_implied() {
-                break;
-            }
-        }
         self.route_fact(at, node, event);
-        self.rules.fact(&mut scene!(self, at, node), &self.model, event);
     }
 
     fn entry(&mut self, entry: &Entry) {
         self.now = entry.at;
-        let scene = &mut scene!(self, entry.at, entry.process);
-        self.rules.before_entry(scene, &self.model, entry);
-        self.model.apply_entry(entry);
-        let scene = &mut scene!(self, entry.at, entry.process);
-        self.model.wire.clients.apply_entry(scene, &entry.what);
         self.route_entry(entry);
-        if let What::Environment(event) = &entry.what
-            && *event != Environment::Healed
-        {
-            self.environment_changed(entry.at, entry.process, event);
-        }
-        self.rules
-            .entry(&mut scene!(self, entry.at, entry.process), &self.model, entry);
     }
 
     fn traffic(&mut self, at: At, link: Link, traffic: Traffic<'_>) {

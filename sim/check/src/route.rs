@@ -1,6 +1,7 @@
-//! Hands the events of clients and groups to the model and the rules.
+//! Hands facts and entries to the model and the rules.
 //!
-//! The rules see a group's event before the model applies it, so that they can compare it with the state before.
+//! Events that occur for every batch or record only reach their own hooks, which keeps their code path short. The rules see
+//! a group's event before the model applies it, so that they can compare it with the state before.
 
 use broker_core::trace::Event;
 use broker_core::types::NodeId;
@@ -13,6 +14,43 @@ use crate::model::placement::PlacedBatch;
 impl Checks {
     #[inline]
     pub(crate) fn route_fact(&mut self, at: At, node: NodeId, event: &Event) {
+        let scene = &mut scene!(self, at, node);
+        match event {
+            Event::Appended(_)
+            | Event::Flushed(_)
+            | Event::HighWatermarkChanged(_)
+            | Event::FollowerFetched(_)
+            | Event::ProduceAnswered(_) => self.apply_fact(at, node, event),
+            Event::FetchServed(fact) => self.rules.fetch_served(scene, &self.model, fact),
+            Event::BatchSent(fact) => self.rules.batch_sent(scene, &self.model, fact),
+            Event::BatchCompleted(fact) => self.rules.batch_completed(scene, &self.model, fact),
+            _ => self.route_other_fact(at, node, event),
+        }
+    }
+
+    #[inline(never)]
+    fn route_other_fact(&mut self, at: At, node: NodeId, event: &Event) {
+        let scene = &mut scene!(self, at, node);
+        self.rules.before_fact(scene, &self.model, event);
+        self.model.wire.apply(scene, event);
+        self.apply_fact(at, node, event);
+        self.route_client_fact(at, node, event);
+        self.rules.fact(&mut scene!(self, at, node), &self.model, event);
+    }
+
+    fn apply_fact(&mut self, at: At, node: NodeId, event: &Event) {
+        let scene = &mut scene!(self, at, node);
+        loop {
+            let change = self.model.apply(scene, event);
+            self.rules.dispatch(scene, &self.model, &change);
+            if !change.is_implied() {
+                break;
+            }
+        }
+    }
+
+    /// Facts of consumers and group coordinators.
+    fn route_client_fact(&mut self, at: At, node: NodeId, event: &Event) {
         let (scene, model) = (&mut scene!(self, at, node), &mut self.model);
         let moved = match event {
             Event::PartitionsAssigned(fact) => &fact.partitions[..],
@@ -86,13 +124,49 @@ impl Checks {
         let (at, node) = (entry.at, entry.process);
         let (scene, model, rules) = (&mut scene!(self, at, node), &mut self.model, &mut self.rules);
         match &entry.what {
-            What::ProducerOpened(config) => model.sends.opened(node, SendPromise::of(config)),
             What::SendInvoked(record) => {
                 model.sends.invoked(entry, record);
                 if let Some(hop) = &record.hop {
                     model.copy_sent(entry, record.uid, hop);
                 }
             }
+            What::ProcessBegun(processing) => {
+                let Some(id) = &processing.group else { return };
+                let group = model.groups.index(id);
+                rules.process_begun(scene, model, &model.groups.list()[group], processing);
+                model.groups.process_begun(scene, group, processing);
+            }
+            What::ProcessEnded(ended) => {
+                let Some(id) = &ended.processing.group else { return };
+                let group = model.groups.index(id);
+                rules.process_ended(scene, model, &model.groups.list()[group], ended);
+                model.process_ended(scene, group, ended);
+            }
+            _ => self.route_other_entry(entry),
+        }
+    }
+
+    #[inline(never)]
+    fn route_other_entry(&mut self, entry: &Entry) {
+        let (at, node) = (entry.at, entry.process);
+        let scene = &mut scene!(self, at, node);
+        self.rules.before_entry(scene, &self.model, entry);
+        self.model.apply_entry(entry);
+        self.model.wire.clients.apply_entry(scene, &entry.what);
+        self.route_client_entry(entry);
+        if let What::Environment(event) = &entry.what
+            && *event != Environment::Healed
+        {
+            self.environment_changed(at, node, event);
+        }
+        self.rules.entry(&mut scene!(self, at, node), &self.model, entry);
+    }
+
+    fn route_client_entry(&mut self, entry: &Entry) {
+        let (at, node) = (entry.at, entry.process);
+        let (scene, model, rules) = (&mut scene!(self, at, node), &mut self.model, &mut self.rules);
+        match &entry.what {
+            What::ProducerOpened(config) => model.sends.opened(node, SendPromise::of(config)),
             What::SendsOk(ok) => {
                 let partition = model.place(ok.partition);
                 model.sends.ok(at, partition, ok);
@@ -120,18 +194,6 @@ impl Checks {
                 model
                     .clients
                     .fail(at, node, failure, has_own_instance, model.groups.has_stray_join(node));
-            }
-            What::ProcessBegun(processing) => {
-                let Some(id) = &processing.group else { return };
-                let group = model.groups.index(id);
-                rules.process_begun(scene, model, &model.groups.list()[group], processing);
-                model.groups.process_begun(scene, group, processing);
-            }
-            What::ProcessEnded(ended) => {
-                let Some(id) = &ended.processing.group else { return };
-                let group = model.groups.index(id);
-                rules.process_ended(scene, model, &model.groups.list()[group], ended);
-                model.process_ended(scene, group, ended);
             }
             What::CommitInvoked(commit) => model.commit_invoked(at, commit),
             What::CommitEnded(commit) => {

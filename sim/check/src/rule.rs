@@ -4,7 +4,7 @@
 pub(crate) use core::ops::Range;
 
 pub(crate) use broker_core::protocol::{Request, Response};
-pub(crate) use broker_core::trace::PositionReset;
+pub(crate) use broker_core::trace::{BatchCompleted, BatchSent, FetchServed, PositionReset};
 pub(crate) use broker_core::trace::{
     BrokerChanged, Event, LogStartRaised, LogState, MetadataApplied, ProduceAnswered, SegmentCleaned, VoteStored,
 };
@@ -80,13 +80,13 @@ macro_rules! hooks {
 }
 
 hooks! {
-    /// A node traced a fact, which the model does not reflect yet.
+    /// The same as `fact`, before the model reflects it.
     fn before_fact(model: &Model, event: &Event);
-    /// A node traced a fact. For frequent facts a hook of their own is cheaper.
+    /// A node traced a fact. Those that occur for every batch only go to their own hooks (see `route_fact`).
     fn fact(model: &Model, event: &Event);
-    /// The history has a new entry, which the model does not reflect yet.
+    /// The same as `entry`, before the model reflects it.
     fn before_entry(model: &Model, entry: &Entry);
-    /// The history has a new entry.
+    /// The history has a new entry, other than the start of a send or the processing of a record.
     fn entry(model: &Model, entry: &Entry);
     /// About a second has passed. Programs wait for the `awaited` consumers, and a fault affects the `hindered` nodes.
     fn tick(model: &Model, awaited: &[NodeId], hindered: &[NodeId]);
@@ -98,6 +98,10 @@ hooks! {
     fn neglected(model: &Model, client: NodeId, how: Neglect);
     /// A node reported offsets as flushed that its disk has not synced.
     fn not_durable(model: &Model, partition: TopicPartition, offsets: &Range<Offset>);
+
+    fn batch_sent(model: &Model, fact: &BatchSent);
+    fn batch_completed(model: &Model, fact: &BatchCompleted);
+    fn fetch_served(model: &Model, fact: &FetchServed);
 
     /// A restarted node opened a log. The hooks that start with `log_` also cover the metadata log.
     fn log_recovered(log: Log<'_>, found: &Recovered<'_>);

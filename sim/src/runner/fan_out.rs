@@ -31,7 +31,7 @@ macro_rules! forward {
         fn $callback(&mut self, $($argument: $type),*) {
             let FanOut { checks, timer, causes, own, reached, metrics, journey } = self;
             forward!(@each $callback ($($argument),*):
-                Some(checks), Some(timer), Some(causes), own, reached, metrics, journey);
+                Some(timer), Some(causes), own, reached, metrics, journey, Some(checks));
         }
     )*};
     (@each $callback:ident $arguments:tt: $($observer:expr),*) => {$(

@@ -16,11 +16,15 @@ impl Rule for LeaderReads {
     const EVIDENCE: Tier = Tier::Brokers;
 
     #[inline]
+    fn fetch_served(&mut self, scene: &mut Scene<'_>, model: &Model, fact: &FetchServed) {
+        if fact.from < fact.to {
+            fetch_served(scene, model, fact);
+        }
+    }
+
     fn fact(&mut self, scene: &mut Scene<'_>, model: &Model, event: &Event) {
-        match event {
-            Event::FetchServed(fact) if fact.from < fact.to => fetch_served(scene, model, fact),
-            Event::OffsetListed(fact) => offset_listed(scene, model, fact),
-            _ => {}
+        if let Event::OffsetListed(fact) = event {
+            offset_listed(scene, model, fact);
         }
     }
 }

@@ -4,13 +4,13 @@ use core::time::Duration;
 
 use broker_core::protocol::{Acks, ApiKey};
 use broker_core::sorted::SortedMap;
-use broker_core::trace::{BatchCompleted, Event};
+use broker_core::trace::{BatchCompleted, ProduceAnswered};
 use broker_core::types::{NodeId, Offset, TopicPartition};
 
 use crate::deadline::{Excuses, Who, slack};
 use crate::history::Neglect;
 use crate::model::witness::Notes;
-use crate::model::{Model, Scene};
+use crate::model::{Model, ReplicaRef, Scene};
 use crate::rule::{Rule, Tier};
 use crate::units::show_seconds;
 use crate::verdict::Check;
@@ -26,16 +26,16 @@ impl Rule for ProducerAcks {
     const EVIDENCE: Tier = Tier::Clients;
 
     #[inline]
-    fn fact(&mut self, scene: &mut Scene<'_>, model: &Model, event: &Event) {
-        match event {
-            Event::ProduceAnswered(fact) if fact.error.is_ok() && fact.acks != Acks::None => {
-                self.acked
-                    .entry(fact.partition)
-                    .or_default()
-                    .extend(fact.offsets.map(|(first, _)| first));
-            }
-            Event::BatchCompleted(fact) if fact.error.is_ok() => self.completed(scene, model, fact),
-            _ => {}
+    fn produce_answered(&mut self, _: &mut Scene<'_>, _: ReplicaRef<'_>, answer: &ProduceAnswered) {
+        if answer.error.is_ok() && answer.acks != Acks::None {
+            let acked = self.acked.entry(answer.partition).or_default();
+            acked.extend(answer.offsets.map(|(first, _)| first));
+        }
+    }
+
+    fn batch_completed(&mut self, scene: &mut Scene<'_>, model: &Model, fact: &BatchCompleted) {
+        if fact.error.is_ok() {
+            self.completed(scene, model, fact);
         }
     }
 }

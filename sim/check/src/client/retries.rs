@@ -5,7 +5,7 @@ use core::time::Duration;
 
 use broker_core::config::millis;
 use broker_core::sorted::SortedMap;
-use broker_core::trace::{BatchCompleted, BatchSent, Event};
+use broker_core::trace::{BatchCompleted, BatchSent};
 use broker_core::types::{NodeId, Sequence, TopicPartition};
 
 use crate::deadline::{Excuses, Who, slack};
@@ -40,18 +40,15 @@ struct Retried {
 impl Rule for Retries {
     const EVIDENCE: Tier = Tier::Clients;
 
-    #[inline]
-    fn fact(&mut self, scene: &mut Scene<'_>, model: &Model, event: &Event) {
-        match event {
-            Event::BatchSent(fact) => {
-                self.last_sent.insert(scene.node, scene.at.time);
-                if fact.attempt > 1 && fact.base_sequence != Sequence::NONE {
-                    self.retried(scene, model, fact);
-                }
-            }
-            Event::BatchCompleted(fact) => self.completed(scene, model, fact),
-            _ => {}
+    fn batch_sent(&mut self, scene: &mut Scene<'_>, model: &Model, fact: &BatchSent) {
+        self.last_sent.insert(scene.node, scene.at.time);
+        if fact.attempt > 1 && fact.base_sequence != Sequence::NONE {
+            self.retried(scene, model, fact);
         }
+    }
+
+    fn batch_completed(&mut self, scene: &mut Scene<'_>, model: &Model, fact: &BatchCompleted) {
+        self.completed(scene, model, fact);
     }
 }
 
@@ -151,7 +148,12 @@ fn gave_up(scene: &mut Scene<'_>, model: &Model, fact: &BatchCompleted, timeout:
         }
         return;
     }
-    // Some brokers are down. Requests wait behind those for other partitions of the same leader.
+    // Some brokers are down. Without a controller a broker cannot get producer ids.
+    let client = model.wire.clients.get(producer);
+    if client.is_some_and(|client| client.denied_id_by.is_some()) && !model.quorum.works(scene.nodes, &[]) {
+        return;
+    }
+    // Requests wait behind those for other partitions of the same leader.
     let Some((partition, available)) = model
         .find(fact.partition)
         .and_then(|of| Some((of, of.works_for(scene, producer)?)))

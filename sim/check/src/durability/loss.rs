@@ -9,7 +9,7 @@ use crate::model::ledger::Version;
 use crate::model::nodes::Nodes;
 use crate::model::sends::{Ack, Send};
 use crate::model::witness::{Line, Note, Noted, shown};
-use crate::model::{Model, Scene};
+use crate::model::{LeaderAppend, Model, Scene};
 use crate::verdict::{Check, Clause, Count, Finding, Ruling};
 use crate::words;
 
@@ -44,13 +44,14 @@ pub(super) fn report(scene: &mut Scene<'_>, model: &Model, send: &Send, ack: Ack
         offset,
         uid: Some(send.uid),
     });
-    let earliest = version.map_or(ack.at, |version| version.at.max(ack.at));
+    let loss = || site.map(|site| Loss::of(site, send, ack, version));
+    let lost_at = version.map(|version| version.at).or_else(|| loss()?.at());
+    // The guarantee is broken when both the loss and the ack have happened.
+    let at = lost_at.unwrap_or_default().max(ack.at);
     scene
         .findings
-        .report(Check::LostWrite, ruling, earliest, Count::ONE, |check, ruling| {
-            let (lost_at, causes) = site.map(|site| causes(site, send, version, nodes)).unwrap_or_default();
-            // The guarantee is broken when both the loss and the ack have happened.
-            let at = lost_at.max(earliest);
+        .report(Check::LostWrite, ruling, at, Count::ONE, |check, ruling| {
+            let causes = loss().map(|loss| loss.causes(send, nodes)).unwrap_or_default();
             let (sender, acks) = (model.sends.sender(send, nodes), words::acks(ack.acks));
             let acked = Line {
                 at: ack.at,
@@ -83,22 +84,57 @@ pub(super) fn report(scene: &mut Scene<'_>, model: &Model, send: &Send, ack: Ack
         });
 }
 
-/// When a record was lost and what led to that, the most informative first: its append, the leader that started without
-/// it, what removed it from each log, and its commit or the end of its leader.
-fn causes(site: Site<'_>, send: &Send, version: Option<&Version>, nodes: &Nodes) -> (At, Vec<Line>) {
-    let (partition, offset) = (site.partition, site.offset);
-    let append = partition.append_of_record(send.uid, offset);
-    // What happened at this offset before the append happened to another record.
-    let since = append.map_or(send.invoked, |append| append.at);
-    let notes: Vec<&Note> = match version {
-        Some(version) => version.notes.iter().filter(|note| note.at >= since).collect(),
-        None => partition.notes.since(since).collect(),
-    };
-    let successor = notes.iter().find_map(|note| match note.what {
-        Noted::BecameLeader { epoch, end, .. } => {
-            let is_without_it = match version {
-                Some(version) => note.at == version.at,
-                None => append.is_some_and(|append| epoch > append.epoch) && end <= offset,
+/// What happened to the logs that had a lost record.
+struct Loss<'a> {
+    site: Site<'a>,
+    append: Option<&'a LeaderAppend>,
+    /// From the append on. What happened at this offset before that happened to another record.
+    notes: Vec<&'a Note>,
+    /// The leader that started without it.
+    successor: Option<&'a Note>,
+}
+
+impl<'a> Loss<'a> {
+    fn of(site: Site<'a>, send: &Send, ack: Ack, version: Option<&'a Version>) -> Loss<'a> {
+        let (partition, offset) = (site.partition, site.offset);
+        let until = (ack.acks != Acks::None).then_some(ack.at);
+        let append = partition.append_of_record(send.uid, offset, until);
+        let since = append.map_or(send.invoked, |append| append.at);
+        let notes: Vec<&Note> = match version {
+            Some(version) => version.notes.iter().filter(|note| note.at >= since).collect(),
+            None => partition.notes.since(since).collect(),
+        };
+        let successor = notes.iter().copied().find(|note| match (&note.what, version) {
+            (Noted::BecameLeader { .. }, Some(version)) => note.at == version.at,
+            (&Noted::BecameLeader { epoch, end, .. }, None) => {
+                append.is_some_and(|append| epoch > append.epoch) && end <= offset
+            }
+            _ => false,
+        });
+        Loss {
+            site,
+            append,
+            notes,
+            successor,
+        }
+    }
+
+    /// What removed the record from each log.
+    fn removals(&self) -> impl Iterator<Item = &'a Note> {
+        let notes = self.notes.iter().copied();
+        notes.filter(|note| note.what.takes(self.site.offset))
+    }
+
+    fn at(&self) -> Option<At> {
+        Some(self.successor.or_else(|| self.removals().next())?.at)
+    }
+
+    /// The most informative first: the append, the successor, the removals, and the commit or the end of its leader.
+    fn causes(&self, send: &Send, nodes: &Nodes) -> Vec<Line> {
+        let (site, partition, offset) = (self.site, self.site.partition, self.site.offset);
+        let successor = self.successor.and_then(|note| {
+            let Noted::BecameLeader { epoch, end, .. } = note.what else {
+                return None;
             };
             let why = match end <= offset {
                 true => format!("its log ends at {end}"),
@@ -106,25 +142,18 @@ fn causes(site: Site<'_>, send: &Send, version: Option<&Version>, nodes: &Nodes)
             };
             let (leader, label, uid) = (nodes.named(note.node), &partition.label, send.uid.0);
             let text = format!("{leader} became the leader of {label} in epoch {epoch} without uid {uid}: {why}");
-            is_without_it.then_some(Line { at: note.at, text })
-        }
-        _ => None,
-    });
-    let line = |note: &&Note| partition.notes.line(note, nodes);
-    let removals: Vec<Line> = notes.iter().filter(|note| note.what.takes(offset)).map(line).collect();
-    let at = version
-        .map(|version| version.at)
-        .or(successor.as_ref().or(removals.first()).map(|line| line.at));
-    let leader = append.map(|append| partition.replicas[append.slot as usize].node);
-    let crash = || {
-        notes
-            .iter()
-            .find(|note| Some(note.node) == leader && note.what.is_crash())
-            .map(line)
-    };
-    let lines = site.append(nodes).into_iter().chain(successor).chain(removals);
-    (
-        at.unwrap_or_default(),
-        lines.chain(site.commit(nodes).or_else(crash)).collect(),
-    )
+            Some(Line { at: note.at, text })
+        });
+        let line = |note: &Note| partition.notes.line(note, nodes);
+        let leader = self.append.map(|append| partition.replicas[append.slot as usize].node);
+        let crash = || {
+            let mut notes = self.notes.iter().copied();
+            notes
+                .find(|note| Some(note.node) == leader && note.what.is_crash())
+                .map(line)
+        };
+        let lines = site.append(nodes).into_iter().chain(successor);
+        let lines = lines.chain(self.removals().map(line));
+        lines.chain(site.commit(nodes).or_else(crash)).collect()
+    }
 }

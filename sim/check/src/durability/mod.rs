@@ -39,7 +39,7 @@ struct Site<'a> {
 impl Site<'_> {
     /// The append of this record as a witness line.
     fn append(&self, nodes: &Nodes) -> Option<Line> {
-        let append = self.partition.append_of_record(self.uid?, self.offset)?;
+        let append = self.partition.append_of_record(self.uid?, self.offset, None)?;
         let leader = nodes.named(self.partition.replicas[append.slot as usize].node);
         let (name, offset, label, epoch) = (record_name(self.uid), self.offset, &self.partition.label, append.epoch);
         let text = format!("{leader} appended {name} at offset {offset} of {label} in leader epoch {epoch}");

@@ -2,7 +2,7 @@
 
 use broker_core::protocol::Acks;
 use broker_core::sorted::SortedMap;
-use broker_core::trace::Event;
+use broker_core::trace::BatchSent;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 
 use super::Site;
@@ -26,12 +26,9 @@ pub(crate) struct SendOrder {
 impl Rule for SendOrder {
     const EVIDENCE: Tier = Tier::Clients;
 
-    #[inline]
-    fn fact(&mut self, scene: &mut Scene<'_>, _: &Model, event: &Event) {
-        if let Event::BatchSent(fact) = event {
-            let retries = self.retries.entry(scene.node).or_default();
-            retries.extend((fact.attempt > 1).then_some((scene.at, fact.partition)));
-        }
+    fn batch_sent(&mut self, scene: &mut Scene<'_>, _: &Model, fact: &BatchSent) {
+        let retries = self.retries.entry(scene.node).or_default();
+        retries.extend((fact.attempt > 1).then_some((scene.at, fact.partition)));
     }
 
     fn batch_placed(&mut self, scene: &mut Scene<'_>, model: &Model, placed: &PlacedBatch) {
@@ -87,7 +84,7 @@ impl SendOrder {
     fn duplicate(&self, scene: &mut Scene<'_>, site: Site<'_>, send: &Send, first: Offset, commit: &Commit) {
         let (partition, sends, nodes) = (site.partition, &site.model.sends, scene.nodes);
         let (may_be_retry, retry) = self.retry(scene, site, send, commit.at);
-        let append = || partition.append_of_record(send.uid, site.offset);
+        let append = || partition.append_of_record(send.uid, site.offset, Some(commit.at));
         let ruling = if !may_be_retry {
             Ruling::Violation
         } else if !commit.idempotent && sends.promise(send).is_some_and(|promise| promise.may_double) {

@@ -10,7 +10,7 @@ use broker_core::types::{LeaderEpoch, NodeId, Offset, PartitionIndex, TopicParti
 use crate::model::groups::Group;
 use crate::model::groups::coordinators::Term;
 use crate::model::mirror::count_below;
-use crate::model::{Model, Scene};
+use crate::model::{Append, Model, ReplicaRef, Scene};
 use crate::rule::{Rule, Tier};
 use crate::verdict::Check;
 
@@ -25,14 +25,16 @@ impl Rule for Coordinators {
     const EVIDENCE: Tier = Tier::Brokers;
 
     #[inline]
+    fn appended(&mut self, _: &mut Scene<'_>, replica: ReplicaRef<'_>, append: &Append<'_>) {
+        if replica.partition.is_internal && append.role == ReplicaRole::Leader {
+            let (partition, batch) = (replica.partition.id.partition, append.batch);
+            self.written
+                .insert((partition, batch.base_offset(), batch.crc()), batch.clone());
+        }
+    }
+
     fn fact(&mut self, scene: &mut Scene<'_>, model: &Model, event: &Event) {
         match event {
-            Event::Appended(fact)
-                if Some(fact.partition.topic) == model.offsets_topic && fact.role == ReplicaRole::Leader =>
-            {
-                let key = (fact.partition.partition, fact.batch.base_offset(), fact.batch.crc());
-                self.written.insert(key, fact.batch.clone());
-            }
             Event::CoordinatorLoading(fact) => self.check_unique(scene, model, fact.partition, fact.leader_epoch),
             Event::CoordinatorLoaded(fact) => {
                 self.check_unique(scene, model, fact.partition, fact.leader_epoch);

@@ -11,7 +11,7 @@ const METADATA: TopicPartition = TopicPartition::CLUSTER_METADATA;
 
 impl Model {
     /// Applies a fact of the scene's node. If the change [is implied](Change::is_implied), apply the fact again.
-    #[inline]
+    #[inline(always)]
     pub fn apply<'a>(&mut self, scene: &Scene<'_>, event: &'a Event) -> Change<'a> {
         // Expands to the update of the node's replica of the fact's partition.
         macro_rules! replica {

@@ -219,20 +219,22 @@ impl Partition {
         self.deleted.is_some() && self.id != other.id && self.label == other.label
     }
 
-    /// The appends by leaders at `offset`, newest first. Each leader epoch may put another record there.
-    pub fn appends_at(&self, offset: Offset) -> impl Iterator<Item = &LeaderAppend> {
-        let appends = self.leader_appends.iter().rev();
+    /// The appends by leaders at `offset` up to `until`, newest first. Each leader epoch may put another record there.
+    pub fn appends_at(&self, offset: Offset, until: Option<At>) -> impl Iterator<Item = &LeaderAppend> {
+        let appends = &self.leader_appends;
+        let count = appends.partition_point(|append| until.is_none_or(|until| append.at <= until));
+        let appends = appends[..count].iter().rev();
         appends.filter(move |append| append.base <= offset && offset < append.next)
     }
 
     /// The newest append at `offset` up to `until`, whichever record it was.
     pub fn append_of(&self, offset: Offset, until: At) -> Option<&LeaderAppend> {
-        self.appends_at(offset).find(|append| append.at <= until)
+        self.appends_at(offset, Some(until)).next()
     }
 
-    /// The append that put the record `uid` at `offset`.
-    pub fn append_of_record(&self, uid: Uid, offset: Offset) -> Option<&LeaderAppend> {
-        self.appends_at(offset)
+    /// The newest append up to `until` that put the record `uid` at `offset`.
+    pub fn append_of_record(&self, uid: Uid, offset: Offset, until: Option<At>) -> Option<&LeaderAppend> {
+        self.appends_at(offset, until)
             .find(|append| self.uid_in(append, offset) == Some(uid))
     }
 

@@ -5,13 +5,13 @@ use core::time::Duration;
 use broker_core::config::millis;
 use broker_core::protocol::{Acks, ApiKey};
 use broker_core::sorted::{SortedMap, SortedSet};
-use broker_core::trace::Event;
+use broker_core::trace::ProduceAnswered;
 use broker_core::types::NodeId;
 
 use crate::deadline::{Deadline, Excuses, Who};
 use crate::history::{Effect, Link, SimTime};
 use crate::model::wire::Connection;
-use crate::model::{Model, Scene};
+use crate::model::{Model, ReplicaRef, Scene};
 use crate::rule::{Rule, Tier, violation};
 use crate::settings::*;
 use crate::verdict::Check;
@@ -143,8 +143,8 @@ pub(crate) struct IdleConnections {
 impl Rule for IdleConnections {
     const EVIDENCE: Tier = Tier::Brokers;
 
-    fn fact(&mut self, scene: &mut Scene<'_>, _: &Model, event: &Event) {
-        if matches!(event, Event::ProduceAnswered(fact) if fact.acks == Acks::None && !fact.error.is_ok()) {
+    fn produce_answered(&mut self, scene: &mut Scene<'_>, _: ReplicaRef<'_>, answer: &ProduceAnswered) {
+        if answer.acks == Acks::None && !answer.error.is_ok() {
             self.rejecting.insert(scene.node);
         }
     }

@@ -2,7 +2,7 @@
 
 use broker_core::config::{AcksSetting, millis};
 use broker_core::protocol::{ErrorCode, Request};
-use broker_core::trace::Event;
+use broker_core::trace::{BatchCompleted, BatchSent};
 use broker_core::types::{NodeId, ProducerId};
 
 use crate::deadline::{Excuses, Who};
@@ -64,25 +64,25 @@ pub(crate) struct ProducerRetries;
 impl Rule for ProducerRetries {
     const EVIDENCE: Tier = Tier::Clients;
 
-    fn fact(&mut self, scene: &mut Scene<'_>, model: &Model, event: &Event) {
+    fn batch_sent(&mut self, scene: &mut Scene<'_>, model: &Model, batch: &BatchSent) {
+        if batch.attempt > 1
+            && let Some(config) = model.wire.clients.producer(scene.node)
+        {
+            scene.observe(RETRIES, batch.attempt - 1, config.retries, scene.node);
+        }
+    }
+
+    fn batch_completed(&mut self, scene: &mut Scene<'_>, model: &Model, batch: &BatchCompleted) {
         let (node, clients) = (scene.node, &model.wire.clients);
-        match event {
-            Event::BatchSent(batch) if batch.attempt > 1 => {
-                if let Some(config) = clients.producer(node) {
-                    scene.observe(RETRIES, batch.attempt - 1, config.retries, node);
-                }
-            }
-            Event::BatchCompleted(batch) if batch.error.is_retriable() => {
-                let partition = model.find(batch.partition);
-                if partition.is_some_and(|partition| partition.deleted.is_none() && !partition.has_refused_large)
-                    && let Some(config) = clients.producer(node).filter(|config| batch.attempts <= config.retries)
-                    && let Some((_, oldest)) = model.sends.oldest_of_each().find(|(producer, _)| *producer == node)
-                {
-                    let since = model.sends.sends[oldest].invoked.time;
-                    scene.observe_timer(DELIVERY, (node, since), millis(config.delivery_timeout_ms), node);
-                }
-            }
-            _ => {}
+        if batch.error.is_retriable()
+            && let Some(partition) = model.find(batch.partition)
+            && partition.deleted.is_none()
+            && !partition.has_refused_large
+            && let Some(config) = clients.producer(node).filter(|config| batch.attempts <= config.retries)
+            && let Some((_, oldest)) = model.sends.oldest_of_each().find(|(producer, _)| *producer == node)
+        {
+            let since = model.sends.sends[oldest].invoked.time;
+            scene.observe_timer(DELIVERY, (node, since), millis(config.delivery_timeout_ms), node);
         }
     }
 

@@ -4,13 +4,13 @@ use broker_core::config::millis;
 use broker_core::protocol::{Request, Response};
 use broker_core::sorted::SortedMap;
 use broker_core::trace::{Event, QuorumRole};
-use broker_core::types::{NodeId, TopicPartition};
+use broker_core::types::NodeId;
 
 use crate::deadline::{Excuses, Who};
 use crate::history::SimTime;
 use crate::model::Voter;
 use crate::model::wire::{Asked, Exchange};
-use crate::model::{Model, Scene};
+use crate::model::{Append, Model, Quorum, Scene};
 use crate::rule::{Rule, Tier};
 use crate::settings::*;
 
@@ -65,10 +65,13 @@ impl Rule for QuorumTimers {
         }
     }
 
+    fn metadata_appended(&mut self, scene: &mut Scene<'_>, _: &Quorum, _: &Append<'_>) {
+        self.appended = scene.at.time;
+    }
+
     fn before_fact(&mut self, scene: &mut Scene<'_>, model: &Model, event: &Event) {
         let (node, now) = (scene.node, scene.at.time);
         match event {
-            Event::Appended(fact) if fact.partition == TopicPartition::CLUSTER_METADATA => self.appended = now,
             // Only now does a voter look at the requests that it has read since it started.
             Event::VoteRecovered(_) => {
                 let started = scene.nodes.started_at(node).time;
