@@ -685,6 +685,11 @@ pub trait Observer {
     /// The files of a node take up this many bytes of its disk from now on; so many of them are segments.
     fn stored(&mut self, _at: At, _node: NodeId, _bytes: u64, _segments: u64) {}
 
+    /// Whether to call [`Observer::stored`], which is due at every write. Asked once, at the start.
+    fn wants_stored(&self) -> bool {
+        true
+    }
+
     /// A network card, a processor or a disk has more to do than it can: what reaches it waits, until this time at least.
     fn congested(&mut self, _at: At) {}
 

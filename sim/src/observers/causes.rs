@@ -45,6 +45,7 @@ struct Appended {
 }
 
 impl Observer for Causes {
+    #[inline]
     fn fact(&mut self, _at: At, _node: NodeId, event: &Event) {
         match event {
             Event::TopicCreated(created) => drop(self.topics.insert(created.topic, created.name.clone())),

@@ -62,6 +62,10 @@ impl Observer for FanOut {
         fn congested(at: At);
     }
 
+    fn wants_stored(&self) -> bool {
+        self.metrics.is_some()
+    }
+
     fn settled(&self, now: At) -> Result<(), Vec<String>> {
         Observer::settled(&self.checks, now)
     }

@@ -97,7 +97,8 @@ fn check_ack(scene: &mut Scene<'_>, model: &Model, send: &Send, ack: Ack, is_dra
     );
     let (nodes, shape) = (scene.nodes, "an ack named an offset that holds another record");
     let other_site = other.map(|other| Site { uid: other.uid, ..site });
-    site.report(scene, ack.at, (Check::FalseAckOffset, ruling.clone(), shape), || {
+    let at = other_site.map_or(ack.at, |other| other.committed_or(ack.at));
+    site.report(scene, at, (Check::FalseAckOffset, ruling.clone(), shape), || {
         let there = other.map_or_else(|| "nothing".to_owned(), |other| record_name(other.uid));
         Evidence::from(format!(
             "{} was acknowledged at this offset, but {there} is committed there",
@@ -224,7 +225,7 @@ fn report_inconsistent(scene: &mut Scene<'_>, site: Site<'_>, other: Option<Uid>
     let (nodes, count) = (scene.nodes, Count::id(digest_of(&(site.partition.id, site.offset))));
     site.report_counting(
         scene,
-        at,
+        Site { uid: other, ..site }.committed_or(at),
         (Check::InconsistentOffset, ruling, "two records at one offset"),
         count,
         || {

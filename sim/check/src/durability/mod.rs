@@ -24,7 +24,7 @@ use crate::model::names::record_name;
 use crate::model::nodes::Nodes;
 use crate::model::sends::Send;
 use crate::model::witness::{Evidence, Line};
-use crate::model::{Model, Partition, Scene};
+use crate::model::{Commit, Model, Partition, Scene};
 use crate::verdict::{Check, Count, Finding, Ruling};
 
 /// A record at an offset of a partition. After a loss another record may take that offset, so the uid is part of it.
@@ -46,17 +46,26 @@ impl Site<'_> {
         Some(Line { at: append.at, text })
     }
 
-    /// Its commit as a witness line, also if it was lost later.
-    fn commit(&self, nodes: &Nodes) -> Option<Line> {
+    /// How it was committed, also if it was lost later.
+    fn committed(&self) -> Option<&Commit> {
         let (ledger, offset) = (&self.partition.ledger, self.offset);
         let lost = ledger
             .versions
             .iter()
             .map(|lost| (lost.at(offset), lost.commit(offset)));
         let mut all = lost.chain([(ledger.at(offset), ledger.commits.get(ledger.count_below(offset)))]);
-        let commit = all
-            .find(|(record, _)| record.is_some_and(|record| record.uid == self.uid))?
-            .1?;
+        all.find(|(record, _)| record.is_some_and(|record| record.uid == self.uid))?
+            .1
+    }
+
+    /// `at`, or its commit if that is later. Findings that are dated too early get a witness only to be dropped.
+    fn committed_or(&self, at: At) -> At {
+        self.committed().map_or(at, |commit| commit.at.max(at))
+    }
+
+    /// Its commit as a witness line.
+    fn commit(&self, nodes: &Nodes) -> Option<Line> {
+        let (commit, offset) = (self.committed()?, self.offset);
         let isr = commit
             .isr
             .iter()

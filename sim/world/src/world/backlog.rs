@@ -26,6 +26,7 @@ pub(super) struct Backlog<'a> {
     entries: Vec<Entry>,
     /// The connections that have offset commits among that.
     committing: SortedSet<usize>,
+    pub(super) wants_stored: bool,
 }
 
 /// One call of an [`Observer`].
@@ -62,6 +63,7 @@ impl Commit {
 impl<'a> Backlog<'a> {
     pub(super) fn new(observer: &'a mut dyn Observer) -> Backlog<'a> {
         Backlog {
+            wants_stored: observer.wants_stored(),
             observer,
             unseen: Vec::with_capacity(AT_A_TIME),
             entries: Vec::with_capacity(AT_A_TIME),

@@ -422,6 +422,7 @@ impl<'a> World<'a> {
             .collect()
     }
 
+    #[inline]
     fn exceeded_limit(&self) -> Option<End> {
         let limits = &self.scenario.limits;
         let words = if self.step > limits.events {

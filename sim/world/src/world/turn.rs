@@ -414,7 +414,7 @@ impl World<'_> {
                 self.end_disk_operation(index, op, Some(file), time, Some(point), Ok(DiskReply::Done));
             }
         }
-        if self.nodes[index].disk.size() != before {
+        if self.observer.wants_stored && self.nodes[index].disk.size() != before {
             self.state_size(index);
         }
     }
