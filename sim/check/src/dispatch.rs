@@ -32,6 +32,7 @@ impl Rules {
 
     fn replica(&mut self, scene: &mut Scene<'_>, replica: ReplicaRef<'_>, change: &Update<'_>) {
         match change {
+            Update::None => {}
             Update::Restarted(restart) => {
                 self.log_recovered(scene, replica.log(), &restart.log);
                 self.restarted(scene, replica, restart);

@@ -17,7 +17,7 @@ impl Model {
         macro_rules! replica {
             ($fact:ident, $update:ident) => {
                 self.update_replica(scene, $fact.partition, |partition, slot| {
-                    partition.$update(scene, slot, $fact).into()
+                    partition.$update(scene, slot, $fact)
                 })
             };
         }
@@ -78,12 +78,12 @@ impl Model {
             Event::IsrProposalRejected(fact) => replica!(fact, withdraw_proposal),
             Event::ProduceAnswered(fact) => replica!(fact, record_answer),
             Event::LogStateRebuilt(fact) => {
-                self.update_replica(scene, fact.partition, |_, _| Some(Update::StateRebuilt(&fact.log)))
+                self.update_replica(scene, fact.partition, |_, _| Update::StateRebuilt(&fact.log))
             }
             Event::OffsetListed(fact) => self.update_replica(scene, fact.partition, |partition, _| {
                 let (at, spec, offset) = (scene.at, fact.spec, fact.offset);
                 partition.listed.push(Listed { at, spec, offset });
-                None
+                Update::None
             }),
             _ => Change::None,
         }
@@ -111,20 +111,20 @@ impl Model {
         }
     }
 
-    #[inline]
+    /// The update is built in place: copying it costs more than most updates do.
+    #[inline(always)]
     fn update_replica<'a>(
         &mut self,
         scene: &Scene<'_>,
         id: TopicPartition,
-        update: impl FnOnce(&mut Partition, usize) -> Option<Update<'a>>,
+        update: impl FnOnce(&mut Partition, usize) -> Update<'a>,
     ) -> Change<'a> {
         let partition = self.partition(id);
-        let slot = partition.slot(scene.node);
-        let change = match partition.replicas[slot].mirror.life == scene.nodes.life(scene.node) {
-            true => update(partition, slot),
-            false => Some(partition.restart(scene, slot, None)),
-        };
-        change.map_or(Change::None, |change| Change::Replica(partition.index, slot, change))
+        let (index, slot) = (partition.index, partition.slot(scene.node));
+        match partition.replicas[slot].mirror.life == scene.nodes.life(scene.node) {
+            true => Change::Replica(index, slot, update(partition, slot)),
+            false => Change::Replica(index, slot, partition.restart(scene, slot, None)),
+        }
     }
 
     fn register<'a>(&mut self, at: At, fact: &'a BrokerChanged) -> Change<'a> {

@@ -141,16 +141,16 @@ impl<'a> Partition {
         Update::Flushed(fact.end)
     }
 
-    pub(super) fn roll(&mut self, _: &Scene<'_>, slot: usize, fact: &SegmentBegun) -> Option<Update<'a>> {
+    pub(super) fn roll(&mut self, _: &Scene<'_>, slot: usize, fact: &SegmentBegun) -> Update<'a> {
         self.replicas[slot].mirror.segment_begun(fact.base_offset);
         self.replicas[slot].active = Some((0, None));
-        None
+        Update::None
     }
 
-    pub(super) fn go_offline(&mut self, scene: &Scene<'_>, slot: usize, _: &LogWentOffline) -> Option<Update<'a>> {
+    pub(super) fn go_offline(&mut self, scene: &Scene<'_>, slot: usize, _: &LogWentOffline) -> Update<'a> {
         self.replicas[slot].mirror.offline = true;
         scene.note(&mut self.notes, Noted::WentOffline);
-        None
+        Update::None
     }
 
     pub(super) fn raise_start(&mut self, scene: &Scene<'_>, slot: usize, fact: &'a LogStartRaised) -> Update<'a> {

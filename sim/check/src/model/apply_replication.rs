@@ -215,9 +215,11 @@ impl<'a> Partition {
         })
     }
 
-    pub(super) fn propose_isr(&mut self, scene: &Scene<'_>, slot: usize, fact: &IsrProposed) -> Option<Update<'a>> {
+    pub(super) fn propose_isr(&mut self, scene: &Scene<'_>, slot: usize, fact: &IsrProposed) -> Update<'a> {
         let (isr, maximal_isr) = (self.set(&fact.isr), self.set(&fact.maximal_isr));
-        let leading = self.replicas[slot].leading.as_mut()?;
+        let Some(leading) = &mut self.replicas[slot].leading else {
+            return Update::None;
+        };
         leading.maximal_isr = maximal_isr;
         let (at, partition_epoch) = (scene.at, fact.partition_epoch);
         let proposal = Proposal {
@@ -225,7 +227,7 @@ impl<'a> Partition {
             partition_epoch,
             isr,
         };
-        Some(Update::IsrProposed(proposal, leading.proposal.replace(proposal)))
+        Update::IsrProposed(proposal, leading.proposal.replace(proposal))
     }
 
     pub(super) fn adopt_isr(&mut self, scene: &Scene<'_>, slot: usize, fact: &IsrChanged) -> Update<'a> {

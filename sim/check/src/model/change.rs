@@ -29,6 +29,8 @@ pub(crate) enum Change<'a> {
 
 /// What changed in a replica.
 pub(crate) enum Update<'a> {
+    /// Nothing that has a hook of its own.
+    None,
     Restarted(Box<Restart<'a>>),
     Appended(Append<'a>),
     Truncated(Truncation<'a>),
