@@ -13,6 +13,7 @@ mod cleanup_policy;
 mod limit;
 mod ratio;
 mod setting;
+mod topic_settings;
 
 use crate::types::{Compression, TimestampType};
 pub use auto_offset_reset::{AutoOffsetReset, UnknownReset};
@@ -21,6 +22,7 @@ pub use limit::Limit;
 pub use ratio::Ratio;
 use setting::Typed;
 pub use setting::{Setting, SettingType};
+pub use topic_settings::{ConfigChange, INERT_TOPIC_KEYS, TopicSettings};
 
 /// Kafka's "for ever" and "never": `Long.MAX_VALUE`.
 pub const NEVER: u64 = i64::MAX as u64;
@@ -50,6 +52,23 @@ macro_rules! config {
                 takes: <$type as Typed>::TYPE,
                 meaning: concat!($($meaning),*).trim_ascii(),
             },)*];
+
+            /// Sets `key` from its text in a properties file; `None` if the key is unknown or the text does not fit it.
+            pub fn parse_setting(&mut self, key: &str, text: &str) -> Option<()> {
+                match key {
+                    $($key => self.$field = setting::parse(text)?,)*
+                    _ => return None,
+                }
+                Some(())
+            }
+
+            /// Takes the value of `key` from `other`, if the key is known.
+            pub fn copy_setting(&mut self, key: &str, other: &$name) {
+                match key {
+                    $($key => self.$field.clone_from(&other.$field),)*
+                    _ => {}
+                }
+            }
         }
     };
 }
@@ -172,6 +191,12 @@ config! {
         compression_type: TopicCompression = TopicCompression::Producer, "compression.type";
         /// Whether a replica outside the ISR may be elected when nothing else is left: the default of topics.
         unclean_leader_election_enable: bool = false, "unclean.leader.election.enable";
+        /// Whether a Metadata request that allows it creates the topics that it names. Trial's simulated clients never allow it.
+        auto_create_topics_enable: bool = true, "auto.create.topics.enable";
+        /// The partitions of a topic that a real client creates without a number.
+        num_partitions: u32 = 1, "num.partitions";
+        /// The replicas of a topic that a real client creates without a number.
+        default_replication_factor: u16 = 1, "default.replication.factor";
         /// The largest answer to a fetch.
         fetch_max_bytes: u32 = 57_671_680, "fetch.max.bytes";
         /// How many fetch sessions a broker remembers; readers beyond name all their partitions in each fetch.

@@ -323,6 +323,13 @@ name! {
 }
 
 impl TopicName {
+    /// Whether Kafka accepts it as the name of a topic (`Topic.validate`).
+    #[must_use]
+    pub fn is_legal(&self) -> bool {
+        let is_legal = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
+        (1..=249).contains(&self.0.len()) && !matches!(&*self.0, "." | "..") && self.0.chars().all(is_legal)
+    }
+
     /// The topic that holds groups and their offsets.
     pub const CONSUMER_OFFSETS: &'static str = "__consumer_offsets";
 }

@@ -1,11 +1,15 @@
 //! Reports a node's metadata image to clients and to the trace.
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use crate::controller::image::{ClusterImage, PartitionImage, TopicImage};
 use crate::controller::records::MetadataRecord;
 use crate::machine::Context;
-use crate::protocol::{ErrorCode, MetadataPartition, MetadataRequest, MetadataResponse, MetadataTopic};
+use crate::protocol::{
+    DescribeConfigsRequest, DescribeConfigsResponse, ErrorCode, MetadataPartition, MetadataRequest, MetadataResponse,
+    MetadataTopic,
+};
 use crate::trace::{self, Event};
 use crate::types::{Listener, Offset, PartitionIndex, TopicId, TopicName};
 
@@ -20,6 +24,14 @@ pub(super) fn describe(image: &ClusterImage, request: &MetadataRequest, listener
     MetadataResponse {
         brokers: live.collect(),
         topics,
+    }
+}
+
+pub(super) fn configs(image: &ClusterImage, request: &DescribeConfigsRequest) -> DescribeConfigsResponse {
+    let topic = image.topic_ids.get(&request.topic).and_then(|id| image.topics.get(id));
+    let settings = topic.map(|topic| Box::new(topic.settings()));
+    DescribeConfigsResponse {
+        settings: settings.ok_or(ErrorCode::UnknownTopicOrPartition),
     }
 }
 
@@ -77,11 +89,19 @@ pub(super) fn trace(ctx: &mut Context<'_>, image: &ClusterImage, offset: Offset,
                 fenced: state.fenced,
             }));
         }
-        MetadataRecord::Topic { name, id, .. } => ctx.out.trace(Event::TopicCreated(trace::TopicCreated {
+        MetadataRecord::Topic { name, id, config } => ctx.out.trace(Event::TopicCreated(trace::TopicCreated {
             offset,
             name: name.clone(),
             topic: *id,
+            config: Box::new(config.clone()),
         })),
+        MetadataRecord::TopicSettings { id, settings } => {
+            ctx.out.trace(Event::TopicConfigured(trace::TopicConfigured {
+                offset,
+                topic: *id,
+                config: Box::new(settings.config.clone()),
+            }))
+        }
         MetadataRecord::RemoveTopic { id } => {
             let topic = *id;
             ctx.out

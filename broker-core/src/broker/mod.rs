@@ -4,6 +4,7 @@
 //! replayed into the node's [`ClusterImage`], and from it flow the states of its partitions. The controller's logic
 //! is in every voter and acts in the one that leads.
 
+mod auto_topics;
 mod boot;
 mod coordinators;
 mod forwarding;
@@ -11,6 +12,7 @@ mod inbound;
 mod lifecycle;
 mod metadata;
 mod producer_ids;
+mod role;
 mod shutdown;
 #[cfg(test)]
 mod tests;
@@ -20,8 +22,8 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
+use crate::broker::auto_topics::AutoTopics;
 use crate::broker::boot::{Boot, Disk};
-use crate::broker::coordinators::OffsetsTopic;
 use crate::broker::forwarding::Forwarding;
 use crate::broker::inbound::Inbound;
 use crate::broker::lifecycle::Lifecycle;
@@ -32,22 +34,19 @@ use crate::controller::Controller;
 use crate::controller::image::ClusterImage;
 use crate::controller::records::MetadataRecord;
 use crate::disk::{DiskError, DiskReply, FileName, OpId};
-use crate::group::{GroupCoordinator, Topics as _};
+use crate::group::GroupCoordinator;
 use crate::log::{Log, LogConfig};
 use crate::machine::{
     Channel, ConnectionId, Context, HaltReason, Input, Instant, Machine, Now, Outbox, Output, ReplyTo, RequestId,
     earliest,
 };
-use crate::protocol::{
-    ApiVersionsResponse, Codecs, ErrorCode, FetchRequest, IsolationLevel, ListOffsetsRequest, Request, Response,
-};
+use crate::protocol::{ApiVersionsResponse, Codecs, ErrorCode, Request, Response};
 use crate::quorum::{Quorum, QuorumFact};
 use crate::random::Random;
-use crate::replica::{PartitionState, Replicas};
+use crate::replica::Replicas;
 use crate::trace::{self, Event};
 use crate::types::{
-    ClientId, Directories, DirectoryId, Endpoint, Listener, Listeners, NodeId, Offset, PartitionEpoch, ReplicaKey,
-    TopicPartition,
+    Directories, DirectoryId, Endpoint, Listener, Listeners, NodeId, Offset, ReplicaKey, TopicPartition,
 };
 
 /// Which parts a node plays (`process.roles`).
@@ -212,7 +211,7 @@ struct Running {
 struct BrokerRole {
     replicas: Replicas,
     groups: GroupCoordinator,
-    offsets_topic: OffsetsTopic,
+    auto_topics: AutoTopics,
     /// Topics came, grew or went, and the coordinators have not been notified.
     topics_changed: bool,
     lifecycle: Lifecycle,
@@ -259,7 +258,7 @@ impl Running {
                 )
                 .with_codecs(identity.codecs),
                 groups: GroupCoordinator::new(&identity.config, identity.quirks),
-                offsets_topic: OffsetsTopic::new(&identity.config),
+                auto_topics: AutoTopics::new(&identity.config),
                 topics_changed: false,
                 lifecycle: Lifecycle::new(identity),
                 producer_ids: ProducerIds::new(identity.id),
@@ -340,7 +339,11 @@ impl Running {
                 };
                 ctx.out.respond(reply_to, response);
             }
-            Request::CreateTopics(_) | Request::DeleteTopics(_) | Request::CreatePartitions(_)
+            Request::CreateTopics(_)
+            | Request::DeleteTopics(_)
+            | Request::CreatePartitions(_)
+            | Request::IncrementalAlterConfigs(_)
+            | Request::ElectLeaders(_)
                 if self.should_forward(listener)
                     && let Some(broker) = &mut self.broker =>
             {
@@ -352,6 +355,8 @@ impl Running {
             | Request::CreateTopics(_)
             | Request::DeleteTopics(_)
             | Request::CreatePartitions(_)
+            | Request::IncrementalAlterConfigs(_)
+            | Request::ElectLeaders(_)
             | Request::AllocateProducerIds(_) => match &mut self.controller {
                 Some(controller) => controller.on_request(ctx, &mut self.quorum, reply_to, request),
                 None => ctx
@@ -410,7 +415,7 @@ impl Running {
                 if let Response::AllocateProducerIds(body) = &response {
                     broker.producer_ids.on_response(ctx, id, body);
                 } else {
-                    broker.offsets_topic.on_response(id);
+                    broker.auto_topics.on_response(id);
                 }
             }
             Channel::Raft | Channel::Client | Channel::Coordinator => {}
@@ -441,7 +446,7 @@ impl Running {
             Channel::AlterPartition => broker.replicas.on_alter_disconnected(ctx, peer),
             Channel::Forwarding => {
                 broker.producer_ids.on_disconnected(ctx, peer);
-                broker.offsets_topic.on_disconnected(peer);
+                broker.auto_topics.on_disconnected(peer);
                 broker.forwarding.on_disconnected(ctx, peer);
             }
             Channel::Raft | Channel::Client | Channel::Coordinator => {}
@@ -581,139 +586,9 @@ impl Running {
     }
 }
 
-impl BrokerRole {
-    fn on_client_request(
-        &mut self,
-        ctx: &mut Context<'_>,
-        (image, controller): (&ClusterImage, Option<NodeId>),
-        (listener, client): (Listener, Option<&ClientId>),
-        reply_to: ReplyTo,
-        request: Request,
-    ) {
-        match request {
-            Request::Fetch(FetchRequest { isolation, .. })
-            | Request::ListOffsets(ListOffsetsRequest { isolation, .. })
-                if isolation == IsolationLevel::ReadCommitted =>
-            {
-                ctx.out
-                    .respond(reply_to, request.error_response(ErrorCode::InvalidRequest));
-            }
-            Request::Produce(body) => self.replicas.on_produce(ctx, reply_to, body),
-            Request::Fetch(body) => self.replicas.on_fetch(ctx, reply_to, body),
-            Request::ListOffsets(body) => self.replicas.on_list_offsets(ctx, reply_to, &body),
-            Request::DeleteRecords(body) => self.replicas.on_delete_records(ctx, reply_to, &body),
-            Request::OffsetForLeaderEpoch(body) => self.replicas.on_offset_for_leader_epoch(ctx, reply_to, &body),
-            Request::Metadata(body) => ctx
-                .out
-                .respond(reply_to, metadata::describe(image, &body, listener).into()),
-            Request::InitProducerId(_) => {
-                self.producer_ids.on_request(ctx, reply_to);
-                self.producer_ids.drive(ctx, controller, self.lifecycle.broker_epoch());
-            }
-            Request::FindCoordinator(body) => {
-                if image.topic(&self.offsets_topic.name).is_none() {
-                    self.offsets_topic.create(ctx, controller);
-                }
-                let found = coordinators::find_coordinator(image, &self.groups, &body, listener);
-                ctx.out.respond(reply_to, found.into());
-            }
-            Request::JoinGroup(_)
-            | Request::SyncGroup(_)
-            | Request::Heartbeat(_)
-            | Request::LeaveGroup(_)
-            | Request::ConsumerGroupHeartbeat(_)
-            | Request::OffsetCommit(_)
-            | Request::OffsetFetch(_) => {
-                self.groups
-                    .on_request(ctx, &mut self.replicas, image, reply_to, client, request);
-            }
-            other => ctx
-                .out
-                .respond(reply_to, other.error_response(ErrorCode::InvalidRequest)),
-        }
-    }
-
-    /// Hands committed partition states to the replicas. What was committed before this run of the broker registered
-    /// speaks of an earlier run: to lead again by it, with a log that may have lost its end, would give one epoch two
-    /// contents. So nothing is taken before the registration, and then everything at once. But a topic that is deleted is so
-    /// for good.
-    fn take_metadata(&mut self, ctx: &mut Context<'_>, image: &ClusterImage, changed: &[MetadataRecord]) {
-        for record in changed {
-            if let MetadataRecord::RemoveTopic { id } = record {
-                self.replicas.delete_topic(ctx, *id);
-            }
-        }
-        let registration = image.brokers.get(&self.lifecycle.id());
-        if !registration.is_some_and(|broker| self.lifecycle.is_of_this_run(broker)) {
-            return;
-        }
-        let unfenced = image.brokers.iter().filter(|(_, broker)| !broker.fenced);
-        let unfenced = unfenced.map(|(id, broker)| (*id, broker.broker_epoch)).collect();
-        self.replicas.set_unfenced(ctx, unfenced);
-        if let Some((topic, partitions)) = image.topic(&self.offsets_topic.name) {
-            self.replicas.watch(topic);
-            self.groups.set_topic(topic, partitions);
-        }
-        if core::mem::replace(&mut self.follows_metadata, true) {
-            for record in changed {
-                if let MetadataRecord::Partition { partition, .. } = record {
-                    self.take_partition(ctx, image, *partition);
-                }
-            }
-        } else {
-            for (partition, _) in image.partitions() {
-                self.take_partition(ctx, image, partition);
-            }
-        }
-        self.topics_changed |= changed.iter().any(changes_topics);
-    }
-
-    /// Notifies coordinators of what became of their partitions, and then of the cluster's topics: a coordinator that is none
-    /// any more must not decide about those.
-    fn notify_coordinators(&mut self, ctx: &mut Context<'_>, image: &ClusterImage) -> Result<(), HaltReason> {
-        loop {
-            while let Some(fact) = self.replicas.next_fact() {
-                self.groups.on_replica(ctx, &mut self.replicas, image, fact)?;
-            }
-            if !core::mem::take(&mut self.topics_changed) {
-                return Ok(());
-            }
-            self.groups.topics_changed(ctx, &mut self.replicas, image);
-        }
-    }
-
-    /// Hands over a partition's state, if this broker has a replica of it.
-    fn take_partition(&mut self, ctx: &mut Context<'_>, image: &ClusterImage, partition: TopicPartition) {
-        let topic = image.topics.get(&partition.topic);
-        let Some((topic, state)) = topic.zip(image.partition(partition)) else {
-            return;
-        };
-        if !state.replicas.contains(&self.lifecycle.id()) {
-            return;
-        }
-        let state = PartitionState {
-            replicas: state.replicas.clone(),
-            isr: state.isr.clone(),
-            leader: state.leader,
-            leader_epoch: state.leader_epoch,
-            partition_epoch: state.partition_epoch,
-        };
-        self.replicas.apply(ctx, partition, &topic.config, state);
-    }
-}
-
 /// A committed record cannot be skipped: the node would go on with another image than the others.
 fn corrupt_metadata(offset: Offset, why: &str) -> HaltReason {
     HaltReason::CorruptState(alloc::format!("the metadata log at offset {offset} ({why})"))
-}
-
-/// Whether a record gives the cluster a topic or a topic a partition, or takes a topic away.
-fn changes_topics(record: &MetadataRecord) -> bool {
-    match record {
-        MetadataRecord::Topic { .. } | MetadataRecord::RemoveTopic { .. } => true,
-        MetadataRecord::Partition { partition_epoch, .. } => *partition_epoch == PartitionEpoch(0),
-        _ => false,
-    }
 }
 
 /// A node without the role of a broker serves no partition but that of the metadata log (`KafkaRaftClient.handleFetch`).

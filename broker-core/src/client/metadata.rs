@@ -260,7 +260,10 @@ impl Metadata {
             None => Some(self.topics.keys().cloned().collect()),
         };
         self.is_of_all = topics.is_none();
-        MetadataRequest { topics }
+        MetadataRequest {
+            topics,
+            allow_auto_topic_creation: false,
+        }
     }
 
     /// The request was lost.

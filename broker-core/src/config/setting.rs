@@ -3,6 +3,8 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use serde::de::{DeserializeOwned, IntoDeserializer};
+
 use super::{
     AcksSetting, AutoOffsetReset, CleanupPolicy, GroupProtocol, Limit, MigrationPolicy, Partitioner, Ratio,
     TopicCompression,
@@ -45,6 +47,21 @@ pub enum SettingType {
 pub(super) trait Typed {
     /// What it takes.
     const TYPE: SettingType;
+}
+
+/// Reads a value as Kafka writes it in configs.
+pub(super) fn parse<T: Typed + DeserializeOwned>(text: &str) -> Option<T> {
+    fn from<'de, T: DeserializeOwned>(value: impl IntoDeserializer<'de>) -> Option<T> {
+        T::deserialize(value.into_deserializer()).ok()
+    }
+    match T::TYPE {
+        SettingType::Whole(_) | SettingType::Limit => from(text.parse::<i64>().ok()?),
+        SettingType::Ratio => from(text.parse::<f64>().ok()?),
+        SettingType::Boolean => from(text.to_ascii_lowercase().parse::<bool>().ok()?),
+        SettingType::Word(_) | SettingType::WordOr(..) => from(text.replace(' ', "")),
+        SettingType::String => from(text),
+        SettingType::List => from(text.split(',').map(str::trim).collect::<Vec<_>>()),
+    }
 }
 
 impl Typed for u16 {

@@ -5,7 +5,9 @@ use alloc::vec::Vec;
 
 use super::image::PartitionImage;
 use super::records::MetadataRecord;
-use super::view::View;
+use super::view::{Decision, View};
+use crate::protocol::{ElectLeadersRequest, ElectLeadersResponse, ErrorCode};
+use crate::sorted::SortedSet;
 use crate::types::{LeaderEpoch, NodeId, PartitionEpoch, TopicPartition};
 
 /// The partition's state with `target_isr` and a leader among it that `is_acceptable`; `None` if nothing changes.
@@ -89,18 +91,59 @@ pub(super) fn with_broker(view: &View<'_>, broker: NodeId) -> Vec<MetadataRecord
 /// Gives partitions back to their preferred leaders, where these are active and in sync
 /// (`ReplicationControlManager.maybeBalancePartitionLeaders`).
 pub(super) fn to_preferred(view: &View<'_>) -> Vec<MetadataRecord> {
-    let moved = view.image.partitions().filter_map(|(id, state)| {
-        let preferred = *state.replicas.first()?;
-        let may_lead = state.isr.contains(&preferred) && view.is_active(preferred);
-        let changed = PartitionImage {
-            leader: Some(preferred),
-            leader_epoch: LeaderEpoch(state.leader_epoch.0 + 1),
-            partition_epoch: PartitionEpoch(state.partition_epoch.0 + 1),
-            ..state.clone()
-        };
-        (may_lead && state.leader != Some(preferred)).then(|| changed.to_record(id))
-    });
+    let partitions = view.image.partitions();
+    let moved = partitions.filter_map(|(id, state)| Some(preferred(view, state).ok()?.to_record(id)));
     moved.collect()
+}
+
+fn preferred(view: &View<'_>, state: &PartitionImage) -> Result<PartitionImage, ErrorCode> {
+    let leader = state.replicas.first().copied();
+    if state.leader == leader {
+        return Err(ErrorCode::ElectionNotNeeded);
+    }
+    if !leader.is_some_and(|leader| state.isr.contains(&leader) && view.is_active(leader)) {
+        return Err(ErrorCode::PreferredLeaderNotAvailable);
+    }
+    Ok(PartitionImage {
+        leader,
+        leader_epoch: LeaderEpoch(state.leader_epoch.0 + 1),
+        partition_epoch: PartitionEpoch(state.partition_epoch.0 + 1),
+        ..state.clone()
+    })
+}
+
+/// Elects any active replica of a partition that has no leader.
+pub(super) fn unclean(view: &View<'_>, state: &PartitionImage) -> Result<PartitionImage, ErrorCode> {
+    if state.leader.is_some() {
+        return Err(ErrorCode::ElectionNotNeeded);
+    }
+    change_partition(state, &state.isr, |node| view.is_active(node), true).ok_or(ErrorCode::EligibleLeadersNotAvailable)
+}
+
+/// The elections that an administrator asks for (`ReplicationControlManager.electLeaders`).
+pub(super) fn on_request(view: &View<'_>, request: &ElectLeadersRequest) -> Decision {
+    let wanted: SortedSet<TopicPartition> = match &request.partitions {
+        Some(partitions) => partitions.iter().copied().collect(),
+        None => view.image.partitions().map(|(id, _)| id).collect(),
+    };
+    let elect = if request.is_unclean { unclean } else { preferred };
+    let (mut records, mut partitions) = (Vec::new(), Vec::new());
+    for id in wanted {
+        let state = view.image.partition(id).ok_or(ErrorCode::UnknownTopicOrPartition);
+        match state.and_then(|state| elect(view, state)) {
+            Ok(state) => {
+                records.push(state.to_record(id));
+                partitions.push((id, ErrorCode::None));
+            }
+            Err(ErrorCode::ElectionNotNeeded) if request.partitions.is_none() => {}
+            Err(error) => partitions.push((id, error)),
+        }
+    }
+    let error = ErrorCode::None;
+    Decision {
+        records,
+        response: ElectLeadersResponse { error, partitions }.into(),
+    }
 }
 
 /// A broker whose state changes with the decision, so that the view does not show it yet.

@@ -1,8 +1,9 @@
 //! The state of the cluster as the metadata log up to some offset gives it.
 
+use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::config::TopicConfig;
+use crate::config::{TopicConfig, TopicSettings};
 use crate::controller::records::MetadataRecord;
 use crate::digest::digest_of;
 use crate::sorted::SortedMap;
@@ -46,6 +47,8 @@ pub struct TopicImage {
     pub name: TopicName,
     /// Its settings.
     pub config: TopicConfig,
+    /// Those that an administrator has set, as text.
+    pub overrides: Vec<(String, String)>,
     /// Its partitions by index.
     pub partitions: Vec<PartitionImage>,
 }
@@ -65,6 +68,17 @@ pub struct PartitionImage {
     pub leader_epoch: LeaderEpoch,
     /// The state's epoch.
     pub partition_epoch: PartitionEpoch,
+}
+
+impl TopicImage {
+    /// Its configs.
+    #[must_use]
+    pub fn settings(&self) -> TopicSettings {
+        TopicSettings {
+            config: self.config.clone(),
+            overrides: self.overrides.clone(),
+        }
+    }
 }
 
 impl PartitionImage {
@@ -129,6 +143,7 @@ impl ClusterImage {
                 let topic = TopicImage {
                     name: name.clone(),
                     config: config.clone(),
+                    overrides: Vec::new(),
                     partitions: Vec::new(),
                 };
                 self.topics.insert(*id, topic);
@@ -167,6 +182,11 @@ impl ClusterImage {
             }
             MetadataRecord::ProducerIds { next_producer_id } => self.next_producer_id = *next_producer_id,
             MetadataRecord::NoOp => {}
+            MetadataRecord::TopicSettings { id, settings } => {
+                let topic = self.topics.get_mut(id).ok_or("an unknown topic")?;
+                topic.config.clone_from(&settings.config);
+                topic.overrides.clone_from(&settings.overrides);
+            }
             MetadataRecord::RemoveTopic { id } => {
                 let topic = self.topics.remove(id).ok_or("an unknown topic")?;
                 self.topic_ids.remove(&topic.name);

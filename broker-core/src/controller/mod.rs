@@ -6,6 +6,7 @@
 
 mod alter_partition;
 mod brokers;
+mod configs;
 mod elections;
 pub mod image;
 pub mod records;
@@ -23,7 +24,7 @@ use self::brokers::BrokerControlState;
 use self::image::ClusterImage;
 use self::records::MetadataRecord;
 use self::view::{Decision, View};
-use crate::config::{BrokerConfig, Quirks, millis};
+use crate::config::{BrokerConfig, Quirks, TopicConfig, millis};
 use crate::machine::{Context, Instant, ReplyTo};
 use crate::protocol::{BrokerHeartbeatRequest, ErrorCode, Request, Response};
 use crate::quorum::{NotLeader, Quorum, QuorumFact};
@@ -38,6 +39,7 @@ pub struct Controller {
     max_idle_interval: Duration,
     /// How often partitions go back to their preferred leaders; none: never.
     balance_interval: Option<Duration>,
+    topic_defaults: TopicConfig,
     quirks: Quirks,
     state: State,
 }
@@ -89,6 +91,7 @@ impl Controller {
             balance_interval: config
                 .auto_leader_rebalance_enable
                 .then(|| Duration::from_secs(config.leader_imbalance_check_interval_seconds.max(1))),
+            topic_defaults: config.topic_defaults(),
             quirks,
             state: State::Inactive,
         }
@@ -124,8 +127,8 @@ impl Controller {
         }
     }
 
-    /// Takes a BrokerRegistration, BrokerHeartbeat, AlterPartition, CreateTopics, DeleteTopics, CreatePartitions or
-    /// AllocateProducerIds. Answers NOT_CONTROLLER unless this node leads the quorum; otherwise answers when the decision is committed.
+    /// Takes a request of a broker, or one of an administrator about topics. Answers NOT_CONTROLLER unless this node leads
+    /// the quorum; otherwise answers when the decision is committed.
     pub fn on_request(&mut self, ctx: &mut Context<'_>, quorum: &mut Quorum, reply_to: ReplyTo, request: Request) {
         let refusal = request.error_response(ErrorCode::NotController);
         let active = match &mut self.state {
@@ -144,6 +147,8 @@ impl Controller {
             Request::CreateTopics(body) => topics::create_topics(&active.view(), ctx.rng, body),
             Request::DeleteTopics(body) => topics::delete_topics(&active.view(), body),
             Request::CreatePartitions(body) => topics::create_partitions(&active.view(), ctx.rng, body),
+            Request::IncrementalAlterConfigs(body) => configs::alter(&active.view(), &self.topic_defaults, body),
+            Request::ElectLeaders(body) => elections::on_request(&active.view(), body),
             Request::AllocateProducerIds(body) => brokers::allocate_producer_ids(&active.view(), body),
             other => {
                 return ctx

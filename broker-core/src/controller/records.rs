@@ -1,5 +1,6 @@
 //! The records of the metadata log, and their bytes.
 
+use alloc::boxed::Box;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -7,7 +8,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::config::TopicConfig;
+use crate::config::{TopicConfig, TopicSettings};
 use crate::types::{
     BrokerEpoch, DirectoryId, LeaderEpoch, Listeners, NodeId, PartitionEpoch, ProducerId, TopicId, TopicName,
     TopicPartition,
@@ -78,6 +79,13 @@ pub enum MetadataRecord {
         broker: NodeId,
         /// Its new data folder.
         directory: DirectoryId,
+    },
+    /// An administrator set configs of a topic; the whole new state.
+    TopicSettings {
+        /// Its id.
+        id: TopicId,
+        /// Its configs.
+        settings: Box<TopicSettings>,
     },
 }
 

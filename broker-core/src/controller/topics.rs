@@ -1,30 +1,36 @@
 //! New topics and new partitions, where their replicas go, and the end of topics.
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use super::image::PartitionImage;
 use super::records::MetadataRecord;
 use super::view::{Decision, View};
+use crate::config::TopicSettings;
 use crate::protocol::{
     CreatePartitionsRequest, CreatePartitionsResponse, CreateTopicsRequest, CreateTopicsResponse, DeleteTopicsRequest,
     DeleteTopicsResponse, ErrorCode, NewTopic, TopicReference,
 };
 use crate::random::Random;
 use crate::sorted::{SortedMap, SortedSet};
-use crate::types::{LeaderEpoch, NodeId, PartitionEpoch, TopicId, TopicName, TopicPartition};
+use crate::types::{LeaderEpoch, NodeId, PartitionEpoch, TopicId, TopicPartition};
 
-/// The longest name of a topic (Kafka's `Topic.MAX_NAME_LENGTH`).
-const MAX_NAME_LENGTH: usize = 249;
 /// The most partitions that one decision creates (`ReplicationControlManager.MAX_PARTITIONS_PER_BATCH`).
 const MAX_PARTITIONS: u32 = 10_000;
+
+/// The most partitions of all topics of one request. Kafka's limit is that of one topic, but a scenario creates all of its
+/// topics at once.
+const MAX_BATCH: u64 = 100_000;
 
 /// Decides about each topic by itself; those that can be created are created together.
 pub(super) fn create_topics(view: &View<'_>, rng: &mut Random, request: &CreateTopicsRequest) -> Decision {
     let mut records = Vec::new();
     let mut topics = Vec::new();
     let mut seen = SortedSet::new();
+    let total: u64 = request.topics.iter().map(|topic| u64::from(topic.partitions)).sum();
     for topic in &request.topics {
         let placed = match seen.insert(&topic.name) {
+            true if request.topics.len() > 1 && total > MAX_BATCH => Err(ErrorCode::PolicyViolation),
             true => place_topic(view, rng, topic),
             false => Err(ErrorCode::InvalidRequest),
         };
@@ -35,12 +41,21 @@ pub(super) fn create_topics(view: &View<'_>, rng: &mut Random, request: &CreateT
                 continue;
             }
         };
+        if request.validate_only {
+            topics.push((topic.name.clone(), ErrorCode::None, None));
+            continue;
+        }
         let id = TopicId::random(rng);
         records.push(MetadataRecord::Topic {
             name: topic.name.clone(),
             id,
             config: topic.config.clone(),
         });
+        if !topic.overrides.is_empty() {
+            let (config, overrides) = (topic.config.clone(), topic.overrides.clone());
+            let settings = Box::new(TopicSettings { config, overrides });
+            records.push(MetadataRecord::TopicSettings { id, settings });
+        }
         for (index, replicas) in placed.into_iter().enumerate() {
             let state = new_partition(view, replicas);
             records.push(state.to_record(TopicPartition::new(id, index as i32)));
@@ -55,7 +70,7 @@ pub(super) fn create_topics(view: &View<'_>, rng: &mut Random, request: &CreateT
 
 /// The replicas of each partition of a topic that may be created.
 fn place_topic(view: &View<'_>, rng: &mut Random, topic: &NewTopic) -> Result<Vec<Vec<NodeId>>, ErrorCode> {
-    if !is_legal_name(&topic.name) {
+    if !topic.name.is_legal() {
         return Err(ErrorCode::InvalidTopic);
     }
     if view.image.topic_ids.contains_key(&topic.name) {
@@ -64,16 +79,29 @@ fn place_topic(view: &View<'_>, rng: &mut Random, topic: &NewTopic) -> Result<Ve
     if topic.partitions == 0 || topic.partitions > MAX_PARTITIONS {
         return Err(ErrorCode::InvalidPartitions);
     }
-    place_partitions(view, rng, topic.partitions, usize::from(topic.replication_factor))
+    let shape = (topic.partitions, usize::from(topic.replication_factor));
+    place_partitions(view, rng, shape, &topic.assignments)
 }
 
-/// The replicas of so many new partitions.
+/// The replicas of so many new partitions: `assignments` if there are any and they fit.
 fn place_partitions(
     view: &View<'_>,
     rng: &mut Random,
-    partitions: u32,
-    replication_factor: usize,
+    (partitions, replication_factor): (u32, usize),
+    assignments: &[Vec<NodeId>],
 ) -> Result<Vec<Vec<NodeId>>, ErrorCode> {
+    if !assignments.is_empty() {
+        let fits = |replicas: &Vec<NodeId>| {
+            let known = replicas.iter().filter(|node| view.image.brokers.contains_key(node));
+            known.collect::<SortedSet<_>>().len() == replication_factor
+                && replicas.len() == replication_factor
+                && replicas.iter().any(|node| view.is_active(*node))
+        };
+        return match assignments.len() == partitions as usize && assignments.iter().all(fits) {
+            true => Ok(assignments.to_vec()),
+            false => Err(ErrorCode::InvalidReplicaAssignment),
+        };
+    }
     let (active, inactive): (Vec<NodeId>, Vec<NodeId>) =
         view.image.brokers.keys().partition(|broker| view.is_active(**broker));
     if replication_factor == 0 || active.is_empty() || replication_factor > active.len() + inactive.len() {
@@ -116,6 +144,7 @@ pub(super) fn delete_topics(view: &View<'_>, request: &DeleteTopicsRequest) -> D
 /// Decides about more partitions of a topic; all of them have as many replicas as its first one (KIP-195).
 pub(super) fn create_partitions(view: &View<'_>, rng: &mut Random, request: &CreatePartitionsRequest) -> Decision {
     let (records, error) = match added_partitions(view, rng, request) {
+        Ok(_) if request.validate_only => (Vec::new(), ErrorCode::None),
         Ok(records) => (records, ErrorCode::None),
         Err(error) => (Vec::new(), error),
     };
@@ -139,7 +168,7 @@ fn added_partitions(
         return Err(ErrorCode::InvalidPartitions);
     }
     let replication_factor = topic.partitions.first().map_or(0, |first| first.replicas.len());
-    let placed = place_partitions(view, rng, added as u32, replication_factor)?;
+    let placed = place_partitions(view, rng, (added as u32, replication_factor), &request.assignments)?;
     let record = |(index, replicas)| {
         let partition = TopicPartition::new(id, (before + index) as i32);
         new_partition(view, replicas).to_record(partition)
@@ -192,10 +221,4 @@ fn shuffle(rng: &mut Random, nodes: &mut [NodeId]) {
     for last in (1..nodes.len()).rev() {
         nodes.swap(last, rng.below(last as u64 + 1) as usize);
     }
-}
-
-fn is_legal_name(name: &TopicName) -> bool {
-    let name = &*name.0;
-    let is_legal = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
-    !name.is_empty() && name.len() <= MAX_NAME_LENGTH && name != "." && name != ".." && name.chars().all(is_legal)
 }

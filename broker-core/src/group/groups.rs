@@ -10,10 +10,11 @@ use super::{GroupRecord, Topics};
 use crate::config::{BrokerConfig, Quirks};
 use crate::machine::{Context, Instant, ReplyTo};
 use crate::protocol::{
-    ConsumerGroupHeartbeatRequest, ErrorCode, OffsetCommitRequest, OffsetFetchRequest, Request, Response,
+    ConsumerGroupHeartbeatRequest, ErrorCode, GroupDescription, OffsetCommitRequest, OffsetFetchRequest, Request,
+    Response,
 };
 use crate::trace::{self, Branch, Event, GroupState};
-use crate::types::{ClientId, GroupEpoch, GroupId, Timestamp, TopicPartition};
+use crate::types::{ClientId, GroupEpoch, GroupId, Timestamp, TopicName, TopicPartition};
 
 /// All groups of one partition of the offsets topic, of both protocols. What is durable changes only by
 /// [`Groups::replay`]; sessions, timers and parked requests are in memory alone.
@@ -315,25 +316,55 @@ impl Groups {
     pub fn end_unused(&self, has_positions: impl Fn(&GroupId) -> bool) -> Decision {
         let mut decision = Decision::default();
         for (id, group) in self.groups.iter().filter(|(id, _)| !has_positions(id)) {
-            let (is_empty, epoch) = match group {
-                Group::Classic(group) => (group.is_empty() && !group.is_awaited(), group.generation()),
-                Group::Consumer(group) => (group.is_empty(), group.epoch()),
+            let is_unused = match group {
+                Group::Classic(group) => group.is_empty() && !group.is_awaited(),
+                Group::Consumer(group) => group.is_empty(),
             };
-            if !is_empty {
-                continue;
+            if is_unused {
+                self.end(id, &mut decision);
             }
-            match group {
-                Group::Classic(_) => decision.records.push(GroupRecord::end_of_classic(id)),
-                Group::Consumer(group) => decision.records.extend(group.tombstones(id)),
-            }
-            decision.facts.push(Event::GroupChanged(trace::GroupChanged {
-                group: id.clone(),
-                state: GroupState::Dead,
-                epoch,
-                members: 0,
-            }));
         }
         decision
+    }
+
+    /// Adds the end of an empty group to `decision`.
+    pub(super) fn end(&self, id: &GroupId, decision: &mut Decision) {
+        let epoch = match self.groups.get(id) {
+            None => return,
+            Some(Group::Classic(group)) => {
+                decision.records.push(GroupRecord::end_of_classic(id));
+                group.generation()
+            }
+            Some(Group::Consumer(group)) => {
+                decision.records.extend(group.tombstones(id));
+                group.epoch()
+            }
+        };
+        decision.facts.push(Event::GroupChanged(trace::GroupChanged {
+            group: id.clone(),
+            state: GroupState::Dead,
+            epoch,
+            members: 0,
+        }));
+    }
+
+    pub(super) fn ids(&self) -> impl Iterator<Item = &GroupId> {
+        self.groups.keys()
+    }
+
+    pub(super) fn describe(&self, id: &GroupId) -> Option<GroupDescription> {
+        Some(match self.groups.get(id)? {
+            Group::Classic(group) => group.describe(id),
+            Group::Consumer(group) => group.describe(id),
+        })
+    }
+
+    /// Whether a member of the group subscribes to `topic`.
+    pub(super) fn subscribes_to(&self, id: &GroupId, topic: &TopicName) -> bool {
+        self.groups.get(id).is_some_and(|group| match group {
+            Group::Classic(group) => group.subscribes_to(topic),
+            Group::Consumer(group) => group.subscribes_to(topic),
+        })
     }
 
     /// Leadership is gone: the parked requests, with NOT_COORDINATOR as their answers.

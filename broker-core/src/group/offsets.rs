@@ -113,6 +113,11 @@ impl Offsets {
         }
     }
 
+    /// The groups that have any.
+    pub fn groups(&self) -> impl Iterator<Item = &GroupId> {
+        self.by_group.keys()
+    }
+
     /// Whether a group has any.
     pub fn has(&self, group: &GroupId) -> bool {
         self.by_group.contains_key(group)

@@ -289,6 +289,11 @@ pub enum DiskProgress {
 }
 
 impl Log {
+    /// Takes new settings, for what happens from now on.
+    pub fn configure(&mut self, config: LogConfig) {
+        self.config = config;
+    }
+
     /// An empty log whose first record will have `start`.
     #[must_use]
     pub fn new(partition: TopicPartition, config: LogConfig, start: Offset) -> Log {

@@ -3,6 +3,7 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
+use super::admin::*;
 use super::api_versions::{ApiVersion, ApiVersionsRequest, ApiVersionsResponse};
 use super::groups::*;
 use super::messages::*;
@@ -81,7 +82,7 @@ api! {
     /// Create topics; a broker forwards it to the controller.
     CreateTopics(CreateTopicsRequest, CreateTopicsResponse) = 19, 2..=7, [Broker, Controller];
     /// A producer id for an idempotent producer.
-    InitProducerId(InitProducerIdRequest, InitProducerIdResponse) = 22, 0..=6, [Broker];
+    InitProducerId(InitProducerIdRequest, InitProducerIdResponse) = 22, 0..=5, [Broker];
     /// A block of producer ids for a broker (KIP-730).
     AllocateProducerIds(AllocateProducerIdsRequest, AllocateProducerIdsResponse) = 67, 0..=0, [Controller];
     /// A broker joins the cluster (KIP-631).
@@ -115,11 +116,25 @@ api! {
     /// A member of the consumer protocol joins, is alive, reports what it owns, or leaves (KIP-848).
     ConsumerGroupHeartbeat(Box<ConsumerGroupHeartbeatRequest>, ConsumerGroupHeartbeatResponse) = 68, 0..=1, [Broker];
     /// Store positions of a group.
-    OffsetCommit(OffsetCommitRequest, OffsetCommitResponse) = 8, 2..=10, [Broker];
+    OffsetCommit(OffsetCommitRequest, OffsetCommitResponse) = 8, 2..=9, [Broker];
     /// The stored positions of a group.
-    OffsetFetch(OffsetFetchRequest, OffsetFetchResponse) = 9, 1..=10, [Broker];
+    OffsetFetch(OffsetFetchRequest, OffsetFetchResponse) = 9, 1..=9, [Broker];
     /// Which APIs does the listener serve, and in which versions (KIP-35)?
     ApiVersions(ApiVersionsRequest, ApiVersionsResponse) = 18, 0..=4, [Broker, Controller];
+    /// Read the configs of a topic.
+    DescribeConfigs(DescribeConfigsRequest, DescribeConfigsResponse) = 32, 1..=4, [Broker];
+    /// Change the configs of a topic; a broker forwards it to the controller.
+    IncrementalAlterConfigs(IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse) = 44, 0..=1, [Broker, Controller];
+    /// Elect leaders; a broker forwards it to the controller.
+    ElectLeaders(ElectLeadersRequest, ElectLeadersResponse) = 43, 0..=2, [Broker, Controller];
+    /// List the groups that a broker coordinates.
+    ListGroups(ListGroupsRequest, ListGroupsResponse) = 16, 0..=5, [Broker];
+    /// Describe a group.
+    DescribeGroups(DescribeGroupsRequest, DescribeGroupsResponse) = 15, 0..=6, [Broker];
+    /// Delete an empty group.
+    DeleteGroups(DeleteGroupsRequest, DeleteGroupsResponse) = 42, 0..=2, [Broker];
+    /// Delete committed offsets.
+    OffsetDelete(OffsetDeleteRequest, OffsetDeleteResponse) = 47, 0..=0, [Broker];
 }
 
 // The large and rare ones lie in boxes, so that the others are moved in a few instructions: every message of a cluster

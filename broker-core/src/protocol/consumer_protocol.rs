@@ -71,13 +71,14 @@ impl Subscription {
         out.freeze()
     }
 
-    /// From bytes of version 3 or later.
+    /// From bytes of any version.
     ///
     /// # Errors
-    /// When they are malformed or older.
+    /// When they are malformed.
     pub fn decode(mut bytes: &[u8]) -> Result<Subscription, MalformedConsumerProtocol> {
         let from = &mut bytes;
-        if get_i16(from)? < SUBSCRIPTION_VERSION {
+        let version = get_i16(from)?;
+        if version < 0 {
             return Err(MalformedConsumerProtocol);
         }
         let mut topics = Vec::new();
@@ -91,8 +92,16 @@ impl Subscription {
         Ok(Subscription {
             topics,
             user_data,
-            owned: get_partitions(from)?,
-            generation: GroupEpoch(get_i32(from)?),
+            owned: if version >= 1 {
+                get_partitions(from)?
+            } else {
+                Vec::new()
+            },
+            generation: if version >= 2 {
+                GroupEpoch(get_i32(from)?)
+            } else {
+                GroupEpoch::NONE
+            },
         })
     }
 }

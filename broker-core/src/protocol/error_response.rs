@@ -5,6 +5,7 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
+use super::admin::*;
 use super::{
     AllocateProducerIdsResponse, AlterPartitionResponse, ApiVersionsResponse, BeginQuorumEpochResponse,
     BrokerHeartbeatResponse, BrokerRegistrationResponse, ConsumerGroupHeartbeatResponse, CreatePartitionsResponse,
@@ -27,6 +28,7 @@ impl Request {
                     partition: *partition,
                     error,
                     base_offset: None,
+                    log_append_time: None,
                     log_start_offset: Offset(-1),
                     current_leader: None,
                 };
@@ -160,6 +162,25 @@ impl Request {
             Request::ApiVersions(_) => ApiVersionsResponse {
                 error,
                 api_keys: Vec::new(),
+            }
+            .into(),
+            Request::DescribeConfigs(_) => DescribeConfigsResponse { settings: Err(error) }.into(),
+            Request::IncrementalAlterConfigs(_) => IncrementalAlterConfigsResponse { error, message: None }.into(),
+            Request::ElectLeaders(body) => {
+                let asked = body.partitions.iter().flatten();
+                let partitions = asked.map(|partition| (*partition, error)).collect();
+                ElectLeadersResponse { error, partitions }.into()
+            }
+            Request::ListGroups(_) => ListGroupsResponse {
+                error,
+                groups: Vec::new(),
+            }
+            .into(),
+            Request::DescribeGroups(_) => DescribeGroupsResponse { group: Err(error) }.into(),
+            Request::DeleteGroups(_) => DeleteGroupsResponse { error }.into(),
+            Request::OffsetDelete(_) => OffsetDeleteResponse {
+                error,
+                partitions: Vec::new(),
             }
             .into(),
             Request::OffsetFetch(_) => OffsetFetchResponse {

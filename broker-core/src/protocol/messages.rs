@@ -1,6 +1,7 @@
 //! Requests and responses of the cluster, and those of its logs; those of groups are in `groups`.
 
 use alloc::boxed::Box;
+use alloc::string::String;
 use alloc::vec::Vec;
 use core::time::Duration;
 
@@ -49,6 +50,8 @@ pub struct ProducePartitionResponse {
     pub error: ErrorCode,
     /// The offset of the batch's first record; `None` on errors and where the broker no longer knows it.
     pub base_offset: Option<Offset>,
+    /// The timestamp that the leader gave the records, if the topic uses `LogAppendTime`.
+    pub log_append_time: Option<Timestamp>,
     /// The first offset of the log.
     pub log_start_offset: Offset,
     /// With NOT_LEADER_OR_FOLLOWER: who leads now, if the broker knows (KIP-951).
@@ -283,6 +286,8 @@ pub struct OffsetForLeaderEpochResponse {
 pub struct MetadataRequest {
     /// The topics; `None` asks for all.
     pub topics: Option<Vec<TopicName>>,
+    /// Create those that do not exist, if `auto.create.topics.enable` permits it.
+    pub allow_auto_topic_creation: bool,
 }
 
 /// The answer to a [`MetadataRequest`], as far as the answering broker knows.
@@ -329,6 +334,8 @@ pub struct MetadataPartition {
 pub struct CreateTopicsRequest {
     /// The topics.
     pub topics: Vec<NewTopic>,
+    /// Only check the request.
+    pub validate_only: bool,
 }
 
 /// A topic to be created.
@@ -342,6 +349,25 @@ pub struct NewTopic {
     pub replication_factor: u16,
     /// Its settings.
     pub config: TopicConfig,
+    /// Those of them that an administrator has set, as text.
+    pub overrides: Vec<(String, String)>,
+    /// The replicas of each partition. If it is empty, the controller places them.
+    pub assignments: Vec<Vec<NodeId>>,
+}
+
+impl NewTopic {
+    /// A topic whose replicas the controller places.
+    #[must_use]
+    pub fn new(name: TopicName, partitions: u32, replication_factor: u16, config: TopicConfig) -> NewTopic {
+        NewTopic {
+            name,
+            partitions,
+            replication_factor,
+            config,
+            overrides: Vec::new(),
+            assignments: Vec::new(),
+        }
+    }
 }
 
 /// The answer to a [`CreateTopicsRequest`].
@@ -608,6 +634,10 @@ pub struct CreatePartitionsRequest {
     pub topic: TopicName,
     /// How many partitions it has afterwards; more than before.
     pub count: u32,
+    /// The replicas of each new partition. If it is empty, the controller places them.
+    pub assignments: Vec<Vec<NodeId>>,
+    /// Only check the request.
+    pub validate_only: bool,
 }
 
 /// The answer to a [`CreatePartitionsRequest`].

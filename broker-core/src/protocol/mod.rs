@@ -3,6 +3,7 @@
 //! Messages are Rust values with Kafka's names and fields; record batches are Kafka's bytes. A message
 //! knows its [size on the wire](Request::wire_size), so that a host can charge bandwidth for it.
 
+mod admin;
 mod api;
 mod api_versions;
 #[cfg(test)]
@@ -19,6 +20,7 @@ mod refusals;
 mod varint;
 mod wire_size;
 
+pub use admin::*;
 pub use api::{ApiKey, Request, Response};
 pub use api_versions::{ApiVersion, ApiVersionsRequest, ApiVersionsResponse};
 pub use error::ErrorCode;

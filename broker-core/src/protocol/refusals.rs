@@ -24,6 +24,13 @@ impl Response {
             }
             Response::ListOffsets(body) => body.partitions.iter().map(|of| of.error).collect(),
             Response::OffsetForLeaderEpoch(body) => body.partitions.iter().map(|of| of.1).collect(),
+            Response::DescribeConfigs(body) => body.settings.as_ref().err().into_iter().copied().collect(),
+            Response::IncrementalAlterConfigs(body) => [body.error].into(),
+            Response::ElectLeaders(body) => body.partitions.iter().map(|of| of.1).chain([body.error]).collect(),
+            Response::ListGroups(body) => [body.error].into(),
+            Response::DescribeGroups(body) => body.group.as_ref().err().into_iter().copied().collect(),
+            Response::DeleteGroups(body) => [body.error].into(),
+            Response::OffsetDelete(body) => body.partitions.iter().map(|of| of.1).chain([body.error]).collect(),
             Response::Metadata(body) => body.topics.iter().map(|of| of.error).collect(),
             Response::CreateTopics(body) => body.topics.iter().map(|of| of.1).collect(),
             Response::DeleteTopics(body) => body.topics.iter().map(|of| of.1).collect(),

@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 
 use crate::config::{Quirks, Ratio, TopicConfig};
 use crate::disk::{DiskError, DiskReply, OpId};
-use crate::log::{AppendOutcome, DiskProgress, FileRead, Log, Next, Pass};
+use crate::log::{AppendOutcome, DiskProgress, FileRead, Log, LogConfig, Next, Pass};
 use crate::machine::{Context, Instant};
 use crate::protocol::{
     AlterPartition, ErrorCode, FetchPartition, FetchPartitionResponse, FetchingReplica, RecordBatch,
@@ -123,6 +123,17 @@ impl Partition {
     /// How its records are compressed, unless the producer chooses that.
     pub fn compression(&self) -> Option<Compression> {
         self.config.compression_type.codec()
+    }
+
+    /// Takes new configs.
+    pub fn configure(&mut self, config: TopicConfig, log: LogConfig) {
+        self.config = config;
+        self.log.configure(log);
+    }
+
+    /// Whether the leader sets the timestamps of records (`LogAppendTime`).
+    pub fn stamps_records(&self) -> bool {
+        self.config.message_timestamp_type == TimestampType::LogAppendTime
     }
 
     /// Whether its log is compacted: its records need keys for that.

@@ -64,6 +64,7 @@ impl Replicas {
                         partition: id,
                         error,
                         base_offset: None,
+                        log_append_time: None,
                         log_start_offset: Offset(-1),
                         current_leader: partition
                             .filter(|_| error == ErrorCode::NotLeaderOrFollower)
@@ -124,6 +125,7 @@ impl Replicas {
                 partition: id,
                 error: ErrorCode::None,
                 base_offset: Some(base_offset),
+                log_append_time: partition.stamps_records().then_some(ctx.wall),
                 log_start_offset: partition.log().log_start_offset(),
                 current_leader: None,
             },

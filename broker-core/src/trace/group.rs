@@ -24,6 +24,22 @@ pub enum GroupState {
     Dead,
 }
 
+impl GroupState {
+    /// Its name in responses.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            GroupState::Empty => "Empty",
+            GroupState::PreparingRebalance => "PreparingRebalance",
+            GroupState::CompletingRebalance => "CompletingRebalance",
+            GroupState::Assigning => "Assigning",
+            GroupState::Reconciling => "Reconciling",
+            GroupState::Stable => "Stable",
+            GroupState::Dead => "Dead",
+        }
+    }
+}
+
 /// Why a member is none any more.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
 pub enum RemovalCause {
@@ -178,13 +194,15 @@ pub struct OffsetsFetched {
     pub partitions: Vec<(TopicPartition, Option<Offset>)>,
 }
 
-/// The topic of a position was deleted, and the position with it.
+/// A committed offset was deleted.
 #[derive(Clone, Debug, Hash)]
 pub struct OffsetDeleted {
     /// The group.
     pub group: GroupId,
     /// The partition.
     pub partition: TopicPartition,
+    /// An administrator asked for it. Otherwise its topic was deleted.
+    pub is_requested: bool,
 }
 
 /// A position was too old and is gone.

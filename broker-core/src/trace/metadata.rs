@@ -1,7 +1,9 @@
 //! The controller's state, stated by every node as it applies it.
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 
+use crate::config::TopicConfig;
 use crate::types::{BrokerEpoch, LeaderEpoch, NodeId, Offset, PartitionEpoch, TopicId, TopicName, TopicPartition};
 
 /// A topic was created.
@@ -13,6 +15,19 @@ pub struct TopicCreated {
     pub name: TopicName,
     /// Its id.
     pub topic: TopicId,
+    /// Its configs.
+    pub config: Box<TopicConfig>,
+}
+
+/// An administrator set configs of a topic.
+#[derive(Clone, Debug, Hash)]
+pub struct TopicConfigured {
+    /// The offset of the record in the metadata log.
+    pub offset: Offset,
+    /// The topic.
+    pub topic: TopicId,
+    /// All of its configs from now on.
+    pub config: Box<TopicConfig>,
 }
 
 /// A topic was deleted, with its partitions. Its id never names another one.

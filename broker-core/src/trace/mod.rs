@@ -25,7 +25,7 @@ pub use log::{
     Appended, Flushed, FoundSegment, LogCleaned, LogRecovered, LogStartRaised, LogState, LogStateRebuilt,
     LogWentOffline, ProducerState, ReplicaRole, SegmentBegun, SegmentCleaned, StartCause, Truncated, TruncationCause,
 };
-pub use metadata::{BrokerChanged, PartitionChanged, TopicCreated, TopicDeleted};
+pub use metadata::{BrokerChanged, PartitionChanged, TopicConfigured, TopicCreated, TopicDeleted};
 pub use quorum::{MetadataApplied, QuorumRole, QuorumRoleChanged, VoteGranted, VoteRecovered, VoteStored};
 pub use replication::{
     BecameFollower, BecameLeader, FetchServed, FollowerFetched, HighWatermarkChanged, IsrChanged, IsrProposalRejected,
@@ -70,6 +70,7 @@ pub enum Event {
 
     // ---- the controller's state, as every node applies it
     TopicCreated(TopicCreated),
+    TopicConfigured(TopicConfigured),
     TopicDeleted(TopicDeleted),
     PartitionChanged(PartitionChanged),
     BrokerChanged(BrokerChanged),

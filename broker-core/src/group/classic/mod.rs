@@ -32,6 +32,7 @@ use crate::types::{
     AssignorName, GroupEpoch, GroupId, GroupInstanceId, MemberId, PartitionIndex, Timestamp, TopicName, TopicPartition,
 };
 
+mod describe;
 mod join;
 mod membership;
 mod state;

@@ -156,32 +156,13 @@ impl<'a, 't, 'c, 'x> Draft<'a, 't, 'c, 'x> {
         };
         let members = self.group.members.iter().map(subscriber).collect();
         let topics = self.group.topics.iter().map(|(_, id, count)| (*id, *count)).collect();
-        for (member, target) in assignor::assign(&self.assignor(), &members, &topics) {
+        for (member, target) in assignor::assign(&self.group.assignor(), &members, &topics) {
             if self.group.targets.get(&member) != Some(&target) {
                 self.set_target(&member, target);
             }
         }
         let (group, value) = (self.turn.group.clone(), Some(self.group.epoch));
         self.record(GroupRecord::TargetAssignmentEpoch { group, value });
-    }
-
-    /// The assignor that most members ask for; the first name among equals.
-    fn assignor(&self) -> AssignorName {
-        let mut votes: SortedMap<&AssignorName, usize> = SortedMap::new();
-        for name in self
-            .group
-            .members
-            .values()
-            .filter_map(|member| member.wishes.server_assignor.as_ref())
-        {
-            *votes.entry(name).or_default() += 1;
-        }
-        let most = votes.values().max().copied();
-        let winner = votes
-            .into_iter()
-            .find(|(_, count)| Some(*count) == most)
-            .map(|(name, _)| name.clone());
-        winner.unwrap_or_else(|| AssignorName::from(assignor::DEFAULT))
     }
 
     /// Lets the member go a step towards its target, if it can.

@@ -27,6 +27,7 @@ use crate::types::{
 };
 
 mod classic;
+mod describe;
 mod draft;
 mod heartbeat;
 mod migration;
@@ -263,6 +264,24 @@ impl ConsumerGroup {
                 value: None,
             },
         ]
+    }
+
+    /// The assignor that most members ask for; the first name among equals.
+    fn assignor(&self) -> AssignorName {
+        let mut votes: SortedMap<&AssignorName, usize> = SortedMap::new();
+        for name in self
+            .members
+            .values()
+            .filter_map(|member| member.wishes.server_assignor.as_ref())
+        {
+            *votes.entry(name).or_default() += 1;
+        }
+        let most = votes.values().max().copied();
+        let winner = votes
+            .into_iter()
+            .find(|(_, count)| Some(*count) == most)
+            .map(|(name, _)| name.clone());
+        winner.unwrap_or_else(|| AssignorName::from(super::assignor::DEFAULT))
     }
 
     fn state(&self) -> GroupState {

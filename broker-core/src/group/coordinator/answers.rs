@@ -3,10 +3,10 @@
 use alloc::vec::Vec;
 
 use crate::protocol::{
-    ConsumerGroupHeartbeatResponse, ErrorCode, HeartbeatResponse, JoinGroupResponse, LeaveGroupResponse,
-    OffsetFetchResponse, Request, Response, SyncGroupResponse,
+    ConsumerGroupHeartbeatResponse, DeleteGroupsResponse, ErrorCode, HeartbeatResponse, JoinGroupResponse,
+    LeaveGroupResponse, OffsetDeleteResponse, OffsetFetchResponse, Request, Response, SyncGroupResponse,
 };
-use crate::types::{GroupEpoch, GroupId};
+use crate::types::{GroupEpoch, GroupId, MemberId};
 
 /// The group that a request is about; none if it is not about a group.
 pub(super) fn group_of(request: &Request) -> Option<&GroupId> {
@@ -18,6 +18,20 @@ pub(super) fn group_of(request: &Request) -> Option<&GroupId> {
         Request::ConsumerGroupHeartbeat(body) => Some(&body.group),
         Request::OffsetCommit(body) => Some(&body.group),
         Request::OffsetFetch(body) => Some(&body.group),
+        Request::DescribeGroups(body) => Some(&body.group),
+        Request::DeleteGroups(body) => Some(&body.group),
+        Request::OffsetDelete(body) => Some(&body.group),
+        _ => None,
+    }
+}
+
+/// The member that sends a request to join or stay in its group.
+pub(super) fn member_of(request: &Request) -> Option<&MemberId> {
+    match request {
+        Request::JoinGroup(body) => body.member.as_ref(),
+        Request::SyncGroup(body) => Some(&body.member),
+        Request::Heartbeat(body) => Some(&body.member),
+        Request::ConsumerGroupHeartbeat(body) => Some(&body.member),
         _ => None,
     }
 }
@@ -43,6 +57,12 @@ pub(super) fn failed(response: Response, error: ErrorCode) -> Response {
             body.into()
         }
         Response::OffsetFetch(_) => OffsetFetchResponse {
+            error,
+            partitions: Vec::new(),
+        }
+        .into(),
+        Response::DeleteGroups(_) => DeleteGroupsResponse { error }.into(),
+        Response::OffsetDelete(_) => OffsetDeleteResponse {
             error,
             partitions: Vec::new(),
         }

@@ -4,18 +4,20 @@
 //! topic, with changes of metadata and with time. `shard` holds one partition's coordinator, `loading` how it reads its
 //! log, `answers` the answers that fit a request when there is nothing to say but an error.
 
+mod admin;
 mod answers;
 mod loading;
 mod shard;
 #[cfg(test)]
 mod tests;
 
+use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::Topics;
 use crate::config::{BrokerConfig, Quirks, millis};
 use crate::machine::{ConnectionId, Context, HaltReason, Instant, ReplyTo};
-use crate::protocol::{ErrorCode, Request};
+use crate::protocol::{ErrorCode, ListGroupsResponse, Request};
 use crate::replica::{ReplicaFact, Replicas};
 use crate::sorted::SortedMap;
 use crate::types::{ClientId, GroupId, PartitionIndex, TopicId, TopicPartition};
@@ -81,8 +83,22 @@ impl GroupCoordinator {
         })
     }
 
-    /// Takes a JoinGroup, SyncGroup, Heartbeat, LeaveGroup, ConsumerGroupHeartbeat, OffsetCommit or OffsetFetch. The
-    /// answer comes when what it says is committed, or with the error that says why not.
+    /// The groups that are coordinated here.
+    #[must_use]
+    pub fn list(&self) -> ListGroupsResponse {
+        match self.shards.values().all(Shard::answers) {
+            true => ListGroupsResponse {
+                error: ErrorCode::None,
+                groups: self.shards.values().flat_map(Shard::list).collect(),
+            },
+            false => ListGroupsResponse {
+                error: ErrorCode::CoordinatorLoadInProgress,
+                groups: Vec::new(),
+            },
+        }
+    }
+
+    /// Takes a request about one group. The answer comes when what it says is committed, or with the error that says why not.
     pub fn on_request(
         &mut self,
         ctx: &mut Context<'_>,

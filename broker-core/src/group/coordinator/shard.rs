@@ -1,5 +1,6 @@
 //! The coordinator of one partition of the offsets topic.
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::time::Duration;
 
@@ -10,13 +11,13 @@ use crate::group::offsets::Offsets;
 use crate::group::{Decision, GroupRecord, Groups};
 use crate::machine::{ConnectionId, Context, Instant, ReplyTo, earliest};
 use crate::protocol::{
-    BatchBuilder, ErrorCode, HeartbeatResponse, OffsetAndMetadata, OffsetCommitRequest, OffsetCommitResponse,
-    OffsetFetchRequest, OffsetFetchResponse, Request, Response,
+    BatchBuilder, DescribeGroupsResponse, ErrorCode, HeartbeatResponse, OffsetAndMetadata, OffsetCommitRequest,
+    OffsetCommitResponse, OffsetFetchRequest, OffsetFetchResponse, Request, Response,
 };
 use crate::replicated::Replies;
 use crate::sorted::{SortedMap, SortedSet};
 use crate::trace::{self, Event};
-use crate::types::{ClientId, GroupId, LeaderEpoch, Offset, TopicPartition};
+use crate::types::{ClientId, GroupId, LeaderEpoch, MemberId, Offset, TopicPartition};
 
 /// The pause after a decision of time could not be appended (Kafka's `CoordinatorRuntime`, 500 ms).
 const TIMER_RETRY: Duration = Duration::from_millis(500);
@@ -26,7 +27,9 @@ pub(super) struct Shard {
     pub(super) partition: TopicPartition,
     pub(super) leader_epoch: LeaderEpoch,
     pub(super) groups: Groups,
-    offsets: Offsets,
+    pub(super) offsets: Offsets,
+    /// The `client.id` of each member. Kafka stores it; here a new coordinator learns it from the next heartbeat.
+    pub(super) clients: SortedMap<MemberId, ClientId>,
     /// The log's end. Once loaded, everything below is replayed.
     pub(super) end: Offset,
     replies: Replies<Reply>,
@@ -72,6 +75,7 @@ impl Shard {
             leader_epoch,
             groups: Groups::new(&settings.config, settings.quirks),
             offsets: Offsets::default(),
+            clients: SortedMap::new(),
             end,
             replies: Replies::new(high_watermark),
             loading: None,
@@ -101,7 +105,7 @@ impl Shard {
     }
 
     /// It knows all that its log says, or believes so.
-    fn answers(&self) -> bool {
+    pub fn answers(&self) -> bool {
         self.loading.as_ref().is_none_or(|loading| loading.answers)
     }
 
@@ -121,7 +125,25 @@ impl Shard {
         match request {
             Request::OffsetCommit(body) => self.commit(ctx, settings, cluster, reply_to, &body),
             Request::OffsetFetch(body) => self.fetch(ctx, settings, reply_to, &body),
+            Request::DescribeGroups(body) => {
+                let group = self.describe(&body.group).map(Box::new);
+                let group = group.ok_or(ErrorCode::GroupIdNotFound);
+                ctx.out.respond(reply_to, DescribeGroupsResponse { group }.into());
+            }
+            Request::DeleteGroups(body) => {
+                let decision = self.delete_group(reply_to, &body.group);
+                self.carry_out(ctx, settings, cluster, decision);
+            }
+            Request::OffsetDelete(body) => {
+                let decision = self.delete_offsets(cluster.topics, reply_to, &body);
+                self.carry_out(ctx, settings, cluster, decision);
+            }
             request => {
+                if let Some((member, client)) = answers::member_of(&request).zip(client)
+                    && !self.clients.contains_key(member)
+                {
+                    self.clients.insert(member.clone(), client.clone());
+                }
                 let decision = self.groups.on_request(ctx, cluster.topics, reply_to, client, request);
                 self.carry_out(ctx, settings, cluster, decision);
             }
@@ -333,6 +355,7 @@ impl Shard {
             self.next_expiry_check = ctx.now + settings.expiry_check_interval();
             self.drop_orphaned(ctx, cluster);
             self.expire_offsets(ctx, settings, cluster);
+            self.prune_clients();
             let unused = self.groups.end_unused(|group| self.offsets.has(group));
             self.carry_out(ctx, settings, cluster, unused);
         }
@@ -360,7 +383,13 @@ impl Shard {
     /// those that its predecessor did not get to.
     fn drop_orphaned(&mut self, ctx: &mut Context<'_>, cluster: &mut Cluster<'_>) {
         let orphaned = self.offsets.orphaned(cluster.topics);
-        let fact = |group, partition| Event::OffsetDeleted(trace::OffsetDeleted { group, partition });
+        let fact = |group, partition| {
+            Event::OffsetDeleted(trace::OffsetDeleted {
+                group,
+                partition,
+                is_requested: false,
+            })
+        };
         self.drop_positions(ctx, cluster, orphaned, fact);
     }
 

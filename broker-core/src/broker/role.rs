@@ -1,0 +1,159 @@
+//! What a node does as a broker: it serves clients, and hands committed metadata to its replicas and coordinators.
+
+use super::{BrokerRole, coordinators, metadata};
+use crate::controller::image::ClusterImage;
+use crate::controller::records::MetadataRecord;
+use crate::group::Topics as _;
+use crate::machine::{Context, HaltReason, ReplyTo};
+use crate::protocol::{ErrorCode, FetchRequest, IsolationLevel, ListOffsetsRequest, Request};
+use crate::replica::PartitionState;
+use crate::types::{ClientId, Listener, NodeId, PartitionEpoch, TopicPartition};
+
+impl BrokerRole {
+    pub(super) fn on_client_request(
+        &mut self,
+        ctx: &mut Context<'_>,
+        (image, controller): (&ClusterImage, Option<NodeId>),
+        (listener, client): (Listener, Option<&ClientId>),
+        reply_to: ReplyTo,
+        request: Request,
+    ) {
+        match request {
+            Request::Fetch(FetchRequest { isolation, .. })
+            | Request::ListOffsets(ListOffsetsRequest { isolation, .. })
+                if isolation == IsolationLevel::ReadCommitted =>
+            {
+                ctx.out
+                    .respond(reply_to, request.error_response(ErrorCode::InvalidRequest));
+            }
+            Request::Produce(body) => self.replicas.on_produce(ctx, reply_to, body),
+            Request::Fetch(body) => self.replicas.on_fetch(ctx, reply_to, body),
+            Request::ListOffsets(body) => self.replicas.on_list_offsets(ctx, reply_to, &body),
+            Request::DeleteRecords(body) => self.replicas.on_delete_records(ctx, reply_to, &body),
+            Request::OffsetForLeaderEpoch(body) => self.replicas.on_offset_for_leader_epoch(ctx, reply_to, &body),
+            Request::Metadata(body) => {
+                if body.allow_auto_topic_creation {
+                    let named = body.topics.iter().flatten();
+                    let missing = named.filter(|name| image.topic(name).is_none() && name.is_legal());
+                    self.auto_topics.create(ctx, controller, missing);
+                }
+                ctx.out
+                    .respond(reply_to, metadata::describe(image, &body, listener).into());
+            }
+            Request::DescribeConfigs(body) => ctx.out.respond(reply_to, metadata::configs(image, &body).into()),
+            Request::ListGroups(_) => ctx.out.respond(reply_to, self.groups.list().into()),
+            Request::InitProducerId(_) => {
+                self.producer_ids.on_request(ctx, reply_to);
+                self.producer_ids.drive(ctx, controller, self.lifecycle.broker_epoch());
+            }
+            Request::FindCoordinator(body) => {
+                if image.topic(self.auto_topics.offsets()).is_none() {
+                    self.auto_topics.create_offsets(ctx, controller);
+                }
+                let found = coordinators::find_coordinator(image, &self.groups, &body, listener);
+                ctx.out.respond(reply_to, found.into());
+            }
+            Request::JoinGroup(_)
+            | Request::SyncGroup(_)
+            | Request::Heartbeat(_)
+            | Request::LeaveGroup(_)
+            | Request::ConsumerGroupHeartbeat(_)
+            | Request::OffsetCommit(_)
+            | Request::OffsetFetch(_)
+            | Request::DescribeGroups(_)
+            | Request::DeleteGroups(_)
+            | Request::OffsetDelete(_) => {
+                self.groups
+                    .on_request(ctx, &mut self.replicas, image, reply_to, client, request);
+            }
+            other => ctx
+                .out
+                .respond(reply_to, other.error_response(ErrorCode::InvalidRequest)),
+        }
+    }
+
+    /// Hands committed partition states to the replicas. What was committed before this run of the broker registered
+    /// speaks of an earlier run: to lead again by it, with a log that may have lost its end, would give one epoch two
+    /// contents. So nothing is taken before the registration, and then everything at once. But a topic that is deleted is so
+    /// for good.
+    pub(super) fn take_metadata(&mut self, ctx: &mut Context<'_>, image: &ClusterImage, changed: &[MetadataRecord]) {
+        for record in changed {
+            if let MetadataRecord::RemoveTopic { id } = record {
+                self.replicas.delete_topic(ctx, *id);
+            }
+        }
+        let registration = image.brokers.get(&self.lifecycle.id());
+        if !registration.is_some_and(|broker| self.lifecycle.is_of_this_run(broker)) {
+            return;
+        }
+        let unfenced = image.brokers.iter().filter(|(_, broker)| !broker.fenced);
+        let unfenced = unfenced.map(|(id, broker)| (*id, broker.broker_epoch)).collect();
+        self.replicas.set_unfenced(ctx, unfenced);
+        if let Some((topic, partitions)) = image.topic(self.auto_topics.offsets()) {
+            self.replicas.watch(topic);
+            self.groups.set_topic(topic, partitions);
+        }
+        if core::mem::replace(&mut self.follows_metadata, true) {
+            for record in changed {
+                match record {
+                    MetadataRecord::Partition { partition, .. } => self.take_partition(ctx, image, *partition),
+                    MetadataRecord::TopicSettings { id, settings } => {
+                        self.replicas.configure(ctx, *id, &settings.config)
+                    }
+                    _ => {}
+                }
+            }
+        } else {
+            for (partition, _) in image.partitions() {
+                self.take_partition(ctx, image, partition);
+            }
+        }
+        self.topics_changed |= changed.iter().any(changes_topics);
+    }
+
+    /// Notifies coordinators of what became of their partitions, and then of the cluster's topics: a coordinator that is none
+    /// any more must not decide about those.
+    pub(super) fn notify_coordinators(
+        &mut self,
+        ctx: &mut Context<'_>,
+        image: &ClusterImage,
+    ) -> Result<(), HaltReason> {
+        loop {
+            while let Some(fact) = self.replicas.next_fact() {
+                self.groups.on_replica(ctx, &mut self.replicas, image, fact)?;
+            }
+            if !core::mem::take(&mut self.topics_changed) {
+                return Ok(());
+            }
+            self.groups.topics_changed(ctx, &mut self.replicas, image);
+        }
+    }
+
+    /// Hands over a partition's state, if this broker has a replica of it.
+    fn take_partition(&mut self, ctx: &mut Context<'_>, image: &ClusterImage, partition: TopicPartition) {
+        let topic = image.topics.get(&partition.topic);
+        let Some((topic, state)) = topic.zip(image.partition(partition)) else {
+            return;
+        };
+        if !state.replicas.contains(&self.lifecycle.id()) {
+            return;
+        }
+        let state = PartitionState {
+            replicas: state.replicas.clone(),
+            isr: state.isr.clone(),
+            leader: state.leader,
+            leader_epoch: state.leader_epoch,
+            partition_epoch: state.partition_epoch,
+        };
+        self.replicas.apply(ctx, partition, &topic.config, state);
+    }
+}
+
+/// Whether a record gives the cluster a topic or a topic a partition, or takes a topic away.
+fn changes_topics(record: &MetadataRecord) -> bool {
+    match record {
+        MetadataRecord::Topic { .. } | MetadataRecord::RemoveTopic { .. } => true,
+        MetadataRecord::Partition { partition_epoch, .. } => *partition_epoch == PartitionEpoch(0),
+        _ => false,
+    }
+}

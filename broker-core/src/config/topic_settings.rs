@@ -1,0 +1,200 @@
+//! Topic configs as administrators set them: by key, as text.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use serde::{Deserialize, Serialize};
+
+use super::TopicConfig;
+
+/// Topic configs of Kafka 4.1 that are stored but have no effect here, with their defaults.
+pub const INERT_TOPIC_KEYS: &[(&str, &str)] = &[
+    ("compression.gzip.level", "-1"),
+    ("compression.lz4.level", "9"),
+    ("compression.zstd.level", "3"),
+    ("file.delete.delay.ms", "60000"),
+    ("follower.replication.throttled.replicas", ""),
+    ("leader.replication.throttled.replicas", ""),
+    ("local.retention.bytes", "-2"),
+    ("local.retention.ms", "-2"),
+    ("preallocate", "false"),
+    ("remote.log.copy.disable", "false"),
+    ("remote.log.delete.on.disable", "false"),
+    ("remote.storage.enable", "false"),
+];
+
+/// The bounds that Kafka 4.1 puts on a value (`LogConfig`), where they are narrower than its type here.
+const BOUNDS: &[(&str, i64, i64)] = &[
+    ("flush.messages", 1, i64::MAX),
+    ("index.interval.bytes", 0, INT),
+    ("max.compaction.lag.ms", 1, i64::MAX),
+    ("max.message.bytes", 0, INT),
+    ("min.insync.replicas", 1, INT),
+    ("segment.bytes", 1 << 20, INT),
+    ("segment.index.bytes", 4, INT),
+    ("segment.ms", 1, i64::MAX),
+];
+const INT: i64 = i32::MAX as i64;
+
+/// The configs of a topic, and which of them were set for it.
+#[derive(Clone, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
+pub struct TopicSettings {
+    /// The values in effect.
+    pub config: TopicConfig,
+    /// The keys that an administrator has set, with their text.
+    pub overrides: Vec<(String, String)>,
+}
+
+/// What to do with one config.
+#[derive(Clone, PartialEq, Eq, Debug, Hash)]
+pub enum ConfigChange {
+    /// Set it to this text.
+    Set(String),
+    /// Go back to the default.
+    Delete,
+    /// Add these items to a list.
+    Append(String),
+    /// Remove these items from a list.
+    Subtract(String),
+}
+
+impl TopicSettings {
+    /// A topic without overrides.
+    #[must_use]
+    pub fn new(config: TopicConfig) -> TopicSettings {
+        TopicSettings {
+            config,
+            overrides: Vec::new(),
+        }
+    }
+
+    /// These settings after `changes`.
+    ///
+    /// # Errors
+    /// The message for INVALID_CONFIG.
+    pub fn changed(mut self, changes: &[(String, ConfigChange)], defaults: &TopicConfig) -> Result<Self, String> {
+        for (key, change) in changes {
+            let text = match change {
+                ConfigChange::Set(text) => Some(text.trim().into()),
+                ConfigChange::Delete => None,
+                ConfigChange::Append(items) => Some(self.list(key, items, true)?),
+                ConfigChange::Subtract(items) => Some(self.list(key, items, false)?),
+            };
+            self.overrides.retain(|(known, _)| known != key);
+            match text {
+                Some(text) => self.set(key, text)?,
+                None => self.config.copy_setting(key, defaults),
+            }
+        }
+        if self.config.min_compaction_lag_ms > self.config.max_compaction_lag_ms {
+            return Err("min.compaction.lag.ms must not exceed max.compaction.lag.ms".into());
+        }
+        Ok(self)
+    }
+
+    fn set(&mut self, key: &str, text: String) -> Result<(), String> {
+        let invalid = |why: &str| Err(format!("Invalid value {text} for configuration {key}: {why}"));
+        if let Some((_, min, max)) = BOUNDS.iter().find(|(bounded, ..)| *bounded == key)
+            && text.parse().is_ok_and(|value: i64| !(*min..=*max).contains(&value))
+        {
+            return invalid(&format!("it must be between {min} and {max}"));
+        }
+        if key == "remote.storage.enable" && !text.eq_ignore_ascii_case("false") {
+            return invalid("tiered storage is disabled");
+        }
+        if TopicConfig::KEYS.contains(&key) {
+            if self.config.parse_setting(key, &text).is_none() {
+                return invalid("it is not of the right type");
+            }
+        } else if INERT_TOPIC_KEYS.iter().all(|(inert, _)| *inert != key) {
+            return Err(format!("Unknown topic config name: {key}"));
+        }
+        self.overrides.push((key.into(), text));
+        Ok(())
+    }
+
+    /// The list at `key`, with or without `items`.
+    fn list(&self, key: &str, items: &str, is_added: bool) -> Result<String, String> {
+        let policy = self.config.cleanup_policy;
+        let mut list: Vec<&str> = match key {
+            "cleanup.policy" => {
+                let parts = [("delete", policy.deletes()), ("compact", policy.compacts())];
+                parts
+                    .into_iter()
+                    .filter(|(_, has)| *has)
+                    .map(|(part, _)| part)
+                    .collect()
+            }
+            _ if key.ends_with(".throttled.replicas") => {
+                let set = self.overrides.iter().filter(|(known, _)| known == key);
+                set.flat_map(|(_, text)| text.split_terminator(',')).collect()
+            }
+            _ => {
+                return Err(format!(
+                    "Can't append to or subtract from {key}, because it is not a list"
+                ));
+            }
+        };
+        for item in items.split_terminator(',').map(str::trim) {
+            match is_added {
+                true if !list.contains(&item) => list.push(item),
+                true => {}
+                false => list.retain(|known| *known != item),
+            }
+        }
+        Ok(list.join(","))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::ConfigChange::{Append, Delete, Set, Subtract};
+    use super::*;
+    use crate::config::{CleanupPolicy, Limit};
+
+    fn apply(settings: TopicSettings, key: &str, change: ConfigChange) -> Result<TopicSettings, String> {
+        settings.changed(&[(key.into(), change)], &TopicConfig::default())
+    }
+
+    fn defaults() -> TopicSettings {
+        TopicSettings::new(TopicConfig::default())
+    }
+
+    #[test]
+    fn a_config_is_set_and_deleted() {
+        let set = apply(defaults(), "retention.ms", Set(" -1".into())).unwrap();
+        assert_eq!(set.config.retention_ms, Limit::NONE);
+        assert_eq!(set.overrides, [("retention.ms".into(), "-1".into())]);
+        assert_eq!(apply(set, "retention.ms", Delete), Ok(defaults()));
+    }
+
+    #[test]
+    fn the_cleanup_policy_is_a_list() {
+        let both = apply(defaults(), "cleanup.policy", Append("compact".into())).unwrap();
+        assert!(both.config.cleanup_policy.compacts() && both.config.cleanup_policy.deletes());
+        let compact = apply(both, "cleanup.policy", Subtract("delete".into())).unwrap();
+        assert_eq!(compact.config.cleanup_policy, CleanupPolicy::Compact);
+    }
+
+    #[test]
+    fn values_are_accepted_where_kafka_accepts_them() {
+        for (key, text, is_valid) in [
+            ("cleanup.policy", "compact, delete", true),
+            ("unclean.leader.election.enable", "TRUE", true),
+            ("min.cleanable.dirty.ratio", "0.01", true),
+            ("compression.type", "zstd", true),
+            ("preallocate", "true", true),
+            ("segment.bytes", "1048576", true),
+            ("segment.bytes", "1048575", false),
+            ("min.insync.replicas", "0", false),
+            ("retention.ms", "soon", false),
+            ("min.cleanable.dirty.ratio", "1.5", false),
+            ("remote.storage.enable", "true", false),
+            ("retention", "1", false),
+        ] {
+            let result = apply(defaults(), key, Set(text.into()));
+            assert_eq!(result.is_ok(), is_valid, "{key}={text}: {result:?}");
+        }
+    }
+}

@@ -1,0 +1,35 @@
+//! A group of the consumer protocol as administrators see it.
+
+use super::ConsumerGroup;
+use crate::protocol::{GroupDescription, MemberDescription, MemberDetails};
+use crate::types::{GroupId, TopicName};
+
+impl ConsumerGroup {
+    pub(in crate::group) fn describe(&self, id: &GroupId) -> GroupDescription {
+        let members = self.members.iter().map(|(id, member)| MemberDescription {
+            id: id.clone(),
+            instance: member.wishes.instance.clone(),
+            client: None,
+            state: MemberDetails::Consumer {
+                epoch: member.current.epoch,
+                topics: member.wishes.subscribed_topics.clone(),
+                regex: member.wishes.subscribed_topic_regex.clone(),
+                assigned: member.current.assigned.clone(),
+                target: self.targets.get(id).cloned().unwrap_or_default(),
+                is_classic: member.wishes.classic.is_some(),
+            },
+        });
+        GroupDescription {
+            id: id.clone(),
+            state: self.state().name(),
+            protocol_type: "consumer".into(),
+            assignor: Some(self.assignor()),
+            epochs: Some((self.epoch, self.target_epoch)),
+            members: members.collect(),
+        }
+    }
+
+    pub(in crate::group) fn subscribes_to(&self, topic: &TopicName) -> bool {
+        self.members.values().any(|member| member.subscribes_to(topic))
+    }
+}

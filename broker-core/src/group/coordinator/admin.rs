@@ -1,0 +1,103 @@
+//! What administrators ask of a coordinator: describing and deleting groups, and deleting offsets.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use super::shard::Shard;
+use crate::group::{Decision, GroupRecord, Topics};
+use crate::machine::ReplyTo;
+use crate::protocol::{DeleteGroupsResponse, ErrorCode, GroupDescription, OffsetDeleteRequest, OffsetDeleteResponse};
+use crate::sorted::SortedSet;
+use crate::trace::{self, Event};
+use crate::types::{GroupId, TopicPartition};
+
+impl Shard {
+    /// Every group that has members, state or offsets.
+    pub(super) fn list(&self) -> impl Iterator<Item = GroupDescription> {
+        let ids: SortedSet<&GroupId> = self.groups.ids().chain(self.offsets.groups()).collect();
+        ids.into_iter().filter_map(|id| self.describe(id))
+    }
+
+    pub(super) fn describe(&self, id: &GroupId) -> Option<GroupDescription> {
+        let simple = || GroupDescription {
+            id: id.clone(),
+            state: "Empty",
+            protocol_type: String::new(),
+            assignor: None,
+            epochs: None,
+            members: Vec::new(),
+        };
+        let mut group = self.groups.describe(id).or_else(|| self.offsets.has(id).then(simple))?;
+        for member in &mut group.members {
+            member.client = self.clients.get(&member.id).cloned();
+        }
+        Some(group)
+    }
+
+    /// Forgets the client ids of members that are gone.
+    pub(super) fn prune_clients(&mut self) {
+        let members = self.list().flat_map(|group| group.members);
+        self.clients = members.filter_map(|member| Some((member.id, member.client?))).collect();
+    }
+
+    pub(super) fn delete_group(&self, reply_to: ReplyTo, id: &GroupId) -> Decision {
+        let mut decision = Decision::default();
+        let error = match self.describe(id) {
+            None => ErrorCode::GroupIdNotFound,
+            Some(group) if group.state != "Empty" => ErrorCode::NonEmptyGroup,
+            Some(_) => {
+                for (partition, _) in self.offsets.fetch(id, None) {
+                    delete_offset(&mut decision, id, partition);
+                }
+                self.groups.end(id, &mut decision);
+                ErrorCode::None
+            }
+        };
+        decision.replies.push((reply_to, DeleteGroupsResponse { error }.into()));
+        decision
+    }
+
+    pub(super) fn delete_offsets(
+        &self,
+        topics: &dyn Topics,
+        reply_to: ReplyTo,
+        request: &OffsetDeleteRequest,
+    ) -> Decision {
+        let (mut decision, id) = (Decision::default(), &request.group);
+        let error = match self.describe(id) {
+            None => ErrorCode::GroupIdNotFound,
+            // The subscriptions of other kinds of members cannot be read.
+            Some(group) if group.state != "Empty" && group.protocol_type != "consumer" => ErrorCode::NonEmptyGroup,
+            Some(_) => ErrorCode::None,
+        };
+        let mut partitions = Vec::new();
+        for (partition, stored) in self.offsets.fetch(id, Some(&request.partitions)) {
+            let error = match topics.name(partition.topic) {
+                _ if !error.is_ok() => break,
+                None => ErrorCode::UnknownTopicOrPartition,
+                Some(topic) if self.groups.subscribes_to(id, &topic) => ErrorCode::GroupSubscribedToTopic,
+                Some(_) => ErrorCode::None,
+            };
+            if error.is_ok() && stored.is_some() {
+                delete_offset(&mut decision, id, partition);
+            }
+            partitions.push((partition, error));
+        }
+        let response = OffsetDeleteResponse { error, partitions };
+        decision.replies.push((reply_to, response.into()));
+        decision
+    }
+}
+
+fn delete_offset(decision: &mut Decision, group: &GroupId, partition: TopicPartition) {
+    decision.records.push(GroupRecord::OffsetCommit {
+        group: group.clone(),
+        partition,
+        value: None,
+    });
+    decision.facts.push(Event::OffsetDeleted(trace::OffsetDeleted {
+        group: group.clone(),
+        partition,
+        is_requested: true,
+    }));
+}

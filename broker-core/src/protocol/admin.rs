@@ -1,0 +1,181 @@
+//! Requests that only administrators send: configs, elections, and the groups that a broker coordinates.
+
+use alloc::boxed::Box;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use crate::config::{ConfigChange, TopicSettings};
+use crate::protocol::ErrorCode;
+use crate::types::{AssignorName, ClientId, GroupEpoch, GroupId, GroupInstanceId, MemberId, TopicName, TopicPartition};
+
+/// Reads the configs of a topic.
+#[derive(Clone, Debug, Hash)]
+pub struct DescribeConfigsRequest {
+    /// The topic.
+    pub topic: TopicName,
+}
+
+/// The response to a [`DescribeConfigsRequest`].
+#[derive(Clone, Debug, Hash)]
+pub struct DescribeConfigsResponse {
+    /// The configs in the broker's metadata, or UNKNOWN_TOPIC_OR_PARTITION.
+    pub settings: Result<Box<TopicSettings>, ErrorCode>,
+}
+
+/// Changes the configs of a topic (KIP-339).
+#[derive(Clone, Debug, Hash)]
+pub struct IncrementalAlterConfigsRequest {
+    /// The topic.
+    pub topic: TopicName,
+    /// Start from the defaults, as the older AlterConfigs does.
+    pub replaces_all: bool,
+    /// The changes by key. Either all are applied or none.
+    pub changes: Vec<(String, ConfigChange)>,
+    /// Only check the request.
+    pub validate_only: bool,
+}
+
+/// The response to an [`IncrementalAlterConfigsRequest`].
+#[derive(Clone, Debug, Hash)]
+pub struct IncrementalAlterConfigsResponse {
+    /// Success, or why not.
+    pub error: ErrorCode,
+    /// With INVALID_CONFIG: what is wrong.
+    pub message: Option<String>,
+}
+
+/// Elects leaders (KIP-183, KIP-460).
+#[derive(Clone, Debug, Hash)]
+pub struct ElectLeadersRequest {
+    /// Elect any live replica of a partition without a leader, rather than the preferred replica.
+    pub is_unclean: bool,
+    /// The partitions; `None` for all that need an election.
+    pub partitions: Option<Vec<TopicPartition>>,
+}
+
+/// The response to an [`ElectLeadersRequest`].
+#[derive(Clone, Debug, Hash)]
+pub struct ElectLeadersResponse {
+    /// An error for the request as a whole.
+    pub error: ErrorCode,
+    /// The result of each election.
+    pub partitions: Vec<(TopicPartition, ErrorCode)>,
+}
+
+/// Lists the groups that the broker coordinates.
+#[derive(Clone, Debug, Hash)]
+pub struct ListGroupsRequest;
+
+/// The response to a [`ListGroupsRequest`].
+#[derive(Clone, Debug, Hash)]
+pub struct ListGroupsResponse {
+    /// Success, or COORDINATOR_LOAD_IN_PROGRESS.
+    pub error: ErrorCode,
+    /// The groups.
+    pub groups: Vec<GroupDescription>,
+}
+
+/// Describes a group of either protocol.
+#[derive(Clone, Debug, Hash)]
+pub struct DescribeGroupsRequest {
+    /// The group.
+    pub group: GroupId,
+}
+
+/// The response to a [`DescribeGroupsRequest`].
+#[derive(Clone, Debug, Hash)]
+pub struct DescribeGroupsResponse {
+    /// The group, or GROUP_ID_NOT_FOUND or an error of its coordinator.
+    pub group: Result<Box<GroupDescription>, ErrorCode>,
+}
+
+/// A group as its coordinator knows it.
+#[derive(Clone, Debug, Hash)]
+pub struct GroupDescription {
+    /// Its id.
+    pub id: GroupId,
+    /// Kafka's name of its state, such as `Stable`.
+    pub state: &'static str,
+    /// `consumer` for consumers; empty for a group that only has offsets.
+    pub protocol_type: String,
+    /// The assignor in use.
+    pub assignor: Option<AssignorName>,
+    /// Under the consumer protocol: the group epoch and the assignment epoch.
+    pub epochs: Option<(GroupEpoch, GroupEpoch)>,
+    /// Its members.
+    pub members: Vec<MemberDescription>,
+}
+
+/// A member of a [`GroupDescription`].
+#[derive(Clone, Debug, Hash)]
+pub struct MemberDescription {
+    /// Its id.
+    pub id: MemberId,
+    /// Its instance id, if it is static.
+    pub instance: Option<GroupInstanceId>,
+    /// The `client.id` of its last request to this coordinator.
+    pub client: Option<ClientId>,
+    /// What it subscribes to and owns.
+    pub state: MemberDetails,
+}
+
+/// The subscription and assignment of a member, as its group's protocol has them.
+#[derive(Clone, Debug, Hash)]
+pub enum MemberDetails {
+    /// A member of a classic group. Both are empty unless the group is stable.
+    Classic {
+        /// Its subscription.
+        metadata: Bytes,
+        /// Its assignment.
+        assignment: Bytes,
+    },
+    /// A member of a group of the consumer protocol.
+    Consumer {
+        /// Its member epoch.
+        epoch: GroupEpoch,
+        /// The topics that it names.
+        topics: Vec<TopicName>,
+        /// The pattern that it subscribes to.
+        regex: Option<String>,
+        /// What it owns.
+        assigned: Vec<TopicPartition>,
+        /// What it is to own.
+        target: Vec<TopicPartition>,
+        /// It still speaks the classic protocol.
+        is_classic: bool,
+    },
+}
+
+/// Deletes an empty group and its offsets (KIP-229).
+#[derive(Clone, Debug, Hash)]
+pub struct DeleteGroupsRequest {
+    /// The group.
+    pub group: GroupId,
+}
+
+/// The response to a [`DeleteGroupsRequest`].
+#[derive(Clone, Debug, Hash)]
+pub struct DeleteGroupsResponse {
+    /// Success, or why not (NON_EMPTY_GROUP, GROUP_ID_NOT_FOUND).
+    pub error: ErrorCode,
+}
+
+/// Deletes committed offsets (KIP-496).
+#[derive(Clone, Debug, Hash)]
+pub struct OffsetDeleteRequest {
+    /// The group.
+    pub group: GroupId,
+    /// The partitions.
+    pub partitions: Vec<TopicPartition>,
+}
+
+/// The response to an [`OffsetDeleteRequest`].
+#[derive(Clone, Debug, Hash)]
+pub struct OffsetDeleteResponse {
+    /// An error for the request as a whole.
+    pub error: ErrorCode,
+    /// For each partition success, or GROUP_SUBSCRIBED_TO_TOPIC.
+    pub partitions: Vec<(TopicPartition, ErrorCode)>,
+}

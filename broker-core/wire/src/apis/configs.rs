@@ -1,0 +1,249 @@
+//! DescribeConfigs, AlterConfigs and IncrementalAlterConfigs. Topics can be changed; brokers can only be described.
+
+use broker_core::config::{
+    BrokerConfig, ConfigChange, INERT_TOPIC_KEYS, Setting, SettingType, TopicConfig, TopicSettings,
+};
+use broker_core::protocol::{self as core, ErrorCode};
+use kafka_protocol::messages::describe_configs_response::{
+    DescribeConfigsResourceResult as Entry, DescribeConfigsResult, DescribeConfigsSynonym,
+};
+use kafka_protocol::messages::{self as kafka, alter_configs_response, incremental_alter_configs_response};
+use kafka_protocol::protocol::StrBytes;
+use serde::Serialize;
+use serde_json::Value;
+
+use super::convert::text;
+use crate::plan::{Call, Context, MAX_KEYS, Plan, Refusal};
+
+/// Kafka's resource types.
+const TOPIC: i8 = 2;
+const BROKER: i8 = 4;
+
+/// Kafka's config sources.
+const DYNAMIC_TOPIC: i8 = 1;
+const STATIC_BROKER: i8 = 4;
+const DEFAULT: i8 = 5;
+
+type Failure = (ErrorCode, Option<StrBytes>);
+
+fn invalid(message: &str) -> Failure {
+    (ErrorCode::InvalidRequest, Some(text(message)))
+}
+
+/// A struct of settings as JSON, which has Kafka's keys.
+fn values(config: &impl Serialize) -> Value {
+    serde_json::to_value(config).expect("settings are plain values")
+}
+
+fn entry(setting: &Setting, value: &Value, source: i8) -> Entry {
+    let value = match value {
+        Value::Null => None,
+        Value::String(value) => Some(text(value)),
+        other => Some(text(other)),
+    };
+    let config_type = match setting.takes {
+        SettingType::Boolean => 1,
+        SettingType::Whole(max) if max <= u32::MAX.into() => 3,
+        SettingType::Whole(_) | SettingType::Limit => 5,
+        SettingType::Ratio => 6,
+        _ if setting.key.ends_with("cleanup.policy") => 7,
+        _ => 2,
+    };
+    Entry::default()
+        .with_name(text(setting.key))
+        .with_value(value)
+        .with_config_source(source)
+        .with_config_type(config_type)
+        .with_documentation(Some(text(setting.meaning)))
+}
+
+/// Every config of a topic. One that the scenario gave it counts as set for the topic.
+pub(super) fn of_topic(cx: Context<'_>, settings: &TopicSettings) -> Vec<Entry> {
+    let [own, brokers, kafkas] = [&settings.config, &cx.config.topic_defaults(), &TopicConfig::default()].map(values);
+    let set = |key: &str| settings.overrides.iter().find(|(set, _)| set == key);
+    let modelled = TopicConfig::SETTINGS.iter().map(|setting| {
+        let source = match setting.key {
+            key if set(key).is_some() || own[key] != brokers[key] => DYNAMIC_TOPIC,
+            key if own[key] != kafkas[key] => STATIC_BROKER,
+            _ => DEFAULT,
+        };
+        entry(setting, &own[setting.key], source)
+    });
+    let inert = INERT_TOPIC_KEYS.iter().map(|(key, default)| {
+        let (value, source) = set(key).map_or((*default, DEFAULT), |(_, value)| (value, DYNAMIC_TOPIC));
+        Entry::default()
+            .with_name(text(key))
+            .with_value(Some(text(value)))
+            .with_config_source(source)
+            .with_config_type(2)
+    });
+    modelled.chain(inert).collect()
+}
+
+fn of_broker(cx: Context<'_>, call: Call, name: &str) -> Result<Vec<Entry>, Failure> {
+    let id = call.broker.to_string();
+    if name.is_empty() {
+        return Ok(Vec::new());
+    }
+    if name != id {
+        return Err(invalid(&format!(
+            "Unexpected broker id, expected {id} or empty string, but received {name}"
+        )));
+    }
+    let [own, kafkas] = [cx.config, &BrokerConfig::default()].map(values);
+    let settings = BrokerConfig::SETTINGS.iter().map(|setting| {
+        let source = if own[setting.key] == kafkas[setting.key] {
+            DEFAULT
+        } else {
+            STATIC_BROKER
+        };
+        entry(setting, &own[setting.key], source)
+    });
+    let ids = ["broker.id", "node.id"].map(|key| {
+        Entry::default()
+            .with_name(text(key))
+            .with_value(Some(text(&id)))
+            .with_config_source(STATIC_BROKER)
+            .with_config_type(3)
+    });
+    Ok(settings.chain(ids).map(|entry| entry.with_read_only(true)).collect())
+}
+
+pub(super) fn describe(
+    _: Context<'_>,
+    call: Call,
+    asked: kafka::DescribeConfigsRequest,
+) -> Plan<kafka::DescribeConfigsResponse> {
+    if asked.resources.len() > MAX_KEYS {
+        return Plan::Refuse(Refusal::TooManyKeys);
+    }
+    let topics = asked
+        .resources
+        .iter()
+        .filter(|resource| resource.resource_type == TOPIC);
+    let requests = topics.map(|topic| core::DescribeConfigsRequest {
+        topic: topic.resource_name.as_str().into(),
+    });
+    Plan::ask_all(requests.collect::<Vec<_>>(), move |cx, mut answers| {
+        let results = asked.resources.into_iter().map(|resource| {
+            let entries = match resource.resource_type {
+                TOPIC => {
+                    let answer: core::DescribeConfigsResponse = answers.next().expect("each topic was asked for");
+                    answer
+                        .settings
+                        .map(|settings| of_topic(cx, &settings))
+                        .map_err(|error| (error, None))
+                }
+                BROKER => of_broker(cx, call, &resource.resource_name),
+                _ => Err(invalid("Trial only has the configs of topics and brokers.")),
+            };
+            let result = DescribeConfigsResult::default()
+                .with_resource_type(resource.resource_type)
+                .with_resource_name(resource.resource_name);
+            let mut entries = match entries {
+                Ok(entries) => entries,
+                Err((error, message)) => return result.with_error_code(error as i16).with_error_message(message),
+            };
+            let keys = resource.configuration_keys.unwrap_or_default();
+            entries.retain(|entry| keys.is_empty() || keys.contains(&entry.name));
+            for entry in &mut entries {
+                entry.documentation.take_if(|_| !asked.include_documentation);
+                let itself = DescribeConfigsSynonym::default().with_name(entry.name.clone());
+                let itself = itself.with_value(entry.value.clone()).with_source(entry.config_source);
+                entry.synonyms.extend(asked.include_synonyms.then_some(itself));
+            }
+            result.with_error_message(None).with_configs(entries)
+        });
+        kafka::DescribeConfigsResponse::default().with_results(results.collect())
+    })
+}
+
+/// A resource, and for each key Kafka's operation and the value.
+type Resource = (i8, StrBytes, Vec<(StrBytes, i8, Option<StrBytes>)>);
+
+pub(super) fn replace(_: Context<'_>, _: Call, asked: kafka::AlterConfigsRequest) -> Plan<kafka::AlterConfigsResponse> {
+    let resources = asked.resources.into_iter().map(|resource| {
+        let configs = resource
+            .configs
+            .into_iter()
+            .map(|config| (config.name, 0, config.value));
+        (resource.resource_type, resource.resource_name, configs.collect())
+    });
+    change(resources.collect(), true, asked.validate_only).and_then(|results| {
+        let results = results.into_iter().map(|(kind, name, (error, message))| {
+            alter_configs_response::AlterConfigsResourceResponse::default()
+                .with_resource_type(kind)
+                .with_resource_name(name)
+                .with_error_code(error as i16)
+                .with_error_message(message)
+        });
+        Plan::Done(kafka::AlterConfigsResponse::default().with_responses(results.collect()))
+    })
+}
+
+pub(super) fn alter(
+    _: Context<'_>,
+    _: Call,
+    asked: kafka::IncrementalAlterConfigsRequest,
+) -> Plan<kafka::IncrementalAlterConfigsResponse> {
+    let resources = asked.resources.into_iter().map(|resource| {
+        let configs = resource
+            .configs
+            .into_iter()
+            .map(|config| (config.name, config.config_operation, config.value));
+        (resource.resource_type, resource.resource_name, configs.collect())
+    });
+    change(resources.collect(), false, asked.validate_only).and_then(|results| {
+        let results = results.into_iter().map(|(kind, name, (error, message))| {
+            incremental_alter_configs_response::AlterConfigsResourceResponse::default()
+                .with_resource_type(kind)
+                .with_resource_name(name)
+                .with_error_code(error as i16)
+                .with_error_message(message)
+        });
+        Plan::Done(kafka::IncrementalAlterConfigsResponse::default().with_responses(results.collect()))
+    })
+}
+
+/// Changes each resource, and returns it with its error code and message.
+fn change(resources: Vec<Resource>, replaces_all: bool, validate_only: bool) -> Plan<Vec<(i8, StrBytes, Failure)>> {
+    let request = |(kind, name, configs): &Resource| {
+        if *kind != TOPIC {
+            return Err(invalid("Trial can only change the configs of topics."));
+        }
+        let mut changes: Vec<(String, ConfigChange)> = Vec::new();
+        for (key, operation, value) in configs {
+            let change = match (operation, value.as_deref().map(str::to_owned)) {
+                _ if changes.len() >= MAX_KEYS || changes.iter().any(|(changed, _)| changed == key.as_str()) => {
+                    return Err(invalid("Error due to duplicate config keys"));
+                }
+                (1, _) => ConfigChange::Delete,
+                (0, Some(value)) => ConfigChange::Set(value),
+                (2, Some(value)) => ConfigChange::Append(value),
+                (3, Some(value)) => ConfigChange::Subtract(value),
+                _ => return Err(invalid(&format!("Null value or unknown operation for {key}"))),
+            };
+            changes.push((key.to_string(), change));
+        }
+        let topic = name.as_str().into();
+        Ok(core::IncrementalAlterConfigsRequest {
+            topic,
+            replaces_all,
+            changes,
+            validate_only,
+        })
+    };
+    let requests: Vec<_> = resources.iter().map(request).collect();
+    let valid: Vec<_> = requests.iter().filter_map(|request| request.clone().ok()).collect();
+    Plan::ask_all(valid, move |_, mut answers| {
+        let results = resources.into_iter().zip(requests).map(|((kind, name, _), request)| {
+            let outcome = request.err().unwrap_or_else(|| {
+                let answer: core::IncrementalAlterConfigsResponse =
+                    answers.next().expect("each valid one was asked for");
+                (answer.error, answer.message.map(text))
+            });
+            (kind, name, outcome)
+        });
+        results.collect()
+    })
+}

@@ -1,0 +1,138 @@
+//! Conversions of single values.
+
+use std::time::Duration;
+
+use broker_core::protocol::ErrorCode;
+use broker_core::types::{LeaderEpoch, NodeId, TopicId, TopicPartition};
+use kafka_protocol::messages::{BrokerId, TopicName};
+use kafka_protocol::protocol::StrBytes;
+use uuid::Uuid;
+
+use crate::Context;
+
+/// The ACL operations on each kind of resource as a bit field. Everything is authorized.
+pub(super) const TOPIC_OPERATIONS: i32 = 0b1101_1111_1000;
+pub(super) const CLUSTER_OPERATIONS: i32 = 0b1_1111_1010_0000;
+pub(super) const GROUP_OPERATIONS: i32 = 0b1101_0100_1000;
+
+pub(super) const UNKNOWN_PARTITION: i16 = ErrorCode::UnknownTopicOrPartition as i16;
+
+/// The authorized operations if they were asked for, and otherwise Kafka's value for "omitted".
+pub(super) fn operations(all: i32, is_wanted: bool) -> i32 {
+    if is_wanted { all } else { i32::MIN }
+}
+
+pub(super) fn text(text: impl ToString) -> StrBytes {
+    StrBytes::from_string(text.to_string())
+}
+
+/// An id that Kafka leaves empty when there is none.
+pub(super) fn optional<T: for<'a> From<&'a str>>(text: &str) -> Option<T> {
+    (!text.is_empty()).then(|| text.into())
+}
+
+pub(super) fn millis(millis: i32) -> Duration {
+    Duration::from_millis(unsigned(millis).into())
+}
+
+pub(super) fn unsigned(number: i32) -> u32 {
+    number.max(0) as u32
+}
+
+pub(super) fn epoch(epoch: i32) -> Option<LeaderEpoch> {
+    (epoch >= 0).then_some(LeaderEpoch(epoch))
+}
+
+pub(super) fn broker_id(node: impl Into<Option<NodeId>>) -> BrokerId {
+    BrokerId(node.into().map_or(-1, |node| node.0 as i32))
+}
+
+pub(super) fn topic_id(uuid: Uuid) -> TopicId {
+    TopicId(uuid.as_u128())
+}
+
+pub(super) fn uuid(id: TopicId) -> Uuid {
+    Uuid::from_u128(id.0)
+}
+
+/// The code of an error in a request that named its topic.
+pub(super) fn by_name(error: ErrorCode) -> i16 {
+    match error {
+        ErrorCode::UnknownTopicId => UNKNOWN_PARTITION,
+        error => error as i16,
+    }
+}
+
+/// Groups values by the topics of their partitions, in order of first appearance.
+pub(super) fn by_topic<T>(items: impl IntoIterator<Item = (TopicPartition, T)>) -> Vec<(TopicId, Vec<T>)> {
+    let mut topics: Vec<(TopicId, Vec<T>)> = Vec::new();
+    for (partition, item) in items {
+        match topics.iter_mut().rfind(|(id, _)| *id == partition.topic) {
+            Some((_, items)) => items.push(item),
+            None => topics.push((partition.topic, vec![item])),
+        }
+    }
+    topics
+}
+
+impl Context<'_> {
+    pub(super) fn topic_name(&self, id: TopicId) -> TopicName {
+        TopicName(self.catalog.name(id).map(text).unwrap_or_default())
+    }
+
+    /// Where a client reaches a broker.
+    pub(super) fn address(&self, broker: NodeId) -> (StrBytes, i32) {
+        let port = self.ports.get((broker.0 as usize).wrapping_sub(1));
+        (text(self.host), port.map_or(-1, |port| (*port).into()))
+    }
+
+    /// A partition of a topic that newer versions identify by id, and older ones by name.
+    pub(super) fn partition(&self, name: &str, id: Uuid, index: i32) -> Result<TopicPartition, ErrorCode> {
+        let id = match id.is_nil() {
+            true => self.catalog.id(name).ok_or(ErrorCode::UnknownTopicOrPartition)?,
+            false => topic_id(id),
+        };
+        self.catalog.name(id).ok_or(ErrorCode::UnknownTopicId)?;
+        let partition = self.catalog.partition(id, index);
+        partition.ok_or(ErrorCode::UnknownTopicOrPartition)
+    }
+}
+
+/// The partitions of a request by topic, each with what the core calls it if it exists. The response follows this layout.
+pub(super) struct Layout(Vec<(TopicName, Vec<(i32, Option<TopicPartition>)>)>);
+
+impl Layout {
+    /// Resolves the names in a request. Also returns the partitions that exist, each with its part of the request.
+    pub fn resolve<P>(
+        cx: Context<'_>,
+        topics: impl IntoIterator<Item = (TopicName, Vec<P>)>,
+        index: impl Fn(&P) -> i32,
+    ) -> (Layout, Vec<(TopicPartition, P)>) {
+        let (mut layout, mut known) = (Vec::new(), Vec::new());
+        for (name, parts) in topics {
+            let mut partitions = Vec::new();
+            for part in parts {
+                let partition = cx.catalog.named(&name, index(&part));
+                partitions.push((index(&part), partition));
+                known.extend(partition.map(|partition| (partition, part)));
+            }
+            layout.push((name, partitions));
+        }
+        (Layout(layout), known)
+    }
+
+    /// Builds a response. `partition` gets each index with the core's result for it, if there is one.
+    pub fn fill<A, P, T>(
+        self,
+        results: impl IntoIterator<Item = (TopicPartition, A)>,
+        partition: impl Fn(i32, Option<&A>) -> P,
+        topic: impl Fn(TopicName, Vec<P>) -> T,
+    ) -> Vec<T> {
+        let results: std::collections::BTreeMap<TopicPartition, A> = results.into_iter().collect();
+        let one = |(index, id): (i32, Option<TopicPartition>)| partition(index, id.and_then(|id| results.get(&id)));
+        let topics = self.0.into_iter();
+        topics
+            .map(|(name, all)| topic(name, all.into_iter().map(one).collect()))
+            .collect()
+    }
+}

@@ -1,0 +1,185 @@
+//! Listing, describing and deleting groups.
+
+use broker_core::protocol::{self as core, ErrorCode, GroupDescription, MemberDescription, MemberDetails};
+use broker_core::types::TopicPartition;
+use kafka_protocol::messages::consumer_group_describe_response::{self as consumer, Assignment, TopicPartitions};
+use kafka_protocol::messages::delete_groups_response::DeletableGroupResult;
+use kafka_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
+use kafka_protocol::messages::list_groups_response::ListedGroup;
+use kafka_protocol::messages::{self as kafka, GroupId};
+use kafka_protocol::protocol::StrBytes;
+
+use super::convert::{GROUP_OPERATIONS, by_topic, operations, text, uuid};
+use crate::plan::{Call, Context, Plan};
+
+/// The core does not know where a client connects from.
+const CLIENT_HOST: &str = "/127.0.0.1";
+
+pub(super) fn list(_: Context<'_>, _: Call, asked: kafka::ListGroupsRequest) -> Plan<kafka::ListGroupsResponse> {
+    Plan::ask(core::ListGroupsRequest, move |_, answer: core::ListGroupsResponse| {
+        let passes = |filter: &[StrBytes], value: &str| {
+            filter.is_empty() || filter.iter().any(|wanted| wanted.trim().eq_ignore_ascii_case(value))
+        };
+        let groups = answer.groups.iter().filter_map(|group| {
+            let kind = if group.epochs.is_some() { "consumer" } else { "classic" };
+            (passes(&asked.states_filter, group.state) && passes(&asked.types_filter, kind)).then(|| {
+                ListedGroup::default()
+                    .with_group_id(text(&group.id).into())
+                    .with_protocol_type(text(&group.protocol_type))
+                    .with_group_state(text(group.state))
+                    .with_group_type(text(kind))
+            })
+        });
+        kafka::ListGroupsResponse::default()
+            .with_error_code(answer.error as i16)
+            .with_groups(groups.collect())
+    })
+}
+
+fn describe(groups: &[GroupId]) -> Vec<core::DescribeGroupsRequest> {
+    groups
+        .iter()
+        .map(|id| core::DescribeGroupsRequest {
+            group: id.as_str().into(),
+        })
+        .collect()
+}
+
+/// The group if it is of the wanted protocol. Each API denies the groups of the other.
+fn of_protocol(answer: core::DescribeGroupsResponse, is_consumer: bool) -> Result<GroupDescription, ErrorCode> {
+    let group = *answer.group?;
+    (group.epochs.is_some() == is_consumer)
+        .then_some(group)
+        .ok_or(ErrorCode::GroupIdNotFound)
+}
+
+fn message(id: &GroupId, error: ErrorCode) -> Option<StrBytes> {
+    (error == ErrorCode::GroupIdNotFound).then(|| text(format!("Group {} not found.", id.as_str())))
+}
+
+pub(super) fn describe_classic(
+    _: Context<'_>,
+    call: Call,
+    asked: kafka::DescribeGroupsRequest,
+) -> Plan<kafka::DescribeGroupsResponse> {
+    Plan::ask_all(describe(&asked.groups), move |_, answers| {
+        let groups = asked.groups.into_iter().zip(answers).map(|(id, answer)| {
+            let described = match of_protocol(answer, false) {
+                Ok(group) => DescribedGroup::default()
+                    .with_group_state(text(group.state))
+                    .with_protocol_type(text(group.protocol_type))
+                    .with_protocol_data(group.assignor.map(text).unwrap_or_default())
+                    .with_members(group.members.into_iter().filter_map(classic_member).collect()),
+                Err(ErrorCode::GroupIdNotFound) if call.version < 6 => {
+                    DescribedGroup::default().with_group_state(text("Dead"))
+                }
+                Err(error) => DescribedGroup::default()
+                    .with_error_code(error as i16)
+                    .with_error_message(message(&id, error)),
+            };
+            let allowed = operations(GROUP_OPERATIONS, asked.include_authorized_operations);
+            described.with_group_id(id).with_authorized_operations(allowed)
+        });
+        kafka::DescribeGroupsResponse::default().with_groups(groups.collect())
+    })
+}
+
+fn classic_member(member: MemberDescription) -> Option<DescribedGroupMember> {
+    let MemberDetails::Classic { metadata, assignment } = member.state else {
+        return None;
+    };
+    let described = DescribedGroupMember::default()
+        .with_member_id(text(member.id))
+        .with_group_instance_id(member.instance.map(text))
+        .with_client_id(member.client.map(text).unwrap_or_default())
+        .with_client_host(text(CLIENT_HOST))
+        .with_member_metadata(metadata)
+        .with_member_assignment(assignment);
+    Some(described)
+}
+
+pub(super) fn describe_consumer(
+    _: Context<'_>,
+    _: Call,
+    asked: kafka::ConsumerGroupDescribeRequest,
+) -> Plan<kafka::ConsumerGroupDescribeResponse> {
+    Plan::ask_all(describe(&asked.group_ids), move |cx, answers| {
+        let groups = asked.group_ids.into_iter().zip(answers).map(|(id, answer)| {
+            let described = match of_protocol(answer, true) {
+                Ok(group) => consumer::DescribedGroup::default()
+                    .with_group_state(text(group.state))
+                    .with_group_epoch(group.epochs.map_or(0, |(epoch, _)| epoch.0))
+                    .with_assignment_epoch(group.epochs.map_or(0, |(_, epoch)| epoch.0))
+                    .with_assignor_name(group.assignor.map(text).unwrap_or_default())
+                    .with_members(
+                        group
+                            .members
+                            .into_iter()
+                            .filter_map(|member| consumer_member(cx, member))
+                            .collect(),
+                    ),
+                Err(error) => consumer::DescribedGroup::default()
+                    .with_error_code(error as i16)
+                    .with_error_message(message(&id, error)),
+            };
+            let allowed = operations(GROUP_OPERATIONS, asked.include_authorized_operations);
+            described.with_group_id(id).with_authorized_operations(allowed)
+        });
+        kafka::ConsumerGroupDescribeResponse::default().with_groups(groups.collect())
+    })
+}
+
+fn consumer_member(cx: Context<'_>, member: MemberDescription) -> Option<consumer::Member> {
+    let MemberDetails::Consumer {
+        epoch,
+        topics,
+        regex,
+        assigned,
+        target,
+        is_classic,
+    } = member.state
+    else {
+        return None;
+    };
+    let assignment = |partitions: Vec<TopicPartition>| {
+        let topics = by_topic(partitions.into_iter().map(|of| (of, of.partition.0))).into_iter();
+        let topics = topics.map(|(id, all)| {
+            TopicPartitions::default()
+                .with_topic_id(uuid(id))
+                .with_topic_name(cx.topic_name(id))
+                .with_partitions(all)
+        });
+        Assignment::default().with_topic_partitions(topics.collect())
+    };
+    let described = consumer::Member::default()
+        .with_member_id(text(member.id))
+        .with_instance_id(member.instance.map(text))
+        .with_member_epoch(epoch.0)
+        .with_client_id(member.client.map(text).unwrap_or_default())
+        .with_client_host(text(CLIENT_HOST))
+        .with_subscribed_topic_names(topics.into_iter().map(|name| text(name).into()).collect())
+        .with_subscribed_topic_regex(regex.map(text))
+        .with_assignment(assignment(assigned))
+        .with_target_assignment(assignment(target))
+        .with_member_type(i8::from(!is_classic));
+    Some(described)
+}
+
+pub(super) fn delete(_: Context<'_>, _: Call, asked: kafka::DeleteGroupsRequest) -> Plan<kafka::DeleteGroupsResponse> {
+    let requests = asked.groups_names.iter().map(|id| core::DeleteGroupsRequest {
+        group: id.as_str().into(),
+    });
+    Plan::ask_all(requests.collect::<Vec<_>>(), |_, answers| {
+        let results =
+            asked
+                .groups_names
+                .into_iter()
+                .zip(answers)
+                .map(|(id, answer): (_, core::DeleteGroupsResponse)| {
+                    DeletableGroupResult::default()
+                        .with_group_id(id)
+                        .with_error_code(answer.error as i16)
+                });
+        kafka::DeleteGroupsResponse::default().with_results(results.collect())
+    })
+}

@@ -1,0 +1,229 @@
+//! Finding a coordinator, and being a member of a group under either protocol.
+
+use broker_core::protocol::{self as core, ErrorCode};
+use broker_core::types::{GroupEpoch, MemberId};
+use kafka_protocol::messages as kafka;
+use kafka_protocol::messages::consumer_group_heartbeat_response::{Assignment, TopicPartitions};
+use kafka_protocol::messages::find_coordinator_response::Coordinator;
+use kafka_protocol::messages::join_group_response::JoinGroupResponseMember;
+use kafka_protocol::messages::leave_group_request::MemberIdentity;
+use kafka_protocol::messages::leave_group_response::MemberResponse;
+
+use super::convert::{broker_id, by_topic, millis, optional, text, topic_id, uuid};
+use crate::plan::{Call, Context, Plan};
+
+pub(super) fn find_coordinator(
+    _: Context<'_>,
+    call: Call,
+    asked: kafka::FindCoordinatorRequest,
+) -> Plan<kafka::FindCoordinatorResponse> {
+    let keys = if call.version < 4 {
+        vec![asked.key]
+    } else {
+        asked.coordinator_keys
+    };
+    let groups = keys.iter().filter(|_| asked.key_type == 0);
+    let requests: Vec<_> = groups
+        .map(|key| core::FindCoordinatorRequest {
+            group: key.as_str().into(),
+        })
+        .collect();
+    Plan::ask_all(requests, move |cx, mut answers| {
+        let mut coordinators = keys.into_iter().map(|key| {
+            let none = Coordinator::default()
+                .with_key(key)
+                .with_node_id(broker_id(None))
+                .with_port(-1);
+            match answers.next() {
+                Some(core::FindCoordinatorResponse {
+                    coordinator: Some((broker, _)),
+                    ..
+                }) => {
+                    let (host, port) = cx.address(broker);
+                    none.with_node_id(broker_id(broker))
+                        .with_host(host)
+                        .with_port(port)
+                        .with_error_message(None)
+                }
+                Some(answer) => none.with_error_code(answer.error as i16).with_error_message(None),
+                None => none
+                    .with_error_code(ErrorCode::InvalidRequest as i16)
+                    .with_error_message(Some(text("Trial has neither transactions nor share groups."))),
+            }
+        });
+        if call.version >= 4 {
+            return kafka::FindCoordinatorResponse::default().with_coordinators(coordinators.collect());
+        }
+        let found = coordinators.next().unwrap_or_default();
+        kafka::FindCoordinatorResponse::default()
+            .with_error_code(found.error_code)
+            .with_error_message(found.error_message)
+            .with_node_id(found.node_id)
+            .with_host(found.host)
+            .with_port(found.port)
+    })
+}
+
+pub(super) fn join(_: Context<'_>, call: Call, asked: kafka::JoinGroupRequest) -> Plan<kafka::JoinGroupResponse> {
+    let protocols = asked.protocols.iter();
+    let mut request = core::JoinGroupRequest {
+        group: asked.group_id.as_str().into(),
+        session_timeout: millis(asked.session_timeout_ms),
+        rebalance_timeout: millis(if call.version == 0 {
+            asked.session_timeout_ms
+        } else {
+            asked.rebalance_timeout_ms
+        }),
+        member: optional(&asked.member_id),
+        instance: asked.group_instance_id.as_deref().map(Into::into),
+        protocol_type: asked.protocol_type.to_string(),
+        protocols: protocols
+            .map(|of| (of.name.as_str().into(), of.metadata.clone()))
+            .collect(),
+    };
+    Plan::chain(request.clone(), move |_, answer: core::JoinGroupResponse| {
+        if answer.error != ErrorCode::MemberIdRequired || call.version >= 4 {
+            return Plan::Done(joined(call, &request.protocol_type, answer));
+        }
+        // Before KIP-394 a client did not come back with its id.
+        request.member = answer.member;
+        Plan::ask(request.clone(), move |_, answer| {
+            joined(call, &request.protocol_type, answer)
+        })
+    })
+}
+
+fn joined(call: Call, protocol_type: &str, mut answer: core::JoinGroupResponse) -> kafka::JoinGroupResponse {
+    // A leader that cannot be told to skip the assignment is not told that it leads (KIP-814).
+    if answer.skip_assignment && call.version < 9 {
+        (answer.skip_assignment, answer.leader, answer.members) = (false, None, Vec::new());
+    }
+    let members = answer.members.into_iter().map(|member| {
+        JoinGroupResponseMember::default()
+            .with_member_id(text(member.member))
+            .with_group_instance_id(member.instance.map(text))
+            .with_metadata(member.metadata)
+    });
+    kafka::JoinGroupResponse::default()
+        .with_error_code(answer.error as i16)
+        .with_generation_id(answer.generation.0)
+        .with_protocol_type(answer.error.is_ok().then(|| text(protocol_type)))
+        .with_protocol_name(
+            answer
+                .protocol
+                .map(text)
+                .or_else(|| (call.version < 7).then(Default::default)),
+        )
+        .with_leader(answer.leader.map(text).unwrap_or_default())
+        .with_skip_assignment(answer.skip_assignment)
+        .with_member_id(answer.member.map(text).unwrap_or_default())
+        .with_members(members.collect())
+}
+
+pub(super) fn sync(_: Context<'_>, _: Call, asked: kafka::SyncGroupRequest) -> Plan<kafka::SyncGroupResponse> {
+    let assignments = asked.assignments.into_iter();
+    let request = core::SyncGroupRequest {
+        group: asked.group_id.as_str().into(),
+        generation: GroupEpoch(asked.generation_id),
+        member: asked.member_id.as_str().into(),
+        instance: asked.group_instance_id.as_deref().map(Into::into),
+        assignments: assignments
+            .map(|of| (of.member_id.as_str().into(), of.assignment))
+            .collect(),
+    };
+    Plan::ask(request, |_, answer: core::SyncGroupResponse| {
+        kafka::SyncGroupResponse::default()
+            .with_error_code(answer.error as i16)
+            .with_protocol_type(asked.protocol_type.filter(|_| answer.error.is_ok()))
+            .with_protocol_name(asked.protocol_name.filter(|_| answer.error.is_ok()))
+            .with_assignment(answer.assignment)
+    })
+}
+
+pub(super) fn heartbeat(_: Context<'_>, _: Call, asked: kafka::HeartbeatRequest) -> Plan<kafka::HeartbeatResponse> {
+    let request = core::HeartbeatRequest {
+        group: asked.group_id.as_str().into(),
+        generation: GroupEpoch(asked.generation_id),
+        member: asked.member_id.as_str().into(),
+        instance: asked.group_instance_id.as_deref().map(Into::into),
+    };
+    Plan::ask(request, |_, answer: core::HeartbeatResponse| {
+        kafka::HeartbeatResponse::default().with_error_code(answer.error as i16)
+    })
+}
+
+pub(super) fn leave(_: Context<'_>, call: Call, asked: kafka::LeaveGroupRequest) -> Plan<kafka::LeaveGroupResponse> {
+    let members = match call.version {
+        3.. => asked.members,
+        _ => vec![MemberIdentity::default().with_member_id(asked.member_id)],
+    };
+    let requests = members.iter().map(|member| core::LeaveGroupRequest {
+        group: asked.group_id.as_str().into(),
+        member: optional(&member.member_id),
+        instance: member.group_instance_id.as_deref().map(Into::into),
+    });
+    Plan::ask_all(requests.collect::<Vec<_>>(), move |_, answers| {
+        let errors: Vec<ErrorCode> = answers.map(|answer: core::LeaveGroupResponse| answer.error).collect();
+        let is_of_member = |error| {
+            matches!(
+                error,
+                ErrorCode::None | ErrorCode::UnknownMemberId | ErrorCode::FencedInstanceId
+            )
+        };
+        if let Some(error) = errors.iter().find(|error| call.version < 3 || !is_of_member(**error)) {
+            return kafka::LeaveGroupResponse::default().with_error_code(*error as i16);
+        }
+        let members = members.into_iter().zip(errors).map(|(member, error)| {
+            MemberResponse::default()
+                .with_member_id(member.member_id)
+                .with_group_instance_id(member.group_instance_id)
+                .with_error_code(error as i16)
+        });
+        kafka::LeaveGroupResponse::default().with_members(members.collect())
+    })
+}
+
+pub(super) fn consumer_heartbeat(
+    cx: Context<'_>,
+    call: Call,
+    asked: kafka::ConsumerGroupHeartbeatRequest,
+) -> Plan<kafka::ConsumerGroupHeartbeatResponse> {
+    // Before KIP-1082 the coordinator chose the id.
+    let member: MemberId = match (call.version, asked.member_id.as_str(), asked.member_epoch) {
+        (0, "", 0) => format!("member-{}-{}", call.unique.0, call.unique.1).as_str().into(),
+        (_, id, _) => id.into(),
+    };
+    let owned = asked.topic_partitions.map(|topics| {
+        let partitions = topics.iter().flat_map(|topic| {
+            let indexes = topic.partitions.iter();
+            indexes.filter_map(move |index| cx.catalog.partition(topic_id(topic.topic_id), *index))
+        });
+        partitions.collect()
+    });
+    let topics = asked.subscribed_topic_names;
+    let request = core::ConsumerGroupHeartbeatRequest {
+        group: asked.group_id.as_str().into(),
+        member: member.clone(),
+        member_epoch: GroupEpoch(asked.member_epoch),
+        instance: asked.instance_id.as_deref().map(Into::into),
+        rebalance_timeout: (asked.rebalance_timeout_ms >= 0).then(|| millis(asked.rebalance_timeout_ms)),
+        subscribed_topics: topics.map(|names| names.iter().map(|name| name.as_str().into()).collect()),
+        subscribed_topic_regex: asked.subscribed_topic_regex.as_deref().map(Into::into),
+        server_assignor: asked.server_assignor.as_deref().map(Into::into),
+        owned,
+    };
+    Plan::ask(request, move |_, answer: core::ConsumerGroupHeartbeatResponse| {
+        let assignment = answer.assignment.map(|partitions| {
+            let topics = by_topic(partitions.into_iter().map(|of| (of, of.partition.0))).into_iter();
+            let topics =
+                topics.map(|(id, all)| TopicPartitions::default().with_topic_id(uuid(id)).with_partitions(all));
+            Assignment::default().with_topic_partitions(topics.collect())
+        });
+        kafka::ConsumerGroupHeartbeatResponse::default()
+            .with_error_code(answer.error as i16)
+            .with_member_id(answer.error.is_ok().then(|| text(member)))
+            .with_member_epoch(answer.member_epoch.0)
+            .with_heartbeat_interval_ms(i32::try_from(answer.heartbeat_interval.as_millis()).unwrap_or(i32::MAX))
+            .with_assignment(assignment)
+    })
+}

@@ -1,0 +1,208 @@
+//! Metadata, DescribeCluster and DescribeTopicPartitions, which all follow from the core's Metadata.
+
+use std::collections::BTreeSet;
+
+use broker_core::protocol::{self as core, ErrorCode};
+use broker_core::types::{NodeId, TopicName};
+use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
+use kafka_protocol::messages::describe_topic_partitions_response::{
+    Cursor, DescribeTopicPartitionsResponsePartition, DescribeTopicPartitionsResponseTopic,
+};
+use kafka_protocol::messages::metadata_response::{
+    MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
+};
+use kafka_protocol::messages::{self as kafka, BrokerId};
+
+use super::convert::{CLUSTER_OPERATIONS, TOPIC_OPERATIONS, broker_id, operations, text, topic_id, unsigned, uuid};
+use crate::plan::{Call, Context, Plan};
+
+const CLUSTER_ID: &str = "dHJpYWwtY2x1c3Rlci0wMQ";
+/// Kafka's `max.request.partition.size.limit`.
+const PAGE: u32 = 2_000;
+const MISMATCHED_ENDPOINT_TYPE: i16 = 114;
+
+fn request(topics: Option<BTreeSet<TopicName>>, allow_auto_topic_creation: bool) -> core::MetadataRequest {
+    core::MetadataRequest {
+        topics: topics.map(Vec::from_iter),
+        allow_auto_topic_creation,
+    }
+}
+
+pub(super) fn metadata(cx: Context<'_>, call: Call, asked: kafka::MetadataRequest) -> Plan<kafka::MetadataResponse> {
+    let (mut names, mut unknown_ids) = (BTreeSet::new(), BTreeSet::new());
+    for topic in asked.topics.iter().flatten() {
+        let id = topic_id(topic.topic_id);
+        let current = cx.catalog.name(id).filter(|name| cx.catalog.id(&name.0) == Some(id));
+        match (&topic.name, current) {
+            (_, Some(name)) => drop(names.insert(name.clone())),
+            (Some(name), None) if topic.topic_id.is_nil() || !name.is_empty() => {
+                drop(names.insert(name.as_str().into()))
+            }
+            _ => drop(unknown_ids.insert(topic.topic_id)),
+        }
+    }
+    let is_all = asked
+        .topics
+        .as_ref()
+        .is_none_or(|topics| call.version == 0 && topics.is_empty());
+    let request = request((!is_all).then_some(names), asked.allow_auto_topic_creation);
+    Plan::ask(request, move |cx, answer: core::MetadataResponse| {
+        let brokers = answer.brokers.iter().map(|(broker, _)| {
+            let (host, port) = cx.address(*broker);
+            MetadataResponseBroker::default()
+                .with_node_id(broker_id(*broker))
+                .with_host(host)
+                .with_port(port)
+        });
+        let topics = answer.topics.iter().map(|topic| {
+            let partitions = topic.partitions.iter().map(|partition| {
+                MetadataResponsePartition::default()
+                    .with_error_code(partition.error as i16)
+                    .with_partition_index(partition.index.0)
+                    .with_leader_id(broker_id(partition.leader))
+                    .with_leader_epoch(partition.leader_epoch.0)
+                    .with_replica_nodes(ids(&partition.replicas))
+                    .with_isr_nodes(ids(&partition.isr))
+                    .with_offline_replicas(offline(&answer, partition))
+            });
+            MetadataResponseTopic::default()
+                .with_error_code(error(topic))
+                .with_name(Some(text(&topic.name).into()))
+                .with_topic_id(topic.id.map(uuid).unwrap_or_default())
+                .with_is_internal(is_internal(topic))
+                .with_partitions(partitions.collect())
+                .with_topic_authorized_operations(operations(
+                    TOPIC_OPERATIONS,
+                    asked.include_topic_authorized_operations,
+                ))
+        });
+        let unknown = unknown_ids.into_iter().map(|id| {
+            let topic = MetadataResponseTopic::default().with_error_code(ErrorCode::UnknownTopicId as i16);
+            topic
+                .with_topic_id(id)
+                .with_name((call.version < 12).then(Default::default))
+        });
+        kafka::MetadataResponse::default()
+            .with_brokers(brokers.collect())
+            .with_cluster_id(Some(text(CLUSTER_ID)))
+            .with_controller_id(controller(call, &answer))
+            .with_topics(topics.chain(unknown).collect())
+            .with_cluster_authorized_operations(operations(
+                CLUSTER_OPERATIONS,
+                asked.include_cluster_authorized_operations,
+            ))
+    })
+}
+
+pub(super) fn describe_cluster(
+    _: Context<'_>,
+    call: Call,
+    asked: kafka::DescribeClusterRequest,
+) -> Plan<kafka::DescribeClusterResponse> {
+    if asked.endpoint_type != 1 {
+        let response = kafka::DescribeClusterResponse::default().with_error_code(MISMATCHED_ENDPOINT_TYPE);
+        return Plan::respond(response.with_error_message(Some(text("This is the endpoint of a broker."))));
+    }
+    Plan::ask(
+        request(Some(BTreeSet::new()), false),
+        move |cx, answer: core::MetadataResponse| {
+            let all = (1..=cx.ports.len() as u32).map(|id| (NodeId(id), !is_live(&answer, NodeId(id))));
+            let brokers = all.filter(|(_, is_fenced)| !is_fenced || asked.include_fenced_brokers);
+            let brokers = brokers.map(|(broker, is_fenced)| {
+                let (host, port) = cx.address(broker);
+                let broker = DescribeClusterBroker::default().with_broker_id(broker_id(broker));
+                broker.with_host(host).with_port(port).with_is_fenced(is_fenced)
+            });
+            kafka::DescribeClusterResponse::default()
+                .with_cluster_id(text(CLUSTER_ID))
+                .with_controller_id(controller(call, &answer))
+                .with_brokers(brokers.collect())
+                .with_cluster_authorized_operations(operations(
+                    CLUSTER_OPERATIONS,
+                    asked.include_cluster_authorized_operations,
+                ))
+        },
+    )
+}
+
+pub(super) fn describe_topic_partitions(
+    _: Context<'_>,
+    _: Call,
+    asked: kafka::DescribeTopicPartitionsRequest,
+) -> Plan<kafka::DescribeTopicPartitionsResponse> {
+    let names: BTreeSet<TopicName> = asked.topics.iter().map(|topic| topic.name.as_str().into()).collect();
+    let request = request((!names.is_empty()).then_some(names), false);
+    Plan::ask(request, move |_, mut answer: core::MetadataResponse| {
+        answer.topics.sort_by(|one, other| one.name.cmp(&other.name));
+        let cursor = asked.cursor.as_ref();
+        let (from, first) = cursor.map_or(("", 0), |at| (at.topic_name.as_str(), unsigned(at.partition_index)));
+        let mut room = unsigned(asked.response_partition_limit).clamp(1, PAGE) as usize;
+        let mut response = kafka::DescribeTopicPartitionsResponse::default();
+        for topic in answer.topics.iter().filter(|topic| &*topic.name.0 >= from) {
+            let skipped = if &*topic.name.0 == from { first as usize } else { 0 };
+            let left = topic.partitions.get(skipped..).unwrap_or_default();
+            let (page, rest) = left.split_at(left.len().min(room));
+            room -= page.len();
+            let partitions = page.iter().map(|partition| {
+                DescribeTopicPartitionsResponsePartition::default()
+                    .with_partition_index(partition.index.0)
+                    .with_leader_id(broker_id(partition.leader))
+                    .with_leader_epoch(partition.leader_epoch.0)
+                    .with_replica_nodes(ids(&partition.replicas))
+                    .with_isr_nodes(ids(&partition.isr))
+                    .with_eligible_leader_replicas(Some(Vec::new()))
+                    .with_last_known_elr(Some(Vec::new()))
+                    .with_offline_replicas(offline(&answer, partition))
+            });
+            let described = DescribeTopicPartitionsResponseTopic::default()
+                .with_error_code(error(topic))
+                .with_name(Some(text(&topic.name).into()))
+                .with_topic_id(topic.id.map(uuid).unwrap_or_default())
+                .with_is_internal(is_internal(topic))
+                .with_partitions(partitions.collect())
+                .with_topic_authorized_operations(TOPIC_OPERATIONS);
+            if !page.is_empty() || rest.is_empty() {
+                response.topics.push(described);
+            }
+            if let Some(next) = rest.first() {
+                let cursor = Cursor::default().with_topic_name(text(&topic.name).into());
+                return response.with_next_cursor(Some(cursor.with_partition_index(next.index.0)));
+            }
+        }
+        response
+    })
+}
+
+/// Under KRaft any live broker stands in for the controller, to which it forwards.
+fn controller(call: Call, answer: &core::MetadataResponse) -> BrokerId {
+    let first = answer.brokers.first().map(|(broker, _)| *broker);
+    broker_id(Some(call.broker).filter(|broker| is_live(answer, *broker)).or(first))
+}
+
+fn error(topic: &core::MetadataTopic) -> i16 {
+    (if topic.name.is_legal() {
+        topic.error
+    } else {
+        ErrorCode::InvalidTopic
+    }) as i16
+}
+
+fn is_internal(topic: &core::MetadataTopic) -> bool {
+    &*topic.name.0 == TopicName::CONSUMER_OFFSETS
+}
+
+fn is_live(answer: &core::MetadataResponse, broker: NodeId) -> bool {
+    answer.brokers.iter().any(|(live, _)| *live == broker)
+}
+
+fn ids(brokers: &[NodeId]) -> Vec<BrokerId> {
+    brokers.iter().copied().map(broker_id).collect()
+}
+
+fn offline(answer: &core::MetadataResponse, partition: &core::MetadataPartition) -> Vec<BrokerId> {
+    let replicas = partition.replicas.iter().copied();
+    replicas
+        .filter(|replica| !is_live(answer, *replica))
+        .map(broker_id)
+        .collect()
+}

@@ -1,0 +1,188 @@
+//! OffsetCommit, OffsetFetch and OffsetDelete.
+
+use broker_core::protocol::{self as core, ErrorCode, OffsetAndMetadata};
+use broker_core::types::{GroupEpoch, Offset};
+use kafka_protocol::messages::offset_commit_response::{OffsetCommitResponsePartition, OffsetCommitResponseTopic};
+use kafka_protocol::messages::offset_delete_response::{OffsetDeleteResponsePartition, OffsetDeleteResponseTopic};
+use kafka_protocol::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
+use kafka_protocol::messages::offset_fetch_response::{
+    OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponsePartitions, OffsetFetchResponseTopic,
+    OffsetFetchResponseTopics,
+};
+use kafka_protocol::messages::{self as kafka, TopicName};
+
+use super::convert::{Layout, UNKNOWN_PARTITION, by_name, by_topic, epoch, optional, text};
+use crate::plan::{Call, Context, Plan};
+
+pub(super) fn commit(cx: Context<'_>, _: Call, asked: kafka::OffsetCommitRequest) -> Plan<kafka::OffsetCommitResponse> {
+    let topics = asked.topics.into_iter().map(|topic| (topic.name, topic.partitions));
+    let (layout, known) = Layout::resolve(cx, topics, |commit| commit.partition_index);
+    let partitions = known.into_iter().map(|(partition, commit)| {
+        let position = OffsetAndMetadata {
+            offset: Offset(commit.committed_offset),
+            leader_epoch: epoch(commit.committed_leader_epoch),
+            metadata: commit.committed_metadata.as_deref().unwrap_or_default().to_owned(),
+        };
+        (partition, position)
+    });
+    let request = core::OffsetCommitRequest {
+        group: asked.group_id.as_str().into(),
+        generation_id_or_member_epoch: GroupEpoch(asked.generation_id_or_member_epoch),
+        member: optional(&asked.member_id),
+        instance: asked.group_instance_id.as_deref().map(Into::into),
+        partitions: partitions.collect(),
+    };
+    Plan::ask(request, |_, answer: core::OffsetCommitResponse| {
+        kafka::OffsetCommitResponse::default().with_topics(layout.fill(
+            answer.partitions,
+            |index, error| {
+                let partition = OffsetCommitResponsePartition::default().with_partition_index(index);
+                partition.with_error_code(error.copied().map_or(UNKNOWN_PARTITION, by_name))
+            },
+            |name, partitions| {
+                OffsetCommitResponseTopic::default()
+                    .with_name(name)
+                    .with_partitions(partitions)
+            },
+        ))
+    })
+}
+
+pub(super) fn fetch(cx: Context<'_>, call: Call, asked: kafka::OffsetFetchRequest) -> Plan<kafka::OffsetFetchResponse> {
+    let mut groups = asked.groups;
+    if call.version < 8 {
+        let topics = asked.topics.map(|topics| {
+            let topics = topics.into_iter().map(|topic| {
+                OffsetFetchRequestTopics::default()
+                    .with_name(topic.name)
+                    .with_partition_indexes(topic.partition_indexes)
+            });
+            topics.collect()
+        });
+        groups.push(
+            OffsetFetchRequestGroup::default()
+                .with_group_id(asked.group_id)
+                .with_topics(topics),
+        );
+    }
+    let (mut requests, mut layouts) = (Vec::new(), Vec::new());
+    for group in groups {
+        let resolved = group.topics.map(|topics| {
+            let topics = topics.into_iter().map(|topic| (topic.name, topic.partition_indexes));
+            Layout::resolve(cx, topics, |index| *index)
+        });
+        let (layout, known) = resolved.unzip();
+        requests.push(core::OffsetFetchRequest {
+            group: group.group_id.as_str().into(),
+            member: group.member_id.as_deref().and_then(optional),
+            member_epoch: GroupEpoch(group.member_epoch),
+            partitions: known.map(|known| known.into_iter().map(|(partition, _)| partition).collect()),
+            require_stable: asked.require_stable,
+        });
+        layouts.push((group.group_id, layout));
+    }
+    Plan::ask_all(requests, move |cx, answers| {
+        let mut groups = layouts
+            .into_iter()
+            .zip(answers)
+            .map(|((id, layout), answer)| group_offsets(cx, call, layout, answer).with_group_id(id));
+        match call.version {
+            8.. => kafka::OffsetFetchResponse::default().with_groups(groups.collect()),
+            _ => single_group(groups.next().unwrap_or_default()),
+        }
+    })
+}
+
+/// `layout` is `None` if all offsets were asked for.
+fn group_offsets(
+    cx: Context<'_>,
+    call: Call,
+    layout: Option<Layout>,
+    answer: core::OffsetFetchResponse,
+) -> OffsetFetchResponseGroup {
+    let partition = |index, position: Option<&OffsetAndMetadata>| {
+        OffsetFetchResponsePartitions::default()
+            .with_partition_index(index)
+            .with_error_code(answer.error as i16)
+            .with_committed_offset(position.map_or(-1, |position| position.offset.0))
+            .with_committed_leader_epoch(
+                position
+                    .and_then(|position| position.leader_epoch)
+                    .map_or(-1, |epoch| epoch.0),
+            )
+            .with_metadata(Some(
+                position.map(|position| text(&position.metadata)).unwrap_or_default(),
+            ))
+    };
+    let topic = |name: TopicName, all| {
+        OffsetFetchResponseTopics::default()
+            .with_name(name)
+            .with_partitions(all)
+    };
+    let stored = answer
+        .partitions
+        .iter()
+        .filter_map(|(id, position)| Some((*id, position.as_ref()?)));
+    let topics = match layout {
+        // Version 1 has no error for the whole request.
+        _ if !answer.error.is_ok() && call.version > 1 => Vec::new(),
+        Some(layout) => layout.fill(stored, |index, position| partition(index, position.copied()), topic),
+        None => {
+            let stored = by_topic(stored.map(|(id, position)| (id, partition(id.partition.0, Some(position)))));
+            stored
+                .into_iter()
+                .map(|(id, all)| topic(cx.topic_name(id), all))
+                .collect()
+        }
+    };
+    OffsetFetchResponseGroup::default()
+        .with_error_code(answer.error as i16)
+        .with_topics(topics)
+}
+
+/// The response of the versions before 8.
+fn single_group(group: OffsetFetchResponseGroup) -> kafka::OffsetFetchResponse {
+    let topics = group.topics.into_iter().map(|topic| {
+        let partitions = topic.partitions.into_iter().map(|partition| {
+            OffsetFetchResponsePartition::default()
+                .with_partition_index(partition.partition_index)
+                .with_error_code(partition.error_code)
+                .with_committed_offset(partition.committed_offset)
+                .with_committed_leader_epoch(partition.committed_leader_epoch)
+                .with_metadata(partition.metadata)
+        });
+        OffsetFetchResponseTopic::default()
+            .with_name(topic.name)
+            .with_partitions(partitions.collect())
+    });
+    kafka::OffsetFetchResponse::default()
+        .with_error_code(group.error_code)
+        .with_topics(topics.collect())
+}
+
+pub(super) fn delete(cx: Context<'_>, _: Call, asked: kafka::OffsetDeleteRequest) -> Plan<kafka::OffsetDeleteResponse> {
+    let topics = asked.topics.into_iter().map(|topic| (topic.name, topic.partitions));
+    let (layout, known) = Layout::resolve(cx, topics, |partition| partition.partition_index);
+    let request = core::OffsetDeleteRequest {
+        group: asked.group_id.as_str().into(),
+        partitions: known.into_iter().map(|(partition, _)| partition).collect(),
+    };
+    Plan::ask(request, |_, answer: core::OffsetDeleteResponse| {
+        let response = kafka::OffsetDeleteResponse::default().with_error_code(answer.error as i16);
+        if answer.error != ErrorCode::None {
+            return response;
+        }
+        response.with_topics(layout.fill(
+            answer.partitions,
+            |index, error| {
+                let partition = OffsetDeleteResponsePartition::default().with_partition_index(index);
+                partition.with_error_code(error.copied().map_or(UNKNOWN_PARTITION, by_name))
+            },
+            |name, partitions| {
+                OffsetDeleteResponseTopic::default()
+                    .with_name(name)
+                    .with_partitions(partitions)
+            },
+        ))
+    })
+}

@@ -1,0 +1,58 @@
+//! The names and ids of topics.
+
+use std::collections::BTreeMap;
+
+use broker_core::trace::Event;
+use broker_core::types::{TopicId, TopicName, TopicPartition};
+
+/// Every topic that any node has learned of. A broker that lags still refuses an id that it does not know.
+#[derive(Default, Debug)]
+pub struct Catalog {
+    ids: BTreeMap<String, TopicId>,
+    /// The name and partition count of each, also after it was deleted.
+    topics: BTreeMap<TopicId, (TopicName, i32)>,
+}
+
+impl Catalog {
+    /// Takes a fact of any node. Nodes repeat them when they restart.
+    pub fn observe(&mut self, event: &Event) {
+        match event {
+            Event::TopicCreated(fact) if !self.topics.contains_key(&fact.topic) => {
+                self.ids.insert(fact.name.to_string(), fact.topic);
+                self.topics.insert(fact.topic, (fact.name.clone(), 0));
+            }
+            Event::TopicDeleted(fact) => self.ids.retain(|_, id| *id != fact.topic),
+            Event::PartitionChanged(fact) => {
+                if let Some((_, count)) = self.topics.get_mut(&fact.partition.topic) {
+                    *count = (*count).max(fact.partition.partition.0 + 1);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// The id of the topic that has this name now.
+    #[must_use]
+    pub fn id(&self, name: &str) -> Option<TopicId> {
+        self.ids.get(name).copied()
+    }
+
+    /// The name that a topic has or had.
+    #[must_use]
+    pub fn name(&self, id: TopicId) -> Option<&TopicName> {
+        Some(&self.topics.get(&id)?.0)
+    }
+
+    /// A partition, if the topic has or had it.
+    #[must_use]
+    pub fn partition(&self, id: TopicId, index: i32) -> Option<TopicPartition> {
+        let (_, count) = self.topics.get(&id)?;
+        (0..*count).contains(&index).then(|| TopicPartition::new(id, index))
+    }
+
+    /// The same by the name of its topic.
+    #[must_use]
+    pub fn named(&self, name: &str, index: i32) -> Option<TopicPartition> {
+        self.partition(self.id(name)?, index)
+    }
+}

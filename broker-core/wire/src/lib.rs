@@ -1,0 +1,20 @@
+//! Kafka's wire protocol, translated to and from the messages of `broker-core`.
+//!
+//! A [`Session`] serves one connection. It takes request frames and the core's responses, and yields the core's requests
+//! and response frames. It has no socket and no clock, so a recorded run replays through it exactly.
+//!
+//! The core has one version of each API, with topic ids and one key per request. The modules in `apis` bridge the rest:
+//! topic names, batched keys, old versions, and what needs no broker state.
+#![forbid(unsafe_code)]
+
+mod apis;
+mod bounded;
+mod catalog;
+mod plan;
+mod session;
+
+pub use apis::APIS;
+pub use bounded::MAX_FIELDS;
+pub use catalog::Catalog;
+pub use plan::{Context, MAX_KEYS, Refusal};
+pub use session::{Action, Session};
