@@ -1,8 +1,10 @@
 //! `clock`: the clocks of a node are wrong.
 
+use core::time::Duration;
+
 use super::kind_keys::{kind, weight};
 use super::{Applied, Draw, Drawn, Drift, Entry, Fault, FaultKind, Lasting, Node, Primitives, Target, Victims, below};
-use super::{Surroundings, target};
+use super::{Objection, Surroundings, target};
 use crate::history::Effect;
 use crate::toml_file::keys::{Default::*, Key, Rule, Section, Type, key};
 use crate::toml_file::reader;
@@ -99,6 +101,11 @@ impl FaultKind for Clock {
 
     fn targets(&self) -> Vec<(String, &Target)> {
         vec![("clock.target".to_owned(), &self.target)]
+    }
+
+    fn problems(&self, _: Duration, scenario: &Surroundings) -> Vec<Objection> {
+        let (why, instead) = ("it reads the host's clocks", "change the clocks of brokers instead");
+        Objection::of("clock.target", scenario.is_simulated(&self.target, why, instead))
     }
 
     fn never_fires(&self, scenario: &Surroundings) -> Option<String> {

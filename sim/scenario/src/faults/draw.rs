@@ -139,8 +139,15 @@ impl Draw<'_> {
             | ApiKey::CreateTopics
             | ApiKey::CreatePartitions
             | ApiKey::DeleteTopics => Some(Target::All),
-            // Only the administrator sends it, who is no target.
-            ApiKey::DeleteRecords => None,
+            // Only administrators send these, and the nemesis does not target them.
+            ApiKey::DeleteRecords
+            | ApiKey::DescribeConfigs
+            | ApiKey::IncrementalAlterConfigs
+            | ApiKey::ElectLeaders
+            | ApiKey::ListGroups
+            | ApiKey::DescribeGroups
+            | ApiKey::DeleteGroups
+            | ApiKey::OffsetDelete => None,
         }
     }
 
@@ -167,6 +174,19 @@ impl Draw<'_> {
     #[must_use]
     pub fn client(&self) -> Option<Target> {
         self.program(self.scenario.clients().chain(&self.scenario.workers))
+    }
+
+    /// A worker, or an instance of `[[programs]]`.
+    #[must_use]
+    pub fn worker_or_program(&self) -> Option<Target> {
+        self.program(self.scenario.workers.iter().chain(&self.scenario.programs))
+    }
+
+    /// A producer, a consumer, a worker, or an instance of `[[programs]]`.
+    #[must_use]
+    pub fn client_or_program(&self) -> Option<Target> {
+        let simulated = self.scenario.clients().chain(&self.scenario.workers);
+        self.program(simulated.chain(&self.scenario.programs))
     }
 
     /// A topic.

@@ -24,9 +24,9 @@ pub const ENTRY: Entry = Entry {
             draw: |draw| draw.node().map(|node| Kill(node).into()),
         },
         Drawn {
-            weight: weight("kill_worker", "0", "kill a worker for a while"),
+            weight: weight("kill_worker", "0", "kill a worker or a program for a while"),
             of: Victims::Workers,
-            draw: |draw| draw.worker().map(|worker| Kill(worker).into()),
+            draw: |draw| draw.worker_or_program().map(|worker| Kill(worker).into()),
         },
         Drawn {
             weight: weight("kill_coordinator", "0", "kill a group's coordinator for a while"),

@@ -40,7 +40,7 @@ pub const ENTRY: Entry = Entry {
                 "drop and delay messages between a client and all nodes",
             ),
             of: Victims::Others,
-            draw: |draw| Some(between(draw, (draw.client()?, Target::All))),
+            draw: |draw| Some(between(draw, (draw.client_or_program()?, Target::All))),
         },
     ],
 };

@@ -63,7 +63,7 @@ pub use ends::Ends;
 pub use messages::Messages;
 pub use occasions::Occasions;
 pub use primitives::{Drift, Fate, Filter, Node, Passing, Primitives, Trouble};
-pub use surroundings::{Objection, Programs, Surroundings, TopicShape};
+pub use surroundings::{Objection, Programs, Surroundings, TopicShape, valid_topic_name};
 pub use target::Target;
 pub use trigger::Trigger;
 
@@ -117,6 +117,11 @@ pub trait FaultKind: Same + Debug + Send + Sync {
     /// The link on which it acts, if it acts on one.
     fn ends(&self) -> Option<&Ends> {
         None
+    }
+
+    /// Whether it acts only on the network between its targets, and leaves their processes alone.
+    fn is_on_network(&self) -> bool {
+        self.ends().is_some()
     }
 
     /// What stands behind its key in a scenario file, in one line.
@@ -292,6 +297,39 @@ pub struct PlannedFault {
     pub fault: Fault,
     /// How often it comes, and what it waits for.
     pub occasions: Occasions,
+}
+
+impl PlannedFault {
+    /// Everything that makes it impossible in these surroundings.
+    #[must_use]
+    pub fn objections(&self, scenario: &Surroundings) -> Vec<Objection> {
+        let targets = self.fault.targets();
+        let external = Target::Client(target::EXTERNAL.to_owned());
+        let on_external = targets.iter().find(|(_, target)| target.each().contains(&external));
+        if let Some((path, _)) = on_external.filter(|_| !self.fault.is_on_network()) {
+            let name = self.fault.entry().key.name;
+            return vec![Objection::new(
+                path,
+                format!("`{name}` cannot affect `{external}`: Trial controls only its connections"),
+                "use `partition`, `one_way`, `link`, `hold` or `drop`, or start the process under `[[programs]]`",
+            )];
+        }
+        let mut found = self.fault.problems(self.at, scenario);
+        if let Some(trigger) = &self.occasions.when {
+            found.extend(Objection::of("when", trigger.can_happen(scenario)));
+            if self.fault.series(self.at, scenario).is_some() {
+                found.push(Objection::new(
+                    "when",
+                    "a series of faults follows its own schedule and cannot wait for a trigger",
+                    "write a `[[faults]]` with `when` for each of them",
+                ));
+            }
+        }
+        for (path, target) in targets {
+            found.extend(Objection::of(path, scenario.target_exists(target)));
+        }
+        found
+    }
 }
 
 /// Everything that the environment will do, in order of time, decided before the run starts.

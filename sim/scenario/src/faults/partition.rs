@@ -61,6 +61,10 @@ impl FaultKind for Partition {
         }
     }
 
+    fn is_on_network(&self) -> bool {
+        true
+    }
+
     fn targets(&self) -> Vec<(String, &Target)> {
         let groups = self.0.iter().enumerate();
         let members = groups.flat_map(|(group, members)| {

@@ -24,9 +24,13 @@ pub const ENTRY: Entry = Entry {
             draw: |draw| draw.node().map(|node| Pause(node).into()),
         },
         Drawn {
-            weight: weight("pause_worker", "0", "freeze a worker and its consumer for a while"),
+            weight: weight(
+                "pause_worker",
+                "0",
+                "freeze a worker and its consumer, or a program, for a while",
+            ),
             of: Victims::Workers,
-            draw: |draw| draw.worker().map(|worker| Pause(worker).into()),
+            draw: |draw| draw.worker_or_program().map(|worker| Pause(worker).into()),
         },
         Drawn {
             weight: weight("pause_client", "0", "freeze a producer, consumer or worker for a while"),

@@ -17,9 +17,13 @@ pub const ENTRY: Entry = Entry {
             draw: |draw| draw.node().map(|node| Restart(node).into()),
         },
         Drawn {
-            weight: weight("restart_worker", "0", "kill a worker and restart it immediately"),
+            weight: weight(
+                "restart_worker",
+                "0",
+                "kill a worker or a program and restart it immediately",
+            ),
             of: Victims::Workers,
-            draw: |draw| draw.worker().map(|worker| Restart(worker).into()),
+            draw: |draw| draw.worker_or_program().map(|worker| Restart(worker).into()),
         },
     ],
 };

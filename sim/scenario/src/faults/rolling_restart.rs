@@ -87,7 +87,11 @@ impl RollingRestart {
     fn count(&self, scenario: &Surroundings) -> u32 {
         match &self.of {
             Rolling::Workers(name) => {
-                let group = scenario.workers.iter().find(|group| group.name == *name);
+                let group = scenario
+                    .workers
+                    .iter()
+                    .chain(&scenario.programs)
+                    .find(|group| group.name == *name);
                 group.map_or(0, |group| group.count)
             }
             Rolling::Brokers { .. } => scenario.brokers,

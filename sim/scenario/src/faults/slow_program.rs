@@ -51,7 +51,9 @@ impl FaultKind for SlowProgram {
     }
 
     fn problems(&self, _: Duration, scenario: &Surroundings) -> Vec<Objection> {
-        Objection::of(slowed::path(&ENTRY), scenario.is_worker(&self.0))
+        let why = "Trial cannot slow down its code";
+        let is_simulated = scenario.is_simulated(&self.0, why, "use `pause`, or `link` with a `delay`");
+        Objection::of(slowed::path(&ENTRY), is_simulated.and(scenario.is_worker(&self.0)))
     }
 
     fn never_fires(&self, _: &Surroundings) -> Option<String> {

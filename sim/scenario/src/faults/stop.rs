@@ -33,10 +33,10 @@ pub const ENTRY: Entry = Entry {
             weight: weight(
                 "stop_worker",
                 "0",
-                "ask a worker to shut down gracefully, and start it after a while",
+                "ask a worker or a program to shut down gracefully, and start it after a while",
             ),
             of: Victims::Workers,
-            draw: |draw| Some(Stop(draw.worker()?).into()),
+            draw: |draw| Some(Stop(draw.worker_or_program()?).into()),
         },
     ],
 };

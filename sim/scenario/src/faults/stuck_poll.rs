@@ -45,7 +45,9 @@ impl FaultKind for StuckPoll {
     }
 
     fn problems(&self, _: Duration, scenario: &Surroundings) -> Vec<Objection> {
-        Objection::of(ENTRY.key.name, scenario.is_worker(&self.0))
+        let why = "Trial cannot block its poll loop and leave its heartbeats running";
+        let is_simulated = scenario.is_simulated(&self.0, why, "use `pause`, which freezes the whole process");
+        Objection::of(ENTRY.key.name, is_simulated.and(scenario.is_worker(&self.0)))
     }
 
     fn needs(&self) -> Option<&Target> {

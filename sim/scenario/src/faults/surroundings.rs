@@ -5,6 +5,7 @@ use core::time::Duration;
 use broker_core::types::TopicName;
 
 use super::Target;
+use super::target::EXTERNAL;
 use crate::nearest::nearest;
 
 /// A scenario, as far as faults depend on it.
@@ -30,7 +31,11 @@ pub struct Surroundings {
     pub workers: Vec<Programs>,
     /// Programs of a user.
     pub own: Vec<Programs>,
-    /// The consumer groups of the workers.
+    /// Real processes.
+    pub programs: Vec<Programs>,
+    /// Whether real clients may create topics and groups that the scenario does not declare.
+    pub has_real_clients: bool,
+    /// The consumer groups of the workers and the pipelines.
     pub groups: Vec<String>,
     /// The services that workers call.
     pub services: Vec<String>,
@@ -108,18 +113,29 @@ impl Surroundings {
         self.producers.iter().chain(&self.consumers)
     }
 
-    /// The names of those who can be stopped and slowed: the workers and a user's programs.
-    fn programs(&self) -> impl Iterator<Item = &Programs> {
-        self.workers.iter().chain(&self.own)
+    /// The names of those who can be stopped: the workers, a user's programs and real processes.
+    fn stoppable(&self) -> impl Iterator<Item = &Programs> {
+        self.workers.iter().chain(&self.own).chain(&self.programs)
     }
 
     // ---- names that must exist
 
-    /// Whether there is such a topic.
+    /// Whether there is such a topic, or a real client may create it.
     ///
     /// # Errors
     /// What is wrong with the name, and the way out. The others likewise.
     pub fn topic_exists(&self, name: &str) -> Result<(), Wrong> {
+        match self.has_real_clients && !name.starts_with("__") {
+            true => valid_topic_name(name),
+            false => self.topic_is_declared(name),
+        }
+    }
+
+    /// Whether the scenario declares such a topic.
+    ///
+    /// # Errors
+    /// If it does not.
+    pub fn topic_is_declared(&self, name: &str) -> Result<(), Wrong> {
         if self.topic(name).is_some() {
             return Ok(());
         }
@@ -151,12 +167,12 @@ impl Surroundings {
         Err((format!("there is no service `{name}`"), hint))
     }
 
-    /// Whether there is such a consumer group. Programs of a user may be in any.
+    /// Whether there is such a consumer group. Programs of a user and real clients may be in any.
     ///
     /// # Errors
     /// If there is none.
     pub fn group_exists(&self, name: &str) -> Result<(), Wrong> {
-        if !self.own.is_empty() || self.groups.iter().any(|group| group == name) {
+        if self.has_real_clients || !self.own.is_empty() || self.groups.iter().any(|group| group == name) {
             return Ok(());
         }
         let groups = self.groups.iter().map(String::as_str);
@@ -169,10 +185,10 @@ impl Surroundings {
     /// # Errors
     /// If there are none.
     pub fn workers_exist(&self, name: &str) -> Result<(), Wrong> {
-        if self.programs().any(|programs| programs.name == name) {
+        if self.stoppable().any(|programs| programs.name == name) {
             return Ok(());
         }
-        let names = self.programs().map(|programs| &*programs.name);
+        let names = self.stoppable().map(|programs| &*programs.name);
         let hint = did_you_mean(name, names, "workers are the groups of `[[workers]]`");
         Err((format!("there are no workers called `{name}`"), hint))
     }
@@ -185,7 +201,7 @@ impl Surroundings {
         let is_one = target.each().iter().all(|target| match target {
             Target::Client(name) => {
                 let group = name.rsplit_once('/').map_or(name.as_str(), |(group, _)| group);
-                self.programs().any(|programs| programs.name == group)
+                self.stoppable().any(|programs| programs.name == group)
             }
             _ => false,
         });
@@ -195,6 +211,24 @@ impl Surroundings {
                 format!("`{target}` is no worker"),
                 "this fault is for the programs of `[[workers]]`: `client billing/1`".to_owned(),
             )),
+        }
+    }
+
+    /// Whether Trial simulates the target's process. `why` a real one will not do and what to use `instead` go into the error.
+    ///
+    /// # Errors
+    /// If it is an instance of `[[programs]]`.
+    pub fn is_simulated(&self, target: &Target, why: &str, instead: &str) -> Result<(), Wrong> {
+        let is_real = |target: &&Target| match target {
+            Target::Client(name) => {
+                let group = name.rsplit_once('/').map(|(group, _)| group);
+                self.programs.iter().any(|programs| Some(&*programs.name) == group)
+            }
+            _ => false,
+        };
+        match target.each().iter().find(is_real) {
+            Some(real) => Err((format!("`{real}` is a real process: {why}"), instead.to_owned())),
+            None => Ok(()),
         }
     }
 
@@ -257,6 +291,7 @@ impl Surroundings {
             Target::LeaderOf(name, partition)
             | Target::FollowerOf(name, partition)
             | Target::AnotherFollowerOf(name, partition) => self.partition_exists(name, *partition),
+            Target::Client(program) if program == EXTERNAL => Ok(()),
             Target::Client(program) => self.client_exists(program),
             Target::CoordinatorOf(group) => self.group_exists(group),
             Target::Several(targets) => targets.iter().try_for_each(|target| self.target_exists(target)),
@@ -287,10 +322,13 @@ impl Surroundings {
 
     fn client_exists(&self, program: &str) -> Result<(), Wrong> {
         let (name, number) = program.rsplit_once('/').unwrap_or((program, "0"));
-        let mut all = self.clients().chain(self.programs());
+        let mut all = self.clients().chain(self.stoppable());
         let Some(Programs { count, .. }) = all.find(|programs| programs.name == name) else {
-            let names = self.clients().chain(self.programs()).map(|programs| &*programs.name);
-            let otherwise = "clients are the groups of `[[producers]]`, `[[consumers]]` and `[[workers]]`";
+            let names = self.clients().chain(self.stoppable()).map(|programs| &*programs.name);
+            let otherwise = match name {
+                EXTERNAL => "write `client external`, without a number",
+                _ => "clients are the groups of `[[producers]]`, `[[consumers]]`, `[[workers]]` and `[[programs]]`",
+            };
             return Err((
                 format!("there are no clients called `{name}`"),
                 did_you_mean(name, names, otherwise),
@@ -325,6 +363,23 @@ impl Surroundings {
         let count = self.topic(name)?.replication_factor;
         (count <= followers).then(|| format!("`{name}` has {count} replicas, too few for {target}"))
     }
+}
+
+/// Whether a client may create a topic with this name.
+///
+/// # Errors
+/// If Kafka refuses the name, or reserves it.
+pub fn valid_topic_name(name: &str) -> Result<(), Wrong> {
+    let legal = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
+    let message = if name.is_empty() || name.len() > 249 || name == "." || name == ".." || !name.chars().all(legal) {
+        format!("`{name}` is not a valid topic name")
+    } else if name.starts_with("__") {
+        format!("`{name}` is the name of an internal topic")
+    } else {
+        return Ok(());
+    };
+    let hint = "Kafka's topic names have 1 to 249 of the characters a-z, A-Z, 0-9, `.`, `_` and `-`";
+    Err((message, hint.to_owned()))
 }
 
 /// The hint for a name that does not exist: the name that was probably meant, or `otherwise`.

@@ -8,6 +8,9 @@ use crate::toml_file::writer::text;
 /// The metadata log, whose leader is the active controller and whose followers stand by.
 const METADATA: &str = "__cluster_metadata/0";
 
+/// The client that stands for the command of `trial exec`, and for all clients of `trial serve`. It has no number.
+pub const EXTERNAL: &str = "external";
+
 /// Who is meant, decided when the fault begins.
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
 pub enum Target {
@@ -30,7 +33,8 @@ pub enum Target {
     All,
     /// The coordinator of a consumer group.
     CoordinatorOf(String),
-    /// A client program by its name in the scenario (`<name>/<index>`, index from 1): all of its clients.
+    /// A client program by its name in the scenario (`<name>/<index>`, index from 1): all of its clients. Or
+    /// [`EXTERNAL`].
     Client(String),
     /// Some broker, drawn from the seed when the fault begins. Those with different numbers, from 0, are different brokers.
     AnyBroker(u32),
@@ -76,7 +80,7 @@ impl Target {
 }
 
 /// How targets are written, and which nodes they mean when the fault begins.
-pub const TARGETS: [(&str, &str); 13] = [
+pub const TARGETS: [(&str, &str); 14] = [
     ("broker 2", "a broker by number, from 1"),
     ("controller 1", "a dedicated controller by number, from 1"),
     ("leader of orders/0", "the leader of a partition"),
@@ -97,6 +101,10 @@ pub const TARGETS: [(&str, &str); 13] = [
     (
         "client checkout/1",
         "a program by name and number, with all of its clients",
+    ),
+    (
+        "client external",
+        "the command of `trial exec`, or all clients of `trial serve`; only for network and message faults",
     ),
     ("all", "every broker and controller"),
     (
@@ -133,6 +141,7 @@ fn read_text(value: &Value<'_>) -> Option<Target> {
     if target.is_none() {
         let hint = match text.split_once(' ').map_or((text, ""), |(first, _)| (first, "")).0 {
             "client" => "a client program is `client <name>/<number>`, numbers from 1: `client app/1`",
+            EXTERNAL => "write `client external`",
             "leader" | "a" | "another" | "follower" => {
                 "write `leader of orders/0`, `a follower of orders/0` or `another follower of orders/0`: topic and partition"
             }
@@ -193,6 +202,7 @@ fn parse_one(words: &[&str]) -> Option<Target> {
         }
         ["follower", "of", place] => partition(place).map(|(topic, partition)| Target::FollowerOf(topic, partition)),
         ["coordinator", "of", group] => Some(Target::CoordinatorOf((*group).to_owned())),
+        ["client", EXTERNAL] => Some(Target::Client(EXTERNAL.to_owned())),
         ["client", name] => {
             let (group, number) = name.rsplit_once('/')?;
             let number: u32 = number.parse().ok()?;
@@ -213,7 +223,7 @@ pub fn pattern() -> String {
         &["(controller|broker)", NUMBER],
         &["(leader|(another )?follower)", "of", PLACE],
         &["coordinator", "of", r"(?!(the|a)(\s|$))\S+"],
-        &["client", &format!(r"\S+/{NUMBER}")],
+        &["client", &format!(r"(\S+/{NUMBER}|{EXTERNAL})")],
     ];
     let forms = forms.map(|words| words.join(" "));
     // Articles may stand between any two words.

@@ -94,7 +94,19 @@ fn messages_of_every_api_are_drawn_between_those_who_speak_it() {
             senders.dedup();
             senders
         };
-        for api in ApiKey::ALL.iter().filter(|api| **api != ApiKey::DeleteRecords) {
+        let of_administrators = [
+            ApiKey::DeleteRecords,
+            ApiKey::DescribeConfigs,
+            ApiKey::IncrementalAlterConfigs,
+            ApiKey::ElectLeaders,
+            ApiKey::ListGroups,
+            ApiKey::DescribeGroups,
+            ApiKey::DeleteGroups,
+            ApiKey::OffsetDelete,
+        ];
+        // Drawing these would change the plans of existing scenarios.
+        assert!(drawn.iter().all(|one| !of_administrators.contains(&one.api)));
+        for api in ApiKey::ALL.iter().filter(|api| !of_administrators.contains(api)) {
             assert!(!senders(*api, false).is_empty(), "{api:?}");
             assert_eq!(senders(*api, true), ["all"], "{api:?}");
         }

@@ -20,6 +20,11 @@ pub fn read(table: &Table<'_>) -> Option<PlannedFault> {
             None
         }
     };
+    read_at(table, at)
+}
+
+/// Reads all but the time at which it begins. `at` is `None` after a mistake.
+pub fn read_at(table: &Table<'_>, at: Option<Duration>) -> Option<PlannedFault> {
     let length = table.get("for").map(|value| value.duration());
     let given = table.given(&NAMES);
     let kind = match given.as_slice() {

@@ -24,7 +24,15 @@ pub fn sections() -> Vec<&'static Section> {
 pub const INCLUDE: &str = "include";
 
 /// The keys that speak of a whole run, and that no seed can draw.
-pub const OF_ALL_SEEDS: [&str; 5] = ["teaches", "compare", "seeds", "expect", "quirks"];
+pub const OF_ALL_SEEDS: [&str; 7] = [
+    "teaches",
+    "compare",
+    "seeds",
+    "expect",
+    "quirks",
+    "evidence",
+    "wall_clock",
+];
 
 #[cfg(test)]
 mod tests {

@@ -6,6 +6,7 @@
 mod disks;
 mod faults;
 mod load;
+mod pipelines;
 mod producers;
 mod readers;
 mod retention;
@@ -50,6 +51,7 @@ fn of_case(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
     lint.timestamps();
     lint.readers();
     lint.workers();
+    lint.pipelines();
     lint.load();
     lint.settings();
     lint.retention();
@@ -124,6 +126,7 @@ impl Lint<'_> {
         !self.has_faults()
             && self.scenario.quirks.is_empty()
             && self.scenario.workers.is_empty()
+            && !self.scenario.has_unknown_traffic()
             && (&cluster.hardware, &cluster.network) == (&Hardware::default(), &Network::default())
             && settings.all(|(_, key)| HARMLESS.contains(&key))
             && producers.iter().all(|it| it.timestamps.is_none() && self.accepts(it))
@@ -150,7 +153,9 @@ impl Lint<'_> {
         }
         let has_readers = scenario.readers().next().is_some();
         let mut producers = scenario.producers.iter();
-        if producers.clone().all(|group| group.rate == 0.0) {
+        if scenario.has_unknown_traffic() {
+            // Real clients may send and read anything.
+        } else if producers.clone().all(|group| group.rate == 0.0) {
             self.add(
                 "producers",
                 "no record is ever sent, so nothing can be lost or found",
@@ -239,7 +244,8 @@ impl Lint<'_> {
                 };
                 self.add(&format!("{path}.config.min.insync.replicas"), message, hint);
             }
-            let is_used = scenario.producers.iter().any(|it| it.topics.contains(&topic.name))
+            let is_used = scenario.has_unknown_traffic()
+                || scenario.producers.iter().any(|it| it.topics.contains(&topic.name))
                 || scenario.is_output(topic)
                 || scenario.readers().any(|reader| reader.topics.contains(&topic));
             if !is_used {

@@ -9,10 +9,12 @@ mod clients;
 mod cluster;
 mod consumers;
 pub mod cost;
+mod evidence;
 pub mod examples;
 mod expectation;
 mod faults;
 mod hardware;
+mod injected;
 pub mod keys;
 mod limits;
 pub mod lint;
@@ -20,8 +22,10 @@ pub mod measures;
 mod nemesis;
 pub mod notes;
 pub mod parse;
+mod pipelines;
 mod producers;
 mod profiles;
+mod programs;
 mod quirks;
 mod reading;
 mod record_keys;
@@ -31,6 +35,7 @@ pub mod schema;
 mod seeds;
 mod service;
 mod surroundings;
+mod template;
 mod topic;
 mod traffic;
 pub mod validate;
@@ -54,20 +59,28 @@ use crate::toml_file::writer::texts;
 
 pub use cluster::Cluster;
 pub use consumers::ConsumerGroup;
+pub use evidence::Evidence;
 pub use expectation::{Bounds, Expectation};
 pub use hardware::{Hardware, Network};
+pub use injected::parse_fault;
 pub use limits::Limits;
 pub use measures::Measure;
 pub use nemesis::{NemesisSpec, Weights};
 pub use parse::Cases;
+pub use pipelines::{Guarantee, Match, Pipeline};
 pub use producers::{Backpressure, ProducerGroup, Timestamps};
 pub use profiles::Profile;
+pub use programs::{Command, ProgramGroup};
 pub use record_keys::{KeyStrategy, Keys, RecordKeys};
 pub use schedule::{ConsumerStep, ScheduledStep, SeekTarget};
 pub use service::Service;
+pub use template::{Template, TemplateError};
 pub use topic::Topic;
 pub use worker_program::{CommitMode, WorkerProgram};
 pub use workers::WorkerGroup;
+
+/// The latest `wall_clock`. It leaves room for a trial before nanoseconds since the epoch overflow an `i64`, in 2262.
+const YEAR_2200_MS: u64 = 7_258_118_400_000;
 
 section! {
     /// A validated scenario: every name resolves, every topology is possible.
@@ -123,13 +136,21 @@ section! {
     quirk_set: Quirks => derived(quirks::quirk_set(&quirks));
     warm_up: Duration,
         key("warm_up", Duration, Value("\"0s\""), "latencies exclude records sent before this");
+    evidence: Evidence => value(Evidence::read, |evidence| evidence.write()),
+        key("evidence", Word(&["clients", "wire"]), Value("\"clients\""),
+            "what clients are judged by: `clients` (also what they report about themselves) or `wire` (only their \
+             requests and responses, as real clients are)");
+    wall_clock: Option<u64>,
+        key("wall_clock", Whole(0, YEAR_2200_MS), Words("2023-11-14 22:13:20 UTC"),
+            "what wall clocks show at time 0, in milliseconds since the Unix epoch; `trial serve` and `trial exec` set \
+             it to the real time");
     measures: Vec<Measure> => tables(measures::read, measures::write),
         key("measures", Tables(&measures::MEASURE), Value("[]"),
             "metrics that must stay within bounds, such as a lag; a trial in which one does not is `missed`");
     cluster: Cluster => table(Cluster::read, Cluster::write),
         key("cluster", Table(&cluster::CLUSTER), Value("{}"), "the nodes and what they run on");
     topics: Vec<Topic> => tables(|table| Some(Topic::read(table, &cluster)), |topic| topic.write(&cluster)),
-        key("topics", NonEmptyTables(&topic::TOPIC), Required, "topics, created before the load begins");
+        key("topics", Tables(&topic::TOPIC), Value("[]"), "topics, created before the load begins");
     producers: Vec<ProducerGroup> =>
         tables(|table| Some(ProducerGroup::read(table, &topics)), |group| group.write(&topics)),
         key("producers", Tables(&producers::PRODUCER), Value("[]"), "groups of identical producers");
@@ -139,6 +160,12 @@ section! {
         key("workers", Tables(&workers::WORKER), Value("[]"), "groups of identical application programs, each a consumer group");
     services: Vec<Service> => tables(|table| Some(Service::read(table)), Service::write),
         key("services", Tables(&service::SERVICE), Value("[]"), "what the workers call besides the cluster");
+    programs: Vec<ProgramGroup> => tables(|table| Some(ProgramGroup::read(table)), ProgramGroup::write),
+        key("programs", Tables(&programs::PROGRAM), Value("[]"),
+            "groups of identical real processes, which only `trial exec` starts");
+    pipelines: Vec<Pipeline> => tables(|table| Some(Pipeline::read(table)), Pipeline::write),
+        key("pipelines", Tables(&pipelines::PIPELINE), Value("[]"),
+            "consume-transform-produce services whose outputs are checked against their inputs");
     faults: Vec<PlannedFault> => tables(faults::read, faults::write),
         key("faults", Tables(&FAULT), Value("[]"), "faults at fixed times");
     nemesis: Option<NemesisSpec> => optional(|table| NemesisSpec::read(table, duration), |spec| spec.write(duration)),
@@ -147,4 +174,21 @@ section! {
         key("limits", Table(&limits::LIMITS), Value("{}"), "where a trial is cut off and called inconclusive");
     /// What each seed draws its own scenario from, if the file leaves something to it.
     cases: Option<Arc<Cases>> => derived(None);
+}
+
+impl Scenario {
+    /// Whether clients are judged only by their requests and responses. Real clients report nothing about themselves, and a
+    /// value from a template has no marker by which a simulated client could identify its record.
+    #[must_use]
+    pub fn is_judged_from_wire(&self) -> bool {
+        self.admits_real_clients()
+            || !self.pipelines.is_empty()
+            || self.producers.iter().any(|group| group.value.is_some())
+    }
+
+    /// Whether real clients may take part, and create topics and groups that the file does not declare.
+    #[must_use]
+    pub fn admits_real_clients(&self) -> bool {
+        self.evidence == Evidence::Wire || !self.programs.is_empty()
+    }
 }

@@ -59,6 +59,7 @@ pub fn notes(scenario: &Scenario, marks: &Marks) -> Vec<Note> {
         sample.drawn.iter().filter(is_in_doubt).map(list).collect(),
     );
     add(Level::Important, sample.problems(offsets_topic));
+    add(Level::Important, sample.problems(auto_creation));
     add(Level::Refused, sample.problems(refused::settings));
     add(Level::Background, draws(&sample.drawn).into_iter().collect());
     add(Level::Background, defaults(scenario, marks).into_iter().collect());
@@ -101,7 +102,9 @@ fn offsets_topic(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
     let replicas = scenario.cluster.config.offsets_topic_replication_factor;
     let is_lowered = replicas < 3 && !marks.contains_key("cluster.config.offsets.topic.replication.factor");
     // A scenario without readers may be the cluster for a user's programs.
-    let may_use_groups = scenario.has_groups() || scenario.consumers.is_empty() && scenario.producers.is_empty();
+    let may_use_groups = scenario.has_groups()
+        || scenario.admits_real_clients()
+        || scenario.consumers.is_empty() && scenario.producers.is_empty();
     if !is_lowered || !may_use_groups {
         return Vec::new();
     }
@@ -113,6 +116,18 @@ fn offsets_topic(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
         "set `\"offsets.topic.replication.factor\" = {replicas}` in `[cluster.config]` and on your brokers, or use 3 brokers"
     );
     vec![Problem::new(place(marks, "cluster.brokers"), message).hint(hint)]
+}
+
+/// Kafka's producer asks brokers to create its topics; Trial's does not.
+fn auto_creation(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
+    const PATH: &str = "cluster.config.auto.create.topics.enable";
+    let is_requested = scenario.cluster.config.auto_create_topics_enable && marks.contains_key(PATH);
+    if !is_requested || scenario.admits_real_clients() {
+        return Vec::new();
+    }
+    let message = "`auto.create.topics.enable` has no effect here: simulated clients never create topics";
+    let hint = "it applies to real clients, under `trial serve` and `trial exec`";
+    vec![Problem::new(place(marks, PATH), message).hint(hint)]
 }
 
 /// The defaults that differ from Kafka's, where the scenario leaves them unset and they can change its result.
@@ -147,7 +162,10 @@ fn defaults(scenario: &Scenario, marks: &Marks) -> Option<Problem> {
         differences.push("workers commit after processing (Kafka: `enable.auto.commit`)".to_owned());
     }
     let deletes_topic = faults.any(|fault| fault.of_kind::<DeleteTopic>().is_some());
-    if deletes_topic && is_unset("cluster.config.auto.create.topics.enable".to_owned()) {
+    if deletes_topic
+        && !scenario.admits_real_clients()
+        && is_unset("cluster.config.auto.create.topics.enable".to_owned())
+    {
         differences.push("a deleted topic is not auto-created (Kafka: `auto.create.topics.enable`)".to_owned());
     }
 

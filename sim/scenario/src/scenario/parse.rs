@@ -5,8 +5,8 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::Scenario;
 use super::reading::{Case, read_case};
+use super::{Evidence, Scenario};
 use crate::toml_file::error::{Problem, ScenarioError};
 use crate::toml_file::sources::Sources;
 
@@ -35,10 +35,30 @@ pub fn parse(name: &str, path: &str, text: &str) -> Result<Parsed, ScenarioError
 /// [`ScenarioError::Invalid`] with everything that is wrong.
 #[doc(hidden)]
 pub fn parse_sources(name: &str, sources: Sources, own: &[(String, u32)]) -> Result<Parsed, ScenarioError> {
+    parse_cases(name, sources, own, None)
+}
+
+/// Reads a file for `trial serve` or `trial exec`: as if it said `evidence = "wire"`, so that its faults may name topics and
+/// groups that it does not declare.
+///
+/// # Errors
+/// [`ScenarioError::Invalid`] with everything that is wrong.
+#[doc(hidden)]
+pub fn parse_for_real_clients(name: &str, sources: Sources) -> Result<Parsed, ScenarioError> {
+    parse_cases(name, sources, &[], Some(Evidence::Wire))
+}
+
+fn parse_cases(
+    name: &str,
+    sources: Sources,
+    own: &[(String, u32)],
+    evidence: Option<Evidence>,
+) -> Result<Parsed, ScenarioError> {
     let cases = Cases {
         name: name.to_owned(),
         sources: sources.clone(),
         own: own.to_vec(),
+        evidence,
     };
     cases
         .parse()
@@ -54,6 +74,8 @@ pub struct Cases {
     sources: Sources,
     /// The programs of a user, by name and number of instances.
     own: Vec<(String, u32)>,
+    /// Overrides the file's `evidence`.
+    evidence: Option<Evidence>,
 }
 
 impl Cases {
@@ -100,7 +122,7 @@ impl Cases {
     }
 
     fn read(&self, seed: u64) -> Result<Case, Vec<Problem>> {
-        read_case(&self.name, &self.sources, &self.own, seed)
+        read_case(&self.name, &self.sources, &self.own, self.evidence, seed)
     }
 
     pub(super) fn of(&self, seed: u64) -> Case {
@@ -122,6 +144,8 @@ impl Scenario {
                 name: self.name.clone(),
                 quirks: self.quirks.clone(),
                 quirk_set: self.quirk_set,
+                evidence: self.evidence,
+                wall_clock: self.wall_clock,
                 ..cases.of(seed).parsed.scenario
             }),
         }

@@ -6,10 +6,11 @@ use broker_core::config::ProducerConfig;
 
 use super::clients::{CLIENTS_NAME, PRODUCER_SETTINGS};
 use super::record_keys::{KEYS, Keys, RecordKeys};
+use super::template::{self, Template};
 use super::topic::Topic;
 use crate::toml_file::keys::Rule;
 use crate::toml_file::reader::Table;
-use crate::toml_file::section::{optional, section, settings, together, value};
+use crate::toml_file::section::{optional, section, settings, together, value as binding};
 use crate::toml_file::writer::{Written, text, texts};
 
 section! {
@@ -32,12 +33,19 @@ section! {
         key("rate", Number(0.0, 1e9), Required, "records per second, per producer");
     record_size: u32,
         key("record_size", Bytes(8, 100 << 20), Value("100"), "bytes of a record's value, at least 8");
-    keys: RecordKeys => value(RecordKeys::read_value, |keys| Some(keys.write_value())).or(default_keys(&topics, all)),
+    value: Option<Template>,
+        key("value", String, Words("`record_size` bytes that start with a binary marker"),
+            "a template for values that real programs can parse, instead of `record_size`: `${id}` is the record's \
+             unique number, `${key}` its key, `${time}` the time in epoch milliseconds, `${random}` a number from 0 to \
+             9999, and `$$` a dollar sign. Clients are then judged from the wire");
+    keys: RecordKeys => binding(RecordKeys::read_value, |keys| Some(keys.write_value())).or(default_keys(&topics, all)),
         key("keys", Either(&[Word(&["none"]), Table(&KEYS)]), Value("\"none\""),
             "how keys are drawn; a compacted topic needs them, and defaults to 1,000 uniform ones");
     headers: u32,
         key("headers", Whole(0, 100), Value("0"),
             "how many headers each record has: `header-1`, `header-2`, …, with the record's number as their value");
+    header_values: Vec<(String, Template)> => binding(template::read_named, |named| template::write_named(named)),
+        key("header_values", Strings, Value("{}"), "more headers by name, each a template like `value`");
     timestamps: Option<Timestamps> => optional(Timestamps::read, Timestamps::write),
         key("timestamps", Table(&TIMESTAMPS), Words("the time of the send"), "what the records' timestamps are");
     tombstones: f64,

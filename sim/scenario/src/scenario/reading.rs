@@ -3,7 +3,7 @@
 
 use toml::de::DeTable;
 
-use super::{Scenario, TOP, keys, validate};
+use super::{Evidence, Scenario, TOP, keys, validate};
 use crate::toml_file::draws::{Draws, Numbers, draw};
 use crate::toml_file::error::Problem;
 use crate::toml_file::overlay::overlay;
@@ -27,18 +27,19 @@ pub(super) struct Case {
     pub conflicts: Vec<Problem>,
 }
 
-/// Reads the case of `seed`. `own` are the programs of a user, by name and number of instances.
+/// Reads the case of `seed`. `own` are the programs of a user, by name and number of instances; `evidence` overrides
+/// the file's.
 ///
 /// # Errors
 /// What is wrong for every seed that draws it.
-pub(super) fn read_case(name: &str, sources: &Sources, own: &[(String, u32)], seed: u64) -> Result<Case, Vec<Problem>> {
+pub(super) fn read_case(
+    name: &str,
+    sources: &Sources,
+    own: &[(String, u32)],
+    evidence: Option<Evidence>,
+    seed: u64,
+) -> Result<Case, Vec<Problem>> {
     let mut document = document(sources)?;
-    if document.is_empty() {
-        let problem = Problem::new(0..0, "the file says nothing");
-        return Err(vec![
-            problem.hint("a scenario needs at least `[[topics]]` with a `name`"),
-        ]);
-    }
     let shared = keys::OF_ALL_SEEDS.map(|key| (key, document.get(key).map(|value| value.span()).unwrap_or_default()));
     let numbers = Numbers::of(&document, &TOP, seed);
     let (draws, mut problems) = draw(&mut document, &TOP, seed, &numbers);
@@ -52,9 +53,11 @@ pub(super) fn read_case(name: &str, sources: &Sources, own: &[(String, u32)], se
         return Err(problems);
     }
     let notes = Notes::default();
+    let read = Scenario::read(&Table::top(&notes, &document, &TOP));
     let scenario = Scenario {
         name: name.to_owned(),
-        ..Scenario::read(&Table::top(&notes, &document, &TOP))
+        evidence: evidence.unwrap_or(read.evidence),
+        ..read
     };
     let (problems, marks) = notes.finish();
     if !problems.is_empty() {

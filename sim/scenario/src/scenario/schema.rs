@@ -98,6 +98,9 @@ fn from_toml(text: &str) -> Value {
 
 /// A value, or what each seed draws one from.
 fn or_drawn(value: Value, takes: Type) -> Value {
+    if matches!(takes, Type::Strings) {
+        return value;
+    }
     if !takes.is_plain() {
         // Tables that are chosen are not looked into: the schema would grow with every level.
         return json!({ "anyOf": [value, chosen(&json!(true))] });
@@ -177,6 +180,7 @@ fn of_type(takes: Type) -> Value {
         Type::Table(section) => object(section),
         Type::Tables(section) => json!({ "type": "array", "items": object(section) }),
         Type::NonEmptyTables(section) => json!({ "type": "array", "minItems": 1, "items": object(section) }),
+        Type::Strings => json!({ "type": "object", "additionalProperties": { "type": "string" } }),
         Type::Counts => {
             let count = of_type(Type::Whole(1, u64::MAX));
             let properties: Map<String, Value> = checks()

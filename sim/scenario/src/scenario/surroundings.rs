@@ -19,6 +19,8 @@ impl Scenario {
         });
         let producers = self.producers.iter().map(|group| programs(&group.name, group.count));
         let consumers = self.consumers.iter().map(|group| programs(&group.name, group.count));
+        let groups = self.workers.iter().map(|group| group.group.clone());
+        let groups = groups.chain(self.pipelines.iter().filter_map(|pipeline| pipeline.group.clone()));
         Surroundings {
             duration: self.duration,
             brokers: self.cluster.brokers,
@@ -37,7 +39,13 @@ impl Scenario {
                 .map(|group| programs(&group.name, group.count))
                 .collect(),
             own: own.iter().map(|(name, count)| programs(name, *count)).collect(),
-            groups: self.workers.iter().map(|group| group.group.clone()).collect(),
+            programs: self
+                .programs
+                .iter()
+                .map(|group| programs(&group.name, group.count))
+                .collect(),
+            has_real_clients: self.admits_real_clients(),
+            groups: groups.collect(),
             services: self.services.iter().map(|service| service.name.clone()).collect(),
         }
     }

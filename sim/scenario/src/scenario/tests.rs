@@ -3,6 +3,7 @@
 mod cases;
 mod lint;
 mod notes;
+mod programs;
 mod records;
 mod workers;
 
@@ -112,6 +113,10 @@ fn the_defaults_are_those_that_explain_shows() {
             .expect("a section");
         for (key, default) in defaults(section) {
             let line = format!("{} = {default}\n", key.name);
+            if key.name == "topics" {
+                assert_eq!(read(&line), read(""));
+                continue;
+            }
             let text = match name {
                 "" => format!("{line}{TOPIC}"),
                 "topics" => format!("{TOPIC}{line}"),
@@ -250,8 +255,6 @@ fn what_is_written_reads_back() {
 #[test]
 fn messages_about_syntax() {
     let files = [
-        "",
-        "# nothing but a comment",
         "duration = ",
         "duration = \"60s",
         "[[topics]\nname = \"orders\"",
@@ -273,7 +276,7 @@ fn messages_about_keys() {
         "[topics.config]\nmin.insync.replicas = 2",
         "[cluster.config]\nreplica.lag.time.max = 10000",
     ];
-    let mut text = messages(&["[[topics]]\npartitions = 3", "duration = \"10s\""], refused);
+    let mut text = messages(&["[[topics]]\npartitions = 3"], refused);
     text.push_str("=====\n");
     text.push_str(&refused_below_topic(&lines));
     insta::assert_snapshot!("keys", text);
@@ -294,7 +297,7 @@ fn settings_of_kafka_that_are_not_modelled() {
         "[topics.config]\nretention.ms = 20000".to_owned(),
         "[topics.config]\n\"retention.msec\" = 20000".to_owned(),
         "[topics.config]\n\"linger.ms\" = 5".to_owned(),
-        "[cluster.config]\n\"broker.rack\" = \"a\"\n\"auto.create.topics.enable\" = true\n\"quota.producer.default\" = 1".to_owned(),
+        "[cluster.config]\n\"broker.rack\" = \"a\"\n\"quota.producer.default\" = 1".to_owned(),
         client("producers", "\"transactional.id\" = \"t\", \"compression.type\" = \"zstd\", \"transaction.timeout.ms\" = 1"),
         client("producers", "\"linger.ms\" = \"5ms\", \"batch.size\" = \"16KiB\", \"delivery.timeout.ms\" = -1"),
         client("consumers", "\"client.rack\" = \"a\""),
@@ -632,7 +635,7 @@ fn a_file_with_many_problems_shows_the_first_twenty() {
     let text: String = (0..30).map(|number| format!("key_{number} = 1\n")).collect();
     let shown = refused(&text);
     assert_eq!(shown.matches("error:").count(), 20);
-    assert!(shown.ends_with("… and 11 more in test.toml\n"), "{shown}");
+    assert!(shown.ends_with("… and 10 more in test.toml\n"), "{shown}");
 }
 
 proptest! {

@@ -72,9 +72,16 @@ impl Scenario {
         self.topics.iter().find(|topic| topic.name == name)
     }
 
+    /// Whether clients that the file does not describe may write and read any topic.
+    pub(super) fn has_unknown_traffic(&self) -> bool {
+        self.admits_real_clients() || !self.pipelines.is_empty()
+    }
+
     /// Whether any client needs a group coordinator.
     pub(super) fn has_groups(&self) -> bool {
-        !self.workers.is_empty() || self.consumers.iter().any(|group| group.config.group_id.is_some())
+        !self.pipelines.is_empty()
+            || !self.workers.is_empty()
+            || self.consumers.iter().any(|group| group.config.group_id.is_some())
     }
 
     /// The producers that send records to a topic.

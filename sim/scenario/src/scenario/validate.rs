@@ -1,6 +1,7 @@
 //! What must hold between the parts of a scenario: topologies are possible, names resolve, times fit.
 
 mod measures;
+mod programs;
 mod workers;
 
 use core::ops::Range;
@@ -10,7 +11,7 @@ use std::collections::BTreeMap;
 use broker_core::config::ProducerConfig;
 
 use super::{ConsumerGroup, Keys, Scenario, schedule};
-use crate::faults::Surroundings;
+use crate::faults::{Surroundings, valid_topic_name};
 use crate::nearest::nearest;
 use crate::toml_file::error::Problem;
 use crate::toml_file::kafka_keys::Kind;
@@ -38,6 +39,8 @@ pub fn problems(scenario: &Scenario, marks: &Marks, own: &[(String, u32)]) -> Ve
     judge.consumers();
     judge.workers();
     judge.services();
+    judge.programs();
+    judge.pipelines();
     judge.backpressure();
     judge.client_names();
     judge.load();
@@ -134,9 +137,6 @@ impl Judge<'_> {
 
     fn topics(&mut self) {
         let scenario = self.scenario;
-        if scenario.topics.is_empty() {
-            self.add("topics", "the scenario has no topic", "add `[[topics]]` with a `name`");
-        }
         let mut replicas = 0;
         let mut seen = BTreeMap::new();
         for (index, topic) in scenario.topics.iter().enumerate() {
@@ -159,13 +159,7 @@ impl Judge<'_> {
                     "rename one",
                 );
             }
-            if let Some(problem) = bad_topic_name(&topic.name) {
-                self.add(
-                    &format!("{path}.name"),
-                    problem,
-                    "Kafka's topic names have 1 to 249 of the characters a-z, A-Z, 0-9, `.`, `_` and `-`",
-                );
-            }
+            self.must(&format!("{path}.name"), valid_topic_name(&topic.name));
             self.settings(Kind::Topic, &format!("{path}.config"), &topic.config);
         }
         if replicas > MOST_REPLICAS {
@@ -302,9 +296,19 @@ impl Judge<'_> {
             "workers",
             scenario.workers.iter().map(|group| group.name.as_str()).collect(),
         );
-        let own = named("programs", self.own.iter().map(|(name, _)| name.as_str()).collect());
+        let programs = named(
+            "programs",
+            scenario.programs.iter().map(|group| group.name.as_str()).collect(),
+        );
+        let own = named("own", self.own.iter().map(|(name, _)| name.as_str()).collect());
         let mut seen = BTreeMap::new();
-        for (path, name) in producers.into_iter().chain(consumers).chain(workers).chain(own) {
+        for (path, name) in producers
+            .into_iter()
+            .chain(consumers)
+            .chain(workers)
+            .chain(programs)
+            .chain(own)
+        {
             if name.is_empty() || name.chars().any(|c| c.is_whitespace() || c.is_control() || c == '/') {
                 self.add(
                     &path,
@@ -322,8 +326,9 @@ impl Judge<'_> {
         }
     }
 
+    /// Simulated clients never create topics, so theirs must be declared even beside real clients.
     fn topic_exists(&mut self, path: &str, name: &str) {
-        self.must(path, self.surroundings.topic_exists(name));
+        self.must(path, self.surroundings.topic_is_declared(name));
     }
 
     /// Adds what is wrong with a name, if something is.
@@ -373,22 +378,8 @@ impl Judge<'_> {
         for (index, planned) in self.scenario.faults.iter().enumerate() {
             let path = format!("faults.{index}");
             self.before_the_end(&format!("{path}.at"), "the fault would begin", planned.at);
-            for problem in planned.fault.problems(planned.at, &self.surroundings) {
+            for problem in planned.objections(&self.surroundings) {
                 self.add(&format!("{path}.{}", problem.path), problem.message, problem.hint);
-            }
-            if let Some(trigger) = &planned.occasions.when {
-                self.must(&format!("{path}.when"), trigger.can_happen(&self.surroundings));
-                if planned.fault.series(planned.at, &self.surroundings).is_some() {
-                    let message = "a series of faults follows its own schedule and cannot wait for a trigger";
-                    self.add(
-                        &format!("{path}.when"),
-                        message,
-                        "write a `[[faults]]` with `when` for each of them",
-                    );
-                }
-            }
-            for (key, target) in planned.fault.targets() {
-                self.must(&format!("{path}.{key}"), self.surroundings.target_exists(target));
             }
         }
     }
@@ -417,13 +408,4 @@ impl Judge<'_> {
             );
         }
     }
-}
-
-fn bad_topic_name(name: &str) -> Option<String> {
-    let legal = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
-    if name.is_empty() || name.len() > 249 || name == "." || name == ".." || !name.chars().all(legal) {
-        return Some(format!("`{name}` is not a valid topic name"));
-    }
-    name.starts_with("__")
-        .then(|| format!("`{name}` is the name of an internal topic"))
 }

@@ -125,6 +125,12 @@ impl<'i> Drawing<'i> {
     fn table(&mut self, entries: &mut DeTable<'i>, section: Option<&'static Section>, path: &str) {
         let mut left_out = Vec::new();
         for (key, value) in entries.iter_mut() {
+            let takes = section
+                .and_then(|section| section.key(key.get_ref()))
+                .map(|key| key.takes);
+            if matches!(takes, Some(Type::Strings)) {
+                continue;
+            }
             let path = format!("{path}.{}", key.get_ref());
             if let DeValue::Table(table) = value.get_mut()
                 && !self.is_there(table, &path)
@@ -132,8 +138,7 @@ impl<'i> Drawing<'i> {
                 left_out.push(key.get_ref().to_string());
                 continue;
             }
-            let takes = section.and_then(|section| section.key(key.get_ref()));
-            self.value(value, takes.map(|key| key.takes), &path);
+            self.value(value, takes, &path);
         }
         for key in left_out {
             entries.remove(key.as_str());
@@ -267,6 +272,9 @@ impl<'i> Drawing<'i> {
 
 /// Whether a table stands in the place of a value.
 pub(super) fn is_draw(table: &DeTable<'_>, takes: Option<Type>) -> bool {
+    if matches!(takes, Some(Type::Strings)) {
+        return false;
+    }
     let has_only = |names: &[&str]| table.keys().all(|key| names.contains(&key.get_ref().as_ref()));
     // Links go from one node to another, too.
     let has_ends = takes

@@ -121,6 +121,8 @@ pub enum Type {
     NonEmptyTables(&'static Section),
     /// A table whose keys are checks, and whose values are whole numbers of at least 1.
     Counts,
+    /// A table of strings under any names. Nothing in it is drawn, since a name may be `from` or `choose`.
+    Strings,
     /// A table of Kafka's settings.
     Settings(&'static Settings),
     /// One of several types, of which no two are numbers, tables or lists.
@@ -323,7 +325,10 @@ impl Type {
     /// Whether it is a single value: no list and no table.
     #[must_use]
     pub fn is_plain(self) -> bool {
-        self.items().is_none() && self.section().is_none() && self.settings().is_none()
+        self.items().is_none()
+            && self.section().is_none()
+            && self.settings().is_none()
+            && !matches!(self, Type::Strings)
     }
 
     /// The settings of a table of them.
@@ -396,6 +401,7 @@ impl Display for Type {
             Type::Tables(_) => f.write_str("list of tables"),
             Type::NonEmptyTables(_) => f.write_str("list of tables, at least one"),
             Type::Counts => f.write_str("table of checks and whole numbers of at least 1"),
+            Type::Strings => f.write_str("table of strings"),
             Type::Settings(_) => f.write_str("table of Kafka keys in quotes"),
             Type::Either(_) => f.write_str(&one_of(self.choices())),
         }

@@ -80,6 +80,13 @@ pub fn text(text: &str) -> String {
     toml::Value::String(text.to_owned()).to_string()
 }
 
+/// A string on one line, as keys and inline tables need it.
+#[must_use]
+pub fn quoted(text: &str) -> String {
+    // JSON's escapes are a subset of TOML's, but JSON does not escape DEL.
+    serde_json::Value::from(text).to_string().replace('\x7f', "\\u007f")
+}
+
 /// A length of time.
 #[must_use]
 pub fn duration(duration: Duration) -> String {

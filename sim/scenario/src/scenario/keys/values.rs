@@ -36,6 +36,31 @@ const LAPTOP: &str = "all nodes on one laptop with a flash disk";
 /// Every word of every key of a scenario file and of every setting that takes words.
 pub const VALUES: &[NamedValue] = &[
     value("expect", "pass", "no check may be violated in any trial"),
+    value(
+        "evidence",
+        "clients",
+        "checks also use what Trial's own clients report: each send, poll and processed record",
+    ),
+    value(
+        "evidence",
+        "wire",
+        "checks see only the clients' requests and responses, as with real clients; faults may name topics and groups that the file does not declare",
+    ),
+    value(
+        "pipelines.guarantee",
+        "at-least-once",
+        "every input record has one result or more",
+    ),
+    value(
+        "pipelines.guarantee",
+        "at-most-once",
+        "no input record has more than one result",
+    ),
+    value(
+        "pipelines.guarantee",
+        "exactly-once",
+        "every input record has exactly one result",
+    ),
     value("measures.aggregate", "max", "the greatest of the values"),
     value("measures.aggregate", "min", "the least of the values"),
     value("measures.aggregate", "mean", "the mean of the values"),

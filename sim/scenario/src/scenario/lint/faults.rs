@@ -130,7 +130,7 @@ impl<'a> Lint<'a> {
     pub(super) fn nemesis(&mut self) {
         let scenario = self.scenario;
         let Some(nemesis) = &scenario.nemesis else { return };
-        if nemesis.weights.concern(Victims::Workers) && scenario.workers.is_empty() {
+        if nemesis.weights.concern(Victims::Workers) && scenario.workers.is_empty() && scenario.programs.is_empty() {
             self.add(
                 "nemesis.weights",
                 "the scenario has no workers for these faults",

@@ -24,6 +24,7 @@ impl Judge<'_> {
             .map(|number| format!("broker {number}"))
             .collect();
         let own = self.own.iter().map(|(name, _)| name.as_str());
+        let own = own.chain(scenario.programs.iter().map(|group| group.name.as_str()));
         let (what, known): (_, Vec<&str>) = match measure.quantity.whose() {
             Whose::Topic => ("topic has", topics.collect()),
             Whose::Programs => (
@@ -46,8 +47,12 @@ impl Judge<'_> {
             Whose::Group => ("consumer group has", groups.collect()),
             Whose::Broker => ("broker has", brokers.iter().map(String::as_str).collect()),
         };
-        // Programs of a user name their groups while they run; one that never appears misses its measure.
-        let is_open = !self.own.is_empty() && matches!(measure.quantity.whose(), Whose::Readers | Whose::Group);
+        // Programs name their groups while they run, and real clients their topics. One that never appears misses its measure.
+        let is_open = match measure.quantity.whose() {
+            Whose::Readers | Whose::Group => !self.own.is_empty() || scenario.admits_real_clients(),
+            Whose::Topic | Whose::ProgramsOrTopic => scenario.admits_real_clients(),
+            Whose::Programs | Whose::Broker => false,
+        };
         if is_open || known.contains(&of.as_str()) {
             return;
         }

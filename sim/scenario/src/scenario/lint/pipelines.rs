@@ -1,0 +1,66 @@
+//! Warnings about pipelines whose input records cannot be told apart.
+
+use super::Lint;
+use crate::scenario::{Keys, Match, ProducerGroup};
+
+impl Lint<'_> {
+    pub(super) fn pipelines(&mut self) {
+        let scenario = self.scenario;
+        for (index, pipeline) in scenario.pipelines.iter().enumerate() {
+            let producers = scenario.producers.iter();
+            for group in producers.filter(|group| group.rate > 0.0 && group.topics.contains(&pipeline.input)) {
+                if let Some((reason, hint)) = mismatch(&pipeline.matches, group) {
+                    let (name, input) = (&group.name, &pipeline.input);
+                    let message =
+                        format!("results cannot be matched to the records of `{name}` in `{input}`: {reason}");
+                    self.add(&format!("pipelines.{index}.match"), message, hint);
+                }
+            }
+        }
+    }
+}
+
+/// Why `matches` does not identify the records of these producers, and the way out.
+fn mismatch(matches: &Match, group: &ProducerGroup) -> Option<(String, String)> {
+    const BY_ID: &str = "give the producers `value = '{\"id\": ${id}}'`, and write `match = \"json:id\"`";
+    match matches {
+        Match::Key if group.keys.distribution == Keys::None => Some(("they have no keys".into(), BY_ID.into())),
+        Match::Key => Some((
+            "their keys repeat, so one result can hide the loss of another".into(),
+            BY_ID.into(),
+        )),
+        Match::Header(name) => {
+            let is_numbered = (1..=group.headers).any(|number| *name == format!("header-{number}"));
+            let mut templates = group.header_values.iter();
+            let has_id = templates.any(|(header, template)| header == name && template.has_id());
+            (!is_numbered && !has_id).then(|| {
+                (
+                    format!("they have no header `{name}` with `${{id}}` in it"),
+                    format!("give the producers `header_values = {{ \"{name}\" = \"${{id}}\" }}`"),
+                )
+            })
+        }
+        Match::Json(path) => {
+            let field = |id| {
+                let value = group.value.as_ref()?.render(id, b"key-1", 0, 0);
+                let json: serde_json::Value = serde_json::from_slice(&value).ok()?;
+                // A number in the path may be an index into an array.
+                let steps = path.iter().map(|step| step.replace('~', "~0").replace('/', "~1"));
+                json.pointer(&format!("/{}", steps.collect::<Vec<_>>().join("/")))
+                    .cloned()
+            };
+            (field(1) == field(2)).then(|| {
+                let example = path
+                    .iter()
+                    .rfold("${id}".to_owned(), |inner, step| format!("{{\"{step}\": {inner}}}"));
+                (
+                    format!(
+                        "their values are not JSON with `${{id}}` in the field `{}`",
+                        path.join(".")
+                    ),
+                    format!("give the producers `value = '{example}'`"),
+                )
+            })
+        }
+    }
+}
