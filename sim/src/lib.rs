@@ -122,16 +122,17 @@ pub use sweep::capacity;
 
 #[doc(hidden)]
 pub mod check {
-    pub use sim_check::{Checks, Contract, Finish, Judged, RULES, RuleInfo, Tier, TopicContract};
+    pub use sim_check::{Checks, Contract, Derived, Finish, Judged, RULES, RuleInfo, Tier, TopicContract};
 }
 
 #[doc(hidden)]
 pub mod scenario {
     pub use sim_scenario::scenario::{
-        Backpressure, Bounds, Cases, Cluster, CommitMode, ConsumerGroup, ConsumerStep, Expectation, Hardware,
-        KeyStrategy, Keys, Limits, Measure, NemesisSpec, Network, ProducerGroup, Profile, RecordKeys, Scenario,
-        ScheduledStep, SeekTarget, Service, TOP, Timestamps, Topic, Weights, WorkerGroup, WorkerProgram, cost,
-        examples, keys, lint, measures, notes, parse, schema, validate, write,
+        Backpressure, Bounds, Cases, Cluster, Command, CommitMode, ConsumerGroup, ConsumerStep, Evidence, Expectation,
+        Guarantee, Hardware, KeyStrategy, Keys, Limits, Match, Measure, NemesisSpec, Network, Pipeline, ProducerGroup,
+        Profile, ProgramGroup, RecordKeys, Scenario, ScheduledStep, SeekTarget, Service, TOP, Template, Timestamps,
+        Topic, Weights, WorkerGroup, WorkerProgram, cost, examples, keys, lint, measures, notes, parse, parse_fault,
+        schema, validate, write,
     };
 
     pub use crate::load::{files, shipped};

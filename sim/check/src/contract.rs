@@ -6,7 +6,7 @@ use broker_core::config::{BrokerConfig, TopicConfig};
 use broker_core::sorted::SortedMap;
 use broker_core::types::NodeId;
 
-use crate::scenario::{ConsumerGroup, ProducerGroup, Scenario, WorkerGroup};
+use crate::scenario::{ConsumerGroup, Pipeline, ProducerGroup, Scenario, WorkerGroup};
 
 /// All that the checks know before a trial starts. Planned faults are not part of it: only their effects count.
 #[derive(Clone, Default, Debug)]
@@ -32,6 +32,14 @@ pub struct Contract {
     pub names: SortedMap<NodeId, String>,
     /// Whether user-defined programs take part, which may use their clients in any way.
     pub has_user_programs: bool,
+    /// Clients are judged by their requests and responses alone. There are no `producers`, `consumers` or `workers` then.
+    pub is_from_wire: bool,
+    /// The nodes of real processes.
+    pub real_clients: Vec<NodeId>,
+    /// What real processes promise to do with their inputs.
+    pub pipelines: Vec<Pipeline>,
+    /// What wall clocks show at time 0, in epoch milliseconds, unless it is the default.
+    pub wall_clock: Option<u64>,
 }
 
 /// A declared topic.
@@ -49,7 +57,10 @@ impl Contract {
     /// The contract of a scenario whose nodes have these names.
     #[must_use]
     pub fn of(scenario: &Scenario, names: &SortedMap<NodeId, String>) -> Contract {
-        let cluster = &scenario.cluster;
+        let (cluster, is_from_wire) = (&scenario.cluster, scenario.is_judged_from_wire());
+        // The instances of the programs follow it.
+        let real = names.iter().skip_while(|(_, name)| *name != "external");
+        let real_clients: Vec<NodeId> = real.map(|(node, _)| *node).collect();
         let topics = scenario.topics.iter().map(|topic| TopicContract {
             name: topic.name.clone(),
             partitions: topic.partitions,
@@ -65,9 +76,29 @@ impl Contract {
             round_trips: cluster.network.latency_mean * 40 + cluster.hardware.fsync * 10,
             duration: scenario.duration,
             topics: topics.collect(),
-            producers: scenario.producers.clone(),
-            consumers: scenario.consumers.clone(),
-            workers: scenario.workers.clone(),
+            producers: if is_from_wire {
+                Vec::new()
+            } else {
+                scenario.producers.clone()
+            },
+            consumers: if is_from_wire {
+                Vec::new()
+            } else {
+                scenario.consumers.clone()
+            },
+            workers: if is_from_wire {
+                Vec::new()
+            } else {
+                scenario.workers.clone()
+            },
+            is_from_wire,
+            pipelines: if real_clients.is_empty() {
+                Vec::new()
+            } else {
+                scenario.pipelines.clone()
+            },
+            real_clients,
+            wall_clock: scenario.wall_clock,
             names: names.clone(),
             has_user_programs: false,
         }

@@ -26,6 +26,7 @@ mod contract;
 mod deadline;
 mod dispatch;
 mod durability;
+mod external;
 mod groups;
 mod liveness;
 mod log;
@@ -61,6 +62,7 @@ use model::witness::Noted;
 use rules::Rules;
 
 pub use contract::{Contract, TopicContract};
+pub use model::external::Derived;
 pub use rule::Tier;
 pub use rules::{RULES, RuleInfo};
 
@@ -103,6 +105,10 @@ pub struct Judged {
     pub is_explained: bool,
     /// When and where more replicas had lost records than their topic is made for, if ever.
     pub over_budget: Option<String>,
+    /// What could not be checked, in a trial that is judged from the wire.
+    pub unchecked: Vec<String>,
+    /// Why what was checked does not amount to a pass.
+    pub undecided: Option<String>,
 }
 
 impl Checks {
@@ -113,13 +119,18 @@ impl Checks {
         Checks::of(&Contract::of(scenario, names))
     }
 
-    /// The checks of a trial under `contract`, with every rule switched on.
+    /// The checks of a trial under `contract`, with every rule that its evidence supports.
     #[must_use]
     pub fn of(contract: &Contract) -> Checks {
+        let (mut nodes, mut rules) = (Nodes::new(&contract.names, contract.round_trips), Rules::new(contract));
+        nodes.wall_clock = contract.wall_clock;
+        if contract.is_from_wire {
+            rules.retain(external::applies);
+        }
         Checks {
             model: Model::new(contract),
-            nodes: Nodes::new(&contract.names, contract.round_trips),
-            rules: Rules::new(contract),
+            nodes,
+            rules,
             findings: Findings::default(),
             now: At::default(),
             over_budget: None,
@@ -134,8 +145,6 @@ impl Checks {
     }
 
     /// Switches off the [`RULES`] for which `keep` returns false. Call it before the first event.
-    ///
-    /// For a trial with external clients, keep those with `rule.evidence <= Tier::Brokers`.
     #[must_use]
     pub fn with_rules(mut self, keep: impl Fn(RuleInfo) -> bool) -> Checks {
         self.rules.retain(keep);
@@ -148,26 +157,34 @@ impl Checks {
     /// # Errors
     /// What is still waited for, one line each.
     pub fn settled(&self) -> Result<(), Vec<String>> {
-        let waits = self.settling().waits();
-        if waits.is_empty() {
-            return Ok(());
-        }
-        Err(waits.into_iter().map(|wait| wait.text).collect())
+        let mut waits: Vec<String> = self.settling().waits().into_iter().map(|wait| wait.text).collect();
+        waits.extend(external::progress::waits(&self.model, &self.nodes));
+        if waits.is_empty() { Ok(()) } else { Err(waits) }
     }
 
     /// The findings, once nothing more will happen.
     #[must_use]
     pub fn finish(mut self, end: Finish<'_>) -> Judged {
         let mut findings = core::mem::take(&mut self.findings);
-        let is_explained = self.settling().judge(&end, &mut findings);
+        // The cluster may have settled although real programs have not caught up.
+        let has_cluster_settled = end.settled || self.model.contract.is_from_wire && self.settling().waits().is_empty();
+        let is_explained = (end.settled || !has_cluster_settled) && self.settling().judge(&end, &mut findings);
         self.findings = findings;
         self.settle_groups(self.now);
-        self.place_sends((end.settled || is_explained) && end.cut_off.is_none());
+        self.place_sends((has_cluster_settled || is_explained) && end.cut_off.is_none());
         let (totals, promised) = self.model.totals();
         let scene = &mut scene!(self, self.now, NodeId::default());
         self.rules.finish(scene, &self.model, &end);
+        let pipelines = self.rules.pipelines.take().unwrap_or_default();
+        let programs = self.rules.programs.take().unwrap_or_default();
+        let timing = programs
+            .lag()
+            .map(|lag| format!("the timing of clients, because {lag}"));
+        let unseen = self.model.contract.is_from_wire.then(|| external::UNSEEN.to_owned());
 
         Judged {
+            unchecked: pipelines.unchecked.into_iter().chain(timing).chain(unseen).collect(),
+            undecided: programs.undecided.or(pipelines.undecided),
             groups: self.model.groups.totals(),
             findings: self.findings,
             totals,
@@ -202,6 +219,7 @@ impl Checks {
         self.model.note_crash(at, node, &crashed);
         let scene = scene!(self, at, node);
         self.model.member_stopped(&scene);
+        self.model.wire_process_ended(&scene);
     }
 }
 
@@ -225,6 +243,7 @@ impl Observer for Checks {
         self.model.partitions.mark_idle(model::Partition::is_idle);
         let scene = &mut scene!(self, at, NodeId::default());
         self.model.wire.tick(scene, &self.model.config);
+        self.model.adopt_configs(scene);
         self.rules.tick(scene, &self.model, awaited, hindered);
     }
 

@@ -34,7 +34,9 @@ impl Checks {
         self.rules.before_fact(scene, &self.model, event);
         self.model.wire.apply(scene, event);
         self.apply_fact(at, node, event);
-        self.route_client_fact(at, node, event);
+        if !self.model.contract.is_from_wire {
+            self.route_client_fact(at, node, event);
+        }
         self.rules.fact(&mut scene!(self, at, node), &self.model, event);
     }
 
@@ -173,6 +175,8 @@ impl Checks {
             }
             What::SendFailed(failed) => model.sends.failed(at, failed),
             What::SendUnknown(unknown) => model.sends.unknown(at, unknown),
+            // The wire's deliveries are already in the model, and do not show what a poll returned.
+            What::Polled(_) if model.contract.is_from_wire => {}
             What::Polled(records) => {
                 for run in records.chunk_by(|one, next| one.partition == next.partition) {
                     let poll = model.poll(scene, entry, run);

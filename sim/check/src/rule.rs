@@ -169,6 +169,11 @@ hooks! {
     /// The client closed a connection, or learned that it is broken.
     fn disconnected(model: &Model, connection: &Connection, by_client: bool);
 
+    // Only in a trial that is judged from the wire, and not yet reflected by the model. The scene's node is the client.
+    fn client_asked(model: &Model, request: &Request);
+    /// A broker responded. `asked` is the request and when it was sent, except for Produce.
+    fn client_answered(model: &Model, asked: Option<(At, &Request)>, response: &Response);
+
     // Requests other than Produce and Fetch. The scene's node is the client.
     fn group_request_sent(model: &Model, request: &Request);
     fn group_response_sent(model: &Model, exchange: GroupExchange<'_>, response: &Response);

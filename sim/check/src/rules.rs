@@ -1,7 +1,7 @@
 //! The list of rules. To add one, implement [`Rule`] and add a line at the end of this file.
 
 use crate::rule::*;
-use crate::{client, durability, groups, liveness, log, quorum, replication, settings, wire};
+use crate::{client, durability, external, groups, liveness, log, quorum, replication, settings, wire};
 
 /// What callers select a rule by.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -170,4 +170,12 @@ rules! {
     client_stalls: liveness::stalls::clients::ClientStalls,
     group_stalls: liveness::stalls::groups::GroupStalls,
     replica_stalls: liveness::stalls::replicas::ReplicaStalls,
+
+    retried: external::producers::Retried,
+    hasty_retries: external::producers::HastyRetries,
+    commits: external::consumers::Commits,
+    owners: external::consumers::Owners,
+    skips: external::consumers::Skips,
+    pipelines: external::pipelines::Pipelines,
+    programs: external::progress::Programs,
 }

@@ -21,6 +21,9 @@ use twox_hash::XxHash3_64;
 
 use crate::units::show_seconds;
 
+/// The node of the first client. Servers have lower ids.
+pub const FIRST_CLIENT: u32 = 1001;
+
 /// Simulated time: nanoseconds since the trial began, on no node's clock.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct SimTime(pub u64);
@@ -506,6 +509,8 @@ pub enum Environment {
     FaultTargets(Vec<NodeId>),
     /// A fault changes a clock of the node.
     ClockChanged(ClockChange),
+    /// A trial with real clients has fallen this far behind real time.
+    HostLagged(Duration),
 }
 
 impl Environment {

@@ -9,6 +9,7 @@ use clap::{Args, Parser, Subcommand};
 
 use super::exit::Exit;
 use super::filter::Filter;
+use super::live::args::{ExecArgs, FaultArgs, ServeArgs};
 use super::moment::Moment;
 use super::shard::Shard;
 use super::vary::Vary;
@@ -38,6 +39,12 @@ pub enum Verb {
     Run(RunArgs),
     /// Replay one trial
     Replay(ReplayArgs),
+    /// Run a cluster in real time that any Kafka client can connect to, until Ctrl-C
+    Serve(ServeArgs),
+    /// Run a command, or a scenario's programs, against such a cluster under faults, and judge it from the wire
+    Exec(ExecArgs),
+    /// Inject or heal a fault in a running `serve` or `exec`, or show its state
+    Fault(FaultArgs),
     /// Merge the summaries of a run's shards
     Merge(MergeArgs),
     /// Print shell completions
@@ -252,7 +259,7 @@ pub struct CapacityArgs {
 /// `trial replay`
 #[derive(Args, Debug)]
 pub struct ReplayArgs {
-    /// The scenario file, or `shipped:NAME`
+    /// The scenario file, `shipped:NAME`, or the folder of a trial of `serve` or `exec`
     pub file: PathBuf,
     /// The seed: decimal, hex (0x…) or a 40-digit commit id
     #[arg(long, value_name = "SEED")]

@@ -16,6 +16,7 @@ mod identity;
 mod init;
 mod line;
 mod lint;
+mod live;
 mod meanings;
 mod merge;
 mod moment;
@@ -31,6 +32,7 @@ mod summary;
 mod trace;
 mod trial;
 mod vary;
+mod verdict;
 mod verify;
 mod voice;
 mod wall;
@@ -93,6 +95,9 @@ pub fn main_with(runner: Runner) -> ExitCode {
         Verb::Init { path } => init::init(path),
         Verb::Run(args) => run::run(args, &host),
         Verb::Replay(args) => replay::replay(args, &host),
+        Verb::Serve(args) => live::serve(args, &host),
+        Verb::Exec(args) => live::exec(args, &host),
+        Verb::Fault(args) => live::fault::fault(args),
         Verb::List {
             paths,
             shipped,

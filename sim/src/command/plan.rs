@@ -21,6 +21,8 @@ use broker_core::config::UnknownQuirk;
 pub struct RunPlan {
     /// Scenarios and their seeds, in the order in which they are listed.
     pub scenarios: Vec<(Loaded, Range<u64>)>,
+    /// How many were left out because they [need `trial exec`](needs_exec).
+    pub skipped: usize,
     /// Which seeds these are.
     pub mode: Mode,
     /// The part of them that is run.
@@ -81,6 +83,12 @@ impl RunPlan {
 /// Why nothing can be run.
 #[derive(Debug, thiserror::Error)]
 pub enum PlanError {
+    /// A scenario with programs or pipelines says nothing without them.
+    #[error("{} has programs or pipelines, which only `trial exec` runs", reports::escape::printable(.0))]
+    NeedsExec(String),
+    /// What is wrong with a recorded trial.
+    #[error("failed to replay the recording: {}", reports::escape::printable(.0))]
+    Recording(String),
     /// A scenario cannot be used.
     #[error("{0}")]
     Scenario(#[from] ScenarioError),
@@ -116,11 +124,13 @@ impl PlanError {
         match self {
             PlanError::Scenario(ScenarioError::NothingThere { .. })
             | PlanError::NoSeeds(_)
+            | PlanError::NeedsExec(_)
             | PlanError::NoneSelected { .. } => Exit::NothingSelected,
             PlanError::Scenario(_)
             | PlanError::Quirk(_)
             | PlanError::SeedVariable(..)
             | PlanError::NoSeed
+            | PlanError::Recording(_)
             | PlanError::Place(_) => Exit::Usage,
         }
     }
@@ -133,6 +143,8 @@ impl PlanError {
             PlanError::Quirk(UnknownQuirk(name)) => quirk_hint(name),
             PlanError::SeedVariable(..) => "unset it, or give `--seed`, which goes before it".to_owned(),
             PlanError::NoSeed => "give `--seed N`, or set TRIAL_SEED".to_owned(),
+            PlanError::NeedsExec(_) => "use `trial exec FILE`".to_owned(),
+            PlanError::Recording(_) => "give the trial's folder as `serve` or `exec` wrote it".to_owned(),
             PlanError::NoSeeds(_) => "A..B goes from A up to, but not including, B".to_owned(),
             PlanError::NoneSelected { hint, .. } => hint.clone(),
             PlanError::Place(_) => "choose another place with `--out DIR`".to_owned(),
@@ -164,7 +176,13 @@ pub fn plan(args: &RunArgs, seed_variable: Option<&str>) -> Result<RunPlan, Plan
         all.push(with_quirks(files::load(&found)?, &args.quirks)?);
     }
     let shard = args.shard.unwrap_or(Shard::WHOLE);
-    let selected = selected(all, &args.filters)?.into_iter().enumerate();
+    let (skipped, selected): (Vec<Loaded>, Vec<Loaded>) = selected(all, &args.filters)?
+        .into_iter()
+        .partition(|of| needs_exec(&of.scenario));
+    if let (Some(first), []) = (skipped.first(), &selected[..]) {
+        return Err(PlanError::NeedsExec(first.scenario.name.clone()));
+    }
+    let selected = selected.into_iter().enumerate();
     let scenarios = selected.map(|(place, loaded)| {
         let seeds = seeds.clone().unwrap_or_else(|| loaded.scenario.seeds.clone());
         let seeds = match mode {
@@ -179,6 +197,7 @@ pub fn plan(args: &RunArgs, seed_variable: Option<&str>) -> Result<RunPlan, Plan
     // Others have those of which no seed is left.
     let scenarios = scenarios.filter(|(_, seeds)| !seeds.is_empty());
     Ok(RunPlan {
+        skipped: skipped.len(),
         scenarios: scenarios.collect(),
         mode,
         shard: args.shard,
@@ -225,6 +244,11 @@ pub fn one_seed(seed: Option<Seed>, seed_variable: Option<&str>) -> Result<u64, 
             .map(|Seed(seed)| seed)
             .ok_or(PlanError::NoSeed),
     }
+}
+
+/// Whether a scenario is about real programs.
+pub fn needs_exec(scenario: &crate::scenario::Scenario) -> bool {
+    !scenario.programs.is_empty() || !scenario.pipelines.is_empty()
 }
 
 /// The scenario with further defects planted.

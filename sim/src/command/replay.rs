@@ -4,7 +4,6 @@ use core::time::Duration;
 use std::sync::{Mutex, PoisonError};
 
 use reports::escape::terminal;
-use reports::numbers::counted;
 
 use super::Host;
 use super::args::ReplayArgs;
@@ -12,11 +11,13 @@ use super::exit::Exit;
 use super::follow::{Subject, records};
 use super::identity;
 use super::line::TrialLine;
+use super::live::Recording;
 use super::moment::{Moment, Window};
-use super::plan::{PlanError, one_seed, with_quirks};
+use super::plan::{PlanError, needs_exec, one_seed, with_quirks};
 use super::progress::Progress;
 use super::trace::with_trace;
 use super::trial::run_trial;
+use super::verdict::{Occasion, exit_of, verdict_text};
 use super::verify::Again;
 use super::voice::Voice;
 use super::watchdog::Watchdog;
@@ -27,24 +28,24 @@ use crate::nemesis;
 use crate::observers::journey::{RecordSelector, Station};
 use crate::panics::{self, Panic};
 use crate::runner::{Outcome, Wanted, follow};
-use crate::scenario::{Expectation, Scenario};
+use crate::scenario::Scenario;
 use crate::sweep::keep::Store;
 use crate::sweep::story::story;
 use crate::sweep::summary::Notes;
-use crate::sweep::{Came, Ruled, judge};
+use crate::sweep::{Ruled, judge};
 use crate::traced::Line;
 use crate::units::show_count;
-use crate::verdict::{Word, readable};
 
 /// Runs one trial again.
 pub fn replay(args: &ReplayArgs, host: &Host) -> Exit {
     let mut voice = Voice::new(args.json, args.quiet);
     let exit = match prepare(args, host) {
-        Ok((loaded, seed)) => Replay {
+        Ok((loaded, seed, recording)) => Replay {
             args,
             host,
             loaded,
             seed,
+            recording,
         }
         .run(&mut voice),
         Err(error) => {
@@ -55,13 +56,22 @@ pub fn replay(args: &ReplayArgs, host: &Host) -> Exit {
     voice.end(exit)
 }
 
-fn prepare(args: &ReplayArgs, host: &Host) -> Result<(Loaded, u64), PlanError> {
-    let loaded = with_quirks(load_one(&args.file)?, &args.quirks)?;
-    let seed = one_seed(args.seed, host.seed_variable.as_deref())?;
+fn prepare(args: &ReplayArgs, host: &Host) -> Result<(Loaded, u64, Option<Recording>), PlanError> {
+    let recording = Recording::at(&args.file)?;
+    let (loaded, seed) = match &recording {
+        Some(recording) => recording.load(args.seed, &args.quirks)?,
+        None => {
+            let loaded = with_quirks(load_one(&args.file)?, &args.quirks)?;
+            if needs_exec(&loaded.scenario) {
+                return Err(PlanError::NeedsExec(loaded.scenario.name));
+            }
+            (loaded, one_seed(args.seed, host.seed_variable.as_deref())?)
+        }
+    };
     if let Some(out) = &args.out {
         Store::at(out).prepare()?;
     }
-    Ok((loaded, seed))
+    Ok((loaded, seed, recording))
 }
 
 struct Replay<'a> {
@@ -69,6 +79,8 @@ struct Replay<'a> {
     host: &'a Host,
     loaded: Loaded,
     seed: u64,
+    /// What the real clients did, if the trial had any.
+    recording: Option<Recording>,
 }
 
 impl Replay<'_> {
@@ -123,6 +135,14 @@ impl Replay<'_> {
         let line = TrialLine::new(&scenario, &ruled);
         voice.json(&line);
         let mut exit = self.report(&scenario, &ruled, ran.as_ref().ok(), voice);
+        if let Some(difference) = self
+            .recording
+            .as_ref()
+            .and_then(|recording| recording.difference(ruled.digest))
+        {
+            voice.say(format!("not replayed exactly: {}", terminal(&difference)));
+            exit = exit.or_worse(Exit::NotDeterministic);
+        }
         if self.args.verify {
             exit = exit.or_worse(self.verify(&line, voice));
         }
@@ -144,11 +164,22 @@ impl Replay<'_> {
                 gauge: Some(gauge),
                 ..Wanted::default()
             };
-            run_trial(self.host.runner, scenario, self.seed, wanted)
+            match &self.recording {
+                Some(recording) => recording.replay(scenario, wanted),
+                None => run_trial(self.host.runner, scenario, self.seed, wanted),
+            }
         };
         let mut subject = None;
         if let Some(name) = &self.args.follow {
             if let Some(selector) = records(name) {
+                if scenario.is_judged_from_wire() {
+                    let hint = "follow their partition, such as `orders/0`, with --since and --until";
+                    return Err(usage_error(
+                        voice,
+                        "records cannot be followed in a trial that is judged from the wire",
+                        Some(hint),
+                    ));
+                }
                 self.print_journey(scenario, selector, window, voice)?;
                 return Ok(self.watched(scenario, false, voice, |gauge| run(false, gauge)).0);
             }
@@ -207,13 +238,8 @@ impl Replay<'_> {
                 }
             }
         }
-        voice.say(verdict_text(scenario, ruled));
-        exit.or_worse(match ruled.came {
-            Came::AsExpected => Exit::AsExpected,
-            Came::Violated => Exit::Violation,
-            Came::Inconclusive => Exit::Inconclusive,
-            Came::Broke => Exit::Internal,
-        })
+        voice.say(verdict_text(scenario, ruled, Occasion::Replay));
+        exit.or_worse(exit_of(ruled.came))
     }
 
     fn verify(&self, here: &TrialLine, voice: &mut Voice) -> Exit {
@@ -254,42 +280,4 @@ fn usage_error(voice: &mut Voice, message: &str, hint: Option<&str>) -> Exit {
     let hint = hint.map(|hint| format!("\n  hint: {}", terminal(hint)));
     voice.report(format!("error: {}{}", terminal(message), hint.unwrap_or_default()));
     Exit::Usage
-}
-
-fn verdict_text(scenario: &Scenario, ruled: &Ruled) -> String {
-    let signature = terminal(&readable(ruled.signature.as_deref().unwrap_or_default()));
-    let evidence = terminal(&ruled.evidence);
-    let judged = match ruled.came {
-        Came::Violated => format!("{} reproduced: {signature}\n  {evidence}", ruled.verdict),
-        Came::Inconclusive => signature,
-        Came::Broke => format!("{signature}\n  {evidence}"),
-        Came::AsExpected => match (&scenario.expect, ruled.verdict) {
-            (_, Word::Found) => format!("found as expected: {signature}\n  {evidence}"),
-            (Expectation::Finds(names), _) => {
-                format!(
-                    "no failure reproduced: this seed does not show the expected {}",
-                    names.iter().map(|name| readable(name)).collect::<Vec<_>>().join(", ")
-                )
-            }
-            (_, verdict) => format!("no failure reproduced: {verdict}"),
-        },
-    };
-    format!(
-        "{judged}\n{}, {:.3} simulated s, {} acknowledged, {}{} consumed, digest {:016x}",
-        counted(ruled.events, "event"),
-        ruled.sim_time.as_secs_f64(),
-        counted(ruled.records_acked, "record"),
-        not_acked(ruled),
-        show_count(ruled.records_consumed),
-        ruled.digest
-    )
-}
-
-/// The records that were not acknowledged, with a trailing comma; nothing if there were none.
-fn not_acked(ruled: &Ruled) -> String {
-    let counts = [(ruled.records_failed, "failed"), (ruled.records_unknown, "unknown")];
-    let counts = counts.into_iter().filter(|(count, _)| *count > 0);
-    counts
-        .map(|(count, how)| format!("{} {how}, ", show_count(count)))
-        .collect()
 }

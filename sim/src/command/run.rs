@@ -49,6 +49,12 @@ pub fn run(args: &RunArgs, host: &Host) -> Exit {
         }
     };
     let plan = &run.plan;
+    if plan.skipped > 0 {
+        let skipped = counted(plan.skipped as u64, "scenario");
+        voice.remark(format!(
+            "skipped {skipped} with programs or pipelines, which only `trial exec` runs"
+        ));
+    }
     let part = plan.shard.map_or(String::new(), |shard| format!(", shard {shard}"));
     let trials = match plan.mode {
         Mode::For(time) => format!("trials for {}", show_duration(time)),

@@ -47,6 +47,12 @@ fn show(seconds: u64) -> String {
     time.unwrap_or_default().format("%Y-%m-%dT%H-%M-%SZ").to_string()
 }
 
+/// The time in milliseconds since the Unix epoch.
+pub fn epoch_millis() -> u64 {
+    let since = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+    since.as_millis() as u64
+}
+
 #[cfg(test)]
 mod tests {
     use super::show;

@@ -171,14 +171,41 @@ pub fn load(found: &Found) -> Result<Loaded, ScenarioError> {
 /// # Errors
 /// As [`load`], and when `path` is a folder.
 pub fn load_one(path: &Path) -> Result<Loaded, ScenarioError> {
+    load(&find_one(path)?)
+}
+
+fn find_one(path: &Path) -> Result<Found, ScenarioError> {
+    let is_a_folder = || ScenarioError::IsAFolder { path: show(path) };
     if path.is_dir() {
-        return Err(ScenarioError::IsAFolder { path: show(path) });
+        return Err(is_a_folder());
     }
-    let found = find(&[path.to_owned()])?;
-    match &found[..] {
-        [one] => load(one),
-        _ => Err(ScenarioError::IsAFolder { path: show(path) }),
-    }
+    let [one] = find(&[path.to_owned()])?.try_into().map_err(|_| is_a_folder())?;
+    Ok(one)
+}
+
+/// Reads one file for `serve` or `exec`. Its faults may name topics and groups that real clients create.
+#[cfg(feature = "command")]
+pub(crate) fn load_for_real_clients(path: &Path) -> Result<Loaded, ScenarioError> {
+    let found = find_one(path)?;
+    for_real_clients(&found, with_included(&found.path)?)
+}
+
+/// The same for a built-in text.
+#[cfg(feature = "command")]
+pub(crate) fn text_for_real_clients(name: &str, text: &str) -> Result<Loaded, ScenarioError> {
+    let (sources, name, path) = (Sources::one(name, text), name.to_owned(), PathBuf::from(name));
+    for_real_clients(&Found { name, path }, sources)
+}
+
+#[cfg(feature = "command")]
+fn for_real_clients(found: &Found, sources: Sources) -> Result<Loaded, ScenarioError> {
+    let parsed = sim_scenario::scenario::parse::parse_for_real_clients(&found.name, sources.clone())?;
+    Ok(Loaded {
+        path: found.path.clone(),
+        sources,
+        scenario: parsed.scenario,
+        marks: parsed.marks,
+    })
 }
 
 /// Collects the `.toml` files below a folder. Hidden ones are left out, and links to folders are not followed: they

@@ -73,6 +73,7 @@ facts! {
     Event::VoteGranted(_) => "a vote was granted",
     Event::MetadataApplied(_) => "metadata was applied",
     Event::TopicCreated(_) => "a topic was created",
+    Event::TopicConfigured(_) => "a topic's configs were set",
     Event::TopicDeleted(_) => "a topic was deleted",
     Event::PartitionChanged(fact) if fact.leader.is_none() => "no replica could be elected",
     Event::PartitionChanged(_) => "a partition was created or changed",

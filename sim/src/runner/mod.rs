@@ -19,11 +19,13 @@ use crate::observers::metrics::{Length, Metrics, Timer};
 use crate::observers::reached::Reached;
 use crate::program::OwnProgram;
 use crate::scenario::Scenario;
+use crate::world::external::{self, Gateway, Site};
 use crate::world::{self, End, Report, Setup};
 
 pub(crate) mod account;
 mod fan_out;
 mod fresh;
+mod from_wire;
 pub mod outcome;
 pub(crate) mod own_checks;
 mod record;
@@ -34,6 +36,7 @@ pub use crate::verdict::Word;
 pub use account::{Event as HistoryEvent, Happened, History, Partition, Read, Sent, Worked};
 use fan_out::FanOut;
 pub(crate) use fresh::on_fresh_thread;
+use from_wire::FromWire;
 pub use outcome::{Judgement, Outcome, Verdict};
 use outcome::{NOT_CONSUMED, NOT_REACHED, OVER_BUDGET};
 pub use own_checks::View;
@@ -76,7 +79,7 @@ pub fn follow(
     };
     let observers = FanOut {
         journey: Some(Journey::new(selector, world::names(scenario))),
-        ..observers(scenario, Own::NONE, wanted)
+        ..observers(scenario, Own::NONE, world::names(scenario), wanted)
     };
     let (_, observers) = simulate(scenario, &[], seed, &nemesis::plan(scenario, seed), wanted, observers);
     observers.journey.expect("it was set above").finish()
@@ -116,8 +119,38 @@ pub(crate) fn run_planned(
     plan: FaultPlan,
     wanted: Wanted<'_>,
 ) -> Outcome {
-    let observers = observers(scenario, own, wanted);
-    let (report, observers) = simulate(scenario, own.programs, seed, &plan, wanted, observers);
+    let names = world::names_with(scenario, own.programs);
+    let observers = observers(scenario, own, names.clone(), wanted);
+    let ran = simulate(scenario, own.programs, seed, &plan, wanted, observers);
+    conclude(scenario, &names, (seed, plan), wanted, ran)
+}
+
+/// Runs one trial with real clients, or its replay, on this thread. `scenario` is the case of the seed.
+#[cfg_attr(
+    not(feature = "command"),
+    expect(dead_code, reason = "only the command has a gateway")
+)]
+pub(crate) fn run_real(
+    scenario: &Scenario,
+    seed: u64,
+    site: &Site,
+    gateway: &mut dyn Gateway,
+    wanted: Wanted<'_>,
+) -> Outcome {
+    let (plan, names) = (nemesis::plan(scenario, seed), external::names(scenario));
+    let observers = FromWire(observers(scenario, Own::NONE, names.clone(), wanted));
+    let (report, observers) = external::run(setup(scenario, seed, &plan, wanted), site, gateway, observers);
+    conclude(scenario, &names, (seed, plan), wanted, (report, observers.finish()))
+}
+
+/// Judges a trial that has run.
+fn conclude(
+    scenario: &Scenario,
+    names: &SortedMap<NodeId, String>,
+    (seed, plan): (u64, FaultPlan),
+    wanted: Wanted<'_>,
+    (report, observers): (Report, FanOut),
+) -> Outcome {
     let mut judged = observers.checks.finish(Finish {
         settled: report.end == End::Settled,
         cut_off: match &report.end {
@@ -131,6 +164,7 @@ pub(crate) fn run_planned(
     }
     let undecided = match &report.end {
         End::Limit(limit) => Some(limit.clone()),
+        _ if judged.undecided.is_some() => judged.undecided.take(),
         // If it is explained, findings about clients say why it did not settle.
         End::NotSettled(missing) if !judged.is_explained => {
             Some(format!("it did not settle after the heal: {}", missing.join("; ")))
@@ -156,9 +190,7 @@ pub(crate) fn run_planned(
         untested.push(NO_CONTRACT.to_owned());
     }
     if !length.is_cut_off {
-        let starved = observers
-            .causes
-            .starved(scenario, &clients(&world::names_with(scenario, own.programs)));
+        let starved = observers.causes.starved(scenario, &clients(names));
         untested.extend(
             starved
                 .iter()
@@ -166,6 +198,7 @@ pub(crate) fn run_planned(
         );
     }
     untested.extend(judged.over_budget.as_ref().map(|how| format!("{OVER_BUDGET} {how}")));
+    untested.extend(judged.unchecked.iter().map(|what| format!("not checked: {what}")));
 
     let reached = observers
         .reached
@@ -198,12 +231,11 @@ pub(crate) fn run_planned(
     outcome
 }
 
-fn observers(scenario: &Scenario, own: Own<'_>, wanted: Wanted<'_>) -> FanOut {
-    let names = world::names_with(scenario, own.programs);
+fn observers(scenario: &Scenario, own: Own<'_>, names: SortedMap<NodeId, String>, wanted: Wanted<'_>) -> FanOut {
     let clients = clients(&names);
     let has_series = wanted.record || !scenario.measures.is_empty();
     FanOut {
-        checks: standard_checks(scenario, own.programs),
+        checks: standard_checks(scenario, own.programs, &names),
         timer: Timer::new(SimTime::after(scenario.warm_up), clients.clone(), has_series),
         causes: Causes::default(),
         own: own.checks.map(|checks| OwnWatch::new(checks, &names)),
@@ -222,16 +254,24 @@ fn simulate(
     wanted: Wanted<'_>,
     observers: FanOut,
 ) -> (Report, FanOut) {
-    let setup = Setup {
+    let setup = setup(scenario, seed, plan, wanted);
+    let readable: Vec<PathBuf> = programs.iter().flat_map(|program| program.readable.clone()).collect();
+    let _guard = Guard::new(&readable);
+    if !scenario.is_judged_from_wire() {
+        return world::run_with(setup, programs, observers);
+    }
+    let (report, observers) = world::run_with(setup, programs, FromWire(observers));
+    (report, observers.finish())
+}
+
+fn setup<'a>(scenario: &'a Scenario, seed: u64, plan: &'a FaultPlan, wanted: Wanted<'a>) -> Setup<'a> {
+    Setup {
         scenario,
         plan,
         seed,
         trace: wanted.trace,
         gauge: wanted.gauge,
-    };
-    let readable: Vec<PathBuf> = programs.iter().flat_map(|program| program.readable.clone()).collect();
-    let _guard = Guard::new(&readable);
-    world::run_with(setup, programs, observers)
+    }
 }
 
 /// The planned faults that never took effect, and a sentence about each.
@@ -247,16 +287,19 @@ fn idle_faults(report: &Report) -> (Vec<String>, Vec<String>) {
 }
 
 /// The checks, to which programs of a user are workers if they promise what workers do.
-fn standard_checks(scenario: &Scenario, own: &[OwnProgram]) -> Checks {
+fn standard_checks(scenario: &Scenario, own: &[OwnProgram], names: &SortedMap<NodeId, String>) -> Checks {
     let mut judged = scenario.clone();
     judged.workers.extend(own.iter().filter_map(OwnProgram::promise));
-    Checks::new(&judged, &world::names_with(scenario, own)).with_own_programs(!own.is_empty())
+    Checks::new(&judged, names).with_own_programs(!own.is_empty())
 }
 
 /// The group of programs that each client node is of.
 fn clients(names: &SortedMap<NodeId, String>) -> SortedMap<NodeId, String> {
     // A program is called `<group>/<number>`, and so are its clients; servers belong to no group.
-    let group = |name: &String| name.split_once('/').map(|(group, _)| group.to_owned());
+    let group = |name: &String| match name.split_once('/') {
+        Some((group, _)) => Some(group.to_owned()),
+        None => (name == "external").then(|| name.clone()),
+    };
     let groups = names.iter().filter_map(|(id, name)| Some((*id, group(name)?)));
     groups.collect()
 }

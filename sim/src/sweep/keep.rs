@@ -121,14 +121,32 @@ impl Store {
     /// # Errors
     /// When something cannot be written.
     pub fn keep(&self, scenario: &Scenario, outcome: &Outcome) -> Result<PathBuf, KeepError> {
+        let unfinished = self.scratch(scenario, outcome.seed)?;
+        self.keep_with(scenario, outcome.seed, Some(outcome), &unfinished)
+    }
+
+    /// Makes the hidden folder in which a trial's files are gathered until they are complete.
+    pub(crate) fn scratch(&self, scenario: &Scenario, seed: u64) -> Result<PathBuf, KeepError> {
         let parent = self.folder()?.join(escape::relative_path(&scenario.name));
-        let folder = parent.join(outcome.seed.to_string());
-        let unfinished = parent.join(format!(".{}.{}.part", outcome.seed, std::process::id()));
-        let written = write(&unfinished, &scenario.case(outcome.seed), outcome);
-        let written = written.and_then(|()| replace(&folder, &unfinished).map_err(at(&folder)));
+        let unfinished = parent.join(format!(".{seed}.{}.part", std::process::id()));
+        fs::create_dir_all(&unfinished).map_err(at(&unfinished))?;
+        Ok(unfinished)
+    }
+
+    /// Adds the usual files to a scratch folder, and gives it its name. A trial that panicked has no outcome.
+    pub(crate) fn keep_with(
+        &self,
+        scenario: &Scenario,
+        seed: u64,
+        outcome: Option<&Outcome>,
+        unfinished: &Path,
+    ) -> Result<PathBuf, KeepError> {
+        let folder = unfinished.with_file_name(seed.to_string());
+        let written = write(unfinished, &scenario.case(seed), outcome);
+        let written = written.and_then(|()| replace(&folder, unfinished).map_err(at(&folder)));
         if let Err(error) = written {
             // The first error is the one to report.
-            let _ = fs::remove_dir_all(&unfinished);
+            let _ = fs::remove_dir_all(unfinished);
             return Err(error);
         }
         Ok(folder)
@@ -205,11 +223,10 @@ fn link(target: &Path, link: &Path) -> io::Result<()> {
     fs::write(link, target.to_string_lossy().as_bytes())
 }
 
-fn write(folder: &Path, scenario: &Scenario, outcome: &Outcome) -> Result<(), KeepError> {
-    fs::create_dir_all(folder).map_err(at(folder))?;
+fn write(folder: &Path, scenario: &Scenario, outcome: Option<&Outcome>) -> Result<(), KeepError> {
     let file = folder.join("scenario.toml");
     whole::write(&file, to_toml(scenario).as_bytes()).map_err(at(&file))?;
-    if let Some(record) = &outcome.record {
+    if let Some(record) = outcome.and_then(|outcome| outcome.record.as_ref()) {
         save(record, &folder.join("record.json"))?;
         #[cfg(feature = "plots")]
         plot::write_plots(record, folder)?;

@@ -37,7 +37,10 @@ pub fn story(outcome: &Outcome) -> String {
     }
     let is_listed_above = |sentence: &str| outcome.idle_faults.iter().any(|fault| sentence.starts_with(fault));
     let untested = outcome.untested.iter().filter(|sentence| !is_listed_above(sentence));
-    lines.extend(untested.map(|sentence| format!("untested: {sentence}")));
+    lines.extend(untested.map(|sentence| match sentence.starts_with("not checked") {
+        true => sentence.clone(),
+        false => format!("untested: {sentence}"),
+    }));
     lines.extend(outcome.details.notes.iter().map(|note| format!("note: {note}")));
     lines.iter().map(|line| terminal(line) + "\n").collect()
 }

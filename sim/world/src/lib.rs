@@ -13,6 +13,4 @@ pub mod traced;
 pub mod world;
 
 use sim_history::{clocks, history, mark, words};
-#[cfg(test)]
-use sim_scenario::nemesis;
-use sim_scenario::{faults, scaled, scenario};
+use sim_scenario::{faults, nemesis, scaled, scenario};

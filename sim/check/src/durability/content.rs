@@ -9,7 +9,7 @@ use crate::model::names::record_name;
 use crate::model::placement::PlacedBatch;
 use crate::model::reads::Poll;
 use crate::model::sends::Send;
-use crate::model::{CLOCKS, Model, Scene, wall};
+use crate::model::{CLOCKS, Model, Scene};
 use crate::rule::{Rule, Tier};
 use crate::verdict::{Check, Ruling};
 
@@ -137,8 +137,8 @@ fn check_timestamp(
     let sends = &site.model.sends;
     let Some(backdated) = sends.behind(last) else { return };
     let (earliest, latest) = (
-        wall(last.invoked.time).0 - backdated.as_millis() as i64 - CLOCKS,
-        wall(committed.time).0 + CLOCKS,
+        scene.nodes.wall(last.invoked.time).0 - backdated.as_millis() as i64 - CLOCKS,
+        scene.nodes.wall(committed.time).0 + CLOCKS,
     );
     if (earliest..=latest).contains(&largest.0) {
         return;

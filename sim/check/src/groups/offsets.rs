@@ -171,7 +171,7 @@ impl Rule for OffsetExpiry {
         };
         let partition = match event {
             Event::OffsetExpired(fact) => fact.partition,
-            Event::OffsetDeleted(fact) if !model.is_deleted(fact.partition) => {
+            Event::OffsetDeleted(fact) if !fact.is_requested && !model.is_deleted(fact.partition) => {
                 let shape = "an offset was deleted although its topic exists";
                 return scene.violation(Check::G5, shape, &group.notes, || {
                     evidence(fact.partition, "although the topic exists")

@@ -36,7 +36,8 @@ impl<'a> Settling<'a> {
         waits.extend(down.map(|(node, text)| Wait::new(Check::L8, On::Node(node), text)));
         let partitions = || model.partitions.iter().filter(|partition| partition.deleted.is_none());
         partitions().for_each(|partition| self.replicas(partition, &mut waits));
-        if let Some(oldest) = model.sends.oldest_pending() {
+        // The wire does not show whether a client has given a send up.
+        if let Some(oldest) = model.sends.oldest_pending().filter(|_| !model.contract.is_from_wire) {
             let text = format!("{} sends have not completed", model.sends.pending());
             waits.push(Wait {
                 since: model.sends.sends[oldest].invoked,

@@ -10,7 +10,7 @@ use codecs::CODECS;
 use super::producers::is_expired;
 use crate::history::fingerprint;
 use crate::model::{Append, Batch, CLOCKS, Partition, PerReplica, ReplicaRef, Restart, Scene, Truncation};
-use crate::model::{count_below, originals, span, wall};
+use crate::model::{count_below, originals, span};
 use crate::rule::{Rule, Tier, violation};
 use crate::verdict::Check;
 
@@ -96,7 +96,9 @@ fn why_needed(scene: &Scene<'_>, partition: &Partition, offset: Offset) -> Optio
     // Another replica's cleaner may have set the delete horizon.
     let replicas = partition.replicas.iter().map(|of| of.node);
     let committed = ledger.commits[index].at.time;
-    let age = wall(now).0 - wall(committed).0 + CLOCKS + scene.nodes.clocks.error(replicas, committed, now).spread();
+    let age = scene.nodes.wall(now).0 - scene.nodes.wall(committed).0
+        + CLOCKS
+        + scene.nodes.clocks.error(replicas, committed, now).spread();
     // A record that was lost and has come back is older than its commit.
     let is_young = age < promise.delete_retention_ms.cast_signed() && !ledger.was_committed(index, batch);
     is_young.then_some((Check::C4, "compaction removed a tombstone too early"))

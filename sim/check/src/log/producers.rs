@@ -6,7 +6,7 @@ use broker_core::types::{LeaderEpoch, NodeId, Offset, ProducerEpoch, ProducerId}
 
 use crate::history::SimTime;
 use crate::model::mirror::Batch;
-use crate::model::{CLOCKS, Model, Partition, ReplicaRef, RoleChange, Scene, wall};
+use crate::model::{CLOCKS, Model, Partition, ReplicaRef, RoleChange, Scene};
 use crate::rule::{Rule, Tier, violation};
 use crate::verdict::Check;
 
@@ -70,7 +70,7 @@ pub(super) fn is_expired(scene: &Scene<'_>, partition: &Partition, log: &[Batch]
         .map_or(0, |batch| batch.timestamp.0);
     // A replica whose clock was ahead for a moment has forgotten it for good.
     let (replicas, now) = (partition.replicas.iter().map(|replica| replica.node), scene.at.time);
-    let latest = wall(now).0 + CLOCKS + scene.nodes.clocks.error(replicas, SimTime(0), now).ahead;
+    let latest = scene.nodes.wall(now).0 + CLOCKS + scene.nodes.clocks.error(replicas, SimTime(0), now).ahead;
     newest <= latest.saturating_sub_unsigned(partition.producers_expire_ms)
 }
 

@@ -101,7 +101,10 @@ impl Rule for RetentionProgress {
             return;
         }
         let (since, nodes) = (scene.ago(budget), scene.nodes);
-        let partitions = model.partitions.iter().filter(|partition| partition.deleted.is_none());
+        let partitions = model
+            .partitions
+            .iter()
+            .filter(|of| of.deleted.is_none() && of.promise.since <= since);
         for replica in partitions.flat_map(|partition| partition.live(nodes)) {
             let start = replica.mirror.start;
             let is_stuck = |(at, end): &(SimTime, Offset)| replica.lowered < *at && *at < since && start < *end;

@@ -10,7 +10,7 @@ use reports::numbers::counted;
 use crate::contract::Contract;
 use crate::history::PolledRecord;
 use crate::model::reads::Poll;
-use crate::model::{CLOCKS, Listed, Model, Partition, Scene, grown, wall};
+use crate::model::{CLOCKS, Listed, Model, Nodes, Partition, Scene, grown};
 use crate::rule::{Rule, Tier};
 use crate::units::show_duration;
 use crate::verdict::{Check, Clause, Count};
@@ -69,20 +69,20 @@ fn report(scene: &mut Scene<'_>, partition: &Partition, from: Offset, to: Offset
     };
     let count = Count::records(unread.clone().filter_map(|(_, record)| record.uid));
     let (node, label, ruling) = (scene.name(), &partition.label, Clause::DeletionIgnoresConsumers.into());
-    let shape = "records were deleted before a consumer had read them";
+    let (nodes, shape) = (scene.nodes, "records were deleted before a consumer had read them");
     scene.rule_counting(Check::DeletedUnread, ruling, shape, &partition.notes, count, || {
         let records = counted(unread.count() as u64, "record");
-        let cause = old_timestamps(partition, Offset(first)).unwrap_or_default();
+        let cause = old_timestamps(nodes, partition, Offset(first)).unwrap_or_default();
         format!("{label}: {node} missed {records} between offset {first} and the log start offset {start}, and continues at {to}{cause}")
     });
 }
 
 /// Says so if the record at `offset` expired early because its timestamp was already old when it was committed.
-fn old_timestamps(partition: &Partition, offset: Offset) -> Option<String> {
+fn old_timestamps(nodes: &Nodes, partition: &Partition, offset: Offset) -> Option<String> {
     let (ledger, keeps) = (&partition.ledger, partition.promise.retention_ms.get()?);
     let index = ledger.count_below(offset);
     let timestamp = ledger.batches[index].timestamp.0;
-    let age = u64::try_from(wall(ledger.commits[index].at.time).0 - timestamp).ok()?;
+    let age = u64::try_from(nodes.wall(ledger.commits[index].at.time).0 - timestamp).ok()?;
     (timestamp >= 0 && age > (keeps / 2).max(CLOCKS as u64)).then(|| {
         let unit = if age < 3_600_000 { 1_000 } else { 60_000 };
         let age = show_duration(millis((age + unit / 2) / unit * unit));

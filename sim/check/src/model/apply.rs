@@ -39,6 +39,9 @@ impl Model {
             Event::TopicCreated(fact) => quorum
                 .repeated(fact.offset, fact)
                 .unwrap_or_else(|| self.create_topic(fact)),
+            Event::TopicConfigured(fact) => quorum
+                .repeated(fact.offset, fact)
+                .unwrap_or_else(|| self.configure(fact)),
             Event::TopicDeleted(fact) => {
                 let repeated = quorum.repeated(fact.offset, fact);
                 repeated.unwrap_or_else(|| self.delete_topic(scene.at, fact.topic))
@@ -157,6 +160,9 @@ impl Model {
         self.ids.insert(id, index);
         if name == TopicName::CONSUMER_OFFSETS {
             self.offsets_topic = Some(id);
+        } else if self.contract.is_from_wire {
+            // A real client may have created it, with any configs.
+            self.topics[index].promise = Promise::of(&fact.config, &self.config);
         }
         for partition in self.partitions.iter_mut().filter(|partition| partition.id.topic == id) {
             partition.set_topic(index, &self.topics[index]);

@@ -98,7 +98,7 @@ impl<'a> Partition {
                 let still_committed = replica.mirror.lost.take().map(|lost| lost.start..lost.end.min(from));
                 replica.mirror.lost = still_committed.filter(|lost| !lost.is_empty());
             }
-        } else if self.unclean_pending && self.promise.unclean_leader_election_enable {
+        } else if self.unclean_pending && self.promise.may_elect_unclean {
             self.ledger.abandon(Clause::UncleanElection.into(), scene.at, epoch);
         }
         (self.unclean_pending, self.is_bereft) = (false, false);

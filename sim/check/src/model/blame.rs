@@ -21,7 +21,7 @@ pub(crate) fn committed_loss(
     batch: &Batch,
     commit: &Commit,
 ) -> Ruling {
-    if partition.unclean_pending && partition.promise.unclean_leader_election_enable {
+    if partition.unclean_pending && partition.promise.may_elect_unclean {
         return Clause::UncleanElection.into();
     }
     let is_in_new_folder = |slot: usize| partition.has_new_folder(slot, nodes);

@@ -4,6 +4,8 @@
 //! leader begins without it, the batch moves to a [`Version`] together with the ruling on that loss, and what is
 //! committed from then on is compared with what is true then.
 
+use std::collections::BTreeMap;
+
 use broker_core::protocol::RecordBatch;
 use broker_core::types::{LeaderEpoch, Offset};
 use codecs::CODECS;
@@ -31,11 +33,16 @@ pub(crate) struct Ledger {
     pub ever_end: Offset,
     /// The keys of its records, if the partition is compacted.
     pub keys: Option<Keys>,
+    /// If its records carry no uids: that of the first record of each batch that a leader appended.
+    pub uids: Option<Uids>,
     /// Leaders of lower epochs do not decide any more: a later one began without what they had committed.
     pub floor: LeaderEpoch,
     /// Takes what those still commit, if the later one lacked nothing: an empty version, and the ruling on what comes into it.
     abandoned: Option<(Version, Ruling)>,
 }
+
+/// By leader epoch and base offset.
+pub(crate) type Uids = BTreeMap<(LeaderEpoch, Offset), Uid>;
 
 /// How a batch was committed.
 #[derive(Clone, Copy)]
@@ -143,7 +150,7 @@ impl Ledger {
         let mut records = core::mem::take(&mut self.records);
         records.resize(batch.base.0 as usize, Committed::gap(batch.epoch));
         match (self.of_version(self.batches.len(), &batch), content) {
-            ([], Some(content)) => decode(content, &mut records),
+            ([], Some(content)) => decode(content, self.uids.as_ref(), &mut records),
             (once_committed, _) => records.extend_from_slice(once_committed),
         }
         records.resize(batch.next.0 as usize, Committed::gap(batch.epoch));
@@ -218,7 +225,7 @@ impl Ledger {
             .records
             .resize((batch.base.0 - version.base.0) as usize, Committed::gap(batch.epoch));
         if let Some(content) = content {
-            decode(content, &mut version.records);
+            decode(content, self.uids.as_ref(), &mut version.records);
         }
         version
             .records
@@ -322,9 +329,9 @@ impl Committed {
 }
 
 /// The uid of the record at `offset` in a batch.
-pub(crate) fn uid_at(batch: &RecordBatch, offset: Offset) -> Option<Uid> {
+pub(crate) fn uid_at(batch: &RecordBatch, uids: Option<&Uids>, offset: Offset) -> Option<Uid> {
     let mut records = Vec::new();
-    decode(batch, &mut records);
+    decode(batch, uids, &mut records);
     records
         .get(usize::try_from(offset.0 - batch.base_offset().0).ok()?)?
         .uid
@@ -345,19 +352,24 @@ fn gaps(batch: &RecordBatch) -> Vec<Offset> {
 }
 
 /// Appends the records of `batch` as far as they can be read.
-fn decode(batch: &RecordBatch, records: &mut Vec<Committed>) {
+fn decode(batch: &RecordBatch, uids: Option<&Uids>, records: &mut Vec<Committed>) {
     let (epoch, visible) = (batch.leader_epoch(), !batch.is_control());
     let Ok(batch) = batch.decompressed(CODECS) else { return };
     let before = records.len() as i64 - batch.base_offset().0;
+    let base = batch.base_offset();
+    let first = uids.map(|uids| uids.get(&(epoch, base)));
     for record in batch.views() {
         let Ok(record) = record else { return };
         records.resize((record.offset.0 + before) as usize, Committed::gap(epoch));
         records.push(Committed {
-            uid: mark::uid_of(record.value, &record.headers),
+            uid: match first {
+                None => mark::uid_of(record.value, &record.headers),
+                Some(first) => first.map(|first| Uid(first.0 + (record.offset.0 - base.0) as u64)),
+            },
             fingerprint: fingerprint(record.key, record.value, &record.headers),
             epoch,
             visible,
-            is_probe: mark::is_probe(&record.headers),
+            is_probe: first.is_none() && mark::is_probe(&record.headers),
             is_removed: false,
             observed: false,
         });

@@ -10,8 +10,10 @@ pub(crate) mod blame;
 mod change;
 pub(crate) mod clients;
 pub(crate) mod clocks;
+mod configs;
 pub(crate) mod disks;
 pub(crate) mod disturbances;
+pub(crate) mod external;
 pub(crate) mod format;
 pub(crate) mod groups;
 pub(crate) mod keys;
@@ -37,7 +39,7 @@ pub(crate) mod witness;
 
 use core::time::Duration;
 
-use broker_core::config::BrokerConfig;
+use broker_core::config::{BrokerConfig, TopicConfig};
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{BrokerEpoch, NodeId, TopicId, TopicPartition};
 
@@ -46,6 +48,7 @@ use crate::history::At;
 use activity::Activity;
 pub(crate) use change::*;
 use clients::Clients;
+use external::External;
 use groups::Groups;
 pub(crate) use ledger::{Commit, Ledger, uid_at};
 pub(crate) use mirror::{Batch, Found, Mirror, bytes, chain, count_below, originals, span};
@@ -57,7 +60,7 @@ use reads::Reads;
 pub(crate) use recovery::Recovered;
 pub(crate) use replica::*;
 pub(crate) use replica_set::ReplicaSet;
-pub(crate) use scene::{CLOCKS, Scene, wall};
+pub(crate) use scene::{CLOCKS, Scene};
 use sends::Sends;
 use wire::Wire;
 pub(crate) use witness::{Evidence, Noted, Notes};
@@ -81,6 +84,8 @@ pub(crate) struct Model {
     places: SortedMap<TopicPartition, usize>,
     last: Option<(TopicPartition, usize)>,
     ids: SortedMap<TopicId, usize>,
+    /// The new configs of topics that some broker has yet to apply.
+    changing: SortedMap<TopicId, TopicConfig>,
     /// The places of the partitions that each node has ever led.
     ever_led: SortedMap<NodeId, SortedSet<usize>>,
     /// The newest registration of each broker.
@@ -95,6 +100,8 @@ pub(crate) struct Model {
     pub reads: Reads,
     pub clients: Clients,
     pub groups: Groups,
+    /// Takes the place of `reads`, `clients` and `groups` in a trial that is judged from the wire.
+    pub external: External,
     /// What is configured.
     pub contract: Contract,
     /// The brokers' settings.
@@ -147,6 +154,8 @@ impl Model {
             reads: Reads::default(),
             clients: Clients::default(),
             groups: Groups::new(contract),
+            external: External::new(contract),
+            changing: SortedMap::new(),
             contract: contract.clone(),
         }
     }

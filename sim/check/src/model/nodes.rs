@@ -4,7 +4,7 @@ use core::fmt;
 use core::time::Duration;
 
 use broker_core::sorted::SortedMap;
-use broker_core::types::NodeId;
+use broker_core::types::{NodeId, Timestamp};
 
 use super::clocks::Clocks;
 use super::disturbances::Disturbances;
@@ -27,6 +27,8 @@ pub(crate) enum DiskLoss {
 /// The nodes by their names, and what the environment did to them.
 #[derive(Default)]
 pub(crate) struct Nodes {
+    /// See [`Contract::wall_clock`](crate::Contract::wall_clock).
+    pub wall_clock: Option<u64>,
     names: SortedMap<NodeId, String>,
     affected: SortedMap<NodeId, Node>,
     /// Who was disturbed by what, and when.
@@ -81,6 +83,14 @@ impl Nodes {
             round_trips,
             ..Nodes::default()
         }
+    }
+
+    /// What a correct wall clock shows at this time.
+    pub fn wall(&self, time: SimTime) -> Timestamp {
+        let start = self
+            .wall_clock
+            .map_or(crate::clocks::EPOCH, |millis| millis * 1_000_000);
+        Timestamp(((start + time.0) / 1_000_000) as i64)
     }
 
     /// When the node's process last started.
@@ -161,6 +171,7 @@ impl Nodes {
             Environment::FaultBegan(..)
             | Environment::FaultTargets(_)
             | Environment::FaultEnded(_)
+            | Environment::HostLagged(_)
             | Environment::Healed => return None,
         };
         let node = self.affected.entry(node).or_default();

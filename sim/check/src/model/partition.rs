@@ -250,7 +250,7 @@ impl Partition {
         let key = (append.epoch, append.base);
         let mut in_log = self.replicas[append.slot as usize].mirror.recent();
         let batch = in_log.find(|batch| (batch.leader_epoch(), batch.base_offset()) == key);
-        uid_at(batch.or(self.uncommitted.get(&key))?, offset)
+        uid_at(batch.or(self.uncommitted.get(&key))?, self.ledger.uids.as_ref(), offset)
     }
 
     /// Whether the replica's node is running and its log is online.
@@ -284,7 +284,7 @@ impl Partition {
 
     /// Whether a permitted unclean election is under way: what the new leader lacks is given up.
     pub fn is_giving_up(&self) -> bool {
-        self.unclean_pending && self.promise.unclean_leader_election_enable || self.is_bereft
+        self.unclean_pending && self.promise.may_elect_unclean || self.is_bereft
     }
 
     /// The replica on `node`, if it has led in one epoch since before `since`.

@@ -3,7 +3,9 @@
 use core::ops::Deref;
 use core::time::Duration;
 
-use broker_core::config::{BrokerConfig, CleanupPolicy, Limit, NEVER, Ratio, TopicConfig};
+use broker_core::config::{BrokerConfig, CleanupPolicy, Limit, NEVER, Ratio, TopicCompression, TopicConfig};
+
+use crate::history::SimTime;
 
 /// A topic's settings, and what follows from them.
 #[derive(Clone, Debug)]
@@ -17,6 +19,10 @@ pub(crate) struct Promise {
     pub flushes_within: Option<Duration>,
     /// Whatever is committed and in a closed segment may be compacted at once.
     pub cleans_at_once: bool,
+    /// A replica outside the ISR may be elected: the config allows it, once did, or an administrator asked for it.
+    pub may_elect_unclean: bool,
+    /// Since when retention has had these limits.
+    pub since: SimTime,
 }
 
 impl Deref for Promise {
@@ -55,6 +61,8 @@ impl Promise {
         Promise {
             config,
             is_declared: true,
+            may_elect_unclean: topic.unclean_leader_election_enable,
+            since: SimTime(0),
             flushes_each: topic.flush_messages == 1,
             flushes_within: flushes_within(topic, broker),
             cleans_at_once: broker.log_cleaner_enable
@@ -62,6 +70,76 @@ impl Promise {
                 && topic.min_cleanable_dirty_ratio < Ratio::ONE
                 && topic.min_compaction_lag_ms == 0,
         }
+    }
+
+    /// What holds whether a broker has this config or `new`.
+    pub fn during_change_to(&self, new: &Promise) -> Promise {
+        let lower = |one: Limit, other: Limit| {
+            if one.get().unwrap_or(u64::MAX) <= other.get().unwrap_or(u64::MAX) {
+                one
+            } else {
+                other
+            }
+        };
+        let policy = self.cleanup_policy == new.cleanup_policy;
+        let config = TopicConfig {
+            min_insync_replicas: self.min_insync_replicas.min(new.min_insync_replicas),
+            segment_bytes: self.segment_bytes.max(new.segment_bytes),
+            segment_ms: self.segment_ms.max(new.segment_ms),
+            retention_ms: lower(self.retention_ms, new.retention_ms),
+            retention_bytes: lower(self.retention_bytes, new.retention_bytes),
+            cleanup_policy: if policy {
+                self.cleanup_policy
+            } else {
+                CleanupPolicy::CompactAndDelete
+            },
+            min_cleanable_dirty_ratio: self.min_cleanable_dirty_ratio.min(new.min_cleanable_dirty_ratio),
+            delete_retention_ms: self.delete_retention_ms.min(new.delete_retention_ms),
+            min_compaction_lag_ms: self.min_compaction_lag_ms.min(new.min_compaction_lag_ms),
+            max_compaction_lag_ms: self.max_compaction_lag_ms.min(new.max_compaction_lag_ms),
+            message_timestamp_before_max_ms: self
+                .message_timestamp_before_max_ms
+                .max(new.message_timestamp_before_max_ms),
+            flush_messages: self.flush_messages.max(new.flush_messages),
+            compression_type: TopicCompression::Producer,
+            max_message_bytes: self.max_message_bytes.max(new.max_message_bytes),
+            unclean_leader_election_enable: self.unclean_leader_election_enable && new.unclean_leader_election_enable,
+            ..new.config.clone()
+        };
+        Promise {
+            config,
+            is_declared: false,
+            flushes_each: self.flushes_each && new.flushes_each,
+            flushes_within: self
+                .flushes_within
+                .zip(new.flushes_within)
+                .map(|(old, new)| old.max(new)),
+            cleans_at_once: false,
+            may_elect_unclean: self.may_elect_unclean || new.may_elect_unclean,
+            since: SimTime(u64::MAX),
+        }
+    }
+
+    /// What holds once every broker has `new`. Segments, flushes and compaction still reflect the old config, so they
+    /// keep the weaker promise.
+    pub fn after_change_to(&self, new: &Promise, now: SimTime) -> Promise {
+        let mut promise = Promise {
+            is_declared: true,
+            since: now,
+            ..self.clone()
+        };
+        for key in [
+            "min.insync.replicas",
+            "retention.ms",
+            "retention.bytes",
+            "message.timestamp.before.max.ms",
+            "compression.type",
+            "max.message.bytes",
+            "unclean.leader.election.enable",
+        ] {
+            promise.config.copy_setting(key, new);
+        }
+        promise
     }
 }
 

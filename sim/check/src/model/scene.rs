@@ -2,21 +2,15 @@
 
 use core::time::Duration;
 
-use broker_core::types::{NodeId, Timestamp};
+use broker_core::types::NodeId;
 
 use super::{Evidence, Named, Nodes, Noted, Notes};
-use crate::clocks;
 use crate::history::{At, SimTime};
 use crate::model::disturbances::{Excuses, Who};
 use crate::verdict::{Check, Count, Finding, Findings, Ruling};
 
 /// How far a wall clock may be off without a fault, in milliseconds, with a wide margin.
 pub(crate) const CLOCKS: i64 = 1_000;
-
-/// What a correct wall clock shows at this time.
-pub(crate) fn wall(time: SimTime) -> Timestamp {
-    Timestamp(((clocks::EPOCH + time.0) / 1_000_000) as i64)
-}
 
 /// Where and when an event happened, and where its findings go.
 pub(crate) struct Scene<'a> {
@@ -56,12 +50,12 @@ impl<'a> Scene<'a> {
 
     /// The earliest timestamp that the wall clock of `node` can have shown at `time`.
     pub fn earliest_wall(&self, node: NodeId, time: SimTime) -> i64 {
-        wall(time).0 - CLOCKS - self.clock_error(node).behind
+        self.nodes.wall(time).0 - CLOCKS - self.clock_error(node).behind
     }
 
     /// The latest timestamp that the node's wall clock can show now.
     pub fn latest_wall(&self) -> i64 {
-        wall(self.at.time).0 + CLOCKS + self.clock_error(self.node).ahead
+        self.nodes.wall(self.at.time).0 + CLOCKS + self.clock_error(self.node).ahead
     }
 
     /// Notes that this happened at the node.

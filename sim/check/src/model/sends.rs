@@ -37,6 +37,8 @@ pub(crate) struct Sends {
     pub keys: SentKeys,
     /// How the payloads of applications begin, where that is text.
     texts: SortedMap<Uid, Box<str>>,
+    /// Values do not begin with a uid.
+    is_from_wire: bool,
     /// The scenario's topics, then others that something was sent to.
     topics: Vec<Topic>,
     healed: Option<At>,
@@ -130,6 +132,7 @@ impl Sends {
             last_program: None,
             keys: SentKeys::default(),
             texts: SortedMap::new(),
+            is_from_wire: contract.is_from_wire,
             topics: topics.collect(),
             healed: None,
             pending: 0,
@@ -164,7 +167,7 @@ impl Sends {
         let program = self.program(entry);
         let topic = topic_place(&mut self.topics, &record.topic) as u32;
         self.keys.push(record.key.as_deref().unwrap_or_default());
-        if let Some(text) = record.value.as_deref().and_then(beginning) {
+        if let Some(text) = record.value.as_deref().and_then(|value| self.shown(value)) {
             self.texts.insert(record.uid, text);
         }
         self.pending += 1;
@@ -182,6 +185,16 @@ impl Sends {
             place: None,
             lost: None,
         });
+    }
+
+    /// What findings show of a value. Every real record has text, so only that of the first ones is kept.
+    fn shown(&self, value: &[u8]) -> Option<Box<str>> {
+        const KEPT: usize = 100_000;
+        match self.is_from_wire {
+            false => beginning(value.get(8..)?),
+            true if self.sends.len() < KEPT => beginning(value),
+            true => None,
+        }
     }
 
     fn program(&mut self, entry: &Entry) -> u32 {
@@ -433,9 +446,8 @@ impl Sends {
 }
 
 /// How the payload of a value begins, if that is text. Loads send one byte over and over, which says nothing.
-fn beginning(value: &[u8]) -> Option<Box<str>> {
+fn beginning(payload: &[u8]) -> Option<Box<str>> {
     const SHOWN: usize = 40;
-    let payload = value.get(8..)?;
     let (first, second, last) = (payload.first()?, payload.get(1), payload.last()?);
     if payload.len() > 2 && first == last && second == Some(first) {
         return None;

@@ -38,7 +38,7 @@ impl Rule for PartitionStates {
             "an in-sync replica is not a replica of the partition"
         } else if state.leader.is_some_and(|leader| !state.isr.contains(leader)) {
             "the leader is not in sync"
-        } else if is_unclean && !partition.promise.unclean_leader_election_enable {
+        } else if is_unclean && !partition.promise.may_elect_unclean {
             "a leader was elected from outside the ISR"
         } else if is_unclean && isr_before.len() > 1 {
             "a leader was elected from outside the ISR although another was in sync"

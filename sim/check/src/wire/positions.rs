@@ -8,7 +8,6 @@ use broker_core::trace::{Event, ResetCause};
 use broker_core::types::{LeaderEpoch, NodeId, Offset, TopicPartition};
 
 use crate::history::{ConsumerFailure, Entry, What};
-use crate::model::wall;
 use crate::model::wire::{Connection, Exchange};
 use crate::model::{Model, Scene};
 use crate::rule::{Rule, Tier, violation};
@@ -224,7 +223,9 @@ fn is_wanted(scene: &Scene<'_>, stage: Stage, policy: AutoOffsetReset, spec: Off
         | (_, AutoOffsetReset::Earliest, OffsetSpec::Earliest)
         | (_, AutoOffsetReset::Latest, OffsetSpec::Latest) => true,
         (_, AutoOffsetReset::ByDuration(ago), OffsetSpec::AtTimestamp(asked)) => {
-            let wanted = wall(scene.at.time)
+            let wanted = scene
+                .nodes
+                .wall(scene.at.time)
                 .0
                 .saturating_sub_unsigned(ago.as_millis() as u64)
                 .max(0);

@@ -118,6 +118,12 @@ clauses! {
         "static member: it stays in the group and keeps its partitions when it misses a rebalance";
     FencedByEarlierJoin = "fenced-by-earlier-join", [DeadWorker]:
         "static member: its own earlier JoinGroup arrived late and fenced it";
+    AtLeastOncePipeline = "at-least-once-pipeline", [DuplicateOutput]:
+        "at least once: the pipeline may process an input again";
+    AtMostOncePipeline = "at-most-once-pipeline", [MissingOutput]:
+        "at most once: the pipeline may drop an input";
+    Suspected = "suspected", [Duplicate, NonmonotonicSend, PollSkip, MissingOutput, L11]:
+        "suspected: the wire cannot tell it from what a program may do on purpose";
 }
 
 impl Clause {

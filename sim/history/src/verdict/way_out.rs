@@ -13,6 +13,11 @@ impl Check {
                 "the error says why: compare the producer's settings with the topic's, and its timeouts with how long \
                  the faults last"
             }
+            Check::MissingOutput => {
+                "commit an input only after its output has been acknowledged, and produce with acks=all"
+            }
+            Check::UndeliveredCommit => "commit the offset after the last record that was processed",
+            Check::CommandFailed => "its output is in the trial's folder",
             Check::ThrownOut => {
                 "seek when poll returns an error, or set auto.offset.reset to earliest, latest or by_duration"
             }

@@ -188,6 +188,9 @@ impl Words<'_> {
 
             // ---- metadata records, as each node applies them
             Event::TopicCreated(fact) => format!("applied metadata: topic {} was created", fact.name),
+            Event::TopicConfigured(fact) => {
+                format!("applied metadata: configs of topic {} were set", self.topic(fact.topic))
+            }
             Event::TopicDeleted(fact) => format!("applied metadata: topic {} was deleted", self.topic(fact.topic)),
             Event::PartitionChanged(fact) => format!(
                 "applied metadata: {} has {} (leader epoch {}, ISR {})",
@@ -279,9 +282,14 @@ impl Words<'_> {
                 partition(fact.partition)
             ),
             Event::OffsetDeleted(fact) => format!(
-                "removed the committed offset of group {} for {} because the topic was deleted",
+                "removed the committed offset of group {} for {} {}",
                 fact.group,
-                partition(fact.partition)
+                partition(fact.partition),
+                if fact.is_requested {
+                    "on request"
+                } else {
+                    "because the topic was deleted"
+                }
             ),
 
             // ---- clients

@@ -143,6 +143,23 @@ impl Words<'_> {
             Request::CreatePartitions(body) => {
                 format!("topic {} to {}", body.topic, counted(body.count.into(), "partition"))
             }
+            Request::DescribeConfigs(body) => format!("topic {}", body.topic),
+            Request::IncrementalAlterConfigs(body) => {
+                format!(
+                    "{} of topic {}",
+                    listed(body.changes.iter().map(|(key, _)| key.clone())),
+                    body.topic
+                )
+            }
+            Request::ElectLeaders(body) => listed(body.partitions.iter().flatten().map(partition)),
+            Request::ListGroups(_) => String::new(),
+            Request::DescribeGroups(body) => format!("group {}", body.group),
+            Request::DeleteGroups(body) => format!("group {}", body.group),
+            Request::OffsetDelete(body) => format!(
+                "{} of group {}",
+                listed(body.partitions.iter().map(partition)),
+                body.group
+            ),
             Request::DeleteTopics(body) => listed(body.topics.iter().map(|topic| self.topic_reference(topic))),
             Request::DeleteRecords(body) => listed(body.partitions.iter().map(|(of, before)| match before {
                 Some(offset) => format!("{} below offset {offset}", partition(of)),
@@ -301,6 +318,13 @@ impl Words<'_> {
             Response::BeginQuorumEpoch(body) => or_error(body.error, String::new()),
             Response::EndQuorumEpoch(body) => or_error(body.error, String::new()),
             Response::CreatePartitions(body) => or_error(body.error, String::new()),
+            Response::DescribeConfigs(_)
+            | Response::IncrementalAlterConfigs(_)
+            | Response::ElectLeaders(_)
+            | Response::ListGroups(_)
+            | Response::DescribeGroups(_)
+            | Response::DeleteGroups(_)
+            | Response::OffsetDelete(_) => or_error(response.errors().pop().unwrap_or(ErrorCode::None), String::new()),
             Response::SyncGroup(body) => or_error(body.error, String::new()),
             Response::Heartbeat(body) => or_error(body.error, String::new()),
             Response::LeaveGroup(body) => or_error(body.error, String::new()),

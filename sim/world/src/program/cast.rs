@@ -19,11 +19,8 @@ use super::own::{Main, OwnProgram};
 use super::partition::TopicPartition;
 use super::station::{Shared, Station};
 use super::workers;
-use crate::history::{SimTime, What};
+use crate::history::{FIRST_CLIENT, SimTime, What};
 use crate::scenario::{ConsumerGroup, ProducerGroup, Scenario, WorkerGroup};
-
-/// The node of the first client.
-const FIRST_CLIENT: u32 = 1001;
 
 /// How many clients (producers and consumers together) a program of a user may have.
 pub const MOST_CLIENTS: usize = 4;
@@ -65,7 +62,7 @@ pub(crate) enum Role {
     Load {
         group: Arc<ProducerGroup>,
         keys: Arc<KeySource>,
-        /// Its topics, and how many partitions each has.
+        /// The topics that it probes after the heal, and how many partitions each has.
         topics: Vec<(TopicName, u32)>,
         /// The end of the safety phase.
         until: SimTime,
@@ -86,6 +83,8 @@ pub(crate) enum Role {
     Worker { group: Arc<WorkerGroup>, number: u32 },
     /// Runs code of a user.
     Own { main: Main, start: Duration },
+    /// Stands for a real process.
+    Real,
 }
 
 /// Who plays in `scenario`: its producers, consumers and workers, probe, admin, and `own` programs, in this order.
@@ -101,11 +100,7 @@ pub(crate) fn cast(scenario: &Scenario, own: &[OwnProgram]) -> Cast {
             let role = Role::Load {
                 group: Arc::clone(&group),
                 keys: Arc::clone(&keys),
-                topics: group
-                    .topics
-                    .iter()
-                    .map(|topic| (topic.as_str().into(), partitions_of(scenario, topic)))
-                    .collect(),
+                topics: probed(scenario, group.topics.iter()),
                 until: SimTime::after(scenario.duration),
             };
             cast.push(format!("{}/{number}", group.name), role);
@@ -153,6 +148,15 @@ pub(crate) fn cast(scenario: &Scenario, own: &[OwnProgram]) -> Cast {
     cast
 }
 
+/// These topics with their partition counts, for a probe. Real programs could not parse a probe, and the wire does not
+/// tell it from a record, so a trial that is judged from the wire has none.
+fn probed<'a>(scenario: &Scenario, topics: impl Iterator<Item = &'a String>) -> Vec<(TopicName, u32)> {
+    let topics = topics.filter(|_| !scenario.is_judged_from_wire());
+    topics
+        .map(|topic| (topic.as_str().into(), partitions_of(scenario, topic)))
+        .collect()
+}
+
 /// How many partitions the scenario creates `topic` with.
 fn partitions_of(scenario: &Scenario, topic: &str) -> u32 {
     let topic = scenario.topics.iter().find(|known| known.name == topic);
@@ -160,6 +164,17 @@ fn partitions_of(scenario: &Scenario, topic: &str) -> u32 {
 }
 
 impl Cast {
+    /// The same, followed by `external` and the instances of the scenario's programs.
+    pub(crate) fn with_real_clients(mut self, scenario: &Scenario) -> Cast {
+        self.push("external".to_owned(), Role::Real);
+        for group in &scenario.programs {
+            for number in 1..=group.count {
+                self.push(format!("{}/{number}", group.name), Role::Real);
+            }
+        }
+        self
+    }
+
     fn push(&mut self, name: String, role: Role) {
         let first = self.endpoints.len();
         for library in role.libraries() {
@@ -201,11 +216,8 @@ impl Cast {
 impl Role {
     fn probe(scenario: &Scenario) -> Role {
         let settle = scenario.settle.as_millis() as u64;
-        let topics = scenario.topics.iter();
         Role::Probe {
-            topics: topics
-                .map(|topic| (topic.name.as_str().into(), topic.partitions))
-                .collect(),
+            topics: probed(scenario, scenario.topics.iter().map(|topic| &topic.name)),
             config: Box::new(ProducerConfig {
                 acks: AcksSetting::All,
                 linger_ms: 0,
@@ -219,11 +231,9 @@ impl Role {
 
     fn admin(scenario: &Scenario) -> Role {
         let topics = scenario.topics.iter();
-        let new = topics.map(|topic| NewTopic {
-            name: topic.name.as_str().into(),
-            partitions: topic.partitions,
-            replication_factor: topic.replication_factor,
-            config: topic.config.clone(),
+        let new = topics.map(|topic| {
+            let name = topic.name.as_str().into();
+            NewTopic::new(name, topic.partitions, topic.replication_factor, topic.config.clone())
         });
         Role::Admin { topics: new.collect() }
     }
@@ -234,7 +244,7 @@ impl Role {
             Role::Load { group, .. } if group.backpressure.is_some() => &["", " lag"],
             Role::Load { .. } | Role::Reader { .. } | Role::Probe { .. } | Role::Admin { .. } => &[""],
             Role::Worker { group, .. } if group.outputs().next().is_some() => &["", " producer"],
-            Role::Worker { .. } => &[""],
+            Role::Worker { .. } | Role::Real => &[""],
             Role::Own { .. } => &["", " client 2", " client 3", " client 4"],
         }
     }
@@ -249,6 +259,7 @@ impl Role {
                 let machine = Admin::new(topics.clone(), new.bootstrap, new.random);
                 (ClientMachine::Admin(Box::new(machine)), None)
             }
+            Role::Real => (ClientMachine::Real(Box::default()), None),
             Role::Worker { .. } | Role::Own { .. } => return None,
         };
         Some(opened)
@@ -272,7 +283,7 @@ impl Role {
             }
             Role::Reader { group, partitions } => Box::new(Reader::new(client, group, partitions)),
             Role::Probe { topics, config } => Box::new(Probe::new(client, topics, config)),
-            Role::Admin { .. } | Role::Worker { .. } | Role::Own { .. } => return None,
+            Role::Admin { .. } | Role::Worker { .. } | Role::Own { .. } | Role::Real => return None,
         })
     }
 
@@ -315,7 +326,7 @@ pub(crate) async fn play(shared: Shared, cast: Arc<Cast>, program: usize, seed: 
             Guarded::new(shared.clone(), of, main(env)).await;
         }
         // They have a driver, or are all machine.
-        Role::Load { .. } | Role::Reader { .. } | Role::Probe { .. } | Role::Admin { .. } => return,
+        Role::Load { .. } | Role::Reader { .. } | Role::Probe { .. } | Role::Admin { .. } | Role::Real => return,
     }
     shared.lock().ended.push(program);
 }

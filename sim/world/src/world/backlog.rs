@@ -27,6 +27,8 @@ pub(super) struct Backlog<'a> {
     /// The connections that have offset commits among that.
     committing: SortedSet<usize>,
     pub(super) wants_stored: bool,
+    /// The history is derived from traffic, which therefore never overtakes a fact.
+    pub(super) is_from_wire: bool,
 }
 
 /// One call of an [`Observer`].
@@ -61,8 +63,9 @@ impl Commit {
 }
 
 impl<'a> Backlog<'a> {
-    pub(super) fn new(observer: &'a mut dyn Observer) -> Backlog<'a> {
+    pub(super) fn new(observer: &'a mut dyn Observer, is_from_wire: bool) -> Backlog<'a> {
         Backlog {
+            is_from_wire,
             wants_stored: observer.wants_stored(),
             observer,
             unseen: Vec::with_capacity(AT_A_TIME),
@@ -109,6 +112,7 @@ impl<'a> Backlog<'a> {
     pub(super) fn traffic(&mut self, at: At, link: Link, traffic: Traffic<'_>) {
         let is_committing = self.committing.contains(&link.number);
         let (id, commit) = match traffic {
+            _ if self.is_from_wire => return self.caught_up().traffic(at, link, traffic),
             Traffic::Asked(id, body @ Request::OffsetCommit(_)) => (id, Commit::Asked(body.clone().into())),
             Traffic::Received(id) if is_committing => (id, Commit::Received),
             Traffic::Answered(id, body @ Response::OffsetCommit(_)) => (id, Commit::Answered(body.clone().into())),
@@ -203,7 +207,7 @@ mod tests {
         });
         let (id, response) = (RequestId(1), request.error_response(ErrorCode::NotCoordinator));
         let mut seen = Kinds(Vec::new());
-        let mut backlog = Backlog::new(&mut seen);
+        let mut backlog = Backlog::new(&mut seen, false);
         for (number, traffic) in [
             (0, Traffic::Asked(id, &request)),
             (0, Traffic::Received(id)),

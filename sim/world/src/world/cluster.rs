@@ -4,6 +4,17 @@ use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::{self, Event, QuorumRole};
 use broker_core::types::{LeaderEpoch, MemberId, NodeId, Offset, TopicId, TopicName, TopicPartition};
 
+/// A partition in the committed metadata.
+#[derive(Clone, Debug)]
+#[allow(missing_docs)] // Kafka's terms
+pub struct PartitionState {
+    pub topic: String,
+    pub partition: i32,
+    pub leader: Option<NodeId>,
+    pub replicas: Vec<NodeId>,
+    pub isr: Vec<NodeId>,
+}
+
 /// The newest known state of topics, partitions and the controller.
 #[derive(Default)]
 pub(super) struct Cluster {
@@ -22,7 +33,7 @@ struct Partition {
     offset: Offset,
     leader: Option<NodeId>,
     replicas: Vec<NodeId>,
-    in_sync: usize,
+    isr: Vec<NodeId>,
 }
 
 struct Broker {
@@ -32,6 +43,31 @@ struct Broker {
 }
 
 impl Cluster {
+    /// The offset of the last record about a broker's registration.
+    pub(super) fn last_change_of(&self, broker: NodeId) -> Offset {
+        self.brokers.get(&broker).map_or(Offset(-1), |broker| broker.offset)
+    }
+
+    pub(super) fn is_fenced(&self, broker: NodeId) -> bool {
+        self.brokers.get(&broker).is_none_or(|broker| !broker.is_in_service)
+    }
+
+    /// Every partition, by the name of its topic.
+    pub(super) fn states(&self) -> impl Iterator<Item = PartitionState> {
+        self.topics.iter().flat_map(|(name, id)| {
+            self.partitions_of(*id).map(|id| {
+                let state = &self.partitions[&id];
+                PartitionState {
+                    topic: name.to_string(),
+                    partition: id.partition.0,
+                    leader: state.leader,
+                    replicas: state.replicas.clone(),
+                    isr: state.isr.clone(),
+                }
+            })
+        })
+    }
+
     /// Takes note of a fact.
     pub(super) fn observe(&mut self, node: NodeId, event: &Event) {
         match event {
@@ -58,7 +94,7 @@ impl Cluster {
                         offset: *offset,
                         leader: *leader,
                         replicas: replicas.clone(),
-                        in_sync: isr.len(),
+                        isr: isr.clone(),
                     };
                     self.partitions.insert(*partition, state);
                 }
@@ -138,7 +174,7 @@ impl Cluster {
         let mut partitions = self.partitions.values();
         let mut brokers = self.brokers.values();
         brokers.all(|broker| broker.is_in_service)
-            && partitions.all(|partition| partition.leader.is_some() && partition.in_sync == partition.replicas.len())
+            && partitions.all(|partition| partition.leader.is_some() && partition.isr.len() == partition.replicas.len())
     }
 
     /// The active controller, if there ever was one.

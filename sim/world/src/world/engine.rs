@@ -15,6 +15,7 @@ use super::backlog::Backlog;
 use super::cluster::Cluster;
 use super::drivers::Drivers;
 use super::event::{self, WorldEvent};
+use super::external::External;
 use super::flows::Flows;
 use super::host::{self, Host};
 use super::network::Network;
@@ -26,7 +27,7 @@ use super::usage::Usage;
 use super::watch::Watch;
 use super::{End, NodeFactory, Report, Setup, server_name, servers};
 use crate::address;
-use crate::clocks::NodeClocks;
+use crate::clocks::{EPOCH, NodeClocks};
 use crate::gauge::{self, Gauge};
 use crate::history::{Observer, SimTime};
 use crate::panics::Panic;
@@ -46,9 +47,16 @@ const MOST_WAKES: usize = 10_000;
 const MOST_IDLE_WAKES: u32 = 300;
 
 /// Runs a world with servers of any kind.
-pub(super) fn run(setup: Setup<'_>, cast: Cast, node_factory: NodeFactory, observer: &mut dyn Observer) -> Report {
+pub(super) fn run<'a>(
+    setup: Setup<'a>,
+    cast: Cast,
+    node_factory: NodeFactory,
+    external: Option<Box<External<'a>>>,
+    observer: &'a mut dyn Observer,
+) -> Report {
     host::block_on(setup.seed, async move {
         let mut world = World::new(&setup, cast, node_factory, observer);
+        world.external = external;
         let end = world.run().await;
         world.host.end(&mut world.station).await;
         world.finish(end)
@@ -78,8 +86,10 @@ pub(super) struct World<'a> {
     pub(super) flows: Option<Flows>,
     pub(super) stalls: Option<Stalls>,
     pub(super) cluster: Cluster,
-    pub(super) faults: Faults<'a>,
-    pub(super) watch: Watch<'a>,
+    pub(super) faults: Faults,
+    pub(super) watch: Watch,
+    /// Real clients, if the trial has any.
+    pub(super) external: Option<Box<External<'a>>>,
     pub(super) node_factory: NodeFactory,
     pub(super) cast: Arc<Cast>,
     /// What programs and the world share; programs have it while they run.
@@ -96,7 +106,9 @@ pub(super) struct World<'a> {
     pub(super) usage: Option<Vec<(String, Usage)>>,
     /// About how many bytes logs and history take.
     pub(super) memory: u64,
-    records_sent: u64,
+    pub(super) records_sent: u64,
+    /// When the healed cluster has to have settled.
+    pub(super) settle_by: SimTime,
     /// The limit of simulated time.
     last_moment: u64,
     gauge: Option<&'a Gauge>,
@@ -106,7 +118,7 @@ pub(super) struct World<'a> {
     next_tick: u64,
     /// The instant at which a machine was last woken, and how often any was then.
     wakes: (u64, usize),
-    end: Option<End>,
+    pub(super) end: Option<End>,
 }
 
 impl<'a> World<'a> {
@@ -115,7 +127,13 @@ impl<'a> World<'a> {
         let servers = servers(&scenario.cluster);
         let hardware = &scenario.cluster.hardware;
         let cast = Arc::new(cast);
-        let clocks = |id: NodeId| NodeClocks::draw(&mut Random::new(seed, &format!("clock {id}")));
+        let clocks = |id: NodeId| {
+            let mut clocks = NodeClocks::draw(&mut Random::new(seed, &format!("clock {id}")));
+            if let Some(millis) = scenario.wall_clock {
+                clocks.jump_wall(millis as i64 * 1_000_000 - EPOCH as i64);
+            }
+            clocks
+        };
         let mut nodes: Vec<Node> = Vec::new();
         for (id, _) in &servers {
             nodes.push(Node::new(*id, server_name(*id), Kind::Server, clocks(*id)));
@@ -168,6 +186,7 @@ impl<'a> World<'a> {
             cluster: Cluster::default(),
             faults: Faults::new(setup.plan),
             watch: Watch::new(setup.plan),
+            external: None,
             node_factory,
             host: Host::new(Shared::new(), Arc::clone(&cast), seed),
             drivers: Drivers::new(cast.members.len()),
@@ -177,12 +196,13 @@ impl<'a> World<'a> {
                 .any(|member| matches!(member.role, Role::Own { .. })),
             cast,
             station,
-            observer: Backlog::new(observer),
+            observer: Backlog::new(observer, scenario.is_judged_from_wire()),
             woken: 0,
             messages: 0,
             usage: None,
             memory: 0,
             records_sent: 0,
+            settle_by: SimTime::default(),
             last_moment: SimTime::after(scenario.limits.sim_time).0,
             gauge: setup.gauge,
             next_gauge_update: 0,
@@ -208,14 +228,16 @@ impl<'a> World<'a> {
             if self.has_own_programs {
                 self.run_timers().await;
             }
-            let Some((time, event)) = self.queue.pop() else {
-                return End::NotSettled(vec!["no events are left".to_owned()]);
-            };
-            self.now = time;
-            if time >= self.next_tick {
-                self.tick_observer();
+            if self.external.is_none() || !self.take_arrival() {
+                let Some((time, event)) = self.queue.pop() else {
+                    return End::NotSettled(vec!["no events are left".to_owned()]);
+                };
+                self.now = time;
+                if time >= self.next_tick {
+                    self.tick_observer();
+                }
+                self.dispatch(event);
             }
-            self.dispatch(event);
             self.run_drivers();
             if self.woken > 0 {
                 self.run_programs().await;
@@ -254,6 +276,7 @@ impl<'a> World<'a> {
             WorldEvent::RingDriver(program) => self.ring_driver(program),
             WorldEvent::Begin(fault) => self.begin_fault(fault),
             WorldEvent::End(fault) => self.time_is_up(fault),
+            WorldEvent::Heal if self.external.is_some() => self.end_plan(),
             WorldEvent::Heal => self.heal(),
             WorldEvent::Settle => self.ask_whether_settled(),
         }
@@ -384,8 +407,12 @@ impl<'a> World<'a> {
     fn ask_whether_settled(&mut self) {
         let (at, mut missing) = (self.at(), self.missing());
         if missing.is_empty() && self.observer.caught_up().is_settled(at) {
-            self.end = Some(End::Settled);
-        } else if at.time < SimTime::after(self.scenario.duration + self.scenario.settle) {
+            match self.stop_processes() {
+                // The gateway kills those that take too long.
+                true => self.queue.push((at.time + SETTLE_INTERVAL).0, WorldEvent::Settle),
+                false => self.end = Some(End::Settled),
+            }
+        } else if at.time < self.settle_by {
             self.ask_later();
         } else {
             if missing.is_empty() {
@@ -397,7 +424,7 @@ impl<'a> World<'a> {
 
     /// Schedules the next question, at the end of the settle time at the latest.
     pub(super) fn ask_later(&mut self) {
-        let until = SimTime::after(self.scenario.duration + self.scenario.settle).0;
+        let until = self.settle_by.0;
         let next = self.now + SimTime::after(SETTLE_INTERVAL).0;
         self.queue.push(next.min(until.max(self.now)), WorldEvent::Settle);
     }

@@ -85,6 +85,8 @@ pub(super) enum Kind {
     Heal = 5,
     /// A timer that a program has set, not the world.
     Timer = 6,
+    /// Something from the real world.
+    Arrival = 7,
 }
 
 impl Kind {
@@ -95,6 +97,7 @@ impl Kind {
             Kind::FaultBegins => "a planned fault is due",
             Kind::FaultEnds => "a planned fault is over",
             Kind::Heal => "started waiting for the cluster to settle",
+            Kind::Arrival => "took an input from the real world",
             Kind::Timer => "a program's timer fired",
         }
     }

@@ -76,14 +76,14 @@ impl World<'_> {
             _ if is_cut => self.retransmit(connection),
             State::PowerOff => self.retransmit(connection),
             State::Dead if self.network.is_cut(server, client) => self.retransmit(connection),
-            State::Dead => {
-                let refusal = self.now + self.network.latency(server, client);
-                self.break_connection(connection, refusal, CloseReason::Refused);
-            }
-            State::Running | State::Paused => {
+            State::Running | State::Paused if !self.refuses(server, client) => {
                 let state = &mut self.network.connections[connection as usize];
                 state.server_incarnation = self.nodes[server].incarnation;
                 self.send_segment(connection, Direction::ToClient, self.now, Handshake::SynAck);
+            }
+            _ => {
+                let refusal = self.now + self.network.latency(server, client);
+                self.break_connection(connection, refusal, CloseReason::Refused);
             }
         }
     }

@@ -8,6 +8,7 @@ use broker_core::types::DirectoryId;
 use super::NewNode;
 use super::engine::World;
 use super::event::WorldEvent;
+use super::external::Order;
 use super::node::{Kind, State};
 use super::turn::OVERLOAD;
 use crate::history::{At, Environment, SimTime};
@@ -35,9 +36,11 @@ impl World<'_> {
                     random: Random::new(self.seed, &format!("node {id} run {incarnation}")),
                 };
                 self.nodes[index].machine = Some((self.node_factory)(new));
+                self.stop_accepting(index, false);
             }
             Kind::Client(place) => self.start_client(place, incarnation),
         }
+        self.order_process(index, Order::Start);
         self.note(index, Environment::Started);
         self.show_disk(index);
         self.look_for_effects();
@@ -63,7 +66,7 @@ impl World<'_> {
         let random = member.random(self.seed, incarnation);
         match member.role.driver(&mut self.station, place, random) {
             Some(driver) => self.drivers.start(program, driver),
-            None if matches!(member.role, Role::Admin { .. }) => {}
+            None if matches!(member.role, Role::Admin { .. } | Role::Real) => {}
             None => {
                 self.host.start(program);
                 self.woken += 1;
@@ -110,6 +113,10 @@ impl World<'_> {
 
     /// Asks a program to shut down gracefully.
     pub(super) fn ask_to_stop(&mut self, program: usize) {
+        self.order_process(
+            self.roles.len() + self.cast.members[program].endpoints.start,
+            Order::Stop,
+        );
         self.station.ask_to_stop(program);
         self.woken += self.station.take_woken();
     }
@@ -163,6 +170,9 @@ impl World<'_> {
 
     /// A node's process ends; `state` says whether its machine lives on.
     pub(super) fn die(&mut self, index: usize, state: State) {
+        self.order_process(index, Order::Kill);
+        self.forget_connections(index);
+        self.stop_accepting(index, state == State::PowerOff);
         self.nodes[index].die(state, self.now);
         if let Kind::Client(place) = self.nodes[index].kind {
             if let Some(program) = self.cast.headed_by(place) {
@@ -272,6 +282,7 @@ impl World<'_> {
         if let Some(program) = self.headed_by(index) {
             self.pause_program(program);
         }
+        self.order_process(index, Order::Pause);
         self.note(index, Environment::Paused);
     }
 
@@ -279,6 +290,7 @@ impl World<'_> {
     pub(super) fn resume(&mut self, index: usize) {
         self.nodes[index].state = State::Running;
         self.resume_program(index);
+        self.order_process(index, Order::Resume);
         self.note(index, Environment::Resumed);
         self.call_later(index);
     }

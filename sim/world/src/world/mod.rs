@@ -7,7 +7,7 @@
 //! The modules: `engine` the loop · `event` what the queue holds · `turn` one input and its consequences · `traffic` messages
 //! on their way · `lifecycle` start, death, pause · `plan`, `faults`, `filters`, `target` the fault plan · `node`, `network`,
 //! `disk` the hardware, with `cores`, `drives`, `sockets`, `flows`, `write_back`, `stalls` · `host` the executor of
-//! programs · `drivers`, `steps` Trial's own clients · `record` digest, history and trace · `queue`, `rope` the tools.
+//! programs · `drivers`, `steps` Trial's own clients · `external` real ones · `record` digest, history and trace · `queue`, `rope` the tools.
 
 mod backlog;
 mod cluster;
@@ -17,6 +17,7 @@ mod drivers;
 mod drives;
 mod engine;
 mod event;
+pub mod external;
 mod faults;
 mod filters;
 mod flows;
@@ -136,7 +137,7 @@ pub fn run<O: Observer>(setup: Setup<'_>, observer: O) -> (Report, O) {
 pub fn run_with<O: Observer>(setup: Setup<'_>, own: &[OwnProgram], mut observer: O) -> (Report, O) {
     let cast = cast(setup.scenario, own);
     let node_factory = brokers(setup.scenario);
-    (engine::run(setup, cast, node_factory, &mut observer), observer)
+    (engine::run(setup, cast, node_factory, None, &mut observer), observer)
 }
 
 /// What people call each node of `scenario`: `broker 1`, `controller 1`, `<group>/<number>`; further clients of one

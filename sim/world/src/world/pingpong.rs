@@ -30,7 +30,7 @@ pub fn ping_pong(messages: u64) -> u64 {
         gauge: None,
     };
     let factory = |new: NewNode| -> Box<dyn Machine> { Box::new(Ping::new(new)) };
-    let report = engine::run(setup, cast(&scenario, &[]), Box::new(factory), &mut NobodyLooks);
+    let report = engine::run(setup, cast(&scenario, &[]), Box::new(factory), None, &mut NobodyLooks);
     assert!(matches!(report.end, End::Limit(_)), "{:?}", report.end);
     report.messages
 }
@@ -41,6 +41,10 @@ pub(crate) fn bare_scenario(brokers: u32) -> Scenario {
         name: "bare".to_owned(),
         teaches: String::new(),
         compare: None,
+        evidence: crate::scenario::Evidence::Clients,
+        wall_clock: None,
+        programs: Vec::new(),
+        pipelines: Vec::new(),
         duration: Duration::from_secs(60),
         settle: Duration::from_secs(60),
         seeds: 0..1,
@@ -150,7 +154,7 @@ impl Machine for Ping {
 }
 
 /// An observer that does not look.
-struct NobodyLooks;
+pub(super) struct NobodyLooks;
 
 impl Observer for NobodyLooks {
     fn fact(&mut self, _at: At, _node: NodeId, _event: &Event) {}

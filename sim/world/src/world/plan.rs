@@ -8,8 +8,9 @@ use crate::faults::{FaultPlan, Lasting, PlannedFault, Target};
 use crate::history::SimTime;
 
 /// The plan and what has become of it.
-pub(super) struct Faults<'a> {
-    pub(super) plan: &'a FaultPlan,
+#[derive(Default)]
+pub(super) struct Faults {
+    pub(super) plan: FaultPlan,
     pub(super) courses: Vec<Course>,
     pub(super) filters: Filters,
     /// The only node whose disk recoverable faults may damage.
@@ -28,6 +29,8 @@ pub(super) struct Course {
     /// When it ends, if it began later than planned.
     pub(super) ends_at: Option<u64>,
     pub(super) fired: bool,
+    /// It was healed before it began, and will not begin.
+    pub(super) is_cancelled: bool,
     /// The nodes whose links, disks or clocks it is about.
     pub(super) hindered: Vec<usize>,
     /// What its end has to undo.
@@ -41,19 +44,19 @@ impl Course {
     }
 }
 
-impl<'a> Faults<'a> {
-    pub(super) fn new(plan: &'a FaultPlan) -> Faults<'a> {
-        let course = |planned: &PlannedFault| Course {
+impl Faults {
+    pub(super) fn new(plan: &FaultPlan) -> Faults {
+        let mut faults = Faults::default();
+        plan.iter().for_each(|planned| faults.add(planned.clone()));
+        faults
+    }
+
+    pub(super) fn add(&mut self, planned: PlannedFault) {
+        self.courses.push(Course {
             name: planned.fault.text(&Target::to_string),
             ..Course::default()
-        };
-        Faults {
-            plan,
-            courses: plan.iter().map(course).collect(),
-            filters: Filters::default(),
-            damaged: None,
-            healed: false,
-        }
+        });
+        self.plan.push(planned);
     }
 
     pub(super) fn schedule(&self, queue: &mut Queue<WorldEvent>) {
@@ -81,6 +84,6 @@ impl<'a> Faults<'a> {
                 fired: course.fired,
             }
         };
-        self.courses.iter().zip(self.plan).map(came_out).collect()
+        self.courses.iter().zip(&self.plan).map(came_out).collect()
     }
 }

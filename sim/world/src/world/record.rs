@@ -80,6 +80,9 @@ impl World<'_> {
     pub(super) fn state_fact(&mut self, index: usize, event: Event) {
         let node = self.nodes[index].id;
         self.cluster.observe(node, &event);
+        if self.external.is_some() {
+            self.show_external(index, &event);
+        }
         if self.watch.is_needed {
             for fault in self.watch.observe(&self.cluster, node, &event) {
                 self.trigger(fault);
@@ -138,6 +141,10 @@ impl World<'_> {
     pub(super) fn pass_on_entries(&mut self) {
         if self.station.entries.is_empty() {
             return;
+        }
+        if self.observer.is_from_wire {
+            // What happens inside of clients is not evidence in such a trial.
+            return self.station.entries.clear();
         }
         let mut entries = std::mem::take(&mut self.station.entries);
         self.pass_on(&mut entries);

@@ -314,6 +314,9 @@ impl World<'_> {
         }
         self.woken += self.station.take_woken();
         self.pass_on_entries();
+        if self.external.is_some() {
+            self.deliver_to_sessions(place);
+        }
     }
 
     #[inline(always)]

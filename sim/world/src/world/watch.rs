@@ -10,24 +10,24 @@ use crate::faults::trigger::{Counted, Trigger};
 use crate::faults::{FaultPlan, PlannedFault};
 
 /// Counts what happens, for the faults that wait for it.
-pub(super) struct Watch<'a> {
+pub(super) struct Watch {
     /// Whether any fault of the plan waits for something: without one nothing is counted.
     pub(super) is_needed: bool,
-    waiting: Vec<Waiting<'a>>,
+    waiting: Vec<Waiting>,
     high_watermarks: SortedMap<TopicPartition, Offset>,
     positions: SortedMap<(GroupId, TopicPartition), Offset>,
     groups: SortedMap<GroupId, (GroupState, GroupEpoch)>,
 }
 
 /// A fault whose time has come, and what has happened since.
-struct Waiting<'a> {
+struct Waiting {
     fault: usize,
-    trigger: &'a Trigger,
+    trigger: Trigger,
     count: u64,
 }
 
-impl<'a> Watch<'a> {
-    pub(super) fn new(plan: &'a FaultPlan) -> Watch<'a> {
+impl Watch {
+    pub(super) fn new(plan: &FaultPlan) -> Watch {
         let waits = |planned: &PlannedFault| planned.occasions.when.is_some();
         Watch {
             is_needed: plan.iter().any(waits),
@@ -39,12 +39,12 @@ impl<'a> Watch<'a> {
     }
 
     /// A fault waits from now on. Whether what it waits for is there already.
-    pub(super) fn wait(&mut self, cluster: &Cluster, fault: usize, trigger: &'a Trigger) -> bool {
+    pub(super) fn wait(&mut self, cluster: &Cluster, fault: usize, trigger: &Trigger) -> bool {
         let is_there = self.level(cluster, &trigger.counted) >= Some(trigger.bound);
         if !is_there {
             self.waiting.push(Waiting {
                 fault,
-                trigger,
+                trigger: trigger.clone(),
                 count: 0,
             });
         }
@@ -64,7 +64,7 @@ impl<'a> Watch<'a> {
             _ => {}
         }
         let mut waiting = core::mem::take(&mut self.waiting);
-        let has_come = |waiting: &mut Waiting<'_>| {
+        let has_come = |waiting: &mut Waiting| {
             let counted = &waiting.trigger.counted;
             match self.level(cluster, counted) {
                 Some(level) => waiting.count = level,
@@ -79,7 +79,7 @@ impl<'a> Watch<'a> {
 
     /// Somebody sends a request. Returns the faults that wait no longer.
     pub(super) fn observe_request(&mut self, api: ApiKey) -> Vec<usize> {
-        let has_come = |waiting: &mut Waiting<'_>| {
+        let has_come = |waiting: &mut Waiting| {
             waiting.count += u64::from(waiting.trigger.counted == Counted::Requests(api));
             waiting.count >= waiting.trigger.bound
         };

@@ -122,7 +122,13 @@ impl Admin {
         let body: Request = match self.orders.front().filter(|_| self.is_done()) {
             Some(Order::Grow(topic, count)) => {
                 let (topic, count) = (topic.clone(), *count);
-                CreatePartitionsRequest { topic, count }.into()
+                CreatePartitionsRequest {
+                    topic,
+                    count,
+                    assignments: Vec::new(),
+                    validate_only: false,
+                }
+                .into()
             }
             Some(Order::DeleteRecords(records)) => DeleteRecordsRequest {
                 partitions: records.clone(),
@@ -136,14 +142,20 @@ impl Admin {
             Some(Order::Create(name)) => {
                 let named = self.topics.iter().filter(|topic| topic.name == *name);
                 let topics = named.cloned().collect();
-                CreateTopicsRequest { topics }.into()
+                CreateTopicsRequest {
+                    topics,
+                    validate_only: false,
+                }
+                .into()
             }
             None if self.cluster != Cluster::Ready => MetadataRequest {
                 topics: Some(Vec::new()),
+                allow_auto_topic_creation: false,
             }
             .into(),
             None => CreateTopicsRequest {
                 topics: self.missing.clone(),
+                validate_only: false,
             }
             .into(),
         };

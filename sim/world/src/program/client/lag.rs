@@ -87,7 +87,15 @@ impl LagProbe {
         let broker = self.brokers[self.turn % self.brokers.len()];
         self.turn += 1;
         let topics = Some(vec![self.topic.clone()]);
-        self.ask(now, broker, MetadataRequest { topics }.into());
+        self.ask(
+            now,
+            broker,
+            MetadataRequest {
+                topics,
+                allow_auto_topic_creation: false,
+            }
+            .into(),
+        );
     }
 
     /// This look fails; the next one may do better.

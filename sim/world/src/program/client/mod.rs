@@ -2,6 +2,7 @@
 
 mod admin;
 mod lag;
+mod mailbox;
 
 use broker_core::client::consumer::Consumer;
 use broker_core::client::producer::Producer;
@@ -11,6 +12,7 @@ use broker_core::random::Random;
 
 pub(crate) use admin::Admin;
 pub(crate) use lag::LagProbe;
+pub(crate) use mailbox::Mailbox;
 
 use crate::address::Bootstrap;
 use crate::codec_time::CODECS;
@@ -22,6 +24,7 @@ pub(crate) enum ClientMachine {
     Consumer(Box<Consumer>),
     Admin(Box<Admin>),
     Lag(Box<LagProbe>),
+    Real(Box<Mailbox>),
 }
 
 impl ClientMachine {
@@ -31,6 +34,7 @@ impl ClientMachine {
             ClientMachine::Consumer(machine) => &mut **machine,
             ClientMachine::Admin(machine) => &mut **machine,
             ClientMachine::Lag(machine) => &mut **machine,
+            ClientMachine::Real(machine) => &mut **machine,
         }
     }
 }

@@ -17,7 +17,7 @@ use crate::history::SimTime;
 use crate::mark;
 use crate::program::station::Station;
 use crate::scaled::exponential;
-use crate::scenario::ProducerGroup;
+use crate::scenario::{ProducerGroup, Template};
 
 /// Records that are due within this time of each other are sent together, as a load generator that sleeps by the
 /// millisecond does.
@@ -125,6 +125,7 @@ impl Step for Load {
             let now = station.at.time.0;
             let (cost, busy_until) = (station.record_costs.sent, self.busy_until);
             match &mut self.state {
+                State::Beginning if station.is_load_over => return Pause::END,
                 State::Beginning => {
                     let start = SimTime::after(self.shape.group.start);
                     if !station.has_topics() {
@@ -206,10 +207,21 @@ impl RecordShape {
         self.count += 1;
         let uid = station.next_uid();
         let (mut headers, mut value) = (Vec::new(), None);
-        if group.tombstones > 0.0 && random.chance(group.tombstones) {
-            headers.push(mark::of_tombstone(uid));
-        } else {
-            value = Some(station.value(uid, group.record_size as usize));
+        let is_tombstone = group.tombstones > 0.0 && random.chance(group.tombstones);
+        match (&group.value, is_tombstone) {
+            (None, true) => headers.push(mark::of_tombstone(uid)),
+            (None, false) => value = Some(station.value(uid, group.record_size as usize)),
+            (Some(_), _) => {}
+        }
+        if group.value.is_some() || !group.header_values.is_empty() {
+            let (time, drawn) = (station.local_time(client).wall.0, random.next_u64());
+            let key = key.as_deref().unwrap_or_default();
+            let render = |template: &Template| Bytes::from(template.render(uid.0, key, time, drawn));
+            value = value.or_else(|| group.value.as_ref().filter(|_| !is_tombstone).map(render));
+            headers.extend(group.header_values.iter().map(|(name, template)| Header {
+                key: name.clone().into(),
+                value: Some(render(template)),
+            }));
         }
         if !self.header_names.is_empty() {
             let number = Bytes::from(self.count.to_string());

@@ -106,6 +106,8 @@ pub(crate) struct Station {
     /// How many records were handed to producers; also the last uid.
     pub(crate) records: u64,
     topics_ready: bool,
+    /// The trial ends before its duration: producers that restart send nothing more.
+    pub(crate) is_load_over: bool,
     awaiting_topics: Vec<Waker>,
     sleepers: Vec<Sleeper>,
     free_sleepers: Vec<u32>,
@@ -221,6 +223,7 @@ impl Station {
             values: BytesMut::new(),
             records: 0,
             topics_ready: false,
+            is_load_over: false,
             awaiting_topics: Vec::new(),
             woken: 0,
             unwatched: None,
@@ -380,7 +383,7 @@ impl Station {
                 }
             }
             // The lag is read when it is asked for.
-            Some(ClientMachine::Lag(_)) | None => {}
+            Some(ClientMachine::Lag(_) | ClientMachine::Real(_)) | None => {}
         }
         if ended {
             for waker in mem::take(&mut self.clients[index].sends.waiting) {

@@ -49,7 +49,8 @@ pub(super) fn sent_record(record: ProducerRecord) -> SentRecord {
     let value = record.value.as_deref();
     let Digests { fingerprint, payload } = Digests::of(record.key.as_deref(), value, &record.headers);
     SentRecord {
-        uid: mark::uid_of(value, &record.headers).expect("all that is sent carries a uid"),
+        // A templated value has none. Such a trial is judged from the wire, and drops this entry.
+        uid: mark::uid_of(value, &record.headers).unwrap_or(Uid(0)),
         fingerprint,
         payload,
         hop: hop::read(&record.headers).map(Box::new),

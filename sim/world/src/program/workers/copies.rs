@@ -35,7 +35,8 @@ impl Copies {
     async fn send(&self, record: &ConsumerRecord, attempts: u32, topic: &str, not_before: Option<SimTime>) -> Uid {
         let origin = hop::read(record.headers()).map(|hop| hop.origin).or(record.uid());
         let hop = Hop {
-            origin: origin.expect("workers read what the programs of the trial sent"),
+            // A real client's record may have no uid.
+            origin: origin.unwrap_or(Uid(0)),
             from: (record.partition_id(), record.offset()),
             attempts,
             not_before,

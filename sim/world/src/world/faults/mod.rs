@@ -2,6 +2,7 @@
 
 mod primitives;
 
+use std::ops::Range;
 use std::time::Duration;
 
 use broker_core::config::millis;
@@ -20,16 +21,15 @@ impl World<'_> {
     // ---- beginning
 
     pub(super) fn begin_fault(&mut self, number: usize) {
-        if self.faults.healed {
+        if self.faults.courses[number].is_cancelled {
             return;
         }
-        let plan = self.faults.plan;
         let PlannedFault {
             at,
             until,
             fault,
             occasions,
-        } = &plan[number];
+        } = &self.faults.plan[number].clone();
         if let Some(trigger) = &occasions.when
             && !self.faults.courses[number].is_due
         {
@@ -166,13 +166,20 @@ impl World<'_> {
         self.end_silence();
     }
 
+    /// Ends these faults, also those that have not begun.
+    pub(super) fn end_faults(&mut self, numbers: Range<usize>) {
+        for number in numbers {
+            self.end_fault(number);
+            self.faults.courses[number].is_cancelled = true;
+        }
+    }
+
     /// The safety phase is over: every fault ends, and everything runs.
     pub(super) fn heal(&mut self) {
         self.usage = Some(self.usage_now());
-        for number in 0..self.faults.plan.len() {
-            self.end_fault(number);
-        }
+        self.end_faults(0..self.faults.plan.len());
         self.faults.healed = true;
+        self.settle_by = SimTime(self.now) + self.scenario.settle;
         for index in 0..self.nodes.len() {
             // Who operates the cluster has made room.
             self.nodes[index].disk_size = None;

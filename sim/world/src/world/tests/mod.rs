@@ -420,7 +420,7 @@ impl Stage {
             settles_at: self.settles_at.as_nanos() as u64,
             ..Witness::default()
         };
-        let report = engine::run(setup, cast, node_factory, &mut witness);
+        let report = engine::run(setup, cast, node_factory, None, &mut witness);
         Play {
             report,
             seen: witness.seen,

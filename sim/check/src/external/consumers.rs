@@ -1,0 +1,230 @@
+//! Commits, ownership and skipped records, as far as the wire shows them.
+
+use std::collections::BTreeMap;
+
+use broker_core::digest::digest_of;
+use broker_core::protocol::consumer_protocol::Assignment;
+use broker_core::protocol::{OffsetCommitRequest, Request, Response, SyncGroupRequest};
+use broker_core::types::{Offset, TopicPartition};
+
+use crate::history::At;
+use crate::model::{Evidence, Model, Notes, Scene};
+use crate::rule::{Rule, Tier};
+use crate::verdict::{Check, Clause, Count, Ruling};
+
+/// A member commits only what it has received, and not for a partition that it knows to have lost.
+#[derive(Default)]
+pub(crate) struct Commits;
+
+impl Rule for Commits {
+    const EVIDENCE: Tier = Tier::Requests;
+
+    fn client_answered(
+        &mut self,
+        scene: &mut Scene<'_>,
+        model: &Model,
+        asked: Option<(At, &Request)>,
+        response: &Response,
+    ) {
+        let (Some((sent, Request::OffsetCommit(commit))), Response::OffsetCommit(body)) = (asked, response) else {
+            return;
+        };
+        for ((partition, position), (_, error)) in commit.partitions.iter().zip(&body.partitions) {
+            if error.is_ok() && commit.member.is_some() {
+                check_delivered(scene, model, commit, *partition, position.offset);
+                check_owner(scene, model, (sent, commit), *partition, position.offset);
+            }
+        }
+    }
+}
+
+fn check_delivered(
+    scene: &mut Scene<'_>,
+    model: &Model,
+    commit: &OffsetCommitRequest,
+    id: TopicPartition,
+    offset: Offset,
+) {
+    let (cursor, name, label) = (
+        model.external.reads.cursor(scene.node, id),
+        scene.name(),
+        model.label(id),
+    );
+    let furthest = cursor.reached.unwrap_or_default().max(cursor.sought);
+    // Offsets belong to a topic's name in the client, which may not have noticed that the topic was recreated.
+    if offset <= furthest || model.find(id).is_none_or(|partition| model.was_ever_deleted(partition)) {
+        return;
+    }
+    let (group, at) = (&commit.group, scene.at);
+    scene.violation(
+        Check::UndeliveredCommit,
+        "a member committed beyond what it had received",
+        &Notes::default(),
+        || {
+            let text = format!("{name} committed offset {offset} of {label} for group {group}");
+            let evidence = Evidence::from(format!("{text}, but had only reached offset {furthest}")).because(at, text);
+            match cursor.delivered {
+                Some((next, at)) => {
+                    evidence.because(at, format!("{name} received {label} up to offset {}", next.plus(-1)))
+                }
+                None => evidence,
+            }
+        },
+    );
+}
+
+fn check_owner(
+    scene: &mut Scene<'_>,
+    model: &Model,
+    (sent, commit): (At, &OffsetCommitRequest),
+    id: TopicPartition,
+    offset: Offset,
+) {
+    let members = || model.external.members.of(&commit.group);
+    let committer = members().find(|(member, _)| Some(*member) == commit.member.as_ref());
+    let lost = committer.and_then(|(_, member)| member.synced.filter(|_| !member.assigned.contains_key(&id)));
+    let owner = members().find_map(|(_, member)| Some((member.node, *member.assigned.get(&id)?)));
+    let Some((lost, (owner, since))) = lost.zip(owner).filter(|(lost, (_, since))| *lost.max(since) < sent) else {
+        return;
+    };
+    // To repeat the committed offset changes nothing.
+    let committed = model.external.reads.committed.get(&(commit.group.clone(), id));
+    if committed.is_some_and(|(_, changed)| *changed < sent) {
+        return;
+    }
+    let (name, owner, label, group) = (scene.name(), scene.nodes.named(owner), model.label(id), &commit.group);
+    scene.violation(
+        Check::StaleOwnerCommit,
+        "a member committed for a partition of another",
+        &Notes::default(),
+        || {
+            let text = format!("{name} committed offset {offset} of {label} for group {group}");
+            Evidence::from(format!("{text}, which {owner} owned"))
+                .because(lost, format!("{name} received an assignment without {label}"))
+                .because(since, format!("{owner} was assigned {label}"))
+                .because(sent, text)
+        },
+    );
+}
+
+/// No partition is assigned to two members at once.
+#[derive(Default)]
+pub(crate) struct Owners;
+
+impl Rule for Owners {
+    const EVIDENCE: Tier = Tier::Requests;
+
+    fn client_answered(
+        &mut self,
+        scene: &mut Scene<'_>,
+        model: &Model,
+        asked: Option<(At, &Request)>,
+        response: &Response,
+    ) {
+        let members = &model.external.members;
+        match (asked.map(|(_, request)| request), response) {
+            (Some(Request::SyncGroup(sync)), Response::SyncGroup(body))
+                if body.error.is_ok() && !members.foreign.contains(&sync.group) =>
+            {
+                check_assignments(scene, sync);
+            }
+            (Some(Request::ConsumerGroupHeartbeat(heartbeat)), Response::ConsumerGroupHeartbeat(body)) => {
+                let others = members.of(&heartbeat.group).filter(|(id, _)| **id != heartbeat.member);
+                for (_, other) in others {
+                    for id in body
+                        .assignment
+                        .iter()
+                        .flatten()
+                        .filter(|id| other.reported.contains(id))
+                    {
+                        let (name, other, label) = (scene.name(), scene.nodes.named(other.node), model.label(*id));
+                        overlap(
+                            scene,
+                            &label,
+                            "a partition was assigned before its owner had released it",
+                            || {
+                                format!(
+                                    "group {} assigned {label} to {name} while {other} owned it",
+                                    heartbeat.group
+                                )
+                            },
+                        );
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
+fn check_assignments(scene: &mut Scene<'_>, sync: &SyncGroupRequest) {
+    let (mut owners, name) = (BTreeMap::new(), scene.name());
+    for (member, bytes) in &sync.assignments {
+        for (topic, indexes) in Assignment::decode(bytes).unwrap_or_default().partitions {
+            for label in indexes.iter().map(|index| format!("{topic}/{index}")) {
+                let Some(other) = owners.insert(label.clone(), member).filter(|other| *other != member) else {
+                    continue;
+                };
+                overlap(scene, &label, "the group's leader assigned a partition twice", || {
+                    let (group, generation) = (&sync.group, sync.generation);
+                    format!(
+                        "{name} assigned {label} to {other} and to {member} in generation {generation} of group {group}"
+                    )
+                });
+            }
+        }
+    }
+}
+
+fn overlap(scene: &mut Scene<'_>, label: &str, shape: &str, text: impl FnOnce() -> String) {
+    let count = Count::id(digest_of(&label));
+    scene.rule_counting(
+        Check::OverlappingOwners,
+        Ruling::Violation,
+        shape,
+        &Notes::default(),
+        count,
+        text,
+    );
+}
+
+/// A consumer goes on where it or its group left off.
+#[derive(Default)]
+pub(crate) struct Skips;
+
+impl Rule for Skips {
+    const EVIDENCE: Tier = Tier::Brokers;
+
+    fn client_asked(&mut self, scene: &mut Scene<'_>, model: &Model, request: &Request) {
+        let Request::Fetch(fetch) = request else { return };
+        for wanted in &fetch.partitions {
+            let (cursor, to) = (
+                model.external.reads.cursor(scene.node, wanted.partition),
+                wanted.fetch_offset,
+            );
+            let Some((from, partition)) = cursor
+                .reached
+                .filter(|from| *from < to)
+                .zip(model.find(wanted.partition))
+            else {
+                continue;
+            };
+            let offsets = from.max(partition.deleted_below).0..to.min(partition.ledger.end()).0;
+            let skipped = offsets.filter_map(|offset| {
+                partition
+                    .ledger
+                    .at(Offset(offset))
+                    .filter(|record| record.is_due())?
+                    .uid
+            });
+            let (count, name, label) = (Count::records(skipped), scene.name(), &partition.label);
+            let (ruling, shape) = (
+                Clause::Suspected.with("it may be a seek"),
+                "a consumer's position jumped ahead",
+            );
+            scene.rule_counting(Check::PollSkip, ruling, shape, &partition.notes, count, || {
+                format!("{name} fetched {label} from offset {to}, but had only reached offset {from}")
+            });
+        }
+    }
+}

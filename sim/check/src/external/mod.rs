@@ -1,0 +1,23 @@
+//! The rules about clients that are judged from the wire. They see nothing in other trials.
+//!
+//! A violation is *proved* by requests, responses and the logs. What has an innocent explanation that the wire cannot rule
+//! out is *suspected*: it is allowed, and a scenario can forbid it. Lost writes, phantoms and sequence gaps are found by
+//! the usual rules, from the derived history.
+
+pub(crate) mod consumers;
+pub(crate) mod pipelines;
+pub(crate) mod producers;
+pub(crate) mod progress;
+mod route;
+
+use crate::rule::Tier;
+use crate::rules::RuleInfo;
+
+/// Whether a rule holds in a trial that is judged from the wire.
+pub(crate) fn applies(rule: RuleInfo) -> bool {
+    rule.evidence <= Tier::Brokers || ["send_outcomes", "observed_offsets", "content"].contains(&rule.name)
+}
+
+/// What no such trial checks.
+pub(crate) const UNSEEN: &str = "what clients did with delivered records, whether they were told of failed sends, their \
+    timeouts and buffers, and commits without a group member: only requests and responses are visible";

@@ -1,0 +1,134 @@
+//! duplicate, nonmonotonic-send and L11, as far as the wire shows them.
+
+use core::time::Duration;
+use std::collections::BTreeMap;
+
+use broker_core::protocol::{ApiKey, Request, Response};
+use broker_core::types::{NodeId, Offset};
+
+use crate::history::{At, SimTime, Uid};
+use crate::model::placement::PlacedBatch;
+use crate::model::{Evidence, Model, Notes, Scene};
+use crate::rule::{Rule, Tier};
+use crate::verdict::{Check, Clause, Count, Ruling};
+
+/// A record is in the log once, and after those that were sent before it on its connection.
+#[derive(Default)]
+pub(crate) struct Retried {
+    /// Where the first copy of each record is that was sent more than once.
+    copies: BTreeMap<Uid, Offset>,
+    /// The first attempts of all such records.
+    roots: Option<std::collections::BTreeSet<Uid>>,
+    /// By partition and connection: the latest record that is in the log so far.
+    latest: BTreeMap<(usize, usize), (Uid, Offset)>,
+}
+
+impl Rule for Retried {
+    const EVIDENCE: Tier = Tier::Brokers;
+
+    fn batch_placed(&mut self, scene: &mut Scene<'_>, model: &Model, placed: &PlacedBatch) {
+        if !model.contract.is_from_wire {
+            return;
+        }
+        let (partition, sends) = (&model.partitions[placed.partition], &model.external.sends);
+        let (scene, label) = (
+            &mut scene.earlier(partition.ledger.commits[placed.batch].at),
+            &partition.label,
+        );
+        let roots = self
+            .roots
+            .get_or_insert_with(|| sends.repeats.values().copied().collect());
+        for record in &placed.records {
+            let Some(send) = record.send.map(|send| &model.sends.sends[send]) else {
+                continue;
+            };
+            let (offset, root) = (record.offset, sends.repeats.get(&send.uid).copied().unwrap_or(send.uid));
+            let mut report = |check, ruling, shape, how: &dyn Fn() -> String| {
+                let sender = model.sends.sender(send, scene.nodes);
+                scene.rule_counting(check, ruling, shape, &partition.notes, Count::id(send.uid.0), || {
+                    let record = model.sends.record(send);
+                    Evidence::from(format!("{label} offset {offset}: {record} of {sender} {}", how()))
+                        .because(send.invoked, format!("{sender} sent {record}"))
+                });
+            };
+            if let Some((_, first)) = record.earlier.filter(|(of, _)| *of == placed.partition) {
+                // The same batch of an idempotent producer.
+                let until = partition.ledger.commits[placed.batch].at;
+                let append = partition.append_of_record(send.uid, offset, Some(until));
+                let ruling = match append.is_some_and(|of| partition.began_behind(of.slot as usize, first, of.at)) {
+                    true => Clause::ProducerStateDeleted.into(),
+                    false => partition.ruling_of_loss_between(send.invoked.time, until.time),
+                };
+                let how = || format!("is already committed at offset {first}");
+                report(Check::Duplicate, ruling, "one record is at two offsets", &how);
+                continue;
+            }
+            let batch = sends.batch_of(root);
+            let first = if roots.contains(&root) {
+                *self.copies.entry(root).or_insert(offset)
+            } else {
+                offset
+            };
+            let latest = self
+                .latest
+                .entry((placed.partition, batch.link.number))
+                .or_insert((root, offset));
+            if first != offset {
+                let ruling = Clause::Suspected.with(match batch.producer {
+                    Some(_) => "a retry under another producer epoch or sequence",
+                    None => "a retry without idempotence",
+                });
+                let how = || format!("equals the record at offset {first}, whose request had failed");
+                report(
+                    Check::Duplicate,
+                    ruling,
+                    "a record was sent again and stored twice",
+                    &how,
+                );
+            } else if latest.0 > root {
+                let ruling: Ruling = Clause::Suspected.with("a retry was overtaken");
+                let how = || format!("was first sent before the record at offset {}", latest.1);
+                report(
+                    Check::NonmonotonicSend,
+                    ruling,
+                    "records are not in the order in which they were sent",
+                    &how,
+                );
+            } else {
+                *latest = (root, offset);
+            }
+        }
+    }
+}
+
+/// A client waits before it repeats a request that has failed.
+#[derive(Default)]
+pub(crate) struct HastyRetries(BTreeMap<(NodeId, ApiKey), (SimTime, u32)>);
+
+/// Failed requests of one API per second that are tolerated: a process may have many clients and requests in flight.
+const BURST: u32 = 500;
+
+impl Rule for HastyRetries {
+    const EVIDENCE: Tier = Tier::Requests;
+
+    fn client_answered(&mut self, scene: &mut Scene<'_>, _: &Model, _: Option<(At, &Request)>, response: &Response) {
+        if !response.errors().iter().any(|error| error.is_retriable()) {
+            return;
+        }
+        let (api, now, name) = (response.api_key(), scene.at.time, scene.name());
+        let (since, count) = self.0.entry((scene.node, api)).or_default();
+        if now.since(*since) > Duration::from_secs(1) {
+            (*since, *count) = (now, 0);
+        }
+        *count += 1;
+        if *count == BURST {
+            let (ruling, shape) = (
+                Clause::Suspected.with("or it has many clients"),
+                "a client retries without a back-off",
+            );
+            scene.rule(Check::L11, ruling, shape, &Notes::default(), || {
+                format!("{BURST} {api:?} requests of {name} failed within a second")
+            });
+        }
+    }
+}

@@ -1,0 +1,49 @@
+//! Hands the traffic of clients to the model and the rules, in a trial that is judged from the wire.
+
+use broker_core::trace::Event;
+use broker_core::types::NodeId;
+
+use crate::history::{At, Link, Traffic};
+use crate::{Checks, Derived};
+
+/// In such a trial, call these in place of `Observer::traffic` for the connections of clients, and before `Observer::fact`
+/// for the facts of servers. Leave out what clients trace and write themselves. After each call, and after each entry, give
+/// [`Checks::take_derived`] to all observers, this one too.
+impl Checks {
+    /// Takes what happened on the connection of a client.
+    pub fn client_traffic(&mut self, at: At, link: Link, traffic: Traffic<'_>) {
+        let scene = &mut scene!(self, at, link.client);
+        let (model, rules) = (&mut self.model, &mut self.rules);
+        match traffic {
+            Traffic::Opened => {}
+            Traffic::Asked(id, request) => {
+                rules.client_asked(scene, model, request);
+                model.wire_asked(scene, link, id, request);
+            }
+            Traffic::Received(id) => model.wire_received(link, id),
+            Traffic::Answered(id, response) => {
+                let request = model.external.request(link, id);
+                rules.client_answered(scene, model, request.map(|(sent, request)| (*sent, request)), response);
+                model.wire_answered(link, id, response);
+            }
+            Traffic::Returned(id, response) => model.wire_returned(scene, link, id, response),
+            Traffic::Closed | Traffic::Lost => model.wire_closed(scene, link),
+            Traffic::HungUp | Traffic::Abandoned => model.wire_abandoned(link),
+        }
+    }
+
+    /// Takes a fact of a server ahead of `Observer::fact`.
+    pub fn server_fact(&mut self, at: At, node: NodeId, event: &Event) {
+        self.model.wire_fact(&scene!(self, at, node), event);
+    }
+
+    /// Ends the sends that are still open. Call it before [`Checks::finish`].
+    pub fn close_wire(&mut self) {
+        self.model.wire_finish(&scene!(self, self.now, NodeId::default()));
+    }
+
+    /// The history that the wire has implied since the last call.
+    pub fn take_derived(&mut self) -> Vec<Derived> {
+        self.model.external.take_derived()
+    }
+}

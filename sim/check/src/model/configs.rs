@@ -1,0 +1,41 @@
+//! Topic configs that change during a trial.
+//!
+//! Brokers apply a change one by one, so until all have, a partition only promises what both configs do.
+
+use broker_core::trace::TopicConfigured;
+
+use super::{Change, Model, Promise, Scene};
+
+impl Model {
+    pub(super) fn configure(&mut self, fact: &TopicConfigured) -> Change<'static> {
+        let new = Promise::of(&fact.config, &self.config);
+        let partitions = self.partitions.iter_mut();
+        for partition in partitions.filter(|partition| partition.id.topic == fact.topic && !partition.is_internal) {
+            partition.promise = partition.promise.during_change_to(&new);
+            self.changing.insert(fact.topic, (*fact.config).clone());
+        }
+        if let Some(index) = self
+            .ids
+            .get(&fact.topic)
+            .filter(|_| self.offsets_topic != Some(fact.topic))
+        {
+            self.topics[*index].promise = new;
+        }
+        Change::None
+    }
+
+    /// Holds partitions to their new configs once every running broker has them.
+    pub fn adopt_configs(&mut self, scene: &Scene<'_>) {
+        let lags = |broker| scene.nodes.is_up(broker) && !self.wire.applied.is_current(scene, broker);
+        if self.changing.is_empty() || self.brokers.keys().copied().any(lags) {
+            return;
+        }
+        for partition in self.partitions.iter_mut() {
+            if let Some(config) = self.changing.get(&partition.id.topic) {
+                let new = Promise::of(config, &self.config);
+                partition.promise = partition.promise.after_change_to(&new, scene.at.time);
+            }
+        }
+        self.changing.clear();
+    }
+}

@@ -1,0 +1,208 @@
+//! The members of consumer groups, and what they have been told to own.
+
+use core::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
+
+use broker_core::protocol::consumer_protocol::{Assignment, Subscription};
+use broker_core::protocol::{Request, Response};
+use broker_core::trace::{Event, PartitionsAssigned, PartitionsRevoked};
+use broker_core::types::{GroupEpoch, GroupId, MemberId, NodeId, PartitionIndex, TopicId, TopicName, TopicPartition};
+
+use super::{Derived, Output};
+use crate::history::At;
+use crate::model::Scene;
+
+#[derive(Default)]
+pub(crate) struct Members {
+    members: BTreeMap<GroupId, BTreeMap<MemberId, Member>>,
+    /// The groups that each node has joined and not left, also in an earlier run of its process.
+    pub joined: BTreeSet<(NodeId, GroupId)>,
+    /// The classic groups whose members are not consumers, and whose assignments cannot be read.
+    pub foreign: BTreeSet<GroupId>,
+    /// The longest session timeout of a classic member.
+    pub longest_session: Duration,
+}
+
+pub(crate) struct Member {
+    pub node: NodeId,
+    /// Its partitions, each with when it heard of it.
+    pub assigned: BTreeMap<TopicPartition, At>,
+    /// When it last received an assignment; `None` while it joins.
+    pub synced: Option<At>,
+    /// What it last told its coordinator that it owns (KIP-848).
+    pub reported: BTreeSet<TopicPartition>,
+}
+
+impl Members {
+    pub fn of(&self, group: &GroupId) -> impl Iterator<Item = (&MemberId, &Member)> {
+        self.members.get(group).into_iter().flatten()
+    }
+
+    fn get_mut(&mut self, group: &GroupId, member: &MemberId) -> Option<&mut Member> {
+        self.members.get_mut(group)?.get_mut(member)
+    }
+
+    pub(super) fn asked(&mut self, scene: &Scene<'_>, request: &Request, out: &mut Output) {
+        match request {
+            Request::JoinGroup(join) if join.protocol_type != "consumer" => _ = self.foreign.insert(join.group.clone()),
+            Request::JoinGroup(join) => {
+                self.longest_session = self.longest_session.max(join.session_timeout);
+                self.joined.insert((scene.node, join.group.clone()));
+                let Some((id, member)) = join
+                    .member
+                    .as_ref()
+                    .and_then(|id| Some((id, self.get_mut(&join.group, id)?)))
+                else {
+                    return;
+                };
+                // Only a cooperative member keeps its partitions while it joins.
+                let mut subscriptions = join.protocols.iter().map(|(_, bytes)| Subscription::decode(bytes));
+                if !subscriptions.any(|subscription| subscription.is_ok_and(|of| !of.owned.is_empty())) {
+                    member.assign(scene.at, (&join.group, id), &[], out);
+                }
+                member.synced = None;
+            }
+            Request::LeaveGroup(leave) => self.leave(scene, &leave.group, leave.member.as_ref(), out),
+            Request::ConsumerGroupHeartbeat(heartbeat) if heartbeat.member_epoch < GroupEpoch::ZERO => {
+                self.leave(scene, &heartbeat.group, Some(&heartbeat.member), out);
+            }
+            Request::ConsumerGroupHeartbeat(heartbeat) => _ = self.joined.insert((scene.node, heartbeat.group.clone())),
+            _ => {}
+        }
+    }
+
+    fn leave(&mut self, scene: &Scene<'_>, group: &GroupId, member: Option<&MemberId>, out: &mut Output) {
+        self.joined.remove(&(scene.node, group.clone()));
+        if let Some(member) = member {
+            self.remove(scene.at, group, member, out);
+        }
+    }
+
+    /// A partition is released as soon as the coordinator reads that, whether or not its response is ever sent.
+    pub(super) fn received(&mut self, request: &Request) {
+        if let Request::ConsumerGroupHeartbeat(heartbeat) = request
+            && let Some((member, owned)) = self
+                .get_mut(&heartbeat.group, &heartbeat.member)
+                .zip(heartbeat.owned.as_ref())
+        {
+            member.reported.retain(|partition| owned.contains(partition));
+        }
+    }
+
+    pub(super) fn answered(&mut self, request: &Request, response: &Response) {
+        if let (Request::ConsumerGroupHeartbeat(heartbeat), Response::ConsumerGroupHeartbeat(body)) =
+            (request, response)
+            && let Some((member, owned)) = self
+                .get_mut(&heartbeat.group, &heartbeat.member)
+                .zip(heartbeat.owned.as_ref())
+            && body.error.is_ok()
+        {
+            // A late request may report what has since been released.
+            let owned = owned.iter().filter(|partition| member.assigned.contains_key(partition));
+            member.reported.extend(owned);
+        }
+    }
+
+    pub(super) fn returned(
+        &mut self,
+        scene: &Scene<'_>,
+        request: &Request,
+        response: &Response,
+        topic: impl Fn(&str) -> Option<TopicId>,
+        out: &mut Output,
+    ) {
+        let (group, id, partitions) = match (request, response) {
+            (Request::SyncGroup(sync), Response::SyncGroup(body))
+                if body.error.is_ok() && !self.foreign.contains(&sync.group) =>
+            {
+                let resolve = |(name, indexes): (TopicName, Vec<PartitionIndex>)| {
+                    let id = topic(&name.0);
+                    indexes
+                        .into_iter()
+                        .filter_map(move |partition| Some(TopicPartition { topic: id?, partition }))
+                };
+                let topics = Assignment::decode(&body.assignment).unwrap_or_default().partitions;
+                (
+                    &sync.group,
+                    &sync.member,
+                    topics.into_iter().flat_map(resolve).collect(),
+                )
+            }
+            (Request::ConsumerGroupHeartbeat(heartbeat), Response::ConsumerGroupHeartbeat(body))
+                if body.member_epoch > GroupEpoch::ZERO
+                    && let Some(partitions) = &body.assignment =>
+            {
+                (&heartbeat.group, &heartbeat.member, partitions.clone())
+            }
+            _ => return,
+        };
+        let member = self
+            .members
+            .entry(group.clone())
+            .or_default()
+            .entry(id.clone())
+            .or_insert(Member {
+                node: scene.node,
+                assigned: BTreeMap::new(),
+                synced: None,
+                reported: BTreeSet::new(),
+            });
+        member.synced = Some(scene.at);
+        member.assign(scene.at, (group, id), &partitions, out);
+    }
+
+    pub(super) fn remove(&mut self, at: At, group: &GroupId, id: &MemberId, out: &mut Output) {
+        if let Some(mut member) = self.members.get_mut(group).and_then(|members| members.remove(id)) {
+            member.assign(at, (group, id), &[], out);
+        }
+    }
+
+    /// A new coordinator may know less than its predecessor was told.
+    pub(super) fn forget_reports(&mut self) {
+        self.members
+            .values_mut()
+            .flat_map(BTreeMap::values_mut)
+            .for_each(|member| member.reported.clear());
+    }
+
+    pub(super) fn process_ended(&mut self, scene: &Scene<'_>, out: &mut Output) {
+        for (group, members) in &mut self.members {
+            for (id, mut member) in members.extract_if(.., |_, member| member.node == scene.node) {
+                member.assign(scene.at, (group, &id), &[], out);
+            }
+        }
+    }
+}
+
+impl Member {
+    fn assign(&mut self, at: At, (group, id): (&GroupId, &MemberId), partitions: &[TopicPartition], out: &mut Output) {
+        let wanted: BTreeSet<TopicPartition> = partitions.iter().copied().collect();
+        let revoked = self.assigned.extract_if(.., |partition, _| !wanted.contains(partition));
+        let revoked: Vec<TopicPartition> = revoked.map(|(partition, _)| partition).collect();
+        let added: Vec<TopicPartition> = wanted
+            .into_iter()
+            .filter(|of| !self.assigned.contains_key(of))
+            .collect();
+        self.assigned.extend(added.iter().map(|partition| (*partition, at)));
+        let epoch = GroupEpoch::NONE;
+        if !revoked.is_empty() {
+            let fact = PartitionsRevoked {
+                group: group.clone(),
+                member: id.clone(),
+                epoch,
+                partitions: revoked,
+            };
+            out.0.push(Derived::Fact(at, self.node, Event::PartitionsRevoked(fact)));
+        }
+        if !added.is_empty() {
+            let fact = PartitionsAssigned {
+                group: group.clone(),
+                member: id.clone(),
+                epoch,
+                partitions: added,
+            };
+            out.0
+                .push(Derived::Fact(at, self.node, Event::PartitionsAssigned(fact)));
+        }
+    }
+}

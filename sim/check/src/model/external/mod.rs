@@ -1,0 +1,198 @@
+//! Clients as the wire shows them: the model of a trial whose clients cannot be looked into.
+//!
+//! It derives the history that Trial's own clients would write. A Produce request invokes sends, and only a response that
+//! reached the client acknowledges them. A fetched record is delivered, which is not to say processed.
+
+mod members;
+mod pipelines;
+mod reads;
+mod sends;
+
+use std::collections::BTreeMap;
+
+use broker_core::machine::RequestId;
+use broker_core::protocol::{Request, Response};
+use broker_core::trace::{Event, ReplicaRole};
+use broker_core::types::{NodeId, Offset, TopicPartition};
+
+use super::{Model, Scene};
+use crate::contract::Contract;
+use crate::history::{At, Entry, Link, What};
+pub(crate) use members::Members;
+pub(crate) use pipelines::{Pipelined, Traced};
+pub(crate) use reads::Reads;
+pub(crate) use sends::Sends;
+
+/// What the wire implies, in the terms that every observer knows.
+#[derive(Debug)]
+pub enum Derived {
+    /// A line of the history.
+    Entry(Entry),
+    /// What a consumer would trace about its assignment.
+    Fact(At, NodeId, Event),
+}
+
+#[derive(Default)]
+pub(crate) struct External {
+    pub sends: Sends,
+    pub reads: Reads,
+    pub members: Members,
+    pub pipelines: Vec<Pipelined>,
+    /// By their numbers.
+    connections: BTreeMap<usize, Connection>,
+    derived: Output,
+}
+
+#[derive(Default)]
+struct Connection {
+    /// The requests without a response, other than Produce.
+    open: BTreeMap<RequestId, (At, Request)>,
+    /// The fetch offsets, which an incremental fetch leaves out.
+    positions: BTreeMap<TopicPartition, Offset>,
+}
+
+#[derive(Default)]
+struct Output(Vec<Derived>);
+
+impl Output {
+    fn write(&mut self, scene: &Scene<'_>, what: What) {
+        self.0.push(Derived::Entry(Entry {
+            at: scene.at,
+            process: scene.node,
+            incarnation: scene.nodes.life(scene.node) as u32,
+            what,
+        }));
+    }
+}
+
+impl External {
+    pub fn new(contract: &Contract) -> External {
+        External {
+            pipelines: contract.pipelines.iter().map(Pipelined::new).collect(),
+            ..External::default()
+        }
+    }
+
+    /// What has been derived since the last call.
+    pub fn take_derived(&mut self) -> Vec<Derived> {
+        core::mem::take(&mut self.derived.0)
+    }
+
+    /// A request that waits for its response, and when it was sent.
+    pub fn request(&self, link: Link, id: RequestId) -> Option<&(At, Request)> {
+        self.connections.get(&link.number)?.open.get(&id)
+    }
+}
+
+/// In all of these but `wire_fact`, the scene's node is the client.
+impl Model {
+    pub fn wire_asked(&mut self, scene: &Scene<'_>, link: Link, id: RequestId, request: &Request) {
+        if let Request::Produce(body) = request {
+            return self.produce_sent(scene, link, id, body);
+        }
+        let external = &mut self.external;
+        let connection = external.connections.entry(link.number).or_default();
+        connection.open.insert(id, (scene.at, request.clone()));
+        match request {
+            Request::Fetch(body) => {
+                for wanted in &body.partitions {
+                    connection.positions.insert(wanted.partition, wanted.fetch_offset);
+                    external
+                        .reads
+                        .fetches(scene.node, wanted.partition, wanted.fetch_offset);
+                }
+            }
+            Request::OffsetCommit(body) if self.contract.real_clients.contains(&scene.node) => {
+                external.reads.real_groups.insert(body.group.clone());
+            }
+            Request::ElectLeaders(body) if body.is_unclean => {
+                let is_meant = |id| body.partitions.as_ref().is_none_or(|named| named.contains(&id));
+                for partition in self.partitions.iter_mut().filter(|partition| is_meant(partition.id)) {
+                    partition.promise.may_elect_unclean = true;
+                }
+            }
+            _ => external.members.asked(scene, request, &mut external.derived),
+        }
+    }
+
+    pub fn wire_received(&mut self, link: Link, id: RequestId) {
+        let external = &mut self.external;
+        external.sends.received(link, id);
+        let connection = external.connections.get(&link.number);
+        if let Some((_, request)) = connection.and_then(|connection| connection.open.get(&id)) {
+            external.members.received(request);
+        }
+    }
+
+    pub fn wire_answered(&mut self, link: Link, id: RequestId, response: &Response) {
+        let external = &mut self.external;
+        external.sends.answered(link, id);
+        let connection = external.connections.get(&link.number);
+        if let Some((_, request)) = connection.and_then(|connection| connection.open.get(&id)) {
+            external.members.answered(request, response);
+        }
+    }
+
+    pub fn wire_returned(&mut self, scene: &Scene<'_>, link: Link, id: RequestId, response: &Response) {
+        let external = &mut self.external;
+        if let Response::Produce(body) = response {
+            return external.sends.returned(scene, link, id, body, &mut external.derived);
+        }
+        let connection = external.connections.get_mut(&link.number);
+        let Some((_, request)) = connection.and_then(|connection| connection.open.remove(&id)) else {
+            return;
+        };
+        self.consumer_got(scene, link, &request, response);
+        let (ids, topics, external) = (&self.ids, &self.topics, &mut self.external);
+        let current = |name: &str| {
+            let named = ids.iter().filter(|(_, index)| topics[**index].name == name);
+            named.map(|(id, _)| *id).find(|id| !external.reads.deleted.contains(id))
+        };
+        external
+            .members
+            .returned(scene, &request, response, current, &mut external.derived);
+    }
+
+    /// The client has closed a connection, or lost it. The broker may still read what was sent.
+    pub fn wire_closed(&mut self, scene: &Scene<'_>, link: Link) {
+        self.external.connections.remove(&link.number);
+        self.external.sends.closed(scene, link, &mut self.external.derived);
+    }
+
+    /// The broker reads nothing more of a connection.
+    pub fn wire_abandoned(&mut self, link: Link) {
+        self.external.sends.abandoned(link);
+    }
+
+    /// A server traced a fact, which the rest of the model does not reflect yet.
+    pub fn wire_fact(&mut self, scene: &Scene<'_>, event: &Event) {
+        let external = &mut self.external;
+        match event {
+            Event::Appended(fact) if fact.role == ReplicaRole::Leader => self.identify(scene, fact),
+            Event::OffsetCommitted(fact) => external
+                .reads
+                .commits(scene.at, &fact.group, fact.partition, fact.offset),
+            Event::TopicDeleted(fact) => _ = external.reads.deleted.insert(fact.topic),
+            Event::MemberRemoved(fact) => {
+                external
+                    .members
+                    .remove(scene.at, &fact.group, &fact.member, &mut external.derived)
+            }
+            Event::CoordinatorLoaded(_) => external.members.forget_reports(),
+            _ => {}
+        }
+    }
+
+    /// The process of the scene's node has ended.
+    pub fn wire_process_ended(&mut self, scene: &Scene<'_>) {
+        let external = &mut self.external;
+        external.members.process_ended(scene, &mut external.derived);
+        external.reads.process_ended(scene.node);
+        external.sends.process_ended(scene, &mut external.derived);
+    }
+
+    /// The trial has ended: what has no acknowledgement by now is unknown.
+    pub fn wire_finish(&mut self, scene: &Scene<'_>) {
+        self.external.sends.finish(scene.at, &mut self.external.derived);
+    }
+}

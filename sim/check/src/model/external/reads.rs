@@ -1,0 +1,143 @@
+//! What was delivered to each client, and what the groups have committed.
+//!
+//! One process may have several consumers, which the wire does not tell apart. So a client's node is credited with the
+//! furthest of them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use broker_core::protocol::{FetchPartitionResponse, RecordBatch, Request, Response};
+use broker_core::types::{GroupId, NodeId, Offset, TopicId, TopicPartition};
+use codecs::CODECS;
+
+use crate::history::{At, Link, PolledRecord, Uid, What};
+use crate::model::{Model, Scene};
+
+#[derive(Default)]
+pub(crate) struct Reads {
+    pub cursors: BTreeMap<(NodeId, TopicPartition), Cursor>,
+    /// The last committed offset of each group and partition, and when it was committed.
+    pub committed: BTreeMap<(GroupId, TopicPartition), (Offset, At)>,
+    /// The groups for which real clients commit.
+    pub real_groups: BTreeSet<GroupId>,
+    pub deleted: BTreeSet<TopicId>,
+}
+
+/// A client in one partition.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Cursor {
+    /// The offset after the last record that it received, and when it did.
+    pub delivered: Option<(Offset, At)>,
+    /// The highest offset that it can have reached without skipping a record: by deliveries, or as a committed offset.
+    pub reached: Option<Offset>,
+    /// The highest offset that it has fetched from or looked up.
+    pub sought: Offset,
+    /// The highest fetch offset of its current process.
+    pub position: Option<Offset>,
+}
+
+impl Reads {
+    pub fn cursor(&self, node: NodeId, partition: TopicPartition) -> Cursor {
+        self.cursors.get(&(node, partition)).copied().unwrap_or_default()
+    }
+
+    fn cursor_mut(&mut self, node: NodeId, partition: TopicPartition) -> &mut Cursor {
+        self.cursors.entry((node, partition)).or_default()
+    }
+
+    pub(super) fn fetches(&mut self, node: NodeId, partition: TopicPartition, offset: Offset) {
+        let cursor = self.cursor_mut(node, partition);
+        cursor.sought = cursor.sought.max(offset);
+        cursor.position = cursor.position.max(Some(offset));
+        cursor.reached = cursor.reached.max(Some(offset));
+    }
+
+    pub(super) fn commits(&mut self, at: At, group: &GroupId, partition: TopicPartition, offset: Offset) {
+        let committed = self.committed.entry((group.clone(), partition)).or_insert((offset, at));
+        if committed.0 != offset {
+            *committed = (offset, at);
+        }
+    }
+
+    pub(super) fn process_ended(&mut self, node: NodeId) {
+        let cursors = self.cursors.iter_mut().filter(|((of, _), _)| *of == node);
+        cursors.for_each(|(_, cursor)| cursor.position = None);
+    }
+}
+
+impl Model {
+    /// A response reached a client.
+    pub(super) fn consumer_got(&mut self, scene: &Scene<'_>, link: Link, request: &Request, response: &Response) {
+        let reads = &mut self.external.reads;
+        match (request, response) {
+            (_, Response::Fetch(body)) => body
+                .partitions
+                .iter()
+                .for_each(|read| self.delivered(scene, link, read)),
+            (_, Response::ListOffsets(body)) => {
+                for (partition, offset) in body.partitions.iter().filter_map(|of| Some((of.partition, of.offset?))) {
+                    let cursor = reads.cursor_mut(scene.node, partition);
+                    cursor.sought = cursor.sought.max(offset);
+                }
+            }
+            (Request::OffsetFetch(asked), Response::OffsetFetch(body)) => {
+                for (partition, stored) in &body.partitions {
+                    let Some(offset) = stored.as_ref().map(|stored| stored.offset) else {
+                        // Its last commit may have been lost with a coordinator.
+                        reads.committed.remove(&(asked.group.clone(), *partition));
+                        continue;
+                    };
+                    let cursor = reads.cursor_mut(scene.node, *partition);
+                    cursor.reached = cursor.reached.max(Some(offset));
+                    reads.commits(scene.at, &asked.group, *partition, offset);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn delivered(&mut self, scene: &Scene<'_>, link: Link, read: &FetchPartitionResponse) {
+        let (Some(last), partition) = (read.records.last(), read.partition) else {
+            return;
+        };
+        let connection = self.external.connections.get(&link.number);
+        let from = connection.and_then(|connection| connection.positions.get(&partition).copied());
+        let uids = self.find(partition).and_then(|known| known.ledger.uids.as_ref());
+        let mut records = Vec::new();
+        for batch in &read.records {
+            let (leader_epoch, base) = (batch.leader_epoch(), batch.base_offset());
+            let first = uids.and_then(|uids| uids.get(&(leader_epoch, base)));
+            let offsets = offsets(batch).into_iter().filter(|offset| Some(*offset) >= from);
+            records.extend(offsets.map(|offset| PolledRecord {
+                partition,
+                offset,
+                leader_epoch,
+                uid: first.map(|first| Uid(first.0 + (offset.0 - base.0) as u64)),
+                fingerprint: 0,
+                is_probe: false,
+            }));
+        }
+        let (cursor, next) = (
+            self.external.reads.cursor_mut(scene.node, partition),
+            last.next_offset(),
+        );
+        if cursor.delivered.is_none_or(|(delivered, _)| delivered < next) {
+            cursor.delivered = Some((next, scene.at));
+        }
+        cursor.reached = cursor.reached.max(Some(next));
+        cursor.position = cursor.position.max(Some(next));
+        if !records.is_empty() {
+            self.reads.consumed += records.len() as u64;
+            self.external.derived.write(scene, What::Polled(records));
+        }
+    }
+}
+
+/// The offsets at which a batch has records.
+fn offsets(batch: &RecordBatch) -> Vec<Offset> {
+    if batch.count() > batch.last_offset_delta() {
+        return (batch.base_offset().0..batch.next_offset().0).map(Offset).collect();
+    }
+    let plain = batch.decompressed(CODECS);
+    let records = plain.iter().flat_map(RecordBatch::views).map_while(Result::ok);
+    records.map(|record| record.offset).collect()
+}

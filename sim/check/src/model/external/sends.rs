@@ -1,0 +1,362 @@
+//! The identity and outcome of records that carry no uid.
+//!
+//! Every Produce request sends new records, unless it repeats an idempotent batch: same producer, epoch, sequence and
+//! content. A leader's append is matched with the request that it is serving, and the ledger keeps the uids by offset.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use broker_core::digest::digest_of;
+use broker_core::machine::RequestId;
+use broker_core::protocol::{Acks, ErrorCode, ProduceRequest, ProduceResponse, Record, RecordBatch};
+use broker_core::trace::Appended;
+use broker_core::types::{NodeId, Offset, ProducerEpoch, ProducerId, TopicName, TopicPartition};
+use codecs::CODECS;
+
+use super::{Derived, Output};
+use crate::history::{At, Entry, Link, SendUnknown, SendsOk, SentRecord, Uid, What, fingerprint};
+use crate::model::{Model, Scene};
+
+#[derive(Default)]
+pub(crate) struct Sends {
+    /// In the order of their uids.
+    pub batches: Vec<SentBatch>,
+    /// Records that equal an earlier one whose request failed, timestamp included, each with the first of its kind.
+    pub repeats: BTreeMap<Uid, Uid>,
+    sequenced: BTreeMap<(TopicPartition, ProducerId, ProducerEpoch, i32, u64), usize>,
+    /// The records of failed requests, by their digests.
+    in_doubt: BTreeMap<(TopicPartition, u64), Uid>,
+    /// The requests that a client still waits for, by connection.
+    awaited: BTreeMap<usize, VecDeque<Attempt>>,
+    /// The requests that a broker may still append, by connection, with that broker.
+    unserved: BTreeMap<usize, (NodeId, VecDeque<Attempt>)>,
+}
+
+/// Records that were sent together. Their uids are consecutive.
+pub(crate) struct SentBatch {
+    pub first: Uid,
+    pub count: u32,
+    pub partition: TopicPartition,
+    /// The connection of its first attempt.
+    pub link: Link,
+    pub producer: Option<ProducerId>,
+    /// Of its records, without their timestamps, which the leader may set.
+    content: u64,
+    /// `None` once it has an outcome; until then the last error.
+    open: Option<ErrorCode>,
+}
+
+#[derive(Clone)]
+struct Attempt {
+    id: RequestId,
+    acks: Acks,
+    is_received: bool,
+    /// Each by its index in [`Sends::batches`].
+    batches: Vec<(usize, RecordBatch)>,
+}
+
+impl SentBatch {
+    pub fn uids(&self) -> impl Iterator<Item = Uid> + use<> {
+        (self.first.0..self.first.0 + u64::from(self.count)).map(Uid)
+    }
+
+    fn give_up(&mut self, mut write: impl FnMut(What)) {
+        let (Some(error), partition) = (self.open.take(), Some(self.partition)) else {
+            return;
+        };
+        self.uids()
+            .for_each(|uid| write(What::SendUnknown(SendUnknown { uid, partition, error })));
+    }
+}
+
+/// The records of a batch, each with its fingerprint.
+fn records(batch: &RecordBatch) -> Vec<(Record, u32)> {
+    let plain = batch.decompressed(CODECS);
+    let records = plain.iter().flat_map(RecordBatch::records).map_while(Result::ok);
+    let with_fingerprint = |record: Record| {
+        let fingerprint = fingerprint(record.key.as_deref(), record.value.as_deref(), &record.headers);
+        (record, fingerprint)
+    };
+    records.map(with_fingerprint).collect()
+}
+
+fn content(records: &[(Record, u32)]) -> u64 {
+    digest_of(
+        &records
+            .iter()
+            .map(|(_, fingerprint)| *fingerprint)
+            .collect::<Vec<u32>>(),
+    )
+}
+
+fn digest(partition: TopicPartition, (record, fingerprint): &(Record, u32)) -> (TopicPartition, u64) {
+    (partition, digest_of(&(record.timestamp, fingerprint)))
+}
+
+impl Model {
+    pub(super) fn produce_sent(&mut self, scene: &Scene<'_>, link: Link, id: RequestId, request: &ProduceRequest) {
+        let mut attempt = Attempt {
+            id,
+            acks: request.acks,
+            is_received: false,
+            batches: Vec::new(),
+        };
+        let (sends, out) = (&mut self.external.sends, &mut self.external.derived);
+        for (partition, batch) in &request.partitions {
+            let topic = self
+                .ids
+                .get(&partition.topic)
+                .map(|index| self.topics[*index].name.as_str());
+            let index = sends.invoke(scene, link, (topic.unwrap_or_default().into(), *partition), batch, out);
+            attempt.batches.push((index, batch.clone()));
+            if request.acks == Acks::None {
+                sends.acknowledge(scene, index, None, Acks::None, out);
+            }
+        }
+        let (_, unserved) = sends
+            .unserved
+            .entry(link.number)
+            .or_insert((link.server, VecDeque::new()));
+        unserved.push_back(attempt.clone());
+        if request.acks != Acks::None {
+            sends.awaited.entry(link.number).or_default().push_back(attempt);
+        }
+    }
+
+    /// Tells the ledger and the pipelines whose records a leader has appended.
+    pub(super) fn identify(&mut self, scene: &Scene<'_>, fact: &Appended) {
+        let Some(first) = self.external.sends.appended(scene.node, fact) else {
+            return;
+        };
+        let index = self.place(fact.partition);
+        let (partition, batch) = (&mut self.partitions[index], &fact.batch);
+        let uids = partition.ledger.uids.get_or_insert_default();
+        uids.insert((batch.leader_epoch(), batch.base_offset()), first);
+        let Some(topic) = partition.topic.map(|topic| &self.topics[topic].name) else {
+            return;
+        };
+        for pipeline in self
+            .external
+            .pipelines
+            .iter_mut()
+            .filter(|pipeline| pipeline.has(topic))
+        {
+            for ((record, _), uid) in records(batch).iter().zip((first.0..).map(Uid)) {
+                pipeline.appended(scene.at, topic, index, uid, record);
+            }
+        }
+    }
+}
+
+impl Sends {
+    /// The batch that has a uid.
+    pub fn batch_of(&self, uid: Uid) -> &SentBatch {
+        &self.batches[self.batches.partition_point(|batch| batch.first <= uid) - 1]
+    }
+
+    /// Returns the index of a batch, whose sends are invoked unless it is a retry that the broker can recognise.
+    fn invoke(
+        &mut self,
+        scene: &Scene<'_>,
+        link: Link,
+        (topic, partition): (TopicName, TopicPartition),
+        batch: &RecordBatch,
+        out: &mut Output,
+    ) -> usize {
+        let (records, index) = (records(batch), self.batches.len());
+        let (content, producer) = (content(&records), Some(batch.producer_id()).filter(|id| id.0 >= 0));
+        if let Some(producer) = producer {
+            let key = (
+                partition,
+                producer,
+                batch.producer_epoch(),
+                batch.base_sequence().0,
+                content,
+            );
+            let known = *self.sequenced.entry(key).or_insert(index);
+            if known != index {
+                return known;
+            }
+        }
+        let first = self
+            .batches
+            .last()
+            .map_or(1, |last| last.first.0 + u64::from(last.count));
+        self.batches.push(SentBatch {
+            first: Uid(first),
+            count: records.len() as u32,
+            partition,
+            link,
+            producer,
+            content,
+            open: Some(ErrorCode::RequestTimedOut),
+        });
+        for (record, uid) in records.into_iter().zip((first..).map(Uid)) {
+            if !self.in_doubt.is_empty()
+                && let Some(earlier) = self.in_doubt.remove(&digest(partition, &record))
+            {
+                self.repeats
+                    .insert(uid, self.repeats.get(&earlier).copied().unwrap_or(earlier));
+            }
+            let (Record { key, value, .. }, fingerprint) = record;
+            let sent = SentRecord {
+                uid,
+                topic: topic.clone(),
+                key,
+                value,
+                fingerprint,
+                payload: fingerprint,
+                hop: None,
+                is_probe: false,
+            };
+            out.write(scene, What::SendInvoked(sent));
+        }
+        index
+    }
+
+    fn acknowledge(
+        &mut self,
+        scene: &Scene<'_>,
+        index: usize,
+        base_offset: Option<Offset>,
+        acks: Acks,
+        out: &mut Output,
+    ) {
+        let batch = &mut self.batches[index];
+        if batch.open.take().is_some() {
+            let (uids, partition) = (batch.uids().collect(), batch.partition);
+            out.write(
+                scene,
+                What::SendsOk(SendsOk {
+                    uids,
+                    partition,
+                    base_offset,
+                    acks,
+                }),
+            );
+        }
+    }
+
+    /// An attempt ended without an acknowledgement. An idempotent batch stays open, since a retry may still get one.
+    fn fail(&mut self, scene: &Scene<'_>, (index, sent): &(usize, RecordBatch), error: ErrorCode, out: &mut Output) {
+        let batch = &mut self.batches[*index];
+        let Some(last_error) = &mut batch.open else { return };
+        *last_error = error;
+        for (record, uid) in records(sent).iter().zip(batch.uids()) {
+            self.in_doubt.insert(digest(batch.partition, record), uid);
+        }
+        if batch.producer.is_none() {
+            batch.give_up(|what| out.write(scene, what));
+        }
+    }
+
+    pub(super) fn received(&mut self, link: Link, id: RequestId) {
+        let attempts = self
+            .unserved
+            .get_mut(&link.number)
+            .into_iter()
+            .flat_map(|(_, attempts)| attempts);
+        if let Some(attempt) = attempts.into_iter().find(|attempt| attempt.id == id) {
+            attempt.is_received = true;
+        }
+    }
+
+    pub(super) fn answered(&mut self, link: Link, id: RequestId) {
+        if let Some((_, attempts)) = self.unserved.get_mut(&link.number) {
+            attempts.retain(|attempt| attempt.id > id);
+        }
+    }
+
+    /// The first uid of a batch that `leader` has appended. A broker serves one request of a connection at a time.
+    fn appended(&mut self, leader: NodeId, fact: &Appended) -> Option<Uid> {
+        let mut rewritten = None;
+        for (_, attempts) in self.unserved.values_mut().filter(|(server, _)| *server == leader) {
+            for attempt in attempts.iter_mut().take_while(|attempt| attempt.is_received) {
+                let found = attempt.batches.iter().position(|(index, sent)| {
+                    let (known, batch) = (&self.batches[*index], &fact.batch);
+                    (known.partition, sent.producer_id(), sent.base_sequence(), sent.count())
+                        == (
+                            fact.partition,
+                            batch.producer_id(),
+                            batch.base_sequence(),
+                            batch.count(),
+                        )
+                        && (sent.crc() == batch.crc()
+                            || known.content == *rewritten.get_or_insert_with(|| content(&records(batch))))
+                });
+                if let Some(found) = found {
+                    let (index, _) = attempt.batches.swap_remove(found);
+                    attempts.retain(|attempt| attempt.acks != Acks::None || !attempt.batches.is_empty());
+                    return Some(self.batches[index].first);
+                }
+                if attempt.acks != Acks::None {
+                    break;
+                }
+            }
+        }
+        None
+    }
+
+    pub(super) fn returned(
+        &mut self,
+        scene: &Scene<'_>,
+        link: Link,
+        id: RequestId,
+        body: &ProduceResponse,
+        out: &mut Output,
+    ) {
+        let awaited = self.awaited.get_mut(&link.number);
+        let attempt = awaited.and_then(|all| all.remove(all.iter().position(|attempt| attempt.id == id)?));
+        let Some(attempt) = attempt else { return };
+        for batch in &attempt.batches {
+            let partition = self.batches[batch.0].partition;
+            match body.partitions.iter().find(|result| result.partition == partition) {
+                Some(result) if result.error.is_ok() => {
+                    self.acknowledge(scene, batch.0, result.base_offset, attempt.acks, out)
+                }
+                result => self.fail(
+                    scene,
+                    batch,
+                    result.map_or(ErrorCode::UnknownServerError, |of| of.error),
+                    out,
+                ),
+            }
+        }
+    }
+
+    pub(super) fn closed(&mut self, scene: &Scene<'_>, link: Link, out: &mut Output) {
+        for attempt in self.awaited.remove(&link.number).into_iter().flatten() {
+            for batch in &attempt.batches {
+                self.fail(scene, batch, ErrorCode::NetworkException, out);
+            }
+        }
+        self.unserved
+            .retain(|number, (_, attempts)| *number != link.number || !attempts.is_empty());
+    }
+
+    pub(super) fn abandoned(&mut self, link: Link) {
+        self.unserved.remove(&link.number);
+    }
+
+    pub(super) fn process_ended(&mut self, scene: &Scene<'_>, out: &mut Output) {
+        self.unserved.retain(|_, (server, _)| *server != scene.node);
+        for batch in self.batches.iter_mut().filter(|batch| batch.link.client == scene.node) {
+            // The history has this code for the open sends of a process that ends.
+            batch.open = batch.open.map(|_| ErrorCode::UnknownServerError);
+            batch.give_up(|what| out.write(scene, what));
+        }
+    }
+
+    pub(super) fn finish(&mut self, at: At, out: &mut Output) {
+        for batch in &mut self.batches {
+            let (process, incarnation) = (batch.link.client, 0);
+            batch.give_up(|what| {
+                out.0.push(Derived::Entry(Entry {
+                    at,
+                    process,
+                    incarnation,
+                    what,
+                }))
+            });
+        }
+    }
+}

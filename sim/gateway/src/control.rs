@@ -1,0 +1,163 @@
+//! The control endpoint: JSON over HTTP on loopback, one request per connection.
+//!
+//! A web page must not be able to inject faults. Browsers mark their requests with `Origin` or `Sec-Fetch-Site`, cannot
+//! send `application/json` elsewhere without a preflight, and name a rebound domain in `Host`. Each of these is refused.
+
+use std::io::{self, Read, Write};
+use std::net::{IpAddr, SocketAddr, TcpStream};
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use sim_world::world::external::{Control, State};
+
+/// The most bytes of a request.
+pub(crate) const MAX_REQUEST: usize = 64 << 10;
+
+/// A status code and what is wrong.
+pub(crate) type Rejection = (u16, String);
+
+/// Reads a request; `None` while it is incomplete.
+pub(crate) fn parse(bytes: &[u8]) -> Option<Result<Control, Rejection>> {
+    let reject = |status, why: &str| Some(Err((status, why.to_owned())));
+    let mut headers = [httparse::EMPTY_HEADER; 64];
+    let mut request = httparse::Request::new(&mut headers);
+    let start = match request.parse(bytes) {
+        _ if bytes.len() > MAX_REQUEST => return reject(413, "the request is larger than 64 KiB"),
+        Ok(httparse::Status::Complete(start)) => start,
+        Ok(httparse::Status::Partial) => return None,
+        Err(_) => return reject(400, "this is the HTTP control endpoint, not a broker"),
+    };
+    let header = |name: &str| {
+        let header = request
+            .headers
+            .iter()
+            .find(|header| header.name.eq_ignore_ascii_case(name))?;
+        Some(String::from_utf8_lossy(header.value).trim().to_ascii_lowercase())
+    };
+    if header("origin").or(header("sec-fetch-site")).is_some() || !header("host").is_some_and(|host| is_loopback(&host))
+    {
+        return reject(
+            403,
+            "requests from web pages, or for another host than loopback, are refused",
+        );
+    }
+    let (method, path) = (request.method.unwrap_or_default(), request.path.unwrap_or_default());
+    if method == "POST"
+        && !header("content-type").is_some_and(|kind| kind.split(';').next() == Some("application/json"))
+    {
+        return reject(415, "send `Content-Type: application/json`");
+    }
+    let length = match header("content-length").map_or(Ok(0), |length| length.parse::<usize>()) {
+        Ok(length @ ..=MAX_REQUEST) if header("transfer-encoding").is_none() => length,
+        _ => return reject(411, "send a `Content-Length` of at most 64 KiB"),
+    };
+    let body = bytes.get(start..start + length)?;
+    Some(match (method, path, path.strip_prefix("/faults/").map(str::parse)) {
+        ("GET", "/state", _) => Ok(Control::State),
+        ("POST", "/faults", _) => fault_text(body).map(Control::Inject).map_err(|why| (400, why)),
+        ("POST", "/heal", _) => Ok(Control::Heal(None)),
+        ("DELETE", _, Some(Ok(id))) => Ok(Control::Heal(Some(id))),
+        _ => Err((
+            404,
+            "use GET /state, POST /faults, DELETE /faults/ID or POST /heal".to_owned(),
+        )),
+    })
+}
+
+fn is_loopback(host: &str) -> bool {
+    let name = host
+        .rsplit_once(':')
+        .filter(|(_, port)| port.parse::<u16>().is_ok())
+        .map_or(host, |(name, _)| name);
+    name == "localhost"
+        || name
+            .trim_matches(['[', ']'])
+            .parse()
+            .is_ok_and(|ip: IpAddr| ip.is_loopback())
+}
+
+/// The keys of a `[[faults]]` entry as TOML, or the text under `fault`.
+fn fault_text(body: &[u8]) -> Result<String, String> {
+    let hint = r#"send an object such as {"kill": "leader of orders/0", "for": "5s"}"#;
+    let keys: toml::Table = serde_json::from_slice(body).map_err(|error| format!("{error}; {hint}"))?;
+    if let (Some(toml::Value::String(text)), 1) = (keys.get("fault"), keys.len()) {
+        return Ok(text.clone());
+    }
+    let lines = keys
+        .into_iter()
+        .map(|(key, value)| format!("{} = {value}\n", toml::Value::String(key)));
+    Ok(lines.collect())
+}
+
+pub(crate) fn response(result: Result<State, Rejection>) -> Vec<u8> {
+    let (status, body) = match result {
+        Ok(state) => (200, describe(&state)),
+        Err((status, error)) => (status, json!({ "error": error })),
+    };
+    let (reason, body) = (if status == 200 { "OK" } else { "Refused" }, format!("{body}\n"));
+    let headers = format!(
+        "Content-Type: application/json\r\nContent-Length: {}\r\nConnection: close",
+        body.len()
+    );
+    format!("HTTP/1.1 {status} {reason}\r\n{headers}\r\n\r\n{body}").into_bytes()
+}
+
+fn describe(state: &State) -> Value {
+    let brokers = state
+        .brokers
+        .iter()
+        .map(|(id, state)| json!({ "id": id, "state": state }));
+    let partitions = state.partitions.iter().map(|of| {
+        json!({ "topic": of.topic, "partition": of.partition, "leader": of.leader, "replicas": of.replicas, "isr": of.isr })
+    });
+    let faults = state.faults.iter().map(|(id, fault, is_active)| {
+        json!({ "id": id, "name": fault.name, "from": fault.from.seconds(), "active": is_active, "took_effect": fault.fired })
+    });
+    json!({
+        "time": state.time.seconds(),
+        "injected": state.injected,
+        "controller": state.controller,
+        "brokers": brokers.collect::<Value>(),
+        "partitions": partitions.collect::<Value>(),
+        "faults": faults.collect::<Value>(),
+    })
+}
+
+/// The address in the URL of a control endpoint, if it is one on loopback.
+#[must_use]
+pub fn address(url: &str) -> Option<SocketAddr> {
+    let host = url.strip_prefix("http://").unwrap_or(url).trim_end_matches('/');
+    let address: SocketAddr = host.replacen("localhost", "127.0.0.1", 1).parse().ok()?;
+    address.ip().is_loopback().then_some(address)
+}
+
+/// Calls a control endpoint, and returns the state or why the request was refused.
+///
+/// # Errors
+/// When nothing listens there, or it is no such endpoint.
+pub fn call(address: SocketAddr, control: &Control) -> io::Result<Result<Value, String>> {
+    const TIMEOUT: Duration = Duration::from_secs(30);
+    let (line, body) = match control {
+        Control::State => ("GET /state".to_owned(), String::new()),
+        Control::Inject(text) => ("POST /faults".to_owned(), json!({ "fault": text }).to_string()),
+        Control::Heal(None) => ("POST /heal".to_owned(), String::new()),
+        Control::Heal(Some(id)) => (format!("DELETE /faults/{id}"), String::new()),
+    };
+    let headers = format!(
+        "Host: {address}\r\nContent-Type: application/json\r\nContent-Length: {}",
+        body.len()
+    );
+    let mut stream = TcpStream::connect_timeout(&address, TIMEOUT)?;
+    stream.set_read_timeout(Some(TIMEOUT))?;
+    stream.write_all(format!("{line} HTTP/1.1\r\n{headers}\r\n\r\n{body}").as_bytes())?;
+    let mut response = String::new();
+    stream.read_to_string(&mut response)?;
+    let body = response
+        .split_once("\r\n\r\n")
+        .and_then(|(_, body)| serde_json::from_str::<Value>(body).ok());
+    match body.unwrap_or_default() {
+        state if state["brokers"].is_array() => Ok(Ok(state)),
+        refusal if refusal["error"].is_string() => Ok(Err(refusal["error"].as_str().unwrap_or_default().to_owned())),
+        _ => Err(io::Error::other("it is not the control endpoint of a trial")),
+    }
+}

@@ -1,0 +1,191 @@
+//! Child processes that cannot outlive Trial.
+//!
+//! Each command runs in a process group of its own, whose leader is a small shell: the keeper. It waits on a pipe that
+//! only Trial holds, and when that closes, for whatever reason, it kills everything that the command has started.
+
+use std::ffi::OsString;
+use std::fs::File;
+use std::io::{self, IsTerminal, Read, Write};
+use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::path::PathBuf;
+use std::process::{self, Child, ExitStatus, Stdio};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
+
+use rustix::process::{Pid, Signal, kill_process, kill_process_group};
+
+/// The keeper. A daemon leaves the group, so where there is `/proc` it is found by the variable that it inherited.
+const KEEPER: &str = r#"trap '' HUP INT TERM; echo; read _
+for file in $(grep -lszx "$1=1" /proc/[0-9]*/environ); do pid=${file#/proc/}; kill -9 "${pid%/*}"; done
+kill -9 0"#;
+/// How long a process may take to stop before it is killed.
+const GRACE: Duration = Duration::from_secs(15);
+/// Output beyond this size of its file is not kept.
+const MAX_LOG: u64 = 64 << 20;
+
+/// What to run for a client.
+#[derive(Clone, Debug)]
+pub struct Command {
+    /// The name of the client.
+    pub name: String,
+    /// The program and its arguments.
+    pub argv: Vec<OsString>,
+    /// Its working directory, unless it is Trial's.
+    pub directory: Option<PathBuf>,
+    /// The file that its output is appended to.
+    pub log: PathBuf,
+    /// Where else its output goes.
+    pub echo: Echo,
+}
+
+/// Whether a command's output is shown as well as kept.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Echo {
+    /// It is not, and it has no input.
+    No,
+    /// On Trial's own streams.
+    Alike,
+    /// All on stderr.
+    Stderr,
+}
+
+/// One run of a command. Dropping it kills whatever is left of it.
+pub(crate) struct Process {
+    pub run: u32,
+    child: Child,
+    keeper: Child,
+    copiers: Vec<JoinHandle<()>>,
+    /// When it is killed, once it has been asked to stop.
+    stop_by: Option<Instant>,
+}
+
+impl Process {
+    pub fn spawn(command: &Command, run: u32, variables: &[(&str, String)]) -> io::Result<Process> {
+        static SPAWNED: AtomicU64 = AtomicU64::new(0);
+        let marker = format!(
+            "TRIAL_CHILD_{}_{}",
+            process::id(),
+            SPAWNED.fetch_add(1, Ordering::Relaxed)
+        );
+        let log = File::options().create(true).append(true).open(&command.log)?;
+        let logs = [log.try_clone()?, log];
+        let mut keeper = process::Command::new("/bin/sh")
+            .args(["-c", KEEPER, "trial-keeper", &marker])
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::null())
+            .process_group(0)
+            .spawn()?;
+        // Its line says that it ignores the signals that the group will get.
+        keeper.stdout.take().map(|mut ready| ready.read(&mut [0])).transpose()?;
+
+        let (program, arguments) = command.argv.split_first().ok_or(io::ErrorKind::InvalidInput)?;
+        let mut spawner = process::Command::new(program);
+        spawner
+            .args(arguments)
+            .envs(variables.iter().cloned())
+            .env(&marker, "1");
+        if let Some(directory) = &command.directory {
+            spawner.current_dir(directory);
+        }
+        // A background group that read from the terminal would be suspended.
+        let has_input = command.echo != Echo::No && !io::stdin().is_terminal();
+        spawner.stdin(if has_input { Stdio::inherit() } else { Stdio::null() });
+        spawner.stdout(Stdio::piped()).stderr(Stdio::piped());
+        let mut child = spawner
+            .process_group(keeper.id() as i32)
+            .spawn()
+            .inspect_err(|_| drop(keeper.wait()))?;
+
+        let echoes: [Box<dyn Write + Send>; 2] = match command.echo {
+            Echo::No => [Box::new(io::sink()), Box::new(io::sink())],
+            Echo::Alike => [Box::new(io::stdout()), Box::new(io::stderr())],
+            Echo::Stderr => [Box::new(io::stderr()), Box::new(io::stderr())],
+        };
+        let stdout = child.stdout.take().map(|pipe| Box::new(pipe) as Box<dyn Read + Send>);
+        let stderr = child.stderr.take().map(|pipe| Box::new(pipe) as Box<dyn Read + Send>);
+        let mut process = Process {
+            run,
+            child,
+            keeper,
+            copiers: Vec::new(),
+            stop_by: None,
+        };
+        for ((pipe, log), echo) in stdout.into_iter().chain(stderr).zip(logs).zip(echoes) {
+            let copier = thread::Builder::new().stack_size(128 << 10);
+            process.copiers.push(copier.spawn(move || copy(pipe, log, echo))?);
+        }
+        Ok(process)
+    }
+
+    /// Signals the command and all that it has started. They may just have ended.
+    pub fn signal(&self, signal: Signal) {
+        let keeper = Pid::from_child(&self.keeper);
+        let _ = kill_process_group(keeper, signal);
+        let _ = kill_process(keeper, Signal::CONT);
+    }
+
+    pub fn ask_to_stop(&mut self, now: Instant) {
+        self.stop_by.get_or_insert(now + GRACE);
+        self.signal(Signal::TERM);
+    }
+
+    /// Once it has exited: how it failed, if it did. Any exit is fine after it was asked to stop.
+    pub fn exit(&mut self, now: Instant) -> Option<Option<String>> {
+        if self.stop_by.is_some_and(|deadline| deadline < now) {
+            let _ = self.child.kill();
+        }
+        let status = self.child.try_wait().ok()??;
+        self.kill();
+        Some(failure(status).filter(|_| self.stop_by.is_none()))
+    }
+
+    /// Starts killing everything, without waiting for it.
+    pub fn kill(&mut self) {
+        let _ = self.child.kill();
+        self.keeper.stdin = None;
+    }
+
+    /// Whether nothing of it is left, so that dropping it does not block.
+    pub fn is_gone(&mut self) -> bool {
+        self.copiers.iter().all(JoinHandle::is_finished) && !matches!(self.keeper.try_wait(), Ok(None))
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        self.kill();
+        let _ = self.child.wait();
+        let _ = self.keeper.wait();
+        // A process that escaped the keeper may hold the pipes for ever.
+        let deadline = Instant::now() + Duration::from_secs(2);
+        while !self.is_gone() && Instant::now() < deadline {
+            thread::sleep(Duration::from_millis(1));
+        }
+    }
+}
+
+fn failure(status: ExitStatus) -> Option<String> {
+    match (status.code(), status.signal()) {
+        (Some(0), _) => None,
+        (Some(code), _) => Some(format!("exited with code {code}")),
+        (None, signal) => Some(format!("was ended by signal {}", signal.unwrap_or_default())),
+    }
+}
+
+/// Neither a full disk nor a closed terminal may block the command.
+fn copy(mut pipe: impl Read, mut log: File, mut echo: impl Write) {
+    let mut buffer = [0; 16 << 10];
+    loop {
+        let output = match pipe.read(&mut buffer) {
+            Ok(count @ 1..) => &buffer[..count],
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
+            _ => return,
+        };
+        if log.metadata().is_ok_and(|file| file.len() < MAX_LOG) {
+            let _ = log.write_all(output);
+        }
+        let _ = echo.write_all(output).and_then(|()| echo.flush());
+    }
+}

@@ -1,0 +1,131 @@
+//! The processes of a trial's clients: orders from the world, and exits back to it.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use rustix::process::Signal;
+use sim_world::world::external::{Arrival, Order};
+
+use super::Addresses;
+use crate::process::{Command, Process};
+
+/// An exit is reported once the process's connections have been read to their ends, or after this long.
+const LINGER: Duration = Duration::from_secs(1);
+
+pub(super) struct Processes {
+    commands: Vec<Option<Command>>,
+    addresses: Addresses,
+    seed: u64,
+    /// Orders wait here until the cluster is ready.
+    early: Option<Vec<(usize, u32, Order)>>,
+    running: BTreeMap<usize, Process>,
+    dying: Vec<Process>,
+    exits: Vec<Exit>,
+}
+
+struct Exit {
+    client: usize,
+    run: u32,
+    failure: Option<String>,
+    at: Instant,
+}
+
+impl Processes {
+    pub fn new(commands: Vec<Option<Command>>, addresses: Addresses, seed: u64) -> Processes {
+        let has_command = commands.first().is_some_and(Option::is_some);
+        Processes {
+            commands,
+            addresses,
+            seed,
+            early: Some(Vec::from_iter(has_command.then_some((0, 0, Order::Start)))),
+            running: BTreeMap::new(),
+            dying: Vec::new(),
+            exits: Vec::new(),
+        }
+    }
+
+    /// The cluster is ready.
+    pub fn begin(&mut self, now: Instant) {
+        for (client, run, order) in self.early.take().into_iter().flatten() {
+            self.order(client, run, order, now);
+        }
+    }
+
+    /// Client 0 counts as having exited.
+    pub fn finish(&mut self, at: Instant) {
+        let (client, run, failure) = (0, 0, None);
+        self.exits.push(Exit {
+            client,
+            run,
+            failure,
+            at,
+        });
+    }
+
+    pub fn order(&mut self, client: usize, run: u32, order: Order, now: Instant) {
+        if let Some(early) = &mut self.early {
+            return early.push((client, run, order));
+        }
+        match (
+            order,
+            self.running.get_mut(&client).filter(|process| process.run == run),
+        ) {
+            (Order::Start, _) => self.start(client, run, now),
+            (Order::Stop, Some(process)) => process.ask_to_stop(now),
+            (Order::Pause, Some(process)) => process.signal(Signal::STOP),
+            (Order::Resume, Some(process)) => process.signal(Signal::CONT),
+            (Order::Kill, Some(process)) => {
+                process.kill();
+                self.dying.extend(self.running.remove(&client));
+            }
+            (_, None) => {}
+        }
+    }
+
+    fn start(&mut self, client: usize, run: u32, at: Instant) {
+        let failure = match &self.commands[client] {
+            None => None,
+            Some(command) => {
+                let variables = [
+                    ("KAFKA_BOOTSTRAP_SERVERS", self.addresses.bootstrap(client)),
+                    ("TRIAL_CONTROL", self.addresses.control.clone()),
+                    ("TRIAL_PROGRAM", command.name.clone()),
+                    ("TRIAL_SEED", self.seed.to_string()),
+                ];
+                match Process::spawn(command, run, &variables) {
+                    Ok(process) => return self.dying.extend(self.running.insert(client, process)),
+                    Err(error) => Some(format!("could not start {:?}: {error}", command.argv[0])),
+                }
+            }
+        };
+        self.exits.push(Exit {
+            client,
+            run,
+            failure,
+            at,
+        });
+    }
+
+    pub fn report_exits(&mut self, now: Instant, is_connected: impl Fn(usize) -> bool, arrivals: &mut Vec<Arrival>) {
+        let exited = self.running.extract_if(.., |&client, process| {
+            let (run, at) = (process.run, now);
+            let exit = process.exit(now).map(|failure| Exit {
+                client,
+                run,
+                failure,
+                at,
+            });
+            exit.map(|exit| self.exits.push(exit)).is_some()
+        });
+        self.dying.extend(exited.map(|(_, process)| process));
+        self.dying.retain_mut(|process| !process.is_gone());
+        let due = self
+            .exits
+            .extract_if(.., |exit| !is_connected(exit.client) || exit.at + LINGER < now);
+        arrivals.extend(due.map(
+            |Exit {
+                 client, run, failure, ..
+             }| Arrival::Exited { client, run, failure },
+        ));
+    }
+}

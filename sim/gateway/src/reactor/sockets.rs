@@ -1,0 +1,192 @@
+//! The brokers' listeners and the connections of clients, within fixed limits.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::time::Instant;
+
+use broker_core::types::NodeId;
+use bytes::Bytes;
+use mio::{Interest, Registry};
+use sim_world::world::external::Arrival;
+
+use super::{CONNECTION, LISTENER, token};
+use crate::connection::{Connection, Ended};
+use crate::listener::Listener;
+
+const MAX_CONNECTIONS: usize = 2_000;
+/// Above this many bytes of requests and responses in all, the connection that holds the most is closed.
+const MAX_BUFFERED: usize = 256 << 20;
+/// The bytes that are read of one connection before the others get their turn.
+const TURN: usize = 1 << 20;
+/// Reasons for closing connections are reported once each, and at most so many.
+const MAX_WARNINGS: usize = 20;
+
+pub(super) struct Sockets {
+    /// By client, and then by broker.
+    listeners: Vec<Listener>,
+    brokers: usize,
+    connections: BTreeMap<u64, Connection>,
+    opened: u64,
+    /// The connections that may have something to read or write.
+    touched: BTreeSet<u64>,
+    /// The sum of [`Connection::buffered`].
+    buffered: usize,
+    scratch: Box<[u8]>,
+    warned: BTreeSet<String>,
+    warnings: Vec<String>,
+}
+
+impl Sockets {
+    pub fn new(listeners: Vec<Listener>, brokers: usize) -> Sockets {
+        Sockets {
+            listeners,
+            brokers,
+            connections: BTreeMap::new(),
+            opened: 0,
+            touched: BTreeSet::new(),
+            buffered: 0,
+            scratch: vec![0; 256 << 10].into(),
+            warned: BTreeSet::new(),
+            warnings: Vec::new(),
+        }
+    }
+
+    pub fn set_open(&mut self, broker: NodeId, is_open: bool, registry: &Registry) -> io::Result<()> {
+        let listeners = self.listeners.iter_mut().zip(0..);
+        for (listener, index) in listeners.skip(broker.0 as usize - 1).step_by(self.brokers) {
+            listener
+                .set_open(is_open, registry, token(LISTENER, index))
+                .map_err(|error| {
+                    io::Error::new(
+                        error.kind(),
+                        format!("failed to keep port {}: {error}", listener.port()),
+                    )
+                })?;
+        }
+        Ok(())
+    }
+
+    pub fn accept(&mut self, listener: usize, registry: &Registry, now: Instant, arrivals: &mut Vec<Arrival>) {
+        while let Some(mut stream) = self.listeners[listener].accept() {
+            let (connection, interest) = (self.opened, Interest::READABLE | Interest::WRITABLE);
+            if self.connections.len() >= MAX_CONNECTIONS {
+                self.warn(format!("there are already {MAX_CONNECTIONS} connections"));
+            } else if registry
+                .register(&mut stream, token(CONNECTION, connection), interest)
+                .is_ok()
+            {
+                let (client, broker) = (listener / self.brokers, NodeId((listener % self.brokers) as u32 + 1));
+                self.opened += 1;
+                self.connections
+                    .insert(connection, Connection::new(stream, client, now));
+                arrivals.push(Arrival::Connected {
+                    connection,
+                    client,
+                    broker,
+                });
+            }
+        }
+    }
+
+    pub fn touch(&mut self, connection: u64) {
+        self.touched.insert(connection);
+    }
+
+    pub fn has_work(&self) -> bool {
+        !self.touched.is_empty()
+    }
+
+    pub fn is_connected(&self, client: usize) -> bool {
+        self.connections.values().any(|connection| connection.client == client)
+    }
+
+    pub fn finish(&mut self, number: u64, response: Option<Bytes>) {
+        if let Some(connection) = self.connections.get_mut(&number) {
+            self.buffered -= connection.buffered();
+            connection.finish(response);
+            self.buffered += connection.buffered();
+            self.touch(number);
+        }
+    }
+
+    pub fn close(&mut self, number: u64, reason: Option<String>, now: Instant) {
+        if let Some(connection) = self.connections.get_mut(&number) {
+            connection.close(now);
+            self.touch(number);
+        }
+        reason.into_iter().for_each(|reason| self.warn(reason));
+    }
+
+    /// Writes and reads what the touched connections allow.
+    pub fn serve(&mut self, now: Instant, arrivals: &mut Vec<Arrival>) {
+        for number in std::mem::take(&mut self.touched) {
+            let Some(connection) = self.connections.get_mut(&number) else {
+                continue;
+            };
+            self.buffered -= connection.buffered();
+            connection.write();
+            let read = connection.read(&mut self.scratch, TURN, now, |frame| {
+                arrivals.push(Arrival::Frame {
+                    connection: number,
+                    frame,
+                });
+            });
+            self.buffered += connection.buffered();
+            match read {
+                Ok(_) if connection.is_closing && connection.is_flushed() => self.end(number, None, arrivals),
+                Ok(true) => self.touch(number),
+                Ok(false) => {}
+                Err(Ended(reason)) => self.end(number, reason, arrivals),
+            }
+            while self.buffered > MAX_BUFFERED
+                && let Some((&largest, _)) = self.connections.iter().max_by_key(|(_, of)| of.buffered())
+            {
+                let reason = format!(
+                    "it held the most of more than {} MiB of requests and responses",
+                    MAX_BUFFERED >> 20
+                );
+                self.end(largest, Some(reason), arrivals);
+            }
+        }
+    }
+
+    pub fn keep_house(&mut self, registry: &Registry, now: Instant, arrivals: &mut Vec<Arrival>) {
+        let overdue = self
+            .connections
+            .iter()
+            .filter(|(_, connection)| connection.is_overdue(now));
+        let overdue: Vec<(u64, bool)> = overdue.map(|(number, of)| (*number, of.is_closing)).collect();
+        for (number, is_closing) in overdue {
+            self.end(
+                number,
+                (!is_closing).then(|| "it did not complete a request in time".to_owned()),
+                arrivals,
+            );
+        }
+        // An accept that failed for want of file descriptors is not signalled again.
+        for listener in 0..self.brokers {
+            self.accept(listener, registry, now, arrivals);
+        }
+    }
+
+    fn end(&mut self, number: u64, reason: Option<String>, arrivals: &mut Vec<Arrival>) {
+        let Some(connection) = self.connections.remove(&number) else {
+            return;
+        };
+        self.buffered -= connection.buffered();
+        if !connection.is_closing {
+            arrivals.push(Arrival::Disconnected { connection: number });
+        }
+        reason.into_iter().for_each(|reason| self.warn(reason));
+    }
+
+    fn warn(&mut self, reason: String) {
+        if self.warned.len() < MAX_WARNINGS && self.warned.insert(reason.clone()) {
+            self.warnings.push(format!("closed a connection: {reason}"));
+        }
+    }
+
+    pub fn take_warnings(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.warnings)
+    }
+}

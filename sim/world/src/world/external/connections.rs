@@ -1,0 +1,145 @@
+//! The connections of real clients: each is a simulated connection from the client's node, behind a [`Session`].
+
+use broker_core::machine::{ConnectionId, Input};
+use broker_core::protocol::Request;
+use broker_core::types::{Listener, NodeId};
+use bytes::Bytes;
+use wire::{Action, Context, Session};
+
+use super::{Emission, World};
+use crate::address;
+use crate::program::client::ClientMachine;
+
+/// About what the world and the checks keep of each connection and each record, in bytes.
+const CONNECTION_SIZE: u64 = 1_024;
+const RECORD_SIZE: u64 = 200;
+
+pub(super) struct Connection {
+    client: usize,
+    /// The index of its client's node, and that node's number for it.
+    link: (usize, u64),
+    session: Session,
+    /// The client has closed it. What it sent before is still passed on.
+    is_closing: bool,
+}
+
+impl World<'_> {
+    pub(super) fn connect(&mut self, connection: u64, client: usize, broker: NodeId) {
+        let node = self.node_of(client).filter(|node| self.nodes[*node].is_alive());
+        let (Some(node), Some(external)) = (node, &mut self.external) else {
+            return self.emit(Emission::Close {
+                connection,
+                reason: None,
+            });
+        };
+        let link = (node, self.nodes[node].opened.len() as u64 + 1);
+        let opened = Connection {
+            client,
+            link,
+            session: Session::new(broker, connection),
+            is_closing: false,
+        };
+        external.connections.insert(connection, opened);
+        external.by_link.insert(link, connection);
+        self.memory += CONNECTION_SIZE;
+        let endpoint = address::endpoint(broker, Listener::Broker);
+        self.open_connection(node, ConnectionId::Outbound(link.1), Some(endpoint), None);
+    }
+
+    pub(super) fn receive_frame(&mut self, connection: u64, frame: Bytes) {
+        // It is not kept in memory, but in the recording, which this bounds too.
+        self.memory += frame.len() as u64;
+        self.drive(connection, |of, cx| of.session.on_frame(cx, frame));
+    }
+
+    pub(super) fn disconnect(&mut self, connection: u64) {
+        self.drive(connection, |of, _| of.is_closing = true);
+    }
+
+    /// Hands the sessions of a client's node what it has received.
+    pub(in crate::world) fn deliver_to_sessions(&mut self, place: usize) {
+        let node = self.roles.len() + place;
+        while let Some(ClientMachine::Real(mailbox)) = &mut self.station.clients[place].machine
+            && let Some(input) = mailbox.take()
+        {
+            let (Input::Response { connection, .. }
+            | Input::Sent { connection, .. }
+            | Input::Closed { connection, .. }) = input
+            else {
+                continue;
+            };
+            let (ConnectionId::Outbound(number), Some(external)) = (connection, &self.external) else {
+                continue;
+            };
+            let Some(&connection) = external.by_link.get(&(node, number)) else {
+                continue;
+            };
+            match input {
+                Input::Response { body, .. } => self.drive(connection, |of, cx| of.session.on_response(cx, body)),
+                Input::Sent { .. } => self.drive(connection, |of, cx| of.session.on_sent(cx)),
+                _ => self.forget(connection, None),
+            }
+        }
+    }
+
+    /// The process of a node has ended, and its connections with it.
+    pub(in crate::world) fn forget_connections(&mut self, node: usize) {
+        let Some(external) = &self.external else { return };
+        let open = external.by_link.range((node, 0)..(node + 1, 0));
+        for connection in open.map(|(_, connection)| *connection).collect::<Vec<u64>>() {
+            self.forget(connection, None);
+        }
+    }
+
+    /// Gives a connection an input, and does what its session asks for.
+    fn drive(&mut self, connection: u64, input: impl FnOnce(&mut Connection, Context<'_>)) {
+        let Some(external) = self.external.as_deref_mut() else {
+            return;
+        };
+        let Some(of) = external.connections.get_mut(&connection) else {
+            return;
+        };
+        let cx = Context {
+            catalog: &external.catalog,
+            config: &self.scenario.cluster.config,
+            host: &external.site.host,
+            ports: &external.site.ports[of.client],
+        };
+        input(of, cx);
+        let actions: Vec<Action> = std::iter::from_fn(|| of.session.poll()).collect();
+        let ((node, number), mut closes) = (of.link, of.is_closing && of.session.is_flushed());
+        let (link, mut reason) = (ConnectionId::Outbound(number), None);
+        let state = &mut self.network.connections[self.nodes[node].opened[number as usize - 1] as usize];
+        if !state.is_accepted {
+            state.client_id = of.session.client_id().cloned();
+        }
+        for action in actions {
+            match action {
+                Action::Request(id, request) => {
+                    if let Request::Produce(body) = &request {
+                        let records: u64 = body.partitions.iter().map(|(_, batch)| batch.count() as u64).sum();
+                        self.station.records += records;
+                        self.memory += records * RECORD_SIZE;
+                    }
+                    self.send_request(node, link, id, request);
+                }
+                Action::Finished(response) => self.emit(Emission::Finished { connection, response }),
+                Action::Close(why) => (closes, reason) = (true, Some(why.to_string())),
+            }
+        }
+        self.records_sent = self.station.records;
+        if closes {
+            self.close_connection(node, link);
+            self.forget(connection, reason);
+        }
+    }
+
+    fn forget(&mut self, connection: u64, reason: Option<String>) {
+        if let Some(external) = &mut self.external
+            && let Some(gone) = external.connections.remove(&connection)
+        {
+            external.by_link.remove(&gone.link);
+            self.emit(Emission::Close { connection, reason });
+        }
+    }
+}

@@ -1,0 +1,204 @@
+//! The course of a trial with real clients.
+//!
+//! The cluster boots at full speed, and is then paced by real time. The scenario's faults end with its duration. The trial
+//! heals when client 0 exits, waits for the programs to catch up, stops them, and settles at full speed again.
+
+use core::time::Duration;
+
+use broker_core::types::NodeId;
+
+use super::{Accepting, Control, Emission, Order, State, World};
+use crate::history::SimTime;
+use crate::panics::Panic;
+use crate::program::Role;
+use crate::scenario::parse_fault;
+use crate::world::event::WorldEvent;
+use crate::world::node;
+
+/// A cluster that is not up by then is served as it is.
+const LONGEST_BOOT: Duration = Duration::from_secs(30);
+/// The most faults of one trial, planned and injected.
+const MOST_FAULTS: usize = 100_000;
+
+impl World<'_> {
+    /// Starts real time once the cluster is up, or a fault has begun that a client should see.
+    pub(super) fn note_readiness(&mut self) {
+        let Some(external) = self.external.as_mut().filter(|external| !external.is_ready) else {
+            return;
+        };
+        let is_up = external.brokers.iter().all(|broker| *broker == Accepting::Yes) && self.station.has_topics();
+        let is_disturbed = self.faults.courses.iter().any(|course| course.began.is_some());
+        if is_up || is_disturbed || SimTime(self.now) >= SimTime::after(LONGEST_BOOT.min(self.scenario.duration / 2)) {
+            (external.is_ready, external.is_paced) = (true, true);
+            self.emit(Emission::Ready);
+        }
+    }
+
+    /// Passes on what happens to a node to its real process, if it has one. Client 0 is not the world's to control.
+    pub(in crate::world) fn order_process(&mut self, index: usize, order: Order) {
+        if let Some(client @ 1..) = self.real_client(index) {
+            let run = self.nodes[index].incarnation;
+            self.emit(Emission::Process { client, run, order });
+        }
+    }
+
+    pub(super) fn process_exited(&mut self, client: usize, run: u32, failure: Option<String>) {
+        let node = self.node_of(client).filter(|node| self.nodes[*node].is_in_run(run));
+        let Some(program) = node.and_then(|node| self.headed_by(node)) else {
+            return;
+        };
+        if self.external.as_ref().is_some_and(|external| external.is_stopping) {
+            self.station.programs[program].is_stopping = false;
+        }
+        match failure {
+            None => self.program_ended(program),
+            Some(message) => {
+                let (place, during) = ("its command".to_owned(), None);
+                self.program_panicked(program, Panic { place, message, during });
+            }
+        }
+        if client == 0 {
+            self.stop_load();
+            self.heal();
+        }
+        let is_needed = self.live_processes().next().is_some() || !self.faults.healed;
+        if let Some(external) = &mut self.external {
+            external.is_paced = is_needed;
+        }
+    }
+
+    /// The nodes of the real processes that are running.
+    fn live_processes(&self) -> impl Iterator<Item = usize> {
+        (0..)
+            .map_while(|client| self.node_of(client))
+            .filter(|node| self.nodes[*node].is_alive())
+    }
+
+    fn stop_load(&mut self) {
+        for (program, member) in self.cast.members.iter().enumerate() {
+            if matches!(member.role, Role::Load { .. }) {
+                self.drivers.kill(program);
+            }
+        }
+        self.station.is_load_over = true;
+    }
+
+    /// The scenario's duration is over.
+    pub(in crate::world) fn end_plan(&mut self) {
+        let Some(external) = self.external.as_ref().filter(|_| !self.faults.healed) else {
+            return;
+        };
+        match external.site.ends_with_duration {
+            true => self.process_exited(0, 0, None),
+            false => self.end_faults(0..external.planned),
+        }
+    }
+
+    /// The cluster has settled and the programs have caught up. Returns whether some have yet to stop.
+    pub(in crate::world) fn stop_processes(&mut self) -> bool {
+        let live: Vec<usize> = self.live_processes().collect();
+        if let Some(external) = self.external.as_mut().filter(|external| !external.is_stopping) {
+            external.is_stopping = true;
+            for node in &live {
+                self.order_process(*node, Order::Stop);
+            }
+        }
+        !live.is_empty()
+    }
+
+    pub(super) fn control(&mut self, control: Control) {
+        let injected = matches!(control, Control::Inject(_)).then_some(self.faults.plan.len());
+        let done = match control {
+            Control::Inject(text) => self.inject(&text),
+            Control::Heal(None) => {
+                // What the scenario plans for later still happens.
+                let planned = self.external.as_ref().map_or(0, |external| external.planned);
+                for id in 0..self.faults.plan.len() {
+                    if id >= planned || self.faults.courses[id].began.is_some() {
+                        self.end_faults(id..id + 1);
+                    }
+                }
+                Ok(())
+            }
+            Control::Heal(Some(id)) if id < self.faults.plan.len() => {
+                self.end_faults(id..id + 1);
+                Ok(())
+            }
+            Control::Heal(Some(id)) => Err(format!("there is no fault {id}")),
+            Control::State => Ok(()),
+        };
+        self.emit(Emission::Reply(done.map(|()| self.state(injected))));
+    }
+
+    fn inject(&mut self, text: &str) -> Result<(), String> {
+        if self.faults.healed {
+            return Err("the trial is ending".to_owned());
+        }
+        let plan = parse_fault(self.scenario, text)?;
+        if self.faults.plan.len() + plan.len() > MOST_FAULTS {
+            return Err(format!("a trial has at most {MOST_FAULTS} faults"));
+        }
+        let is_now = |planned: &&crate::faults::PlannedFault| planned.at.is_zero() && planned.occasions.when.is_none();
+        if let Some(planned) = plan
+            .iter()
+            .filter(is_now)
+            .find(|planned| self.name(&planned.fault).is_none())
+        {
+            let name = planned.fault.text(&ToString::to_string);
+            return Err(format!("`{name}` has no target at the moment"));
+        }
+        let now = Duration::from_nanos(self.now);
+        for mut planned in plan {
+            let (is_now, number) = (planned.at.is_zero(), self.faults.plan.len());
+            planned.at += now;
+            planned.until = planned.until.map(|until| until + now);
+            self.watch.is_needed |= planned.occasions.when.is_some();
+            if let Some(until) = planned.until {
+                self.queue.push(SimTime::after(until).0, WorldEvent::End(number));
+            }
+            let at = SimTime::after(planned.at).0;
+            self.faults.add(planned);
+            match is_now {
+                // It is in effect by the time of the reply.
+                true => self.begin_fault(number),
+                false => self.queue.push(at, WorldEvent::Begin(number)),
+            }
+        }
+        Ok(())
+    }
+
+    fn state(&self, injected: Option<usize>) -> State {
+        let accepting = self.external.iter().flat_map(|external| &external.brokers);
+        let brokers = self
+            .nodes
+            .iter()
+            .zip(accepting)
+            .map(|(broker, accepting)| -> (NodeId, _) {
+                let state = match broker.state {
+                    node::State::Dead | node::State::PowerOff => "down",
+                    node::State::Paused => "paused",
+                    node::State::Running if *accepting != Accepting::Yes => "starting",
+                    node::State::Running if self.cluster.is_fenced(broker.id) => "fenced",
+                    node::State::Running => "running",
+                };
+                (broker.id, state)
+            });
+        let faults = self
+            .faults
+            .outcome(SimTime(self.now))
+            .into_iter()
+            .zip(&self.faults.courses)
+            .enumerate();
+        let faults = faults.filter(|(_, (_, course))| course.began.is_some());
+        State {
+            injected,
+            time: SimTime(self.now),
+            brokers: brokers.collect(),
+            controller: self.cluster.controller(),
+            partitions: self.cluster.states().collect(),
+            faults: faults
+                .map(|(id, (fault, course))| (id, fault, course.lasting.is_some()))
+                .collect(),
+        }
+    }
+}
