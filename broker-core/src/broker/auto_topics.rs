@@ -1,4 +1,4 @@
-//! Topics that a broker has created when a client first needs them (Kafka's `AutoTopicCreationManager`).
+//! Topics that a broker creates when a client first needs them (Kafka's `AutoTopicCreationManager`).
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -12,11 +12,16 @@ use crate::types::{NodeId, TopicName};
 /// How long the creation of a topic waits for its answer.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// The most partitions that wait to be created, which is Kafka's limit for one CreateTopics request.
+const MAX_WAITING_PARTITIONS: u32 = 10_000;
+
 pub(super) struct AutoTopics {
     /// `__consumer_offsets`, which the first FindCoordinator creates.
     offsets: NewTopic,
     /// Any other topic but for its name; `None` unless `auto.create.topics.enable`.
     others: Option<NewTopic>,
+    /// Topics that clients named while a request was in flight or no controller was known.
+    waiting: SortedSet<TopicName>,
     /// The request to the controller, and when it is given up. Whether it fails or not, a client that still needs the topic
     /// asks again.
     in_flight: Option<(RequestId, NodeId, Instant)>,
@@ -40,6 +45,7 @@ impl AutoTopics {
                 offsets,
             ),
             others: config.auto_create_topics_enable.then(others),
+            waiting: SortedSet::new(),
             in_flight: None,
         }
     }
@@ -50,39 +56,46 @@ impl AutoTopics {
     }
 
     pub fn create_offsets(&mut self, ctx: &mut Context<'_>, controller: Option<NodeId>) {
-        self.request(ctx, controller, [self.offsets.clone()].into());
+        if let Some(controller) = self.free_controller(ctx, controller) {
+            self.request(ctx, controller, [self.offsets.clone()].into());
+        }
     }
 
-    /// Creates the topics that a Metadata request names, if that is enabled.
-    pub fn create<'a>(
-        &mut self,
-        ctx: &mut Context<'_>,
-        controller: Option<NodeId>,
-        names: impl Iterator<Item = &'a TopicName>,
-    ) {
+    /// Notes the topics that a Metadata request names, if they may be created. A client asks again for those that do not fit.
+    pub fn want<'a>(&mut self, names: impl Iterator<Item = &'a TopicName>) {
         let Some(others) = &self.others else { return };
-        let new = |name: &TopicName| match *name == self.offsets.name {
-            true => self.offsets.clone(),
-            false => NewTopic {
-                name: name.clone(),
-                ..others.clone()
-            },
-        };
-        let topics: Vec<NewTopic> = names.collect::<SortedSet<_>>().into_iter().map(new).collect();
-        if !topics.is_empty() {
+        let most = (MAX_WAITING_PARTITIONS / others.partitions.max(1)).max(1) as usize;
+        for name in names.take(most.saturating_sub(self.waiting.len())) {
+            self.waiting.insert(name.clone());
+        }
+    }
+
+    /// Asks for the topics that wait, as soon as that is possible.
+    pub fn drive(&mut self, ctx: &mut Context<'_>, controller: Option<NodeId>) {
+        if !self.waiting.is_empty()
+            && let Some(controller) = self.free_controller(ctx, controller)
+            && let Some(others) = &self.others
+        {
+            let new = |name: TopicName| match name == self.offsets.name {
+                true => self.offsets.clone(),
+                false => NewTopic { name, ..others.clone() },
+            };
+            let topics = core::mem::take(&mut self.waiting).into_iter().map(new).collect();
             self.request(ctx, controller, topics);
         }
     }
 
-    /// Asks the controller, unless it was asked a moment ago.
-    fn request(&mut self, ctx: &mut Context<'_>, controller: Option<NodeId>, topics: Vec<NewTopic>) {
+    /// The controller, unless it was asked a moment ago.
+    fn free_controller(&mut self, ctx: &mut Context<'_>, controller: Option<NodeId>) -> Option<NodeId> {
         if let Some((_, late, _)) = self.in_flight.take_if(|(_, _, give_up_at)| *give_up_at <= ctx.now) {
-            // The next client that asks finds the way over a new connection.
-            return ctx.out.time_out(Channel::Forwarding, late);
+            // The next request finds the way over a new connection.
+            ctx.out.time_out(Channel::Forwarding, late);
+            return None;
         }
-        let Some(controller) = controller.filter(|_| self.in_flight.is_none()) else {
-            return;
-        };
+        controller.filter(|_| self.in_flight.is_none())
+    }
+
+    fn request(&mut self, ctx: &mut Context<'_>, controller: NodeId, topics: Vec<NewTopic>) {
         let request = CreateTopicsRequest {
             topics,
             validate_only: false,

@@ -13,6 +13,7 @@ mod lifecycle;
 mod metadata;
 mod producer_ids;
 mod role;
+mod server;
 mod shutdown;
 #[cfg(test)]
 mod tests;
@@ -45,38 +46,9 @@ use crate::quorum::{Quorum, QuorumFact};
 use crate::random::Random;
 use crate::replica::Replicas;
 use crate::trace::{self, Event};
-use crate::types::{
-    Directories, DirectoryId, Endpoint, Listener, Listeners, NodeId, Offset, ReplicaKey, TopicPartition,
-};
+use crate::types::{Directories, DirectoryId, Listener, Listeners, NodeId, Offset, ReplicaKey, TopicPartition};
 
-/// Which parts a node plays (`process.roles`).
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
-pub enum Roles {
-    /// Partitions only.
-    Broker,
-    /// The metadata quorum only.
-    Controller,
-    /// Both.
-    Combined,
-}
-
-/// One server of a cluster, and how it finds the others: those that it does not know yet say in their registrations where
-/// they listen.
-#[derive(Clone, Debug)]
-pub struct Server {
-    /// Its `node.id`.
-    pub id: NodeId,
-    /// Its `process.roles`.
-    pub roles: Roles,
-    /// Its data folders, as they were named when they were formatted.
-    pub directories: Directories,
-    /// Where it listens (`listeners`).
-    pub listeners: Listeners,
-    /// The voters of the metadata quorum, and where each listens as a controller (`controller.quorum.voters`).
-    pub voters: Vec<(NodeId, Endpoint)>,
-    /// How its host compresses records.
-    pub codecs: Codecs,
-}
+pub use server::{Roles, Server};
 
 /// What a node knows from its start.
 struct Identity {
@@ -552,6 +524,7 @@ impl Running {
             broker.lifecycle.drive(ctx, controller, self.applied);
             let broker_epoch = broker.lifecycle.broker_epoch();
             broker.producer_ids.drive(ctx, controller, broker_epoch);
+            broker.auto_topics.drive(ctx, controller);
         }
         Ok(())
     }

@@ -35,7 +35,7 @@ impl BrokerRole {
                 if body.allow_auto_topic_creation {
                     let named = body.topics.iter().flatten();
                     let missing = named.filter(|name| image.topic(name).is_none() && name.is_legal());
-                    self.auto_topics.create(ctx, controller, missing);
+                    self.auto_topics.want(missing);
                 }
                 ctx.out
                     .respond(reply_to, metadata::describe(image, &body, listener).into());

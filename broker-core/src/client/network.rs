@@ -431,7 +431,11 @@ mod tests {
 
         /// Sends a request; returns its id.
         fn ask(&mut self, node: u32, what: u32) -> RequestId {
-            let body = MetadataRequest { topics: None }.into();
+            let body = MetadataRequest {
+                topics: None,
+                allow_auto_topic_creation: false,
+            }
+            .into();
             self.with(|network, cx| network.request(cx, (NodeId(node), Channel::Client), body, what));
             match &self.outputs()[..] {
                 [Output::Request { id, .. }] => *id,
@@ -478,7 +482,10 @@ mod tests {
         let first = bench.ask(1, 7);
         bench.ask(1, 8);
         assert!(!bench.ready(1), "two may be unanswered");
-        let body = MetadataRequest { topics: None };
+        let body = MetadataRequest {
+            topics: None,
+            allow_auto_topic_creation: false,
+        };
         let answer = Request::from(body).error_response(ErrorCode::None);
         let answered = bench.network.answered(START, PEER, first, answer);
         assert_eq!(answered.map(|(what, _)| what), Some(7));
@@ -611,7 +618,11 @@ mod tests {
         bench.ready(1);
         bench.set_up();
         let id = bench.ask(1, 7);
-        let answer = Request::from(MetadataRequest { topics: None }).error_response(ErrorCode::None);
+        let answer = Request::from(MetadataRequest {
+            topics: None,
+            allow_auto_topic_creation: false,
+        })
+        .error_response(ErrorCode::None);
         let answered = bench.network.answered(START + seconds(1), PEER, id, answer);
         assert_eq!(answered.map(|(what, _)| what), Some(7));
         assert_eq!(bench.network.deadline(), Some(START + seconds(540)));

@@ -1,5 +1,6 @@
 //! Topic configs as administrators set them: by key, as text.
 
+use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -94,6 +95,9 @@ impl TopicSettings {
     }
 
     fn set(&mut self, key: &str, text: String) -> Result<(), String> {
+        if text.len() > i16::MAX as usize {
+            return Err(format!("The value of {key} is too long."));
+        }
         let invalid = |why: &str| Err(format!("Invalid value {text} for configuration {key}: {why}"));
         if let Some((_, min, max)) = BOUNDS.iter().find(|(bounded, ..)| *bounded == key)
             && text.parse().is_ok_and(|value: i64| !(*min..=*max).contains(&value))
@@ -103,12 +107,16 @@ impl TopicSettings {
         if key == "remote.storage.enable" && !text.eq_ignore_ascii_case("false") {
             return invalid("tiered storage is disabled");
         }
-        if TopicConfig::KEYS.contains(&key) {
-            if self.config.parse_setting(key, &text).is_none() {
-                return invalid("it is not of the right type");
-            }
-        } else if INERT_TOPIC_KEYS.iter().all(|(inert, _)| *inert != key) {
-            return Err(format!("Unknown topic config name: {key}"));
+        let fits = match INERT_TOPIC_KEYS.iter().find(|(inert, _)| *inert == key) {
+            // The default tells the type.
+            Some((_, "")) => true,
+            Some((_, "false")) => text.to_ascii_lowercase().parse::<bool>().is_ok(),
+            Some(_) => text.parse::<i64>().is_ok(),
+            None if TopicConfig::KEYS.contains(&key) => self.config.parse_setting(key, &text).is_some(),
+            None => return Err(format!("Unknown topic config name: {key}")),
+        };
+        if !fits {
+            return invalid("it is not of the right type");
         }
         self.overrides.push((key.into(), text));
         Ok(())
@@ -136,12 +144,13 @@ impl TopicSettings {
                 ));
             }
         };
-        for item in items.split_terminator(',').map(str::trim) {
-            match is_added {
-                true if !list.contains(&item) => list.push(item),
-                true => {}
-                false => list.retain(|known| *known != item),
-            }
+        let items = items.split_terminator(',').map(str::trim);
+        if is_added {
+            let mut known: BTreeSet<&str> = list.iter().copied().collect();
+            list.extend(items.filter(|item| known.insert(item)));
+        } else {
+            let items: BTreeSet<&str> = items.collect();
+            list.retain(|known| !items.contains(known));
         }
         Ok(list.join(","))
     }
@@ -185,6 +194,8 @@ mod tests {
             ("min.cleanable.dirty.ratio", "0.01", true),
             ("compression.type", "zstd", true),
             ("preallocate", "true", true),
+            ("preallocate", "yes", false),
+            ("file.delete.delay.ms", "soon", false),
             ("segment.bytes", "1048576", true),
             ("segment.bytes", "1048575", false),
             ("min.insync.replicas", "0", false),

@@ -14,7 +14,7 @@ use crate::protocol::{
     Response,
 };
 use crate::trace::{self, Branch, Event, GroupState};
-use crate::types::{ClientId, GroupEpoch, GroupId, Timestamp, TopicName, TopicPartition};
+use crate::types::{ClientId, GroupEpoch, GroupId, MemberId, Timestamp, TopicName, TopicPartition};
 
 /// All groups of one partition of the offsets topic, of both protocols. What is durable changes only by
 /// [`Groups::replay`]; sessions, timers and parked requests are in memory alone.
@@ -356,6 +356,13 @@ impl Groups {
         Some(match self.groups.get(id)? {
             Group::Classic(group) => group.describe(id),
             Group::Consumer(group) => group.describe(id),
+        })
+    }
+
+    pub(super) fn has_member(&self, id: &GroupId, member: &MemberId) -> bool {
+        self.groups.get(id).is_some_and(|group| match group {
+            Group::Classic(group) => group.contains(member),
+            Group::Consumer(group) => group.contains(member),
         })
     }
 

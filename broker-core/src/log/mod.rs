@@ -27,7 +27,7 @@ use alloc::vec::Vec;
 
 use crate::config::{Limit, NEVER, Quirks, Ratio, TopicConfig};
 use crate::disk::{DiskError, DiskOp, FileName, OpId};
-use crate::machine::Instant;
+use crate::machine::{Context, Instant};
 use crate::protocol::RecordBatch;
 use crate::trace;
 use crate::types::{EpochEndOffset, LeaderEpoch, Offset, Timestamp, TimestampType, TopicPartition};
@@ -290,8 +290,12 @@ pub enum DiskProgress {
 
 impl Log {
     /// Takes new settings, for what happens from now on.
-    pub fn configure(&mut self, config: LogConfig) {
+    pub fn configure(&mut self, ctx: &mut Context<'_>, config: LogConfig) {
         self.config = config;
+        // Only flushed records count from now on. A follower with others would never fetch again, and so never flush.
+        if config.flush_messages == 1 {
+            self.flush(ctx);
+        }
     }
 
     /// An empty log whose first record will have `start`.

@@ -401,7 +401,15 @@ mod tests {
     fn ask(out: &mut Outbox, channel: Channel, now: Instant) {
         let mut rng = Random::new(1, "outbox");
         let mut cx = Context::new(Now::at(now), &mut rng, out);
-        cx.request(channel, PEER, MetadataRequest { topics: None }.into());
+        cx.request(
+            channel,
+            PEER,
+            MetadataRequest {
+                topics: None,
+                allow_auto_topic_creation: false,
+            }
+            .into(),
+        );
     }
 
     /// The connections that a new request to [`PEER`] opens, and the one that it goes over.

@@ -115,7 +115,7 @@ pub struct MemberDescription {
     pub id: MemberId,
     /// Its instance id, if it is static.
     pub instance: Option<GroupInstanceId>,
-    /// The `client.id` of its last request to this coordinator.
+    /// The `client.id` of its first request to this coordinator.
     pub client: Option<ClientId>,
     /// What it subscribes to and owns.
     pub state: MemberDetails,

@@ -1,5 +1,7 @@
 //! Any well-typed request and response, for tests: plausible values, wrong ones, and the ends of their ranges.
 
+mod responses;
+
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -9,7 +11,7 @@ use bytes::Bytes;
 use super::consumer_protocol::{Assignment, Subscription};
 use super::record_batch::{CONTROL, TRANSACTIONAL};
 use super::*;
-use crate::config::TopicConfig;
+use crate::config::{ConfigChange, TopicConfig};
 use crate::random::Random;
 use crate::types::{
     AssignorName, BrokerEpoch, DirectoryId, Endpoint, EpochEndOffset, GroupEpoch, GroupId, GroupInstanceId, Host,
@@ -243,9 +245,68 @@ impl Arbitrary<'_> {
         }
     }
 
+    /// Mostly none.
+    fn assignments(&mut self) -> Vec<Vec<NodeId>> {
+        match self.0.chance(0.3) {
+            true => self.list(|draw| draw.list(Self::node)),
+            false => Vec::new(),
+        }
+    }
+
+    fn config_change(&mut self) -> (String, ConfigChange) {
+        let values = [
+            "0",
+            "1",
+            "4",
+            "-1",
+            "9223372036854775807",
+            "true",
+            "compact",
+            "LogAppendTime",
+            "",
+        ];
+        let value = String::from(self.one_of(&values));
+        let change = match self.0.below(8) {
+            0 => ConfigChange::Delete,
+            1 => ConfigChange::Append(value),
+            2 => ConfigChange::Subtract(value),
+            _ => ConfigChange::Set(value),
+        };
+        (self.one_of(TopicConfig::KEYS).into(), change)
+    }
+
+    fn admin_request(&mut self) -> Request {
+        match self.0.below(9) {
+            0 => DescribeConfigsRequest { topic: self.topic() }.into(),
+            1 => ElectLeadersRequest {
+                is_unclean: self.bool(),
+                partitions: self.some(|draw| draw.list(Self::partition)),
+            }
+            .into(),
+            2 => ListGroupsRequest.into(),
+            3 => DescribeGroupsRequest { group: self.group() }.into(),
+            4 => DeleteGroupsRequest { group: self.group() }.into(),
+            5 => OffsetDeleteRequest {
+                group: self.group(),
+                partitions: self.list(Self::partition),
+            }
+            .into(),
+            _ => IncrementalAlterConfigsRequest {
+                topic: self.topic(),
+                replaces_all: self.0.chance(0.2),
+                changes: [self.config_change()].into(),
+                validate_only: self.0.chance(0.2),
+            }
+            .into(),
+        }
+    }
+
     /// Any request that a client may send; those of brokers and controllers too if `peers` says so. What a replica says of
     /// its own log is believed, so that no voter claims to hold what it does not.
     pub fn request(&mut self, peers: bool) -> Request {
+        if self.0.chance(0.2) {
+            return self.admin_request();
+        }
         let kind = match (peers, self.0.below(if peers { 26 } else { 17 })) {
             (false, 14) => 23,
             (false, 15) => 24,
@@ -301,6 +362,7 @@ impl Arbitrary<'_> {
             .into(),
             4 => MetadataRequest {
                 topics: self.some(|draw| draw.list(Self::topic)),
+                allow_auto_topic_creation: self.bool(),
             }
             .into(),
             5 => CreateTopicsRequest {
@@ -309,12 +371,17 @@ impl Arbitrary<'_> {
                     partitions: draw.one_of(&[0, 1, 3, 20_000]),
                     replication_factor: draw.one_of(&[0, 1, 3, u16::MAX]),
                     config: TopicConfig::default(),
+                    overrides: Vec::new(),
+                    assignments: draw.assignments(),
                 }),
+                validate_only: self.0.chance(0.2),
             }
             .into(),
             6 => CreatePartitionsRequest {
                 topic: self.topic(),
                 count: self.one_of(&[0, 1, 2, 4, u32::MAX]),
+                assignments: self.assignments(),
+                validate_only: self.0.chance(0.2),
             }
             .into(),
             7 => FindCoordinatorRequest { group: self.group() }.into(),
@@ -454,197 +521,6 @@ impl Arbitrary<'_> {
             }
             .into(),
         }
-    }
-
-    /// An answer to this request: right in its type, and with something about what was asked or about anything else.
-    pub fn response(&mut self, request: &Request) -> Response {
-        if self.0.chance(0.1) {
-            return request.error_response(self.error());
-        }
-        match request {
-            Request::Produce(body) => {
-                let asked: Vec<TopicPartition> = body.partitions.iter().map(|(partition, _)| *partition).collect();
-                let partitions = self.about(&asked, |draw, partition| ProducePartitionResponse {
-                    partition,
-                    error: draw.error(),
-                    base_offset: draw.some(Self::offset),
-                    log_start_offset: draw.offset(),
-                    current_leader: draw.some(Self::leader),
-                });
-                ProduceResponse { partitions }.into()
-            }
-            Request::Fetch(body) => {
-                let asked: Vec<TopicPartition> = body.partitions.iter().map(|fetch| fetch.partition).collect();
-                let partitions = self.about(&asked, |draw, partition| FetchPartitionResponse {
-                    partition,
-                    error: draw.error(),
-                    high_watermark: draw.offset(),
-                    last_stable_offset: draw.offset(),
-                    log_start_offset: draw.offset(),
-                    diverging_epoch: draw.some(Self::epoch_end).filter(|_| draw.bool()),
-                    current_leader: draw.some(Self::leader),
-                    records: draw.list(Self::batch),
-                });
-                FetchResponse {
-                    error: self.error(),
-                    session_id: self.one_of(&[0, 1, body.metadata.session_id, i32::MAX]),
-                    partitions,
-                }
-                .into()
-            }
-            Request::ListOffsets(body) => {
-                let asked: Vec<TopicPartition> = body.partitions.iter().map(|(partition, ..)| *partition).collect();
-                let partitions = self.about(&asked, |draw, partition| ListOffsetsPartitionResponse {
-                    partition,
-                    error: draw.error(),
-                    offset: draw.some(Self::offset),
-                    timestamp: Timestamp(draw.number()),
-                    leader_epoch: draw.some(Self::epoch),
-                });
-                ListOffsetsResponse { partitions }.into()
-            }
-            Request::OffsetForLeaderEpoch(body) => {
-                let asked: Vec<TopicPartition> = body.partitions.iter().map(|(partition, ..)| *partition).collect();
-                let partitions = self.about(&asked, |draw, partition| {
-                    (partition, draw.error(), draw.some(Self::epoch_end))
-                });
-                OffsetForLeaderEpochResponse { partitions }.into()
-            }
-            Request::Metadata(_) => MetadataResponse {
-                brokers: self.list(|draw| (draw.node(), draw.endpoint())),
-                topics: self.list(|draw| MetadataTopic {
-                    name: draw.topic(),
-                    id: draw.some(|draw| draw.partition().topic),
-                    error: draw.error(),
-                    partitions: draw.list(|draw| MetadataPartition {
-                        index: PartitionIndex(draw.one_of(&[0, 0, 1, -1, i32::MAX])),
-                        error: draw.error(),
-                        leader: draw.some(Self::node),
-                        leader_epoch: draw.epoch(),
-                        replicas: draw.list(Self::node),
-                        isr: draw.list(Self::node),
-                    }),
-                }),
-            }
-            .into(),
-            Request::InitProducerId(_) => InitProducerIdResponse {
-                error: self.error(),
-                producer_id: ProducerId(self.number()),
-                producer_epoch: ProducerEpoch(self.one_of(&[-1, 0, 1, i16::MAX])),
-            }
-            .into(),
-            Request::FindCoordinator(_) => FindCoordinatorResponse {
-                error: self.error(),
-                coordinator: self.some(|draw| (draw.node(), draw.endpoint())),
-            }
-            .into(),
-            Request::JoinGroup(_) => JoinGroupResponse {
-                error: self.error(),
-                generation: self.group_epoch(),
-                protocol: self.some(Self::assignor),
-                leader: self.some(Self::member),
-                member: self.some(Self::member),
-                members: self.list(|draw| JoinGroupMember {
-                    member: draw.member(),
-                    instance: draw.instance(),
-                    metadata: draw.group_bytes(),
-                }),
-                skip_assignment: self.bool(),
-            }
-            .into(),
-            Request::SyncGroup(_) => SyncGroupResponse {
-                error: self.error(),
-                assignment: self.group_bytes(),
-            }
-            .into(),
-            Request::ConsumerGroupHeartbeat(_) => ConsumerGroupHeartbeatResponse {
-                error: self.error(),
-                member_epoch: self.group_epoch(),
-                heartbeat_interval: self.duration(),
-                assignment: self.some(|draw| draw.list(Self::partition)),
-            }
-            .into(),
-            Request::OffsetCommit(body) => {
-                let asked: Vec<TopicPartition> = body.partitions.iter().map(|(partition, _)| *partition).collect();
-                let partitions = self.about(&asked, |draw, partition| (partition, draw.error()));
-                OffsetCommitResponse { partitions }.into()
-            }
-            Request::ApiVersions(_) => ApiVersionsResponse {
-                error: self.error(),
-                api_keys: self.list(|draw| ApiVersion {
-                    api_key: draw.one_of(&[0, 1, -1, i16::MAX]),
-                    min_version: draw.one_of(&[0, 3, i16::MAX]),
-                    max_version: draw.one_of(&[-1, 0, 18]),
-                }),
-            }
-            .into(),
-            Request::OffsetFetch(body) => {
-                let asked = body.partitions.clone().unwrap_or_default();
-                OffsetFetchResponse {
-                    error: self.error(),
-                    partitions: self.about(&asked, |draw, partition| (partition, draw.some(Self::position))),
-                }
-                .into()
-            }
-            Request::Vote(_) => VoteResponse {
-                error: self.error(),
-                epoch: self.epoch(),
-                leader: self.some(Self::node),
-                granted: self.bool(),
-                pre_vote: self.bool(),
-            }
-            .into(),
-            Request::BeginQuorumEpoch(_) => BeginQuorumEpochResponse {
-                error: self.error(),
-                epoch: self.epoch(),
-                leader: self.some(Self::node),
-            }
-            .into(),
-            Request::BrokerRegistration(_) => BrokerRegistrationResponse {
-                error: self.error(),
-                broker_epoch: BrokerEpoch(self.number()),
-            }
-            .into(),
-            Request::BrokerHeartbeat(_) => BrokerHeartbeatResponse {
-                error: self.error(),
-                is_caught_up: self.bool(),
-                is_fenced: self.bool(),
-                should_shut_down: self.bool(),
-            }
-            .into(),
-            Request::AllocateProducerIds(_) => AllocateProducerIdsResponse {
-                error: self.error(),
-                start: ProducerId(self.number()),
-                len: self.one_of(&[0, 1, 1_000, u32::MAX]),
-            }
-            .into(),
-            Request::AlterPartition(body) => {
-                let asked: Vec<TopicPartition> = body.partitions.iter().map(|proposal| proposal.partition).collect();
-                let partitions = self.about(&asked, |draw, partition| AlterPartitionResult {
-                    partition,
-                    error: draw.error(),
-                    leader: draw.some(Self::node),
-                    leader_epoch: draw.epoch(),
-                    isr: draw.list(Self::node),
-                    partition_epoch: PartitionEpoch(draw.small()),
-                });
-                AlterPartitionResponse {
-                    error: self.error(),
-                    partitions,
-                }
-                .into()
-            }
-            other => other.error_response(self.error()),
-        }
-    }
-
-    /// What is said about each of these partitions, or about others.
-    fn about<T>(&mut self, asked: &[TopicPartition], mut draw: impl FnMut(&mut Self, TopicPartition) -> T) -> Vec<T> {
-        let mut about: Vec<TopicPartition> = asked.to_vec();
-        if self.0.chance(0.2) {
-            about = self.list(Self::partition);
-        }
-        about.into_iter().map(|partition| draw(self, partition)).collect()
     }
 }
 

@@ -249,6 +249,41 @@ mod tests {
     }
 
     #[test]
+    fn older_subscriptions_lack_the_later_fields() {
+        let owned = || Vec::from([(TopicName::from("t"), [PartitionIndex(0)].into())]);
+        for (bytes, owned, generation) in [
+            ("000000000001000174ffffffff", Vec::new(), GroupEpoch::NONE),
+            (
+                "000100000001000174ffffffff000000010001740000000100000000",
+                owned(),
+                GroupEpoch::NONE,
+            ),
+            (
+                "000200000001000174ffffffff00000001000174000000010000000000000007",
+                owned(),
+                GroupEpoch(7),
+            ),
+        ] {
+            let expected = Subscription {
+                topics: [TopicName::from("t")].into(),
+                user_data: None,
+                owned,
+                generation,
+            };
+            let bytes = hex(bytes);
+            assert_eq!(Subscription::decode(&bytes), Ok(expected));
+            assert_eq!(
+                Subscription::decode(&bytes[..bytes.len() - 1]),
+                Err(MalformedConsumerProtocol)
+            );
+        }
+        assert_eq!(
+            Subscription::decode(&hex("ffff00000001000174ffffffff")),
+            Err(MalformedConsumerProtocol)
+        );
+    }
+
+    #[test]
     fn every_cut_is_malformed() {
         let whole = hex("000300000001000174ffffffff00000001000174000000010000000000000001ffff");
         // The rack at the end is not looked at.

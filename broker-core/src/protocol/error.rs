@@ -112,6 +112,8 @@ impl ErrorCode {
                 | E::UnknownLeaderEpoch
                 | E::OffsetNotAvailable
                 | E::EligibleLeadersNotAvailable
+                | E::PreferredLeaderNotAvailable
+                | E::ElectionNotNeeded
                 | E::UnstableOffsetCommit
                 | E::UnknownTopicId
         )

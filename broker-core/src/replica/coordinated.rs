@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 
 use crate::log::{AppendOutcome, Read};
 use crate::machine::Context;
-use crate::protocol::{Acks, ErrorCode, RecordBatch};
+use crate::protocol::{Acks, Codecs, ErrorCode, RecordBatch};
 use crate::replica::partition::Partition;
 use crate::replica::reads::ReadFor;
 use crate::replica::{ReplicaFact, Replicas, produce};
@@ -24,6 +24,12 @@ impl Replicas {
         if !self.watched.contains(&topic) {
             self.watched.push(topic);
         }
+    }
+
+    /// How the batches that a coordinator reads are decompressed.
+    #[must_use]
+    pub fn codecs(&self) -> Codecs {
+        self.own.codecs
     }
 
     /// The next fact about a partition of a watched topic, in the order in which they became true.

@@ -259,7 +259,7 @@ impl Replicas {
     pub fn configure(&mut self, ctx: &mut Context<'_>, topic: TopicId, config: &TopicConfig) {
         let log_config = LogConfig::of_topic(config, self.config.log_tail_cache_bytes, self.quirks);
         for (id, partition) in self.partitions.iter_mut().filter(|(id, _)| id.topic == topic) {
-            partition.configure(config.clone(), log_config);
+            partition.configure(ctx, config.clone(), log_config);
             // A lower `min.insync.replicas` may commit records.
             self.moved
                 .push((id, partition.advance_high_watermark(ctx, self.own.view())));

@@ -126,9 +126,9 @@ impl Partition {
     }
 
     /// Takes new configs.
-    pub fn configure(&mut self, config: TopicConfig, log: LogConfig) {
+    pub fn configure(&mut self, ctx: &mut Context<'_>, config: TopicConfig, log: LogConfig) {
         self.config = config;
-        self.log.configure(log);
+        self.log.configure(ctx, log);
     }
 
     /// Whether the leader sets the timestamps of records (`LogAppendTime`).

@@ -77,11 +77,25 @@ fn cluster(roles: [Roles; 3], seed: u64) -> (Cluster, Vec<TopicId>) {
         partitions: 2,
         replication_factor: 2,
         config: crate::config::TopicConfig::default(),
+        assignments: Vec::new(),
+        overrides: Vec::new(),
     };
     let topics = [topic].into();
-    cluster.ask(2, CreateTopicsRequest { topics });
+    cluster.ask(
+        2,
+        CreateTopicsRequest {
+            topics,
+            validate_only: false,
+        },
+    );
     cluster.find(2, "workers", None);
-    let Response::Metadata(known) = cluster.ask(2, MetadataRequest { topics: None }) else {
+    let Response::Metadata(known) = cluster.ask(
+        2,
+        MetadataRequest {
+            topics: None,
+            allow_auto_topic_creation: false,
+        },
+    ) else {
         panic!("another answer")
     };
     let ids: Vec<TopicId> = known.topics.iter().filter_map(|topic| topic.id).collect();

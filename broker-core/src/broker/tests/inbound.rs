@@ -23,7 +23,13 @@ impl Cluster {
     fn waiting_topic(&mut self) -> (TopicPartition, u32) {
         let orders = self.create_topic("orders");
         let topics = Some([TopicName::from("orders")].into());
-        let Response::Metadata(body) = self.ask(1, MetadataRequest { topics }) else {
+        let Response::Metadata(body) = self.ask(
+            1,
+            MetadataRequest {
+                topics,
+                allow_auto_topic_creation: false,
+            },
+        ) else {
             panic!("another answer")
         };
         let leader = body.topics[0].partitions[0].leader.expect("it has one").0;
@@ -46,10 +52,23 @@ fn what_comes_behind_a_produce_request_waits_for_its_answer() {
     let (orders, leader) = cluster.waiting_topic();
     let first = cluster.send(leader, produce(orders, Acks::All));
     let second = cluster.send(leader, produce(orders, Acks::All));
-    let third = cluster.send(leader, MetadataRequest { topics: None });
+    let third = cluster.send(
+        leader,
+        MetadataRequest {
+            topics: None,
+            allow_auto_topic_creation: false,
+        },
+    );
     // Another connection goes its own way.
     let other = cluster.send_over(101, leader, produce(orders, Acks::All));
-    let metadata = cluster.send_over(102, leader, MetadataRequest { topics: None });
+    let metadata = cluster.send_over(
+        102,
+        leader,
+        MetadataRequest {
+            topics: None,
+            allow_auto_topic_creation: false,
+        },
+    );
     cluster.pass(SECOND / 2);
     assert!(cluster.answers.remove(&metadata).is_some());
     assert!(cluster.answers.is_empty(), "{:?}", cluster.answers);
@@ -65,7 +84,13 @@ fn what_comes_behind_a_fetch_or_a_join_waits_for_its_answer() {
     let mut cluster = Cluster::new(Quirks::default());
     let orders = cluster.create_topic("orders");
     let topics = Some([TopicName::from("orders")].into());
-    let Response::Metadata(body) = cluster.ask(1, MetadataRequest { topics }) else {
+    let Response::Metadata(body) = cluster.ask(
+        1,
+        MetadataRequest {
+            topics,
+            allow_auto_topic_creation: false,
+        },
+    ) else {
         panic!("another answer")
     };
     let leader = body.topics[0].partitions[0].leader.expect("it has one").0;
@@ -97,7 +122,10 @@ fn what_comes_behind_a_fetch_or_a_join_waits_for_its_answer() {
         session_timeout: 10 * SECOND,
         rebalance_timeout: 10 * SECOND,
     };
-    let metadata = || MetadataRequest { topics: None };
+    let metadata = || MetadataRequest {
+        topics: None,
+        allow_auto_topic_creation: false,
+    };
     let first = [
         cluster.send_over(101, leader, empty),
         // The first member waits for others (`group.initial.rebalance.delay.ms`).
@@ -124,9 +152,12 @@ fn a_controller_decides_one_request_of_a_connection_after_another() {
         partitions: 1,
         replication_factor: 2,
         config: crate::config::TopicConfig::default(),
+        assignments: Vec::new(),
+        overrides: Vec::new(),
     };
     let create = |name| crate::protocol::CreateTopicsRequest {
         topics: [topic(name)].into(),
+        validate_only: false,
     };
     let same = [create("orders"), create("orders")].map(|body| cluster.send(1, body));
     let answers = same.map(|id| match cluster.wait(id, SECOND) {
@@ -186,9 +217,23 @@ fn what_comes_over_a_connection_that_was_closed_is_not_read() {
     let (orders, leader) = cluster.waiting_topic();
     let follower = BROKERS.into_iter().find(|id| *id != leader).expect("there are three");
     cluster.send_over(104, follower, produce(orders, Acks::None));
-    let behind = cluster.send_over(104, follower, MetadataRequest { topics: None });
+    let behind = cluster.send_over(
+        104,
+        follower,
+        MetadataRequest {
+            topics: None,
+            allow_auto_topic_creation: false,
+        },
+    );
     assert!(cluster.wait(behind, SECOND).is_none());
-    let next = cluster.send_over(104, follower, MetadataRequest { topics: None });
+    let next = cluster.send_over(
+        104,
+        follower,
+        MetadataRequest {
+            topics: None,
+            allow_auto_topic_creation: false,
+        },
+    );
     assert!(cluster.wait(next, SECOND).is_some(), "that is another connection");
 }
 
@@ -213,7 +258,14 @@ fn a_connection_without_use_is_closed() {
     };
     let mut cluster = Cluster::with(config, Quirks::default(), 1);
     let metadata = |cluster: &mut Cluster, connection| {
-        let id = cluster.send_over(connection, 1, MetadataRequest { topics: None });
+        let id = cluster.send_over(
+            connection,
+            1,
+            MetadataRequest {
+                topics: None,
+                allow_auto_topic_creation: false,
+            },
+        );
         assert!(cluster.wait(id, SECOND).is_some());
     };
     let closed = |cluster: &Cluster, connection| cluster.hung_up.contains(&(1, ConnectionId::Inbound(connection)));

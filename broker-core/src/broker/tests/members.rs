@@ -11,9 +11,9 @@ use crate::types::{AssignorName, MemberId, PartitionIndex};
 const GROUP: &str = "workers";
 const SESSION: Duration = Duration::from_secs(20);
 
-struct Member {
-    id: MemberId,
-    epoch: GroupEpoch,
+pub(super) struct Member {
+    pub id: MemberId,
+    pub epoch: GroupEpoch,
 }
 
 impl Member {
@@ -57,7 +57,7 @@ impl Cluster {
     }
 
     /// A member that joins alone, and assigns itself everything.
-    fn join_classic(&mut self, to: u32) -> Member {
+    pub(super) fn join_classic(&mut self, to: u32) -> Member {
         let first = self.join(to, None);
         assert_eq!(first.error, ErrorCode::MemberIdRequired);
         let joined = self.join(to, first.member);
@@ -82,7 +82,7 @@ impl Cluster {
         Member { id, epoch }
     }
 
-    fn heartbeat(&mut self, to: u32, member: &Member) -> ErrorCode {
+    pub(super) fn heartbeat(&mut self, to: u32, member: &Member) -> ErrorCode {
         let request = HeartbeatRequest {
             group: GroupId::from(GROUP),
             generation: member.epoch,
@@ -96,7 +96,7 @@ impl Cluster {
     }
 
     /// The heartbeat of a member of the consumer protocol, which reports what it owns.
-    fn consumer_heartbeat(
+    pub(super) fn consumer_heartbeat(
         &mut self,
         to: u32,
         member: &Member,
@@ -121,7 +121,7 @@ impl Cluster {
     }
 
     /// Ends the coordinator, and finds the next one once it has loaded.
-    fn fail_over(&mut self, coordinator: u32) -> u32 {
+    pub(super) fn fail_over(&mut self, coordinator: u32) -> u32 {
         self.kill(coordinator);
         let through = BROKERS
             .into_iter()
@@ -133,7 +133,7 @@ impl Cluster {
     }
 }
 
-fn with_coordinator(quirks: Quirks) -> (Cluster, TopicPartition, u32) {
+pub(super) fn with_coordinator(quirks: Quirks) -> (Cluster, TopicPartition, u32) {
     let mut cluster = Cluster::new(quirks);
     let partition = cluster.create_topic("orders");
     let coordinator = cluster.find(1, GROUP, None);

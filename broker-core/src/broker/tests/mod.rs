@@ -1,7 +1,9 @@
 //! Whole nodes without a world: three of them, a client that asks, and a disk each.
 
+mod admin;
 mod any_request;
 mod corrupt_metadata;
+mod group_admin;
 mod groups;
 mod inbound;
 mod isolation;
@@ -43,6 +45,12 @@ const BROKERS: [u32; 3] = [1, 2, 3];
 /// Messages and disks take so long.
 const LATENCY: Duration = Duration::from_millis(1);
 const SECOND: Duration = Duration::from_secs(1);
+
+/// Stands in for every codec: it reverses the bytes, so that a reader that does not decompress fails.
+const CODECS: Codecs = Codecs {
+    compress: |_, bytes| bytes.iter().rev().copied().collect(),
+    decompress: |_, bytes, _| Some(bytes.iter().rev().copied().collect()),
+};
 
 /// Three nodes, each broker and controller unless they are given other roles. Everything on its way arrives after
 /// [`LATENCY`], in order.
@@ -149,7 +157,7 @@ impl Cluster {
             directories: Directories::default(),
             listeners: Listeners(listeners.into()),
             voters: voters.map(voter).collect(),
-            codecs: Codecs::NONE,
+            codecs: CODECS,
         };
         let config = self.config.clone();
         let machine = Broker::new(Now::at(self.now), server, config, self.quirks, rng);
@@ -496,11 +504,18 @@ impl Cluster {
             partitions: 1,
             replication_factor: 3,
             config: crate::config::TopicConfig::default(),
+            assignments: Vec::new(),
+            overrides: Vec::new(),
         };
         for _ in 0..100 {
             let topics = [topic.clone()].into();
-            if let Response::CreateTopics(body) = self.ask(1, crate::protocol::CreateTopicsRequest { topics })
-                && let (_, ErrorCode::None, Some(id)) = body.topics[0]
+            if let Response::CreateTopics(body) = self.ask(
+                1,
+                crate::protocol::CreateTopicsRequest {
+                    topics,
+                    validate_only: false,
+                },
+            ) && let (_, ErrorCode::None, Some(id)) = body.topics[0]
             {
                 self.pass(SECOND);
                 return TopicPartition::new(id, 0);

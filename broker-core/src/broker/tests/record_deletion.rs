@@ -19,7 +19,13 @@ impl Cluster {
     /// A partition of the offsets topic, and who leads it.
     fn positions(&mut self) -> (TopicPartition, u32) {
         let topics = Some([TopicName::from(TopicName::CONSUMER_OFFSETS)].into());
-        match self.ask(1, MetadataRequest { topics }) {
+        match self.ask(
+            1,
+            MetadataRequest {
+                topics,
+                allow_auto_topic_creation: false,
+            },
+        ) {
             Response::Metadata(body) => {
                 let topic = &body.topics[0];
                 let id = TopicPartition::new(topic.id.expect("it exists"), 0);

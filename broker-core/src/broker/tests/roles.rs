@@ -19,6 +19,8 @@ fn more_partitions() -> CreatePartitionsRequest {
     CreatePartitionsRequest {
         topic: TopicName::from("orders"),
         count: 4,
+        assignments: Vec::new(),
+        validate_only: false,
     }
 }
 
@@ -38,7 +40,11 @@ fn a_request_that_its_listener_does_not_serve_ends_the_connection() {
     let mut cluster = dedicated();
     let topics = || Some([TopicName::from("orders")].into());
     let of_brokers: [Request; 4] = [
-        MetadataRequest { topics: topics() }.into(),
+        MetadataRequest {
+            topics: topics(),
+            allow_auto_topic_creation: false,
+        }
+        .into(),
         InitProducerIdRequest { current: None }.into(),
         produce(Acks::All).into(),
         produce(Acks::None).into(),
@@ -178,20 +184,27 @@ fn a_listener_says_what_it_serves() {
         (1, 4, 18),
         (2, 1, 10),
         (3, 0, 13),
-        (8, 2, 10),
-        (9, 1, 10),
+        (8, 2, 9),
+        (9, 1, 9),
         (10, 0, 6),
         (11, 0, 9),
         (12, 0, 4),
         (13, 0, 5),
         (14, 0, 5),
+        (15, 0, 6),
+        (16, 0, 5),
         (18, 0, 4),
         (19, 2, 7),
         (20, 1, 6),
         (21, 0, 2),
-        (22, 0, 6),
+        (22, 0, 5),
         (23, 2, 4),
+        (32, 1, 4),
         (37, 0, 3),
+        (42, 0, 2),
+        (43, 0, 2),
+        (44, 0, 1),
+        (47, 0, 0),
         (68, 0, 1),
     ];
     let of_controller = [
@@ -200,6 +213,8 @@ fn a_listener_says_what_it_serves() {
         (19, 2, 7),
         (20, 1, 6),
         (37, 0, 3),
+        (43, 0, 2),
+        (44, 0, 1),
         (52, 0, 2),
         (53, 0, 1),
         (54, 0, 1),

@@ -9,13 +9,19 @@ impl Cluster {
     /// The partition of a topic as a broker describes it.
     pub(super) fn describe(&mut self, through: u32, topic: &str) -> MetadataPartition {
         let topics = Some([TopicName::from(topic)].into());
-        match self.ask(through, MetadataRequest { topics }) {
+        match self.ask(
+            through,
+            MetadataRequest {
+                topics,
+                allow_auto_topic_creation: false,
+            },
+        ) {
             Response::Metadata(body) => body.topics[0].partitions[0].clone(),
             other => panic!("{other:?}"),
         }
     }
 
-    fn leader_of(&mut self, through: u32, topic: &str) -> Option<u32> {
+    pub(super) fn leader_of(&mut self, through: u32, topic: &str) -> Option<u32> {
         self.describe(through, topic).leader.map(|leader| leader.0)
     }
 

@@ -13,6 +13,8 @@ fn new_partitions_reach_clients_and_have_leaders() {
     let request = CreatePartitionsRequest {
         topic: TopicName::from("orders"),
         count: 4,
+        assignments: Vec::new(),
+        validate_only: false,
     };
     for (through, error) in [(2, ErrorCode::None), (3, ErrorCode::InvalidPartitions)] {
         let Response::CreatePartitions(body) = cluster.ask(through, request.clone()) else {
@@ -23,7 +25,13 @@ fn new_partitions_reach_clients_and_have_leaders() {
     }
     for through in BROKERS {
         let topics = Some([TopicName::from("orders")].into());
-        let Response::Metadata(body) = cluster.ask(through, MetadataRequest { topics }) else {
+        let Response::Metadata(body) = cluster.ask(
+            through,
+            MetadataRequest {
+                topics,
+                allow_auto_topic_creation: false,
+            },
+        ) else {
             panic!("another answer")
         };
         assert_eq!(body.topics[0].partitions.len(), 4, "asked of {through}");

@@ -240,8 +240,13 @@ impl Cell {
             partitions,
             replication_factor,
             config,
+            assignments: Vec::new(),
+            overrides: Vec::new(),
         };
-        match self.ask(CreateTopicsRequest { topics: [topic].into() }) {
+        match self.ask(CreateTopicsRequest {
+            topics: [topic].into(),
+            validate_only: false,
+        }) {
             Response::CreateTopics(body) => body.topics[0].1,
             other => panic!("{other:?}"),
         }

@@ -12,6 +12,8 @@ fn every_request() -> Vec<Request> {
         partitions: 1,
         replication_factor: 1,
         config: TopicConfig::default(),
+        assignments: Vec::new(),
+        overrides: Vec::new(),
     };
     [
         BrokerRegistrationRequest {
@@ -35,10 +37,16 @@ fn every_request() -> Vec<Request> {
             partitions: Vec::new(),
         }
         .into(),
-        CreateTopicsRequest { topics: [topic].into() }.into(),
+        CreateTopicsRequest {
+            topics: [topic].into(),
+            validate_only: false,
+        }
+        .into(),
         CreatePartitionsRequest {
             topic: TopicName::from("orders"),
             count: 2,
+            assignments: Vec::new(),
+            validate_only: false,
         }
         .into(),
         DeleteTopicsRequest {
@@ -154,8 +162,13 @@ fn decisions_see_what_is_not_committed_yet() {
             partitions: 1,
             replication_factor: 1,
             config: TopicConfig::default(),
+            assignments: Vec::new(),
+            overrides: Vec::new(),
         };
-        cell.send(CreateTopicsRequest { topics: [topic].into() })
+        cell.send(CreateTopicsRequest {
+            topics: [topic].into(),
+            validate_only: false,
+        })
     };
     let first = create(&mut cell);
     let second = create(&mut cell);

@@ -70,9 +70,14 @@ fn one_request_creates_each_topic_by_itself() {
         partitions,
         replication_factor: 1,
         config: TopicConfig::default(),
+        assignments: Vec::new(),
+        overrides: Vec::new(),
     };
     let topics = [topic("a", 2), topic("b", 0), topic("a", 1), topic("c", 1)];
-    let Response::CreateTopics(response) = cell.ask(CreateTopicsRequest { topics: topics.into() }) else {
+    let Response::CreateTopics(response) = cell.ask(CreateTopicsRequest {
+        topics: topics.into(),
+        validate_only: false,
+    }) else {
         panic!("another answer")
     };
     let errors: Vec<_> = response.topics.iter().map(|(_, error, id)| (*error, *id)).collect();
@@ -163,6 +168,8 @@ fn topics_grow_or_stay() {
         let request = CreatePartitionsRequest {
             topic: TopicName::from(name),
             count,
+            assignments: Vec::new(),
+            validate_only: false,
         };
         let Response::CreatePartitions(response) = cell.ask(request) else {
             panic!("another answer")

@@ -6,7 +6,7 @@ use super::{ClassicGroup, subscription};
 use crate::protocol::consumer_protocol::Subscription;
 use crate::protocol::{GroupDescription, MemberDescription, MemberDetails};
 use crate::trace::GroupState;
-use crate::types::{GroupId, TopicName};
+use crate::types::{GroupId, MemberId, TopicName};
 
 impl ClassicGroup {
     pub(in crate::group) fn describe(&self, id: &GroupId) -> GroupDescription {
@@ -31,6 +31,10 @@ impl ClassicGroup {
             epochs: None,
             members: members.collect(),
         }
+    }
+
+    pub(in crate::group) fn contains(&self, member: &MemberId) -> bool {
+        self.members.contains_key(member)
     }
 
     /// A subscription that cannot be read may name any topic.

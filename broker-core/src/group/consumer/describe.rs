@@ -2,7 +2,7 @@
 
 use super::ConsumerGroup;
 use crate::protocol::{GroupDescription, MemberDescription, MemberDetails};
-use crate::types::{GroupId, TopicName};
+use crate::types::{GroupId, MemberId, TopicName};
 
 impl ConsumerGroup {
     pub(in crate::group) fn describe(&self, id: &GroupId) -> GroupDescription {
@@ -27,6 +27,10 @@ impl ConsumerGroup {
             epochs: Some((self.epoch, self.target_epoch)),
             members: members.collect(),
         }
+    }
+
+    pub(in crate::group) fn contains(&self, member: &MemberId) -> bool {
+        self.members.contains_key(member)
     }
 
     pub(in crate::group) fn subscribes_to(&self, topic: &TopicName) -> bool {

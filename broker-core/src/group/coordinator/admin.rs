@@ -7,9 +7,9 @@ use super::shard::Shard;
 use crate::group::{Decision, GroupRecord, Topics};
 use crate::machine::ReplyTo;
 use crate::protocol::{DeleteGroupsResponse, ErrorCode, GroupDescription, OffsetDeleteRequest, OffsetDeleteResponse};
-use crate::sorted::SortedSet;
+use crate::sorted::{SortedMap, SortedSet};
 use crate::trace::{self, Event};
-use crate::types::{GroupId, TopicPartition};
+use crate::types::{GroupId, TopicName, TopicPartition};
 
 impl Shard {
     /// Every group that has members, state or offsets.
@@ -70,12 +70,21 @@ impl Shard {
             Some(group) if group.state != "Empty" && group.protocol_type != "consumer" => ErrorCode::NonEmptyGroup,
             Some(_) => ErrorCode::None,
         };
+        let mut wanted = request.partitions.clone();
+        wanted.sort_unstable();
+        wanted.dedup();
+        // Subscriptions are decoded for this, so it is done once per topic.
+        let mut subscribed = SortedMap::new();
+        let mut is_subscribed = |topic: TopicName| {
+            let entry = subscribed.entry(topic.clone());
+            *entry.or_insert_with(|| self.groups.subscribes_to(id, &topic))
+        };
         let mut partitions = Vec::new();
-        for (partition, stored) in self.offsets.fetch(id, Some(&request.partitions)) {
+        for (partition, stored) in self.offsets.fetch(id, Some(&wanted)) {
             let error = match topics.name(partition.topic) {
                 _ if !error.is_ok() => break,
                 None => ErrorCode::UnknownTopicOrPartition,
-                Some(topic) if self.groups.subscribes_to(id, &topic) => ErrorCode::GroupSubscribedToTopic,
+                Some(topic) if is_subscribed(topic.clone()) => ErrorCode::GroupSubscribedToTopic,
                 Some(_) => ErrorCode::None,
             };
             if error.is_ok() && stored.is_some() {

@@ -8,7 +8,7 @@ use super::shard::{Loading, Shard};
 use super::{Cluster, Settings};
 use crate::group::GroupRecord;
 use crate::machine::{Context, HaltReason};
-use crate::protocol::RecordBatch;
+use crate::protocol::{Codecs, RecordBatch};
 use crate::trace::{self, Event};
 use crate::types::Offset;
 
@@ -87,7 +87,8 @@ impl Shard {
             return Ok(());
         }
         for batch in batches.iter().filter(|batch| batch.next_offset() <= loading.until) {
-            self.replay_batch(batch).map_err(HaltReason::CorruptState)?;
+            self.replay_batch(batch, cluster.replicas.codecs())
+                .map_err(HaltReason::CorruptState)?;
             loading.next = batch.next_offset();
         }
         self.load_further(ctx, settings, cluster, loading);
@@ -103,9 +104,12 @@ impl Shard {
         }
     }
 
-    fn replay_batch(&mut self, batch: &RecordBatch) -> Result<(), String> {
+    fn replay_batch(&mut self, batch: &RecordBatch, codecs: Codecs) -> Result<(), String> {
         if !batch.is_control() {
-            for record in batch.records() {
+            // The offsets topic may have a `compression.type`, like any other.
+            let plain = batch.decompressed(codecs);
+            let plain = plain.map_err(|error| format!("{} of {}: {error}", batch.base_offset(), self.partition))?;
+            for record in plain.records() {
                 let record =
                     record.map_err(|error| format!("{} of {}: {error}", batch.base_offset(), self.partition))?;
                 let decoded = GroupRecord::decode(record.key.as_deref().unwrap_or_default(), record.value.as_deref());

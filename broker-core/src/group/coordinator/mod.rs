@@ -113,7 +113,12 @@ impl GroupCoordinator {
                 .out
                 .respond(reply_to, request.error_response(ErrorCode::InvalidRequest));
         };
-        if group.0.is_empty() && !matches!(request, Request::OffsetCommit(_) | Request::OffsetFetch(_)) {
+        // Old clients commit under the empty id, so Kafka also describes and deletes that group.
+        let may_be_empty = matches!(
+            request,
+            Request::OffsetCommit(_) | Request::OffsetFetch(_) | Request::DescribeGroups(_) | Request::DeleteGroups(_)
+        );
+        if group.0.is_empty() && !may_be_empty {
             let refusal = request.error_response(ErrorCode::InvalidGroupId);
             return ctx.out.respond(reply_to, refusal);
         }

@@ -19,6 +19,10 @@ use crate::sorted::{SortedMap, SortedSet};
 use crate::trace::{self, Event};
 use crate::types::{ClientId, GroupId, LeaderEpoch, MemberId, Offset, TopicPartition};
 
+/// Each record repeats its group's id, so a small request can make a huge batch. Far below this size the log would refuse
+/// it anyway (`max.message.bytes`).
+const MAX_BATCH_BYTES: u64 = 32 << 20;
+
 /// The pause after a decision of time could not be appended (Kafka's `CoordinatorRuntime`, 500 ms).
 const TIMER_RETRY: Duration = Duration::from_millis(500);
 
@@ -136,16 +140,20 @@ impl Shard {
             }
             Request::OffsetDelete(body) => {
                 let decision = self.delete_offsets(cluster.topics, reply_to, &body);
-                self.carry_out(ctx, settings, cluster, decision);
+                // The members have no part in it, so a failed append must not start a rebalance.
+                self.try_to_carry_out(ctx, settings, cluster, decision);
             }
             request => {
-                if let Some((member, client)) = answers::member_of(&request).zip(client)
-                    && !self.clients.contains_key(member)
-                {
-                    self.clients.insert(member.clone(), client.clone());
-                }
+                let member = answers::member_of(&request).filter(|member| !self.clients.contains_key(member));
+                let unnoted = member.and_then(|member| Some((member.clone(), answers::group_of(&request)?.clone())));
                 let decision = self.groups.on_request(ctx, cluster.topics, reply_to, client, request);
                 self.carry_out(ctx, settings, cluster, decision);
+                // Anybody can make up member ids, so only those of members take memory.
+                if let Some(((member, group), client)) = unnoted.zip(client)
+                    && self.groups.has_member(&group, &member)
+                {
+                    self.clients.insert(member, client.clone());
+                }
             }
         }
     }
@@ -283,6 +291,9 @@ impl Shard {
         for record in records {
             let (key, value) = record.encode();
             batch.push(ctx.wall, Some(&key), value.as_deref(), &[]);
+            if batch.size() > MAX_BATCH_BYTES {
+                return Err(answers::of_append(ErrorCode::MessageTooLarge));
+            }
         }
         let appended = cluster
             .replicas

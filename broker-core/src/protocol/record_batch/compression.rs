@@ -51,12 +51,20 @@ impl RecordBatch {
     /// # Errors
     /// When they were not compressed by a codec of the host, or are damaged.
     pub fn decompressed(&self, codecs: Codecs) -> Result<RecordBatch, CorruptBatch> {
+        self.decompressed_within(codecs, MOST)
+    }
+
+    /// The same, for a sender that is not trusted.
+    ///
+    /// # Errors
+    /// Also if the records take more than `max_bytes` once they are decompressed.
+    pub fn decompressed_within(&self, codecs: Codecs, max_bytes: usize) -> Result<RecordBatch, CorruptBatch> {
         let unknown = CorruptBatch::Compressed(self.compression());
         let codec = Compression::of_number(self.compression()).ok_or(unknown)?;
         if codec == Compression::None {
             return Ok(self.clone());
         }
-        let records = (codecs.decompress)(codec, &self.0[HEADER_SIZE..], MOST).ok_or(unknown)?;
+        let records = (codecs.decompress)(codec, &self.0[HEADER_SIZE..], max_bytes).ok_or(unknown)?;
         let plain = self.with_records(Compression::None, &records);
         plain.check_counts()?;
         Ok(plain)

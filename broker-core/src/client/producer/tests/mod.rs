@@ -277,6 +277,7 @@ impl Bench {
                 leader: Some(NodeId(leader)),
                 leader_epoch: LeaderEpoch(epoch),
             }),
+            log_append_time: None,
         };
         let partitions = sent.produce().partitions.iter().map(of).collect();
         self.respond(sent, ProduceResponse { partitions }.into());

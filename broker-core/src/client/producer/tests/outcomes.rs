@@ -31,6 +31,7 @@ fn row(error: ErrorCode) -> (Outcome, Outcome, bool) {
         E::UnknownLeaderEpoch => (O::Retry, O::Retry, false),
         E::OffsetNotAvailable => (O::Retry, O::Retry, false),
         E::EligibleLeadersNotAvailable => (O::Retry, O::Retry, false),
+        E::PreferredLeaderNotAvailable | E::ElectionNotNeeded => (O::Retry, O::Retry, false),
 
         E::MessageTooLarge => (O::Split, O::Split, true),
         E::OutOfOrderSequenceNumber => (O::Fail, O::Reorder, true),
@@ -57,6 +58,7 @@ fn row(error: ErrorCode) -> (Outcome, Outcome, bool) {
         | E::InvalidCommitOffsetSize
         | E::NonEmptyGroup
         | E::GroupIdNotFound
+        | E::GroupSubscribedToTopic
         | E::MemberIdRequired
         | E::GroupMaxSizeReached
         | E::FencedInstanceId
@@ -72,6 +74,8 @@ fn row(error: ErrorCode) -> (Outcome, Outcome, bool) {
         | E::TopicAlreadyExists
         | E::InvalidPartitions
         | E::InvalidReplicationFactor
+        | E::InvalidReplicaAssignment
+        | E::InvalidConfig
         | E::PolicyViolation
         | E::StaleBrokerEpoch
         | E::InvalidUpdateVersion

@@ -153,6 +153,7 @@ impl World {
                         base_offset: base_offset.map(Offset),
                         log_start_offset: Offset(0),
                         current_leader: None,
+                        log_append_time: None,
                     });
                 }
                 ProduceResponse { partitions }.into()
