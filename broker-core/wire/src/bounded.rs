@@ -1,8 +1,12 @@
 //! Decoding whose memory does not depend on the lengths that a frame claims.
 //!
 //! `kafka-protocol` reserves an array's claimed length before it reads an element. So each message is first decoded from
-//! a [`Probe`], which caps every number that could be such a length and allows fewer reads than the cap. An array that
-//! was capped therefore runs out of reads, and a message that passes has no long array.
+//! a [`Probe`], which caps every number that could be such a length. The cap is above the number of bytes or of reads that
+//! the probe allows, so an array that was capped runs out of one of them, and a message that passes has no long array.
+//!
+//! A varint is read byte by byte, like a boolean, so the probe cannot tell where one starts. It therefore bounds the varint
+//! that would start at every such byte. This refuses two things that no client writes: a varint with excess bytes, and a
+//! boolean of 0x80 or more before a large number.
 
 use std::ops::Range;
 
@@ -12,15 +16,14 @@ use kafka_protocol::protocol::buf::{ByteBuf, NotEnoughBytesError};
 
 /// The most fields of one request, counting those of every element of its arrays.
 pub const MAX_FIELDS: usize = 250_000;
-const CAP: u32 = MAX_FIELDS as u32 + 2;
+/// The largest varint of two bytes. Any boolean before a short length looks like one, and passes even in a tiny frame.
+const MIN_CAP: usize = (1 << 14) - 1;
+/// The longest string that Kafka reads, in any version.
+const MAX_STRING: usize = i16::MAX as usize;
 
 /// Decodes a message from the front of `bytes`.
 pub(crate) fn decode<T: Decodable>(bytes: &mut Bytes, version: i16) -> Option<T> {
-    let mut probe = Probe {
-        bytes: bytes.clone(),
-        reads: 0,
-        capped: Capped::No,
-    };
+    let mut probe = Probe::new(bytes.clone());
     T::decode(&mut probe, version).ok()?;
     if matches!(probe.capped, Capped::Varint { .. }) {
         return None;
@@ -31,7 +34,11 @@ pub(crate) fn decode<T: Decodable>(bytes: &mut Bytes, version: i16) -> Option<T>
 struct Probe {
     bytes: Bytes,
     reads: usize,
+    /// Invariant: above the number of elements that can be read, even as a compact length, which is one more.
+    cap: u32,
     capped: Capped,
+    /// Whether the last read was a byte that a varint would go on after.
+    is_continued: bool,
 }
 
 /// Whether the last number was capped, and by how much. The length of a byte string may be: it reserves nothing.
@@ -42,7 +49,7 @@ enum Capped {
     Int {
         excess: u32,
     },
-    /// It can only be a length. `unread` has the bits of [`CAP`] that are still to be returned.
+    /// It can only be a length. `unread` has the bits of the cap that are still to be returned.
     Varint {
         excess: u32,
         unread: u32,
@@ -55,6 +62,16 @@ const EXHAUSTED: TryGetError = TryGetError {
 };
 
 impl Probe {
+    fn new(bytes: Bytes) -> Probe {
+        Probe {
+            cap: bytes.len().clamp(MIN_CAP, MAX_FIELDS) as u32 + 2,
+            bytes,
+            reads: 0,
+            capped: Capped::No,
+            is_continued: false,
+        }
+    }
+
     /// The value and length of the varint at the front, as `kafka-protocol` would read it.
     fn peek_varint(&self) -> (u32, usize) {
         let (mut value, mut len) = (0, 0);
@@ -86,27 +103,33 @@ impl Buf for Probe {
         self.bytes.advance(count);
         self.reads += 1;
         self.capped = Capped::No;
+        self.is_continued = false;
     }
 
     fn try_get_i32(&mut self) -> Result<i32, TryGetError> {
         let value = i32::from_be_bytes(*self.chunk().first_chunk().ok_or(EXHAUSTED)?);
         self.advance(4);
-        if value > CAP as i32 {
-            let excess = value as u32 - CAP;
+        if value > self.cap as i32 {
+            let excess = value as u32 - self.cap;
             self.capped = Capped::Int { excess };
         }
-        Ok(value.min(CAP as i32))
+        Ok(value.min(self.cap as i32))
     }
 
     fn try_get_u8(&mut self) -> Result<u8, TryGetError> {
         if let Some(&byte) = self.chunk().first() {
             let (value, len) = self.peek_varint();
-            if value <= CAP {
+            if value <= self.cap {
                 self.advance(1);
+                self.is_continued = byte >= 0x80;
                 return Ok(byte);
             }
+            // In the middle of a varint, the cap would become its upper bits.
+            if self.is_continued {
+                return Err(EXHAUSTED);
+            }
             self.advance(len);
-            let (excess, unread) = (value - CAP, CAP);
+            let (excess, unread) = (value - self.cap, self.cap);
             self.capped = Capped::Varint { excess, unread };
         }
         match &mut self.capped {
@@ -135,14 +158,80 @@ impl ByteBuf for Probe {
         let size = match self.capped {
             Capped::No => size,
             // A compact length is one more than the size.
-            Capped::Int { excess } | Capped::Varint { excess, .. } if size + 1 >= CAP as usize => {
+            Capped::Int { excess } | Capped::Varint { excess, .. } if size + 1 >= self.cap as usize => {
                 size + excess as usize
             }
             _ => return Err(NotEnoughBytesError),
         };
-        match size <= self.bytes.len() {
-            true => Ok(self.get_bytes(size)),
-            false => Err(NotEnoughBytesError),
+        if size > self.bytes.len() {
+            return Err(NotEnoughBytesError);
+        }
+        let bytes = self.get_bytes(size);
+        // A byte string may be long. A string may not, and fails on this, which is not UTF-8.
+        Ok(if size > MAX_STRING {
+            Bytes::from_static(&[0xff])
+        } else {
+            bytes
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use broker_core::random::Random;
+
+    use super::*;
+
+    /// Reads a varint as `kafka-protocol` does.
+    fn varint(buf: &mut impl Buf) -> Option<u32> {
+        let mut value = 0;
+        for index in 0..5 {
+            let byte = buf.try_get_u8().ok()?;
+            value |= u32::from(byte & 0x7f) << (7 * index);
+            if byte < 0x80 {
+                break;
+            }
+        }
+        Some(value)
+    }
+
+    /// Whatever a decoder reads in whatever order, it sees no length above the cap, and below the cap it sees the truth.
+    #[test]
+    fn no_sequence_of_reads_gives_a_length_above_the_cap() {
+        const BYTES: [u8; 9] = [0x00, 0x01, 0x10, 0x7f, 0x80, 0x80, 0x80, 0x81, 0xff];
+        let mut random = Random::new(1, "reads");
+        for _ in 0..50_000 {
+            let frame: Bytes = (0..10).map(|_| BYTES[random.below(9) as usize]).collect();
+            let (mut probe, mut plain) = (Probe::new(frame.clone()), frame.clone());
+            loop {
+                let read = match random.below(4) {
+                    0 => probe
+                        .try_get_u8()
+                        .ok()
+                        .map(i64::from)
+                        .zip(plain.try_get_u8().ok().map(i64::from)),
+                    1 => probe
+                        .try_get_i32()
+                        .ok()
+                        .map(i64::from)
+                        .zip(plain.try_get_i32().ok().map(i64::from)),
+                    _ => varint(&mut probe).map(|seen| (seen.into(), varint(&mut plain).map_or(-1, i64::from))),
+                };
+                let Some((seen, real)) = read else { break };
+                assert!(seen <= probe.cap.into(), "{seen} in {frame:x}");
+                assert!(
+                    seen == real || !matches!(probe.capped, Capped::No),
+                    "{seen} for {real} in {frame:x}"
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn the_cap_follows_the_size_of_the_frame() {
+        for (size, cap) in [(4, 16_385), (100_000, 100_002), (1_000_000, 250_002)] {
+            let mut probe = Probe::new(vec![0x7f; size].into());
+            assert_eq!(probe.try_get_i32(), Ok(cap));
         }
     }
 }

@@ -43,6 +43,12 @@ impl Catalog {
         Some(&self.topics.get(&id)?.0)
     }
 
+    /// How many partitions the topic of this name has.
+    #[must_use]
+    pub fn partition_count(&self, name: &str) -> Option<i32> {
+        Some(self.topics.get(&self.id(name)?)?.1)
+    }
+
     /// A partition, if the topic has or had it.
     #[must_use]
     pub fn partition(&self, id: TopicId, index: i32) -> Option<TopicPartition> {

@@ -12,6 +12,8 @@ mod bounded;
 mod catalog;
 mod plan;
 mod session;
+#[cfg(test)]
+mod tests;
 
 pub use apis::APIS;
 pub use bounded::MAX_FIELDS;

@@ -6,7 +6,7 @@ use broker_core::types::NodeId;
 
 use crate::Catalog;
 
-/// The most groups, resources or members in a request that the core serves one by one.
+/// The most groups, topics, resources or members in a request, where each costs more than a lookup.
 pub const MAX_KEYS: usize = 4096;
 
 /// What a session knows besides its frames.
@@ -37,7 +37,7 @@ pub enum Refusal {
         version: i16,
     },
     /// See [`MAX_KEYS`].
-    #[error("a request names more than {MAX_KEYS} groups, members or resources")]
+    #[error("a request names more than {MAX_KEYS} groups, topics, members or resources")]
     TooManyKeys,
     /// Kafka has no other way to report it.
     #[error("a produce request with acks=0 failed")]

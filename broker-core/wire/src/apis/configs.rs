@@ -1,5 +1,7 @@
 //! DescribeConfigs, AlterConfigs and IncrementalAlterConfigs. Topics can be changed; brokers can only be described.
 
+use std::collections::BTreeSet;
+
 use broker_core::config::{
     BrokerConfig, ConfigChange, INERT_TOPIC_KEYS, Setting, SettingType, TopicConfig, TopicSettings,
 };
@@ -12,7 +14,7 @@ use kafka_protocol::protocol::StrBytes;
 use serde::Serialize;
 use serde_json::Value;
 
-use super::convert::text;
+use super::convert::{dedup, error_text, text};
 use crate::plan::{Call, Context, MAX_KEYS, Plan, Refusal};
 
 /// Kafka's resource types.
@@ -27,7 +29,7 @@ const DEFAULT: i8 = 5;
 type Failure = (ErrorCode, Option<StrBytes>);
 
 fn invalid(message: &str) -> Failure {
-    (ErrorCode::InvalidRequest, Some(text(message)))
+    (ErrorCode::InvalidRequest, error_text(message))
 }
 
 /// A struct of settings as JSON, which has Kafka's keys.
@@ -112,11 +114,12 @@ fn of_broker(cx: Context<'_>, call: Call, name: &str) -> Result<Vec<Entry>, Fail
 pub(super) fn describe(
     _: Context<'_>,
     call: Call,
-    asked: kafka::DescribeConfigsRequest,
+    mut asked: kafka::DescribeConfigsRequest,
 ) -> Plan<kafka::DescribeConfigsResponse> {
     if asked.resources.len() > MAX_KEYS {
         return Plan::Refuse(Refusal::TooManyKeys);
     }
+    let repeated = dedup(&mut asked.resources, |of| (of.resource_type, of.resource_name.clone()));
     let topics = asked
         .resources
         .iter()
@@ -137,6 +140,8 @@ pub(super) fn describe(
                 BROKER => of_broker(cx, call, &resource.resource_name),
                 _ => Err(invalid("Trial only has the configs of topics and brokers.")),
             };
+            // The one entry for a resource that is named twice has the keys that either may have asked for.
+            let is_repeated = repeated.contains(&(resource.resource_type, resource.resource_name.clone()));
             let result = DescribeConfigsResult::default()
                 .with_resource_type(resource.resource_type)
                 .with_resource_name(resource.resource_name);
@@ -145,7 +150,7 @@ pub(super) fn describe(
                 Err((error, message)) => return result.with_error_code(error as i16).with_error_message(message),
             };
             let keys = resource.configuration_keys.unwrap_or_default();
-            entries.retain(|entry| keys.is_empty() || keys.contains(&entry.name));
+            entries.retain(|entry| is_repeated || keys.is_empty() || keys.contains(&entry.name));
             for entry in &mut entries {
                 entry.documentation.take_if(|_| !asked.include_documentation);
                 let itself = DescribeConfigsSynonym::default().with_name(entry.name.clone());
@@ -206,15 +211,22 @@ pub(super) fn alter(
 }
 
 /// Changes each resource, and returns it with its error code and message.
-fn change(resources: Vec<Resource>, replaces_all: bool, validate_only: bool) -> Plan<Vec<(i8, StrBytes, Failure)>> {
+fn change(mut resources: Vec<Resource>, replaces_all: bool, validate_only: bool) -> Plan<Vec<(i8, StrBytes, Failure)>> {
+    if resources.len() > MAX_KEYS {
+        return Plan::Refuse(Refusal::TooManyKeys);
+    }
+    let repeated = dedup(&mut resources, |(kind, name, _)| (*kind, name.clone()));
     let request = |(kind, name, configs): &Resource| {
+        if repeated.contains(&(*kind, name.clone())) {
+            return Err(invalid("Each resource must appear at most once."));
+        }
         if *kind != TOPIC {
             return Err(invalid("Trial can only change the configs of topics."));
         }
-        let mut changes: Vec<(String, ConfigChange)> = Vec::new();
+        let (mut changes, mut keys) = (Vec::new(), BTreeSet::new());
         for (key, operation, value) in configs {
             let change = match (operation, value.as_deref().map(str::to_owned)) {
-                _ if changes.len() >= MAX_KEYS || changes.iter().any(|(changed, _)| changed == key.as_str()) => {
+                _ if !keys.insert(key) => {
                     return Err(invalid("Error due to duplicate config keys"));
                 }
                 (1, _) => ConfigChange::Delete,
@@ -240,7 +252,7 @@ fn change(resources: Vec<Resource>, replaces_all: bool, validate_only: bool) -> 
             let outcome = request.err().unwrap_or_else(|| {
                 let answer: core::IncrementalAlterConfigsResponse =
                     answers.next().expect("each valid one was asked for");
-                (answer.error, answer.message.map(text))
+                (answer.error, answer.message.as_deref().and_then(error_text))
             });
             (kind, name, outcome)
         });

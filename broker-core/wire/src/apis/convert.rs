@@ -1,5 +1,6 @@
 //! Conversions of single values.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use broker_core::protocol::ErrorCode;
@@ -24,6 +25,23 @@ pub(super) fn operations(all: i32, is_wanted: bool) -> i32 {
 
 pub(super) fn text(text: impl ToString) -> StrBytes {
     StrBytes::from_string(text.to_string())
+}
+
+/// An error message. One that quotes a long name or value is cut, or it might not fit into a string of the protocol.
+pub(super) fn error_text(message: &str) -> Option<StrBytes> {
+    Some(text(&message[..message.floor_char_boundary(1_000)]))
+}
+
+/// Keeps the first item for each key, and returns the keys that were repeated. Otherwise a small request could have a large
+/// answer repeated thousands of times.
+pub(super) fn dedup<T, K: Ord + Clone>(items: &mut Vec<T>, key: impl Fn(&T) -> K) -> BTreeSet<K> {
+    let (mut seen, mut repeated) = (BTreeSet::new(), BTreeSet::new());
+    items.retain(|item| {
+        let first = seen.replace(key(item));
+        repeated.extend(first.clone());
+        first.is_none()
+    });
+    repeated
 }
 
 /// An id that Kafka leaves empty when there is none.
@@ -121,6 +139,22 @@ impl Layout {
         (Layout(layout), known)
     }
 
+    /// The same, but a partition that exists is kept only where it is first named.
+    pub fn resolve_distinct<P>(
+        cx: Context<'_>,
+        topics: impl IntoIterator<Item = (TopicName, Vec<P>)>,
+        index: impl Fn(&P) -> i32,
+    ) -> (Layout, Vec<(TopicPartition, P)>) {
+        let (mut layout, mut known) = Layout::resolve(cx, topics, index);
+        if !dedup(&mut known, |(partition, _)| *partition).is_empty() {
+            let mut seen = BTreeSet::new();
+            for (_, partitions) in &mut layout.0 {
+                partitions.retain(|(_, partition)| partition.is_none_or(|partition| seen.insert(partition)));
+            }
+        }
+        (layout, known)
+    }
+
     /// Builds a response. `partition` gets each index with the core's result for it, if there is one.
     pub fn fill<A, P, T>(
         self,
@@ -128,7 +162,7 @@ impl Layout {
         partition: impl Fn(i32, Option<&A>) -> P,
         topic: impl Fn(TopicName, Vec<P>) -> T,
     ) -> Vec<T> {
-        let results: std::collections::BTreeMap<TopicPartition, A> = results.into_iter().collect();
+        let results: BTreeMap<TopicPartition, A> = results.into_iter().collect();
         let one = |(index, id): (i32, Option<TopicPartition>)| partition(index, id.and_then(|id| results.get(&id)));
         let topics = self.0.into_iter();
         topics

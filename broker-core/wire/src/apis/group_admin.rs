@@ -9,13 +9,16 @@ use kafka_protocol::messages::list_groups_response::ListedGroup;
 use kafka_protocol::messages::{self as kafka, GroupId};
 use kafka_protocol::protocol::StrBytes;
 
-use super::convert::{GROUP_OPERATIONS, by_topic, operations, text, uuid};
-use crate::plan::{Call, Context, Plan};
+use super::convert::{GROUP_OPERATIONS, by_topic, dedup, error_text, operations, text, uuid};
+use crate::plan::{Call, Context, MAX_KEYS, Plan, Refusal};
 
 /// The core does not know where a client connects from.
 const CLIENT_HOST: &str = "/127.0.0.1";
 
 pub(super) fn list(_: Context<'_>, _: Call, asked: kafka::ListGroupsRequest) -> Plan<kafka::ListGroupsResponse> {
+    if asked.states_filter.len() + asked.types_filter.len() > MAX_KEYS {
+        return Plan::Refuse(Refusal::TooManyKeys);
+    }
     Plan::ask(core::ListGroupsRequest, move |_, answer: core::ListGroupsResponse| {
         let passes = |filter: &[StrBytes], value: &str| {
             filter.is_empty() || filter.iter().any(|wanted| wanted.trim().eq_ignore_ascii_case(value))
@@ -36,7 +39,8 @@ pub(super) fn list(_: Context<'_>, _: Call, asked: kafka::ListGroupsRequest) -> 
     })
 }
 
-fn describe(groups: &[GroupId]) -> Vec<core::DescribeGroupsRequest> {
+fn describe(groups: &mut Vec<GroupId>) -> Vec<core::DescribeGroupsRequest> {
+    dedup(groups, GroupId::clone);
     groups
         .iter()
         .map(|id| core::DescribeGroupsRequest {
@@ -54,15 +58,15 @@ fn of_protocol(answer: core::DescribeGroupsResponse, is_consumer: bool) -> Resul
 }
 
 fn message(id: &GroupId, error: ErrorCode) -> Option<StrBytes> {
-    (error == ErrorCode::GroupIdNotFound).then(|| text(format!("Group {} not found.", id.as_str())))
+    (error == ErrorCode::GroupIdNotFound).then(|| error_text(&format!("Group {} not found.", id.as_str())))?
 }
 
 pub(super) fn describe_classic(
     _: Context<'_>,
     call: Call,
-    asked: kafka::DescribeGroupsRequest,
+    mut asked: kafka::DescribeGroupsRequest,
 ) -> Plan<kafka::DescribeGroupsResponse> {
-    Plan::ask_all(describe(&asked.groups), move |_, answers| {
+    Plan::ask_all(describe(&mut asked.groups), move |_, answers| {
         let groups = asked.groups.into_iter().zip(answers).map(|(id, answer)| {
             let described = match of_protocol(answer, false) {
                 Ok(group) => DescribedGroup::default()
@@ -101,9 +105,9 @@ fn classic_member(member: MemberDescription) -> Option<DescribedGroupMember> {
 pub(super) fn describe_consumer(
     _: Context<'_>,
     _: Call,
-    asked: kafka::ConsumerGroupDescribeRequest,
+    mut asked: kafka::ConsumerGroupDescribeRequest,
 ) -> Plan<kafka::ConsumerGroupDescribeResponse> {
-    Plan::ask_all(describe(&asked.group_ids), move |cx, answers| {
+    Plan::ask_all(describe(&mut asked.group_ids), move |cx, answers| {
         let groups = asked.group_ids.into_iter().zip(answers).map(|(id, answer)| {
             let described = match of_protocol(answer, true) {
                 Ok(group) => consumer::DescribedGroup::default()
@@ -165,7 +169,12 @@ fn consumer_member(cx: Context<'_>, member: MemberDescription) -> Option<consume
     Some(described)
 }
 
-pub(super) fn delete(_: Context<'_>, _: Call, asked: kafka::DeleteGroupsRequest) -> Plan<kafka::DeleteGroupsResponse> {
+pub(super) fn delete(
+    _: Context<'_>,
+    _: Call,
+    mut asked: kafka::DeleteGroupsRequest,
+) -> Plan<kafka::DeleteGroupsResponse> {
+    dedup(&mut asked.groups_names, GroupId::clone);
     let requests = asked.groups_names.iter().map(|id| core::DeleteGroupsRequest {
         group: id.as_str().into(),
     });

@@ -1,7 +1,7 @@
 //! Finding a coordinator, and being a member of a group under either protocol.
 
 use broker_core::protocol::{self as core, ErrorCode};
-use broker_core::types::{GroupEpoch, MemberId};
+use broker_core::types::{GroupEpoch, GroupId, MemberId};
 use kafka_protocol::messages as kafka;
 use kafka_protocol::messages::consumer_group_heartbeat_response::{Assignment, TopicPartitions};
 use kafka_protocol::messages::find_coordinator_response::Coordinator;
@@ -10,7 +10,11 @@ use kafka_protocol::messages::leave_group_request::MemberIdentity;
 use kafka_protocol::messages::leave_group_response::MemberResponse;
 
 use super::convert::{broker_id, by_topic, millis, optional, text, topic_id, uuid};
-use crate::plan::{Call, Context, Plan};
+use crate::plan::{Call, Context, MAX_KEYS, Plan, Refusal};
+
+/// The most bytes of subscriptions in a JoinGroup; decoded, they take many times as much. Kafka gives the same error when it
+/// cannot store a group, which by default happens above 1 MiB.
+const MAX_JOIN_METADATA: usize = 4 << 20;
 
 pub(super) fn find_coordinator(
     _: Context<'_>,
@@ -22,6 +26,9 @@ pub(super) fn find_coordinator(
     } else {
         asked.coordinator_keys
     };
+    if keys.len() > MAX_KEYS {
+        return Plan::Refuse(Refusal::TooManyKeys);
+    }
     let groups = keys.iter().filter(|_| asked.key_type == 0);
     let requests: Vec<_> = groups
         .map(|key| core::FindCoordinatorRequest {
@@ -65,7 +72,14 @@ pub(super) fn find_coordinator(
 }
 
 pub(super) fn join(_: Context<'_>, call: Call, asked: kafka::JoinGroupRequest) -> Plan<kafka::JoinGroupResponse> {
+    if asked.protocols.len() > MAX_KEYS {
+        return Plan::Refuse(Refusal::TooManyKeys);
+    }
     let protocols = asked.protocols.iter();
+    if protocols.clone().map(|of| of.metadata.len()).sum::<usize>() > MAX_JOIN_METADATA {
+        let answer = core::JoinGroupResponse::error(ErrorCode::UnknownServerError, optional(&asked.member_id));
+        return Plan::respond(joined(call, &asked.protocol_type, answer));
+    }
     let mut request = core::JoinGroupRequest {
         group: asked.group_id.as_str().into(),
         session_timeout: millis(asked.session_timeout_ms),
@@ -121,6 +135,9 @@ fn joined(call: Call, protocol_type: &str, mut answer: core::JoinGroupResponse) 
 }
 
 pub(super) fn sync(_: Context<'_>, _: Call, asked: kafka::SyncGroupRequest) -> Plan<kafka::SyncGroupResponse> {
+    if asked.assignments.len() > MAX_KEYS {
+        return Plan::Refuse(Refusal::TooManyKeys);
+    }
     let assignments = asked.assignments.into_iter();
     let request = core::SyncGroupRequest {
         group: asked.group_id.as_str().into(),
@@ -157,8 +174,9 @@ pub(super) fn leave(_: Context<'_>, call: Call, asked: kafka::LeaveGroupRequest)
         3.. => asked.members,
         _ => vec![MemberIdentity::default().with_member_id(asked.member_id)],
     };
+    let group = GroupId::from(asked.group_id.as_str());
     let requests = members.iter().map(|member| core::LeaveGroupRequest {
-        group: asked.group_id.as_str().into(),
+        group: group.clone(),
         member: optional(&member.member_id),
         instance: member.group_instance_id.as_deref().map(Into::into),
     });
@@ -188,6 +206,13 @@ pub(super) fn consumer_heartbeat(
     call: Call,
     asked: kafka::ConsumerGroupHeartbeatRequest,
 ) -> Plan<kafka::ConsumerGroupHeartbeatResponse> {
+    if asked
+        .subscribed_topic_names
+        .as_ref()
+        .is_some_and(|names| names.len() > MAX_KEYS)
+    {
+        return Plan::Refuse(Refusal::TooManyKeys);
+    }
     // Before KIP-1082 the coordinator chose the id.
     let member: MemberId = match (call.version, asked.member_id.as_str(), asked.member_epoch) {
         (0, "", 0) => format!("member-{}-{}", call.unique.0, call.unique.1).as_str().into(),

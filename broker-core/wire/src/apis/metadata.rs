@@ -34,12 +34,10 @@ pub(super) fn metadata(cx: Context<'_>, call: Call, asked: kafka::MetadataReques
         let id = topic_id(topic.topic_id);
         let current = cx.catalog.name(id).filter(|name| cx.catalog.id(&name.0) == Some(id));
         match (&topic.name, current) {
-            (_, Some(name)) => drop(names.insert(name.clone())),
-            (Some(name), None) if topic.topic_id.is_nil() || !name.is_empty() => {
-                drop(names.insert(name.as_str().into()))
-            }
-            _ => drop(unknown_ids.insert(topic.topic_id)),
-        }
+            (_, Some(name)) => names.insert(name.clone()),
+            (Some(name), None) if topic.topic_id.is_nil() || !name.is_empty() => names.insert(name.as_str().into()),
+            _ => unknown_ids.insert(topic.topic_id),
+        };
     }
     let is_all = asked
         .topics

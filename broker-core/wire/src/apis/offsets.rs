@@ -11,7 +11,7 @@ use kafka_protocol::messages::offset_fetch_response::{
 };
 use kafka_protocol::messages::{self as kafka, TopicName};
 
-use super::convert::{Layout, UNKNOWN_PARTITION, by_name, by_topic, epoch, optional, text};
+use super::convert::{Layout, UNKNOWN_PARTITION, by_name, by_topic, dedup, epoch, optional, text};
 use crate::plan::{Call, Context, Plan};
 
 pub(super) fn commit(cx: Context<'_>, _: Call, asked: kafka::OffsetCommitRequest) -> Plan<kafka::OffsetCommitResponse> {
@@ -65,11 +65,13 @@ pub(super) fn fetch(cx: Context<'_>, call: Call, asked: kafka::OffsetFetchReques
                 .with_topics(topics),
         );
     }
+    // Each group has one entry in the response, which cannot answer two different questions.
+    let repeated = dedup(&mut groups, |group| group.group_id.clone());
     let (mut requests, mut layouts) = (Vec::new(), Vec::new());
     for group in groups {
         let resolved = group.topics.map(|topics| {
             let topics = topics.into_iter().map(|topic| (topic.name, topic.partition_indexes));
-            Layout::resolve(cx, topics, |index| *index)
+            Layout::resolve_distinct(cx, topics, |index| *index)
         });
         let (layout, known) = resolved.unzip();
         requests.push(core::OffsetFetchRequest {
@@ -82,10 +84,16 @@ pub(super) fn fetch(cx: Context<'_>, call: Call, asked: kafka::OffsetFetchReques
         layouts.push((group.group_id, layout));
     }
     Plan::ask_all(requests, move |cx, answers| {
-        let mut groups = layouts
-            .into_iter()
-            .zip(answers)
-            .map(|((id, layout), answer)| group_offsets(cx, call, layout, answer).with_group_id(id));
+        let mut groups =
+            layouts
+                .into_iter()
+                .zip(answers)
+                .map(|((id, layout), mut answer): (_, core::OffsetFetchResponse)| {
+                    if repeated.contains(&id) {
+                        answer.error = ErrorCode::InvalidRequest;
+                    }
+                    group_offsets(cx, call, layout, answer).with_group_id(id)
+                });
         match call.version {
             8.. => kafka::OffsetFetchResponse::default().with_groups(groups.collect()),
             _ => single_group(groups.next().unwrap_or_default()),

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use broker_core::protocol::record_batch::{COMPRESSION, HEADER_SIZE, LOG_APPEND_TIME, TRANSACTIONAL};
+use broker_core::protocol::record_batch::{COMPRESSION, LOG_APPEND_TIME, TRANSACTIONAL};
 use broker_core::protocol::{self as core, Acks, CorruptBatch, ErrorCode, RecordBatch};
 use broker_core::types::{Compression, NodeId, Offset, TopicPartition};
 use bytes::Bytes;
@@ -15,15 +15,25 @@ use kafka_protocol::messages::produce_response::{
 use super::convert::{broker_id, by_name, millis};
 use crate::plan::{Call, Context, Plan};
 
-/// What the batches of one request may hold once they are decompressed.
-const BUDGET: Budget = Budget {
-    records: 1_000_000,
-    bytes: 128 << 20,
-};
-
+/// What the batches of one request may still hold once they are decompressed.
 struct Budget {
     records: usize,
     bytes: usize,
+}
+
+impl Budget {
+    /// A few kilobytes can decompress to gigabytes, so a small request gets less than a large one.
+    fn of(request: &kafka::ProduceRequest) -> Budget {
+        let partitions = request.topic_data.iter().flat_map(|topic| &topic.partition_data);
+        let size: usize = partitions
+            .filter_map(|data| data.records.as_ref())
+            .map(Bytes::len)
+            .sum();
+        Budget {
+            records: 1_000_000,
+            bytes: size.saturating_mul(1_000).clamp(16 << 20, 128 << 20),
+        }
+    }
 }
 
 pub(super) fn produce(cx: Context<'_>, call: Call, request: kafka::ProduceRequest) -> Plan<kafka::ProduceResponse> {
@@ -33,7 +43,7 @@ pub(super) fn produce(cx: Context<'_>, call: Call, request: kafka::ProduceReques
         -1 => Ok(Acks::All),
         _ => Err(ErrorCode::InvalidRequiredAcks),
     };
-    let (mut budget, mut batches, mut layout) = (BUDGET, BTreeMap::new(), Vec::new());
+    let (mut budget, mut batches, mut layout) = (Budget::of(&request), BTreeMap::new(), Vec::new());
     for topic in request.topic_data {
         let mut partitions = Vec::new();
         for data in topic.partition_data {
@@ -117,16 +127,16 @@ fn parse(records: &Bytes, budget: &mut Budget) -> Result<RecordBatch, ErrorCode>
         && i64::from(batch.last_offset_delta()) + 1 == count as i64
         && batch.attributes() & !(COMPRESSION | LOG_APPEND_TIME | TRANSACTIONAL) == 0
         && (batch.producer_id().0 < 0 || batch.base_sequence().0 >= 0 && batch.producer_epoch().0 >= 0);
-    let codec = Compression::of_number(batch.compression()).filter(|_| is_valid);
-    let codec = codec.ok_or(ErrorCode::InvalidRecord)?;
-    budget.records = budget.records.checked_sub(count).ok_or(ErrorCode::MessageTooLarge)?;
-    if codec != Compression::None {
-        // A failure uses up the budget too, or one request could make the broker decompress without end.
-        let bytes = std::mem::take(&mut budget.bytes);
-        let plain = (CODECS.decompress)(codec, &records[HEADER_SIZE..], bytes).ok_or(ErrorCode::InvalidRecord)?;
-        budget.bytes = bytes.saturating_sub(plain.len());
+    if !is_valid || Compression::of_number(batch.compression()).is_none() {
+        return Err(ErrorCode::InvalidRecord);
     }
-    let plain = batch.decompressed(CODECS).map_err(|_| ErrorCode::InvalidRecord)?;
+    budget.records = budget.records.checked_sub(count).ok_or(ErrorCode::MessageTooLarge)?;
+    // A failure uses up the budget, or one request could make the broker decompress without end.
+    let bytes = std::mem::take(&mut budget.bytes);
+    let plain = batch
+        .decompressed_within(CODECS, bytes)
+        .map_err(|_| ErrorCode::InvalidRecord)?;
+    budget.bytes = bytes.saturating_sub(plain.size().saturating_sub(batch.size()) as usize);
     let offsets = plain.views().map(|record| record.ok().map(|record| record.offset.0));
     match offsets.eq((0..count as i64).map(Some)) {
         true => Ok(batch),

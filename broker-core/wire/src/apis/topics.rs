@@ -13,22 +13,37 @@ use kafka_protocol::messages::{self as kafka, BrokerId, TopicName};
 use kafka_protocol::protocol::StrBytes;
 
 use super::configs;
-use super::convert::{Layout, by_name, by_topic, millis, text, topic_id, unsigned, uuid};
+use super::convert::{Layout, by_name, by_topic, dedup, error_text, millis, text, topic_id, unsigned, uuid};
 use crate::plan::{Call, Context, MAX_KEYS, Plan, Refusal};
+
+/// The most partitions that one request creates (`ReplicationControlManager.MAX_PARTITIONS_PER_BATCH`).
+const MAX_PARTITIONS: u64 = 10_000;
+const TOO_MANY_PARTITIONS: &str = "Excessively large number of partitions per request.";
+const DUPLICATE: &str = "Duplicate topic name.";
 
 pub(super) fn create(
     cx: Context<'_>,
     call: Call,
-    asked: kafka::CreateTopicsRequest,
+    mut asked: kafka::CreateTopicsRequest,
 ) -> Plan<kafka::CreateTopicsResponse> {
     if asked.topics.len() > MAX_KEYS {
         return Plan::Refuse(Refusal::TooManyKeys);
     }
-    let topics: Vec<_> = asked
-        .topics
-        .iter()
-        .map(|topic| (topic.name.clone(), new_topic(cx, topic)))
-        .collect();
+    let repeated = dedup(&mut asked.topics, |topic| topic.name.clone());
+    let topics = asked.topics.iter().map(|topic| {
+        let new = match repeated.contains(&topic.name) {
+            true => Err((ErrorCode::InvalidRequest, error_text(DUPLICATE))),
+            false => new_topic(cx, topic),
+        };
+        (topic.name.clone(), new)
+    });
+    let mut topics: Vec<_> = topics.collect();
+    let valid = topics.iter().filter_map(|(_, topic)| topic.as_ref().ok());
+    if valid.map(|topic| u64::from(topic.partitions)).sum::<u64>() > MAX_PARTITIONS {
+        for (_, topic) in &mut topics {
+            *topic = Err((ErrorCode::PolicyViolation, error_text(TOO_MANY_PARTITIONS)));
+        }
+    }
     let request = core::CreateTopicsRequest {
         topics: topics.iter().filter_map(|(_, topic)| topic.clone().ok()).collect(),
         validate_only: asked.validate_only,
@@ -69,7 +84,13 @@ pub(super) fn create(
 
 /// Resolves the defaults and configs of a topic.
 fn new_topic(cx: Context<'_>, topic: &CreatableTopic) -> Result<NewTopic, (ErrorCode, Option<StrBytes>)> {
-    let fail = |error, message: &str| Err((error, Some(text(message))));
+    let fail = |error, message: &str| Err((error, error_text(message)));
+    if topic.name.as_str() == "__cluster_metadata" {
+        return fail(
+            ErrorCode::InvalidRequest,
+            "Creation of internal topic __cluster_metadata is prohibited.",
+        );
+    }
     let mut changes = Vec::new();
     for config in &topic.configs {
         let Some(value) = &config.value else {
@@ -82,7 +103,7 @@ fn new_topic(cx: Context<'_>, topic: &CreatableTopic) -> Result<NewTopic, (Error
     }
     let defaults = cx.config.topic_defaults();
     let settings = TopicSettings::new(defaults.clone()).changed(&changes, &defaults);
-    let settings = settings.map_err(|message| (ErrorCode::InvalidConfig, Some(text(message))))?;
+    let settings = settings.map_err(|message| (ErrorCode::InvalidConfig, error_text(&message)))?;
 
     let mut assigned: Vec<_> = topic.assignments.iter().collect();
     assigned.sort_by_key(|of| of.partition_index);
@@ -139,12 +160,14 @@ fn message(topic: &TopicName, error: ErrorCode) -> Option<StrBytes> {
         ErrorCode::InvalidReplicaAssignment => {
             "Each new partition needs the same number of distinct registered brokers, one of them live.".to_owned()
         }
-        ErrorCode::InvalidRequest => format!("Duplicate topic name '{topic}'."),
         _ => return None,
     }))
 }
 
 pub(super) fn delete(cx: Context<'_>, _: Call, asked: kafka::DeleteTopicsRequest) -> Plan<kafka::DeleteTopicsResponse> {
+    if asked.topic_names.len() + asked.topics.len() > MAX_KEYS {
+        return Plan::Refuse(Refusal::TooManyKeys);
+    }
     let named = |name: &TopicName| TopicReference::Name(name.as_str().into());
     let either = asked.topics.iter().map(|topic| match &topic.name {
         Some(name) if topic.topic_id.is_nil() => named(name),
@@ -171,33 +194,44 @@ pub(super) fn delete(cx: Context<'_>, _: Call, asked: kafka::DeleteTopicsRequest
 }
 
 pub(super) fn create_partitions(
-    _: Context<'_>,
+    cx: Context<'_>,
     _: Call,
-    asked: kafka::CreatePartitionsRequest,
+    mut asked: kafka::CreatePartitionsRequest,
 ) -> Plan<kafka::CreatePartitionsResponse> {
-    let requests = asked.topics.iter().map(|topic| core::CreatePartitionsRequest {
-        topic: topic.name.as_str().into(),
-        count: unsigned(topic.count),
-        assignments: topic
-            .assignments
-            .iter()
-            .flatten()
-            .map(|of| nodes(&of.broker_ids))
-            .collect(),
-        validate_only: asked.validate_only,
+    if asked.topics.len() > MAX_KEYS {
+        return Plan::Refuse(Refusal::TooManyKeys);
+    }
+    let repeated = dedup(&mut asked.topics, |topic| topic.name.clone());
+    let added = asked.topics.iter().filter_map(|topic| {
+        let before = cx.catalog.partition_count(&topic.name)?;
+        Some(u64::from(unsigned(topic.count.saturating_sub(before))))
     });
-    Plan::ask_all(requests.collect::<Vec<_>>(), |_, answers| {
-        let results =
-            asked
-                .topics
-                .into_iter()
-                .zip(answers)
-                .map(|(topic, answer): (_, core::CreatePartitionsResponse)| {
-                    CreatePartitionsTopicResult::default()
-                        .with_error_code(answer.error as i16)
-                        .with_error_message(message(&topic.name, answer.error))
-                        .with_name(topic.name)
-                });
+    let is_too_large = added.sum::<u64>() > MAX_PARTITIONS;
+    let refusal = move |name: &TopicName| match repeated.contains(name) {
+        true => Some((ErrorCode::InvalidRequest, error_text(DUPLICATE))),
+        false => is_too_large.then(|| (ErrorCode::PolicyViolation, error_text(TOO_MANY_PARTITIONS))),
+    };
+    let valid = asked.topics.iter().filter(|topic| refusal(&topic.name).is_none());
+    let requests = valid.map(|topic| {
+        let assignments = topic.assignments.iter().flatten();
+        core::CreatePartitionsRequest {
+            topic: topic.name.as_str().into(),
+            count: unsigned(topic.count),
+            assignments: assignments.map(|of| nodes(&of.broker_ids)).collect(),
+            validate_only: asked.validate_only,
+        }
+    });
+    Plan::ask_all(requests.collect::<Vec<_>>(), move |_, mut answers| {
+        let results = asked.topics.into_iter().map(|topic| {
+            let (error, message) = refusal(&topic.name).unwrap_or_else(|| {
+                let answer: core::CreatePartitionsResponse = answers.next().expect("each valid one was asked for");
+                (answer.error, message(&topic.name, answer.error))
+            });
+            CreatePartitionsTopicResult::default()
+                .with_error_code(error as i16)
+                .with_error_message(message)
+                .with_name(topic.name)
+        });
         kafka::CreatePartitionsResponse::default().with_results(results.collect())
     })
 }
@@ -208,7 +242,7 @@ pub(super) fn delete_records(
     asked: kafka::DeleteRecordsRequest,
 ) -> Plan<kafka::DeleteRecordsResponse> {
     let topics = asked.topics.into_iter().map(|topic| (topic.name, topic.partitions));
-    let (layout, known) = Layout::resolve(cx, topics, |wanted| wanted.partition_index);
+    let (layout, known) = Layout::resolve_distinct(cx, topics, |wanted| wanted.partition_index);
     let partitions = known
         .into_iter()
         .map(|(id, wanted)| (id, (wanted.offset != -1).then_some(Offset(wanted.offset))));

@@ -1,0 +1,65 @@
+//! Frames in and frames out, through a session and a real broker or canned responses.
+
+/// A message of `kafka-protocol`. A field with a pattern is set only in those versions.
+macro_rules! message {
+    ($type:ty { $($field:ident $([$version:ident $($versions:tt)+])?: $value:expr),* $(,)? }) => {{
+        let mut message = <$type>::default();
+        $(if true $(&& matches!($version, $($versions)+))? {
+            message.$field = $value;
+        })*
+        message
+    }};
+}
+
+mod batches;
+mod fuzz;
+mod host;
+mod limits;
+mod pipelining;
+mod requests;
+mod versions;
+
+use broker_core::protocol::ErrorCode;
+use bytes::{Buf, Bytes, BytesMut};
+use kafka_protocol::messages::{self as kafka, ApiKey, RequestHeader, ResponseHeader};
+use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request, StrBytes};
+
+use self::host::{Host, Outcome};
+use self::requests::Names;
+use crate::{APIS, Refusal};
+
+const CORRELATION_ID: i32 = 77;
+
+/// A string, or the name of a topic or a group.
+fn name<T: From<StrBytes>>(text: &str) -> T {
+    StrBytes::from_string(text.to_owned()).into()
+}
+
+/// A request as a session takes it: with its header, without its size.
+fn frame<Q: Request>(version: i16, request: &Q) -> Bytes {
+    let header = message!(RequestHeader {
+        request_api_key: Q::KEY,
+        request_api_version: version,
+        correlation_id: CORRELATION_ID,
+        client_id: Some(name("app")),
+    });
+    let mut frame = BytesMut::new();
+    header.encode(&mut frame, Q::header_version(version)).unwrap();
+    request.encode(&mut frame, version).unwrap();
+    frame.freeze()
+}
+
+/// The body of a response frame, which must have nothing else in it.
+fn decode<R: Decodable + HeaderVersion>(version: i16, mut frame: Bytes) -> R {
+    assert_eq!(frame.get_i32() as usize, frame.len());
+    ResponseHeader::decode(&mut frame, R::header_version(version)).unwrap();
+    let body = R::decode(&mut frame, version).unwrap();
+    assert_eq!(frame.len(), 0, "bytes after the response");
+    body
+}
+
+/// Every API at every version that is served.
+fn every_version() -> impl Iterator<Item = (ApiKey, i16)> {
+    let versions = |&(key, min, max): &(i16, i16, i16)| (min..=max).map(move |it| (key.try_into().unwrap(), it));
+    APIS.iter().flat_map(versions)
+}
