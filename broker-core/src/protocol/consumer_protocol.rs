@@ -71,6 +71,14 @@ impl Subscription {
         out.freeze()
     }
 
+    /// Its topics in order, each once.
+    #[must_use]
+    pub fn into_sorted_topics(mut self) -> Vec<TopicName> {
+        self.topics.sort_unstable();
+        self.topics.dedup();
+        self.topics
+    }
+
     /// From bytes of any version.
     ///
     /// # Errors

@@ -179,7 +179,7 @@ impl ClassicGroup {
         if let Some(former) = syncing {
             turn.reply(former, SyncGroupResponse::error(ErrorCode::FencedInstanceId).into());
         }
-        let topics = |bytes: &[u8]| Subscription::decode(bytes).map(|decoded| SortedSet::from_iter(decoded.topics));
+        let topics = |bytes: &[u8]| Subscription::decode(bytes).map(Subscription::into_sorted_topics);
         let before = subscription(self.protocol.as_ref(), member);
         member.session_timeout = request.session_timeout;
         member.rebalance_timeout = request.rebalance_timeout;

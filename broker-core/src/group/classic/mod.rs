@@ -268,9 +268,9 @@ impl ClassicGroup {
                 .iter()
                 .find(|(name, _)| Some(name) == self.protocol.as_ref());
             let (_, bytes) = chosen.or(member.protocols.first()).ok_or(Unreadable)?;
-            let mut subscribed_topics = Subscription::decode(bytes).map_err(|_| Unreadable)?.topics;
-            subscribed_topics.sort();
-            subscribed_topics.dedup();
+            let subscribed_topics = Subscription::decode(bytes)
+                .map_err(|_| Unreadable)?
+                .into_sorted_topics();
             Assignment::decode(&member.assignment).map_err(|_| Unreadable)?;
             let protocols = member.protocols.iter();
             let wishes = StoredConsumerMember {

@@ -80,14 +80,13 @@ impl ConsumerGroup {
         if let Some(former) = replaced {
             draft.replace(former, &id);
         }
-        let topics: SortedSet<TopicName> = subscription.topics.into_iter().collect();
         let stored = |(name, subscription): &(_, Bytes)| (AssignorName::clone(name), subscription.to_vec());
         draft.take_wishes(
             &id,
             StoredConsumerMember {
                 instance: request.instance.clone(),
                 rebalance_timeout: request.rebalance_timeout,
-                subscribed_topics: topics.into_iter().collect(),
+                subscribed_topics: subscription.into_sorted_topics(),
                 subscribed_topic_regex: None,
                 server_assignor: None,
                 classic: Some(StoredClassicProtocol {

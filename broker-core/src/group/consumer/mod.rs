@@ -308,7 +308,14 @@ impl ConsumerGroup {
     /// The topics that the members subscribe to and that exist.
     fn subscribed_topics(&self, topics: &dyn Topics) -> Vec<(TopicName, TopicId, u32)> {
         let members = self.members.values();
-        let mut names: SortedSet<&TopicName> = members.flat_map(|member| &member.wishes.subscribed_topics).collect();
+        let named = members.flat_map(|member| &member.wishes.subscribed_topics);
+        let mut names = SortedSet::new();
+        for name in named {
+            // Members can name any number of topics that do not exist, and each insertion moves the set.
+            if !names.contains(&name) && topics.topic(name).is_some() {
+                names.insert(name);
+            }
+        }
         let matching = self.matching_topics(topics);
         names.extend(&matching);
         let known = |name: &TopicName| topics.topic(name).map(|(id, count)| (name.clone(), id, count));
