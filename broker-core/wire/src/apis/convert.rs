@@ -117,7 +117,10 @@ impl Context<'_> {
 }
 
 /// The partitions of a request by topic, each with what the core calls it if it exists. The response follows this layout.
-pub(super) struct Layout(Vec<(TopicName, Vec<(i32, Option<TopicPartition>)>)>);
+pub(super) struct Layout(Vec<(TopicName, Vec<Entry>)>);
+
+/// The index of a partition, and the partition if it exists.
+type Entry = (i32, Option<TopicPartition>);
 
 impl Layout {
     /// Resolves the names in a request. Also returns the partitions that exist, each with its part of the request.
@@ -163,7 +166,7 @@ impl Layout {
         topic: impl Fn(TopicName, Vec<P>) -> T,
     ) -> Vec<T> {
         let results: BTreeMap<TopicPartition, A> = results.into_iter().collect();
-        let one = |(index, id): (i32, Option<TopicPartition>)| partition(index, id.and_then(|id| results.get(&id)));
+        let one = |(index, id): Entry| partition(index, id.and_then(|id| results.get(&id)));
         let topics = self.0.into_iter();
         topics
             .map(|(name, all)| topic(name, all.into_iter().map(one).collect()))
