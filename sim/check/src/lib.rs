@@ -274,6 +274,6 @@ impl Observer for Checks {
     }
 
     fn is_settled(&self, _now: At) -> bool {
-        !self.model.groups.is_any_behind(&self.nodes, &self.model) && self.settling().waits().is_empty()
+        !self.model.groups.is_any_behind(&self.nodes, &self.model) && Checks::settled(self).is_ok()
     }
 }

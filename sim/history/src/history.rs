@@ -511,6 +511,8 @@ pub enum Environment {
     ClockChanged(ClockChange),
     /// A trial with real clients has fallen this far behind real time.
     HostLagged(Duration),
+    /// A real process has failed, as in "exited with code 1".
+    Failed(String),
 }
 
 impl Environment {

@@ -99,6 +99,7 @@ enum Held {
     Halted,
     Full,
     Panicked,
+    Failed,
     Paused,
     Fault(String),
 }
@@ -390,6 +391,7 @@ impl Metrics {
                 | Environment::DiskFailed { .. }
                 | Environment::DiskFull { .. }
                 | Environment::Ended
+                | Environment::Failed(_)
                 | Environment::Panicked { .. }
         ) {
             self.consumer_groups.died(time, node);
@@ -403,6 +405,7 @@ impl Metrics {
             }
             Environment::DiskFull { .. } => self.hold(time, node, Held::Full),
             Environment::Panicked { .. } => self.hold(time, node, Held::Panicked),
+            Environment::Failed(_) => self.hold(time, node, Held::Failed),
             Environment::Paused => self.hold(time, node, Held::Paused),
             // A program that has done its work is no trouble, nor is damage that nobody has read.
             Environment::Ended | Environment::BatchDamaged { .. } => {}
@@ -446,6 +449,7 @@ impl Metrics {
                 Held::Halted => format!("{} halted", self.node_name(node)),
                 Held::Full => format!("{} has a full disk", self.node_name(node)),
                 Held::Panicked => format!("{} panicked", self.node_name(node)),
+                Held::Failed => format!("{} failed", self.node_name(node)),
                 Held::Paused => format!("pause {}", self.node_name(node)),
                 Held::Fault(what) => what,
             };

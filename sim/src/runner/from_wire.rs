@@ -11,24 +11,35 @@ use crate::check::Derived;
 use crate::history::{At, Entry, FIRST_CLIENT, Link, Neglect, Observer, Traffic};
 
 /// Replaces what clients report of themselves with the history that the checks derive from their traffic.
-pub(super) struct FromWire(pub FanOut);
+pub(super) struct FromWire {
+    observers: FanOut,
+    /// The numbers of the connections between servers. Observers see only these, and expect no gaps in their numbers.
+    server_links: Vec<usize>,
+}
 
 fn is_server(node: NodeId) -> bool {
     node.0 < FIRST_CLIENT
 }
 
 impl FromWire {
+    pub fn new(observers: FanOut) -> FromWire {
+        FromWire {
+            observers,
+            server_links: Vec::new(),
+        }
+    }
+
     pub fn finish(mut self) -> FanOut {
-        self.0.checks.close_wire();
+        self.observers.checks.close_wire();
         self.pass_on_derived();
-        self.0
+        self.observers
     }
 
     fn pass_on_derived(&mut self) {
-        for derived in self.0.checks.take_derived() {
+        for derived in self.observers.checks.take_derived() {
             match derived {
-                Derived::Entry(entry) => self.0.entry(&entry),
-                Derived::Fact(at, node, event) => self.0.fact(at, node, &event),
+                Derived::Entry(entry) => self.observers.entry(&entry),
+                Derived::Fact(at, node, event) => self.observers.fact(at, node, &event),
             }
         }
     }
@@ -41,68 +52,72 @@ impl FromWire {
 impl Observer for FromWire {
     fn fact(&mut self, at: At, node: NodeId, event: &Event) {
         if is_server(node) {
-            self.0.checks.server_fact(at, node, event);
-            self.0.fact(at, node, event);
+            self.observers.checks.server_fact(at, node, event);
+            self.observers.fact(at, node, event);
             self.pass_on_derived();
         }
     }
 
     /// The world only writes the events of the environment in such a trial.
     fn entry(&mut self, entry: &Entry) {
-        self.0.entry(entry);
+        self.observers.entry(entry);
         self.pass_on_derived();
     }
 
     fn traffic(&mut self, at: At, link: Link, traffic: Traffic<'_>) {
         if is_server(link.client) {
-            return self.0.traffic(at, link, traffic);
+            if matches!(traffic, Traffic::Opened) {
+                self.server_links.push(link.number);
+            }
+            let number = self.server_links.partition_point(|number| *number < link.number);
+            return self.observers.traffic(at, Link { number, ..link }, traffic);
         }
-        self.0.checks.client_traffic(at, link, traffic);
+        self.observers.checks.client_traffic(at, link, traffic);
         self.pass_on_derived();
     }
 
     fn spins(&mut self, at: At, node: NodeId, wakes: u32) {
         if is_server(node) {
-            self.0.spins(at, node, wakes);
+            self.observers.spins(at, node, wakes);
         }
     }
 
     /// A real client may give a connection up at any time.
     fn neglected(&mut self, at: At, node: NodeId, client: NodeId, how: Neglect) {
         if is_server(client) {
-            self.0.neglected(at, node, client, how);
+            self.observers.neglected(at, node, client, how);
         }
     }
 
     fn not_durable(&mut self, at: At, node: NodeId, partition: TopicPartition, offsets: Range<Offset>) {
-        self.0.not_durable(at, node, partition, offsets);
+        self.observers.not_durable(at, node, partition, offsets);
     }
 
     fn segments(&mut self, node: NodeId, segments: &[(TopicPartition, Offset, Bytes)]) {
-        self.0.segments(node, segments);
+        self.observers.segments(node, segments);
     }
 
     fn look(&mut self, at: At, _awaited: &[NodeId], hindered: &[NodeId]) {
-        self.0.look(at, &[], hindered);
+        self.observers.look(at, &[], hindered);
     }
 
     fn stored(&mut self, at: At, node: NodeId, bytes: u64, segments: u64) {
-        self.0.stored(at, node, bytes, segments);
+        self.observers.stored(at, node, bytes, segments);
     }
 
     fn wants_stored(&self) -> bool {
-        self.0.wants_stored()
+        self.observers.wants_stored()
     }
 
     fn congested(&mut self, at: At) {
-        self.0.congested(at);
+        self.observers.congested(at);
     }
 
     fn settled(&self, now: At) -> Result<(), Vec<String>> {
-        self.0.settled(now)
+        self.observers.settled(now)
     }
 
     fn is_settled(&self, now: At) -> bool {
-        self.0.is_settled(now)
+        self.observers.is_settled(now)
     }
 }

@@ -138,7 +138,7 @@ pub(crate) fn run_real(
     wanted: Wanted<'_>,
 ) -> Outcome {
     let (plan, names) = (nemesis::plan(scenario, seed), external::names(scenario));
-    let observers = FromWire(observers(scenario, Own::NONE, names.clone(), wanted));
+    let observers = FromWire::new(observers(scenario, Own::NONE, names.clone(), wanted));
     let (report, observers) = external::run(setup(scenario, seed, &plan, wanted), site, gateway, observers);
     conclude(scenario, &names, (seed, plan), wanted, (report, observers.finish()))
 }
@@ -260,7 +260,7 @@ fn simulate(
     if !scenario.is_judged_from_wire() {
         return world::run_with(setup, programs, observers);
     }
-    let (report, observers) = world::run_with(setup, programs, FromWire(observers));
+    let (report, observers) = world::run_with(setup, programs, FromWire::new(observers));
     (report, observers.finish())
 }
 

@@ -18,7 +18,13 @@ use trials::{End, Runner};
 use twox_hash::XxHash3_64;
 
 /// Scenarios that take seconds for a trial, and are about figures.
-const LEFT_OUT: [&str; 4] = ["/benchmarks/", "/systems/", "/transcoders", "/neither-batches"];
+const LEFT_OUT: [&str; 5] = [
+    "/benchmarks/",
+    "/programs/",
+    "/systems/",
+    "/transcoders",
+    "/neither-batches",
+];
 
 /// Draws mutants of `broker-core`, and runs the shipped scenarios under each
 #[derive(Parser)]

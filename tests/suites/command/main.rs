@@ -15,6 +15,7 @@ mod capacity;
 mod catalogue;
 mod ci;
 mod endings;
+mod live;
 mod names;
 mod output;
 mod place;
@@ -32,6 +33,11 @@ use libtest_mimic::{Arguments, Failed, Trial};
 use place::Place;
 
 fn main() -> ExitCode {
+    if let [flag, mode] = &std::env::args().skip(1).collect::<Vec<_>>()[..]
+        && flag == "--billing"
+    {
+        live::billing::run(mode);
+    }
     match std::env::var("TRIAL_STAND_IN").as_deref() {
         Ok("real") => return sim::command::main(),
         Ok(_) => return sim::command::main_with(stand_in::run),
@@ -50,6 +56,12 @@ fn main() -> ExitCode {
         released::TESTS,
         output::TESTS,
         names::TESTS,
+        live::admin::TESTS,
+        live::exec::TESTS,
+        live::faults::TESTS,
+        live::findings::TESTS,
+        live::limits::TESTS,
+        live::rskafka::TESTS,
     ];
     let trials = rooms.into_iter().flatten().map(|(name, test)| {
         Trial::test(*name, move || {

@@ -117,16 +117,11 @@ impl<'a> Judge<'a> {
 
     /// When the service moved past an input for good, and the committed offset if that is how.
     fn passed(&self, input: &Traced) -> Option<(At, Option<(&GroupId, Offset)>)> {
-        let (id, committed) = (
-            self.model.partitions[input.partition].id,
-            &self.model.external.reads.committed,
-        );
+        let id = self.model.partitions[input.partition].id;
         let mut passed = None;
         for group in &self.groups {
-            let (offset, at) = committed
-                .get(&((*group).clone(), id))
-                .filter(|(offset, _)| *offset > input.offset)?;
-            passed = Some((*at, Some((*group, *offset))));
+            let (offset, at) = self.model.external.reads.commit_past(group, id, input.offset)?;
+            passed = Some((at, Some((*group, offset))));
         }
         // A service that never commits has passed a record once a later one has its output.
         let later = self

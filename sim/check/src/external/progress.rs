@@ -109,7 +109,7 @@ impl Rule for Programs {
         let What::Environment(event) = &entry.what else { return };
         match event {
             Environment::Healed => self.healed = entry.at,
-            Environment::Panicked { message, .. } if model.contract.real_clients.contains(&scene.node) => {
+            Environment::Failed(how) => {
                 let name = match scene.name().to_string() {
                     _ if model.contract.real_clients[0] == scene.node => "the command".to_owned(),
                     name => name,
@@ -118,7 +118,7 @@ impl Rule for Programs {
                     scene,
                     Check::CommandFailed,
                     "a command failed",
-                    format!("{name} {message}").into(),
+                    format!("{name} {how}").into(),
                 );
             }
             Environment::HostLagged(lag) => self.lag = self.lag.max(*lag),

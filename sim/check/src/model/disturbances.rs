@@ -149,6 +149,7 @@ impl Disturbances {
             | Environment::Halted
             | Environment::DiskFailed { .. }
             | Environment::DiskFull { .. }
+            | Environment::Failed(_)
             | Environment::Panicked { .. } => Cause::Down,
         };
         self.end(at, of_node);

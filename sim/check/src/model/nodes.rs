@@ -144,9 +144,11 @@ impl Nodes {
         self.disturbances.apply(at, node, what);
         let loss = match what {
             Environment::DamageFound => DiskLoss::Damaged,
-            Environment::Killed | Environment::Halted | Environment::Ended | Environment::Panicked { .. } => {
-                DiskLoss::Nothing
-            }
+            Environment::Killed
+            | Environment::Halted
+            | Environment::Ended
+            | Environment::Failed(_)
+            | Environment::Panicked { .. } => DiskLoss::Nothing,
             Environment::PowerLost { lost_bytes }
             | Environment::DiskFailed { lost_bytes }
             | Environment::DiskFull { lost_bytes, .. } => DiskLoss::Unflushed(*lost_bytes),
@@ -180,7 +182,7 @@ impl Nodes {
         node.paused = false;
         node.down = true;
         node.ended_at = at;
-        node.ended = *what == Environment::Ended;
+        node.ended = matches!(what, Environment::Ended | Environment::Failed(_));
         Some(loss)
     }
 

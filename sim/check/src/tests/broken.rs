@@ -784,6 +784,13 @@ fn every_check_has_a_story() {
         if matches!(check, Check::Own | Check::Panic) {
             continue;
         }
+        // So do real clients: see `live::findings` and `live::exec` in the suite `command`.
+        if matches!(
+            check,
+            Check::MissingOutput | Check::DuplicateOutput | Check::UndeliveredCommit | Check::CommandFailed
+        ) {
+            continue;
+        }
         let is_caught = match check {
             // These break no word.
             Check::Overload => super::groups::OVERLOAD.3 == "(overload)",

@@ -159,7 +159,7 @@ impl Lint<'_> {
             self.add(
                 "producers",
                 "no record is ever sent, so nothing can be lost or found",
-                "add `[[producers]]`",
+                "add `[[producers]]`, or `evidence = \"wire\"` if the file is for real clients",
             );
         } else if !has_readers && producers.all(|group| group.config.acks == AcksSetting::None) {
             self.add(

@@ -35,18 +35,8 @@ pub const ABSENT: &[Absent] = &[
             "KIP-890",
             "KIP-939",
         ],
-        consequence: "`transactional.id` and `isolation.level=read_committed` are rejected. Idempotent producers work",
-    },
-    Absent {
-        names: &[
-            "Kafka's wire protocol",
-            "wire protocol",
-            "real clients",
-            "bootstrap.servers",
-            "serve",
-        ],
-        consequence: "no Kafka client can connect. Load comes from scenario files, or from Rust programs written \
-            against `sim::program`",
+        consequence: "`transactional.id` is rejected, and so is `isolation.level=read_committed` in a scenario. Real \
+            clients may read with it. Idempotent producers work",
     },
     Absent {
         names: &["eligible leader replicas", "elr", "KIP-966"],
@@ -66,31 +56,28 @@ pub const ABSENT: &[Absent] = &[
         consequence: "a partition keeps the replicas it was created with, and a cluster its brokers",
     },
     Absent {
-        names: &["automatic topic creation", "auto-create", "auto-create-topics"],
-        consequence: "topics come from the scenario, as with `auto.create.topics.enable=false`",
-    },
-    Absent {
         names: &[
+            "dynamic broker configuration",
             "dynamic configuration",
             "dynamic config",
-            "AlterConfigs",
-            "IncrementalAlterConfigs",
-            "DescribeConfigs",
+            "group configuration",
+            "ListConfigResources",
         ],
-        consequence: "settings do not change during a trial",
+        consequence: "only the settings of topics can change during a trial",
+    },
+    Absent {
+        names: &["admin client in Rust programs", "admin client", "admin"],
+        consequence: "`sim::program` has no admin API. Faults can add partitions, and delete records and topics. Real \
+            admin clients work",
     },
     Absent {
         names: &[
-            "admin client",
-            "admin",
-            "DescribeCluster",
-            "DescribeGroups",
-            "ListGroups",
-            "DeleteGroups",
-            "OffsetDelete",
-            "ElectLeaders",
+            "inspection APIs",
+            "DescribeLogDirs",
+            "DescribeProducers",
+            "DescribeQuorum",
         ],
-        consequence: "programs have no admin API. Faults can add partitions, and delete records and topics",
+        consequence: "real clients cannot describe log directories, producers or the quorum",
     },
     Absent {
         names: &["quotas", "client quotas", "throttling"],
@@ -123,7 +110,7 @@ pub const ABSENT: &[Absent] = &[
             "ksql",
             "ksqldb",
         ],
-        consequence: "there are no topologies or state stores. Write the processing as a program",
+        consequence: "there are no streams groups, and scenarios have no topologies. Write the processing as a program",
     },
     Absent {
         names: &[

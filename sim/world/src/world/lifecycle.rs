@@ -96,7 +96,7 @@ impl World<'_> {
     }
 
     /// The process of a program ends, for a reason that is noted at its first node; returns its nodes.
-    fn end_process(&mut self, program: usize, why: Environment) -> Vec<usize> {
+    pub(super) fn end_process(&mut self, program: usize, why: Environment) -> Vec<usize> {
         let servers = self.roles.len();
         let places = self.cast.members[program].endpoints.clone();
         let nodes: Vec<usize> = places.map(|place| servers + place).collect();

@@ -17,6 +17,8 @@ pub(crate) struct Reads {
     pub cursors: BTreeMap<(NodeId, TopicPartition), Cursor>,
     /// The last committed offset of each group and partition, and when it was committed.
     pub committed: BTreeMap<(GroupId, TopicPartition), (Offset, At)>,
+    /// The commits that led up to each of them, in the order of their offsets.
+    rises: BTreeMap<(GroupId, TopicPartition), Vec<(Offset, At)>>,
     /// The groups for which real clients commit.
     pub real_groups: BTreeSet<GroupId>,
     pub deleted: BTreeSet<TopicId>,
@@ -56,6 +58,18 @@ impl Reads {
         if committed.0 != offset {
             *committed = (offset, at);
         }
+        let rises = self.rises.entry((group.clone(), partition)).or_default();
+        rises.truncate(rises.partition_point(|(earlier, _)| *earlier <= offset));
+        if rises.last().is_none_or(|(last, _)| *last < offset) {
+            rises.push((offset, at));
+        }
+    }
+
+    /// The commit with which a group moved past an offset for good.
+    pub fn commit_past(&self, group: &GroupId, partition: TopicPartition, offset: Offset) -> Option<(Offset, At)> {
+        let key = (group.clone(), partition);
+        let rises = self.rises.get(&key).filter(|_| self.committed.contains_key(&key))?;
+        rises.get(rises.partition_point(|(next, _)| *next <= offset)).copied()
     }
 
     pub(super) fn process_ended(&mut self, node: NodeId) {

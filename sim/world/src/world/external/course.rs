@@ -8,8 +8,7 @@ use core::time::Duration;
 use broker_core::types::NodeId;
 
 use super::{Accepting, Control, Emission, Order, State, World};
-use crate::history::SimTime;
-use crate::panics::Panic;
+use crate::history::{Environment, SimTime};
 use crate::program::Role;
 use crate::scenario::parse_fault;
 use crate::world::event::WorldEvent;
@@ -52,10 +51,7 @@ impl World<'_> {
         }
         match failure {
             None => self.program_ended(program),
-            Some(message) => {
-                let (place, during) = ("its command".to_owned(), None);
-                self.program_panicked(program, Panic { place, message, during });
-            }
+            Some(how) => drop(self.end_process(program, Environment::Failed(how))),
         }
         if client == 0 {
             self.stop_load();

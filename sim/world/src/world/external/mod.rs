@@ -31,6 +31,9 @@ use connections::Connection;
 
 pub use super::cluster::PartitionState;
 
+/// About what an empty replica costs a broker and the checks, in bytes. Real clients can create any number of them.
+const REPLICA_SIZE: u64 = 16 << 10;
+
 /// The real world as a trial sees it.
 pub trait Gateway {
     /// Waits for real time to reach `until`. Returns what arrives before that, with its time.
@@ -288,6 +291,9 @@ impl World<'_> {
     pub(super) fn show_external(&mut self, index: usize, event: &Event) {
         let Some(external) = &mut self.external else { return };
         external.catalog.observe(event);
+        if let Event::LogRecovered(_) = event {
+            self.memory += REPLICA_SIZE;
+        }
         let broker = self.nodes[index].id;
         if let Event::BrokerChanged(fact) = event
             && fact.broker == broker

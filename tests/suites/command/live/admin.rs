@@ -1,0 +1,167 @@
+//! What administrators do, and that the checks follow it.
+
+use kafka_protocol::messages::create_topics_request::CreatableTopic;
+use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use kafka_protocol::messages::{
+    CreateTopicsRequest, DeleteGroupsRequest, DescribeConfigsRequest, ElectLeadersRequest,
+    IncrementalAlterConfigsRequest, ListGroupsRequest, MetadataRequest, ProduceRequest,
+};
+
+use super::client::{Client, batch, produce, text};
+use super::{CLUSTER, Server, eventually};
+use crate::Test;
+use crate::place::Place;
+
+pub const TESTS: &[(&str, Test)] = tests![
+    a_topic_is_created_on_demand_and_named_in_its_turn,
+    the_checks_follow_a_changed_config,
+    an_unclean_election_on_request_is_allowed_to_lose_records,
+    a_group_is_listed_and_deleted,
+];
+
+const NOT_ENOUGH_REPLICAS: i16 = 19;
+
+fn set(client: &mut Client, key: &str, value: &str) -> i16 {
+    let config = AlterableConfig::default()
+        .with_name(text(key))
+        .with_value(Some(text(value)));
+    let topic = AlterConfigsResource::default()
+        .with_resource_type(2)
+        .with_resource_name(text("orders"));
+    let request = IncrementalAlterConfigsRequest::default().with_resources(vec![topic.with_configs(vec![config])]);
+    client.call(1, &request).responses[0].error_code
+}
+
+fn a_topic_is_created_on_demand_and_named_in_its_turn(place: &Place) {
+    let server = Server::start(place, Some("[cluster]\nbrokers = 1"));
+    let mut client = Client::connect(&server.brokers[0]);
+    let mut partitions = |name: &str, may_create| {
+        let topics = vec![MetadataRequestTopic::default().with_name(Some(text(name)))];
+        let request = MetadataRequest::default()
+            .with_topics(Some(topics))
+            .with_allow_auto_topic_creation(may_create);
+        client.call(12, &request).topics[0].partitions.len()
+    };
+    assert_eq!(partitions("unwanted", false), 0);
+    eventually("the topic exists", || (partitions("wanted", true) == 1).then_some(()));
+    assert_eq!(partitions("unwanted", false), 0);
+
+    let topic = CreatableTopic::default()
+        .with_name(text("fresh"))
+        .with_num_partitions(1)
+        .with_replication_factor(-1);
+    client.send(7, &CreateTopicsRequest::default().with_topics(vec![topic]));
+    client.send(9, &produce("fresh", 1, &batch(&["a"])));
+    assert_eq!(
+        client.receive::<CreateTopicsRequest>(7).unwrap().topics[0].error_code,
+        0
+    );
+    assert_eq!(
+        client.receive::<ProduceRequest>(9).unwrap().responses[0].partition_responses[0].error_code,
+        0
+    );
+    server.stop().ended(0);
+}
+
+fn the_checks_follow_a_changed_config(place: &Place) {
+    let server = Server::start(place, Some(&CLUSTER.replace("replicas\" = 2", "replicas\" = 3")));
+    let mut client = Client::connect(&server.brokers[server.leader("orders")]);
+    server.post("/faults", r#"{"stop": "follower of orders/0"}"#);
+    eventually("the ISR shrinks", || {
+        (server.partition("orders")["isr"].as_array()?.len() == 2).then_some(())
+    });
+    eventually("the leader refuses", || {
+        (client.produce("orders", -1, &batch(&["a"])) == Err(NOT_ENOUGH_REPLICAS)).then_some(())
+    });
+
+    assert_eq!(set(&mut client, "min.insync.replicas", "0"), 40, "INVALID_CONFIG");
+    eventually("the controller accepts it", || {
+        (set(&mut client, "min.insync.replicas", "2") == 0).then_some(())
+    });
+    // Under the old config, this commit would violate R6.
+    eventually("the leader accepts", || {
+        client.produce("orders", -1, &batch(&["b"])).ok()
+    });
+
+    let topic = DescribeConfigsResource::default()
+        .with_resource_type(2)
+        .with_resource_name(text("orders"));
+    let topic = topic.with_configuration_keys(Some(vec![text("min.insync.replicas")]));
+    let described = client.call(4, &DescribeConfigsRequest::default().with_resources(vec![topic]));
+    let entry = &described.results[0].configs[0];
+    assert_eq!((entry.value.as_deref(), entry.config_source), (Some("2"), 1));
+    server.stop().ended(0);
+}
+
+fn an_unclean_election_on_request_is_allowed_to_lose_records(place: &Place) {
+    let cluster = CLUSTER.replace("brokers = 3", "brokers = 3\ndedicated_controllers = 1");
+    let server = Server::start(
+        place,
+        Some(
+            &cluster
+                .replace("factor = 3", "factor = 2")
+                .replace("replicas\" = 2", "replicas\" = 1"),
+        ),
+    );
+    let leader = server.leader("orders");
+    let follower = server.post("/faults", r#"{"stop": "follower of orders/0"}"#)["injected"].clone();
+    eventually("the ISR shrinks", || {
+        (server.partition("orders")["isr"].as_array()?.len() == 1).then_some(())
+    });
+    assert_eq!(
+        Client::connect(&server.brokers[leader]).produce("orders", -1, &batch(&["doomed"])),
+        Ok(0)
+    );
+    server.post("/faults", r#"{"kill": "leader of orders/0"}"#);
+    eventually("nobody leads", || {
+        server.partition("orders")["leader"].is_null().then_some(())
+    });
+    assert_eq!(
+        server
+            .http(&format!("DELETE /faults/{follower}"), "Host: localhost\r\n", "")
+            .0,
+        200
+    );
+
+    let replicas = server.partition("orders")["replicas"].clone();
+    let bystander = (0..3)
+        .find(|broker| !replicas.as_array().unwrap().contains(&(broker + 1).into()))
+        .unwrap();
+    let mut client = Client::connect(&server.brokers[bystander]);
+    eventually("the follower is elected", || {
+        client.call(
+            2,
+            &ElectLeadersRequest::default()
+                .with_election_type(1)
+                .with_topic_partitions(None),
+        );
+        server.partition("orders")["leader"].as_u64()
+    });
+    let said = server.stop().ended(0);
+    assert!(
+        said.err.contains("lost-write") && said.err.contains("unclean"),
+        "{}",
+        said.err
+    );
+}
+
+fn a_group_is_listed_and_deleted(place: &Place) {
+    let server = Server::start(place, Some(CLUSTER));
+    let mut coordinator = Client::connect(&server.brokers[0]).coordinator("audit");
+    assert_eq!(coordinator.commit("audit", None, "orders", 7), 0);
+    assert_eq!(
+        coordinator.call(5, &ListGroupsRequest::default()).groups[0]
+            .group_id
+            .as_str(),
+        "audit"
+    );
+    let deleted = coordinator.call(
+        2,
+        &DeleteGroupsRequest::default().with_groups_names(vec![text("audit")]),
+    );
+    assert_eq!(deleted.results[0].error_code, 0);
+    assert_eq!(coordinator.committed("audit", "orders"), Ok(-1));
+    server.stop().ended(0);
+}

@@ -1,0 +1,28 @@
+//! The program that `exec` runs in these tests: this executable, started with `--billing MODE`.
+
+use super::client::{Client, batch};
+
+/// Turns orders into invoices on a cluster of one broker, until it is ended.
+pub fn run(mode: &str) -> ! {
+    let mut broker = Client::connect(&std::env::var("KAFKA_BOOTSTRAP_SERVERS").unwrap());
+    let mut coordinator = broker.coordinator("billing");
+    let mut next = coordinator.committed("billing", "orders").unwrap().max(0);
+    println!("{} starts at offset {next}", std::env::var("TRIAL_PROGRAM").unwrap());
+    loop {
+        for order in broker.fetch("orders", next) {
+            let copies = match (mode, next) {
+                ("drops", 3) => 0,
+                ("repeats", 3) => 2,
+                ("hangs", 3) => loop {
+                    std::thread::park();
+                },
+                _ => 1,
+            };
+            for _ in 0..copies {
+                broker.produce("invoices", -1, &batch(&[&order])).unwrap();
+            }
+            next += 1;
+            assert_eq!(coordinator.commit("billing", None, "orders", next), 0);
+        }
+    }
+}

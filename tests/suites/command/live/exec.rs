@@ -1,0 +1,172 @@
+//! `trial exec`: commands, programs and pipelines.
+
+use std::fs;
+use std::process::Stdio;
+
+use rustix::process::{Pid, test_kill_process};
+
+use super::{eventually, real};
+use crate::Test;
+use crate::place::{Place, Said};
+
+pub const TESTS: &[(&str, Test)] = tests![
+    the_run_ends_with_its_command_and_keeps_its_output,
+    a_correct_pipeline_passes_across_a_kill_and_a_pause,
+    a_pipeline_is_held_to_its_guarantee,
+    a_program_that_hangs_is_a_stall,
+    a_pipeline_that_nobody_runs_does_not_pass,
+    only_exec_runs_the_commands_of_a_file,
+    no_child_outlives_a_kill_9,
+    seeds_run_at_once_on_ports_of_their_own,
+];
+
+/// Writes `billing.toml`, whose program is [`super::billing`].
+fn billing(place: &Place, mode: &str, guarantee: &str, more: &str) {
+    let executable = serde_json::to_string(&std::env::current_exe().unwrap()).unwrap();
+    let text = format!(
+        r#"duration = "5s"
+settle = "12s"
+cluster = {{ brokers = 1, config = {{ "offsets.topic.num.partitions" = 1 }} }}
+topics = [{{ name = "orders", partitions = 1, replication_factor = 1 }}, {{ name = "invoices", partitions = 1, replication_factor = 1 }}]
+producers = [{{ name = "shop", topic = "orders", rate = 20, value = '{{"order": {{"id": ${{id}}}}}}' }}]
+programs = [{{ name = "billing", command = [{executable}, "--billing", "{mode}"] }}]
+pipelines = [{{ input = "orders", outputs = ["invoices"], match = "json:order.id", guarantee = "{guarantee}" }}]
+{more}"#
+    );
+    place.write("billing.toml", &text);
+}
+
+fn signature(said: &Said) -> String {
+    said.json()[0]["signature"].as_str().unwrap_or_default().to_owned()
+}
+
+fn the_run_ends_with_its_command_and_keeps_its_output(place: &Place) {
+    place.write("long.toml", "duration = \"1h\"");
+    let exec = |script: &str| Said::by(real(place, "exec long.toml --out out -- sh -c").arg(script));
+    let said = exec("echo to $KAFKA_BOOTSTRAP_SERVERS; echo oops >&2").ended(0);
+    assert!(
+        said.out.starts_with("to 127.0.0.1:") && said.out.contains("not checked"),
+        "{}",
+        said.out
+    );
+    let log = fs::read_to_string(place.0.join("out/long/0/command.log")).unwrap();
+    assert!(log.contains("to 127.0.0.1:") && log.contains("oops"), "{log}");
+
+    let said = exec("exit 3").ended(1);
+    assert!(said.out.contains("the command exited with code 3"), "{}", said.out);
+    let said = place.real("exec long.toml --out out -- ./missing").ended(1);
+    assert!(said.out.contains("could not start"), "{}", said.out);
+    place.real("exec long.toml --out out").ended(64);
+}
+
+fn a_correct_pipeline_passes_across_a_kill_and_a_pause(place: &Place) {
+    let faults = r#"faults = [{ at = "3s", pause = "client billing/1", for = "300ms" }, { at = "4s", kill = "client billing/1", for = "300ms" }]"#;
+    billing(place, "correct", "at-least-once", faults);
+    let said = place.real("exec billing.toml --out out --json").ended(0);
+    assert!(said.err.contains("2 of 2 faults took effect"), "{}", said.err);
+    let log = fs::read_to_string(place.0.join("out/billing/0/billing-1.log")).unwrap();
+    assert!(
+        log.lines()
+            .any(|line| line.starts_with("billing/1 starts at") && !line.ends_with(" 0")),
+        "{log}"
+    );
+    assert!(place.0.join("out/billing/0/lag.svg").is_file());
+
+    let replayed = place.real("replay out/billing/0 --json").ended(0);
+    assert_eq!(replayed.json()[0]["digest"], said.json()[0]["digest"]);
+}
+
+fn a_pipeline_is_held_to_its_guarantee(place: &Place) {
+    for (mode, guarantee, exit, check) in [
+        ("drops", "at-least-once", 1, "missing-output"),
+        ("drops", "at-most-once", 0, "missing-output"),
+        ("repeats", "exactly-once", 1, "duplicate-output"),
+        ("repeats", "at-least-once", 0, "duplicate-output"),
+    ] {
+        billing(place, mode, guarantee, "");
+        let said = place.real("exec billing.toml --out out --json").ended(exit);
+        assert!(
+            said.err.contains(check) && said.err.contains("offset 3 of orders/0"),
+            "{mode}, {guarantee}: {}",
+            said.err
+        );
+        assert_eq!(
+            signature(&place.real("replay out/billing/0 --json").ended(exit)),
+            signature(&said)
+        );
+    }
+}
+
+fn a_program_that_hangs_is_a_stall(place: &Place) {
+    billing(place, "hangs", "at-least-once", "");
+    let said = place.real("exec billing.toml --out out --json").ended(1);
+    assert!(signature(&said).starts_with("stalled-consumer"), "{}", said.err);
+}
+
+fn a_pipeline_that_nobody_runs_does_not_pass(place: &Place) {
+    place.write(
+        "idle.toml",
+        r#"pipelines = [{ input = "orders", outputs = ["invoices"], match = "key" }]"#,
+    );
+    let said = place.real("exec idle.toml --out out -- true").ended(2);
+    assert!(said.out.contains("was not tested"), "{}", said.out);
+}
+
+fn only_exec_runs_the_commands_of_a_file(place: &Place) {
+    let scenario = "duration = \"3s\"\nprograms = [{ name = \"job\", command = \"touch ran\" }]";
+    place.write("job.toml", scenario);
+    let said = place.real("run job.toml --out out").ended(4);
+    assert!(said.err.contains("trial exec"), "{}", said.err);
+    place.real("lint job.toml").ended(0);
+    let mut server = real(place, "serve job.toml --port 0 --out out");
+    let mut server = server.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+    assert!(super::line(server.stdout.as_mut().unwrap()).starts_with("bootstrap.servers="));
+    rustix::process::kill_process(Pid::from_child(&server), rustix::process::Signal::INT).unwrap();
+    assert!(server.wait_with_output().unwrap().status.success());
+    assert!(!place.0.join("ran").exists());
+
+    place.real("exec job.toml --out out").ended(0);
+    assert!(place.0.join("ran").exists());
+}
+
+fn no_child_outlives_a_kill_9(place: &Place) {
+    // Each process writes its id: a program that is paused, its child, and a daemon where `setsid` exists.
+    let script = "sleep 600 & echo $! >>pids; $(command -v setsid) sleep 600 & echo $! >>pids; echo $$ >>pids; wait";
+    let faults = r#"faults = [{ at = "4s", pause = "client job/1" }]"#;
+    place.write(
+        "job.toml",
+        &format!("duration = \"10m\"\nprograms = [{{ name = \"job\", command = '{script}' }}]\n{faults}"),
+    );
+    let mut trial = real(place, "exec job.toml --out out")
+        .stdout(Stdio::null())
+        .spawn()
+        .unwrap();
+    let pids: Vec<i32> = eventually("all have started", || {
+        let pids = fs::read_to_string(place.0.join("pids")).ok()?;
+        Some(pids.lines().map(|pid| pid.parse().unwrap()).collect()).filter(|pids: &Vec<i32>| pids.len() == 3)
+    });
+    let state = |pid: &i32| {
+        let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
+        stat.rsplit_once(") ")?.1.chars().next()
+    };
+    eventually("the program is paused", || {
+        state(&pids[2]).is_none_or(|state| state == 'T').then_some(())
+    });
+    trial.kill().unwrap();
+    trial.wait().unwrap();
+    let is_gone = |pid: &i32| test_kill_process(Pid::from_raw(*pid).unwrap()).is_err() || state(pid) == Some('Z');
+    eventually("all are gone", || pids.iter().all(is_gone).then_some(()));
+}
+
+fn seeds_run_at_once_on_ports_of_their_own(place: &Place) {
+    place.write("empty.toml", "");
+    // Each command waits for the other two.
+    let script = "echo $KAFKA_BOOTSTRAP_SERVERS >seen.$TRIAL_SEED; for _ in $(seq 600); do [ $(ls seen.* | wc -l) = 3 ] && exit; sleep 0.1; done; exit 1";
+    let said =
+        Said::by(real(place, "exec empty.toml --seeds 4..7 --jobs 3 --out out --json -- sh -c").arg(script)).ended(0);
+    assert_eq!(said.json().len(), 3);
+    let seen: std::collections::BTreeSet<String> = (4..7)
+        .map(|seed| fs::read_to_string(place.0.join(format!("seen.{seed}"))).unwrap())
+        .collect();
+    assert_eq!(seen.len(), 3, "{seen:?}");
+}

@@ -1,0 +1,163 @@
+//! Faults that are injected into a running server.
+
+use std::io::ErrorKind;
+use std::net::TcpStream;
+
+use broker_core::types::{ProducerEpoch, ProducerId, Sequence};
+use kafka_protocol::messages::{InitProducerIdRequest, MetadataRequest, ProduceRequest};
+
+use super::client::{Client, batch, produce};
+use super::{CLUSTER, Server, eventually, real};
+use crate::Test;
+use crate::place::{Place, Said};
+
+pub const TESTS: &[(&str, Test)] = tests![
+    a_dead_broker_refuses_and_returns_with_its_port_and_data,
+    a_request_is_applied_and_its_response_lost,
+    a_web_page_cannot_call_the_control_endpoint,
+    a_served_trial_replays_without_its_clients,
+    a_recording_of_format_1_opens,
+];
+
+fn fault(place: &Place, server: &Server, arguments: &[&str]) -> Said {
+    Said::by(real(place, "fault --control").arg(&server.control).args(arguments))
+}
+
+fn a_dead_broker_refuses_and_returns_with_its_port_and_data(place: &Place) {
+    let server = Server::start(place, Some(CLUSTER));
+    let leader = server.leader("orders");
+    let address = &server.brokers[leader];
+    let mut client = Client::connect(address);
+    assert_eq!(client.produce("orders", -1, &batch(&["a", "b"])), Ok(0));
+
+    let said = fault(place, &server, &["kill leader of orders/0"]).ended(0);
+    assert_eq!(
+        said.out,
+        format!("fault 0: kill broker {} (leader of orders/0)\n", leader + 1)
+    );
+    assert!(client.is_closed());
+    assert_eq!(
+        TcpStream::connect(address).unwrap_err().kind(),
+        ErrorKind::ConnectionRefused
+    );
+    assert_eq!(server.state()["brokers"][leader]["state"], "down");
+    let next = eventually("another broker leads", || {
+        Some(server.leader("orders")).filter(|next| *next != leader)
+    });
+
+    fault(place, &server, &["--heal"]).ended(0);
+    let mut client = Client(eventually("the broker listens again", || {
+        TcpStream::connect(address).ok()
+    }));
+    let metadata = client.call(12, &MetadataRequest::default().with_topics(None));
+    assert_eq!(metadata.brokers.len(), 3, "it accepts clients only once it is unfenced");
+    assert_eq!(Client::connect(&server.brokers[next]).fetch("orders", 0), ["a", "b"]);
+
+    let said = fault(place, &server, &["kill broker 9"]).ended(64);
+    assert!(said.err.contains("broker 9"), "{}", said.err);
+    server.stop().ended(0);
+}
+
+/// Sends a batch, loses the response, and sends it again. Returns the log and the verdict.
+fn retried(place: &Place, is_idempotent: bool) -> (Vec<String>, Said) {
+    let server = Server::start(place, Some(CLUSTER));
+    let address = &server.brokers[server.leader("orders")];
+    let (mut client, mut batch) = (Client::connect(address), batch(&["once"]));
+    if is_idempotent {
+        let request = InitProducerIdRequest::default().with_transactional_id(None);
+        let id = eventually("it has an id", || {
+            Some(client.call(4, &request)).filter(|id| id.error_code == 0)
+        });
+        batch = batch.with_producer(ProducerId(id.producer_id.0), ProducerEpoch(0), Sequence(0));
+    }
+    server.post("/faults", r#"{"drop": {"from": "leader of orders/0", "to": "client external", "api": "Produce", "response": true}, "for": "1s"}"#);
+    client.send(9, &produce("orders", -1, &batch));
+    assert!(client.receive::<ProduceRequest>(9).is_err(), "the response is lost");
+    let mut client = Client::connect(address);
+    assert_eq!(client.fetch("orders", 0), ["once"], "the request was applied");
+    client.produce("orders", -1, &batch).unwrap();
+    (client.fetch("orders", 0), server.stop().ended(0))
+}
+
+fn a_request_is_applied_and_its_response_lost(place: &Place) {
+    let (log, said) = retried(place, true);
+    assert_eq!(log, ["once"]);
+    assert!(!said.err.contains("duplicate"), "{}", said.err);
+
+    let (log, said) = retried(place, false);
+    assert_eq!(log, ["once", "once"]);
+    assert!(
+        said.err.contains("duplicate") && said.err.contains("suspected"),
+        "{}",
+        said.err
+    );
+}
+
+fn a_web_page_cannot_call_the_control_endpoint(place: &Place) {
+    let server = Server::start(place, None);
+    let json = "Content-Type: application/json\r\n";
+    for (headers, status) in [
+        (format!("Host: localhost\r\n{json}Origin: null\r\n"), 403),
+        (format!("Host: localhost\r\n{json}Sec-Fetch-Site: cross-site\r\n"), 403),
+        (format!("Host: rebound.example\r\n{json}"), 403),
+        (format!("Host: 127.0.0.1.example\r\n{json}"), 403),
+        ("Host: localhost\r\nContent-Type: text/plain\r\n".to_owned(), 415),
+    ] {
+        assert_eq!(
+            server.http("POST /faults", &headers, r#"{"kill": "broker 1"}"#).0,
+            status,
+            "{headers}"
+        );
+    }
+    assert_eq!(server.state()["faults"], serde_json::json!([]));
+    assert_eq!(
+        server.post("/faults", r#"{"kill": "broker 1"}"#)["brokers"][0]["state"],
+        "down"
+    );
+    server.stop().ended(0);
+}
+
+fn a_served_trial_replays_without_its_clients(place: &Place) {
+    let server = Server::start(place, Some(CLUSTER));
+    let leader = server.leader("orders");
+    let others: Vec<String> = (0..3)
+        .filter(|broker| *broker != leader)
+        .map(|broker| format!("broker {}", broker + 1))
+        .collect();
+    let sides = serde_json::json!({ "partition": [[format!("broker {}", leader + 1)], others] });
+    server.post("/faults", &sides.to_string());
+    assert_eq!(
+        Client::connect(&server.brokers[leader]).produce("orders", 1, &batch(&["doomed"])),
+        Ok(0)
+    );
+    eventually("another broker leads", || {
+        (server.leader("orders") != leader).then_some(())
+    });
+    let served = server.stop().ended(0);
+    assert!(
+        served.err.contains("lost-write") && served.err.contains("doomed"),
+        "{}",
+        served.err
+    );
+
+    let replayed = place.real("replay out/cluster/0 --json").ended(0);
+    assert!(replayed.err.contains("lost-write"), "{}", replayed.err);
+    for field in ["digest", "verdict", "events", "records_acked"] {
+        assert_eq!(replayed.json()[0][field], served.json()[0][field], "{field}");
+    }
+
+    let recording = place.0.join("out/cluster/0/traffic.bin");
+    let mut bytes = std::fs::read(&recording).unwrap();
+    let at = bytes.windows(6).position(|word| word == b"doomed").unwrap();
+    bytes[at] = b'z';
+    std::fs::write(&recording, bytes).unwrap();
+    let said = place.real("replay out/cluster/0").ended(3);
+    assert!(said.out.contains("not replayed exactly"), "{}", said.out);
+}
+
+/// The client created a topic and produced three records. Later versions may change the digest, but must read the file.
+fn a_recording_of_format_1_opens(place: &Place) {
+    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/suites/command/live/recording-1");
+    let said = Said::by(real(place, "replay --json").arg(folder)).ended(0);
+    assert_eq!(said.json()[0]["records_acked"], 3, "{}", said.err);
+}

@@ -1,0 +1,73 @@
+//! A Kafka client that was not written here, against the default cluster.
+
+use std::collections::BTreeMap;
+
+use rskafka::chrono::{DateTime, Utc};
+use rskafka::client::ClientBuilder;
+use rskafka::client::partition::{Compression, OffsetAt, UnknownTopicHandling};
+use rskafka::record::Record;
+
+use super::Server;
+use crate::Test;
+use crate::place::Place;
+
+pub const TESTS: &[(&str, Test)] = tests![rskafka_keeps_its_records_across_a_leader_kill,];
+
+fn record(number: i64, now: DateTime<Utc>) -> Record {
+    Record {
+        key: Some(format!("key-{number}").into_bytes()),
+        value: Some(format!("value-{number}").into_bytes()),
+        headers: BTreeMap::from([("number".to_owned(), number.to_string().into_bytes())]),
+        timestamp: now,
+    }
+}
+
+fn rskafka_keeps_its_records_across_a_leader_kill(place: &Place) {
+    let server = Server::start(place, None);
+    let runtime = real_tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .unwrap();
+    // A real timestamp, which a cluster with a simulated date would refuse.
+    let written = std::fs::metadata(place.0.join("cluster.toml"))
+        .unwrap()
+        .modified()
+        .unwrap();
+    let now = DateTime::from_timestamp_millis(DateTime::<Utc>::from(written).timestamp_millis()).unwrap();
+    runtime.block_on(async {
+        let client = ClientBuilder::new(server.brokers.clone()).build().await.unwrap();
+        client
+            .controller_client()
+            .unwrap()
+            .create_topic("events", 1, 3, 5_000)
+            .await
+            .unwrap();
+        let partition = client
+            .partition_client("events", 0, UnknownTopicHandling::Retry)
+            .await
+            .unwrap();
+        for number in 0..10 {
+            if number == 5 {
+                let leader = server.leader("events") + 1;
+                server.post("/faults", &format!(r#"{{"kill": "broker {leader}", "for": "500ms"}}"#));
+            }
+            let offsets = partition
+                .produce(vec![record(number, now)], Compression::NoCompression)
+                .await;
+            assert_eq!(offsets.unwrap(), [number]);
+        }
+        assert_eq!(partition.get_offset(OffsetAt::Latest).await.unwrap(), 10);
+        let (records, _) = partition.fetch_records(0, 1..1_000_000, 1_000).await.unwrap();
+        let records: Vec<Record> = records.into_iter().map(|read| read.record).collect();
+        assert_eq!(records, (0..10).map(|number| record(number, now)).collect::<Vec<_>>());
+    });
+    let line = &server.stop().ended(0).json()[0];
+    assert_eq!(
+        (&line["records_acked"], &line["records_consumed"]),
+        (&10.into(), &10.into()),
+        "{line}"
+    );
+    for file in ["record.json", "scenario.toml", "throughput.svg", "traffic.bin"] {
+        assert!(place.0.join("out/serve/0").join(file).is_file(), "{file}");
+    }
+}
