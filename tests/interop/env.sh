@@ -1,0 +1,56 @@
+# shellcheck shell=bash
+# Sourced by the scripts of this folder: the paths, and functions that install clients below target/.
+set -euo pipefail
+interop=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+root=$(cd "$interop/../.." && pwd)
+installed=$root/target/interop
+
+TRIAL=$(realpath "${TRIAL:-$root/target/release/trial}")
+[[ -x $TRIAL ]] || { echo "$TRIAL is missing: run \`cargo build --release\`, or set TRIAL" >&2 && exit 64; }
+export TRIAL
+export PATH=$installed/python/bin:$PATH:$installed/openjdk/bin:$installed/maven/bin:$installed/nodejs/bin
+export PYTHONPATH=$interop PYTHONPYCACHEPREFIX=$installed/pycache
+export NODE_PATH=$installed/node/node_modules
+export MAVEN_OPTS="-Xmx256m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC"
+
+step() { printf '\n== %s\n' "$*"; "$@"; }
+maven() { mvn --batch-mode --quiet -Dmaven.repo.local="$root/target/maven" "$@"; }
+
+# require COMMAND PACKAGE VERSION: installs a missing command from conda-forge.
+require() {
+    command -v "$1" >/dev/null && return
+    local conda
+    conda=$(type -P micromamba mamba conda | head -1) || true
+    [[ $conda ]] || { echo "$1 is missing: install $2 $3, or micromamba" >&2 && exit 64; }
+    step "$conda" create --quiet --yes --prefix "$installed/$2" --override-channels --channel conda-forge "$2=$3"
+}
+
+install_python() {
+    [[ -x $installed/python/bin/python ]] || python3 -m venv "$installed/python"
+    "$installed/python/bin/python" -m pip install --quiet --disable-pip-version-check -r "$interop/requirements.txt"
+}
+
+install_node() {
+    require npm nodejs 22
+    cmp --silent "$interop/node/package-lock.json" "$installed/node/installed.json" && return
+    mkdir -p "$installed/node"
+    cp "$interop"/node/package{,-lock}.json "$installed/node"
+    (cd "$installed/node" && npm ci --silent --ignore-scripts && cp package-lock.json installed.json)
+}
+
+# install_kafka VERSION: lays out libs/ and bin/ as in Kafka's distribution.
+install_kafka() {
+    require javac openjdk 17
+    require mvn maven 3.9
+    local home=$installed/kafka-$1 tool
+    if ! cmp --silent "$interop/apache-kafka/pom.xml" "$home/installed.xml"; then
+        rm -rf "$home"
+        maven --file "$interop/apache-kafka/pom.xml" -Dkafka.version="$1" -DoutputDirectory="$home/libs" \
+            org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies
+        cp "$interop/apache-kafka/pom.xml" "$home/installed.xml"
+    fi
+    mkdir -p "$home/bin"
+    for tool in $(grep -o '^kafka-[a-z-]*' "$interop/apache-kafka/run-class"); do
+        ln -sf "$interop/apache-kafka/run-class" "$home/bin/$tool.sh"
+    done
+}

@@ -1,0 +1,23 @@
+import static org.junit.jupiter.api.Assertions.assertEquals;
+
+import java.util.Map;
+import org.apache.kafka.clients.producer.KafkaProducer;
+import org.apache.kafka.clients.producer.ProducerRecord;
+import org.apache.kafka.common.serialization.StringSerializer;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.extension.RegisterExtension;
+
+class OrdersTest {
+    @RegisterExtension
+    final Trial kafka = new Trial();
+
+    @Test
+    void ordersSurviveTheLeader() throws Exception {
+        Map<String, Object> config = Map.of("bootstrap.servers", kafka.bootstrapServers);
+        try (var producer = new KafkaProducer<>(config, new StringSerializer(), new StringSerializer())) {
+            assertEquals(0, producer.send(new ProducerRecord<>("orders", "before")).get().offset());
+            kafka.fault("kill leader of orders/0");
+            assertEquals(1, producer.send(new ProducerRecord<>("orders", "after")).get().offset());
+        }
+    }
+}
