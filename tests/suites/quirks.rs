@@ -3,12 +3,22 @@
 use libtest_mimic::{Failed, Trial};
 use rayon::prelude::*;
 use sim::scenario::files::load_one;
-use sim::scenario::{Scenario, shipped};
+use sim::scenario::{Evidence, Scenario, shipped};
 use sim::trial::{Verdict, Wanted, run};
-use sim::verdict::{CAUGHT, Caught};
+use sim::verdict::{CAUGHT, Caught, Check};
 
 const SEEDS_WITH: u64 = 200;
 const SEEDS_WITHOUT: u64 = 10;
+
+/// The quirks of clients that show in their requests. The other two only mislead the application.
+const FROM_WIRE: [(&str, Check); 6] = [
+    ("sequence-reset-on-metadata-loss", Check::LostWrite),
+    ("epoch-bump-after-ambiguous-error", Check::Duplicate),
+    ("sequence-burned-for-unsent", Check::L5),
+    ("inflight-accounting", Check::NonmonotonicSend),
+    ("buffer-reused-in-flight", Check::LostWrite),
+    ("reset-on-transient-error", Check::UnexplainedReset),
+];
 
 pub fn trials() -> Vec<Trial> {
     let trials = CAUGHT.into_iter().flat_map(|caught| {
@@ -19,7 +29,24 @@ pub fn trials() -> Vec<Trial> {
             }),
         ]
     });
-    trials.collect()
+    let from_wire = FROM_WIRE.into_iter().map(|(quirk, by)| {
+        Trial::test(format!("quirks::{quirk}: found from the wire"), move || {
+            is_found_from_wire(Caught { quirk, by })
+        })
+    });
+    trials.chain(from_wire).collect()
+}
+
+/// Some findings are only suspected from the wire, so any finding of the check counts, and the story must have none.
+fn is_found_from_wire(caught: Caught) -> Result<(), Failed> {
+    let mut clean = story(caught);
+    clean.evidence = Evidence::Wire;
+    let mut faulty = clean.clone();
+    faulty.quirk_set.enable(caught.quirk)?;
+    let is_found = |seed: &u64| run(&faulty, *seed, Wanted::default()).findings.found(caught.by) > 0;
+    let seed = (0..SEEDS_WITH).find(is_found).ok_or("it was not found")?;
+    assert_eq!(run(&clean, seed, Wanted::default()).verdict, Verdict::Pass);
+    Ok(())
 }
 
 fn story(caught: Caught) -> Scenario {

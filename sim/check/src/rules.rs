@@ -172,10 +172,12 @@ rules! {
     replica_stalls: liveness::stalls::replicas::ReplicaStalls,
 
     retried: external::producers::Retried,
+    sequence_gaps: external::producers::SequenceGaps,
     hasty_retries: external::producers::HastyRetries,
     commits: external::consumers::Commits,
     owners: external::consumers::Owners,
     skips: external::consumers::Skips,
+    resets: external::consumers::Resets,
     pipelines: external::pipelines::Pipelines,
     programs: external::progress::Programs,
 }

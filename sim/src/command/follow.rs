@@ -102,7 +102,11 @@ impl Subject {
     /// # Errors
     /// When nothing has that name.
     pub fn find(scenario: &Scenario, plan: &FaultPlan, name: &str) -> Result<Subject, UnknownSubject> {
-        let nodes: Vec<String> = world::names(scenario).into_values().collect();
+        let names = match scenario.admits_real_clients() {
+            true => world::external::names(scenario),
+            false => world::names(scenario),
+        };
+        let nodes: Vec<String> = names.into_values().collect();
         if nodes.iter().any(|node| node == without_client(name)) {
             return Ok(Subject::Node(without_client(name).to_owned()));
         }
@@ -111,12 +115,14 @@ impl Subject {
         let workers = workers.filter(|workers| workers.group == name || workers.name == name);
         let others = scenario.producers.iter().map(|producers| &producers.name);
         let others = others.chain(scenario.consumers.iter().map(|consumers| &consumers.name));
+        let others = others.chain(scenario.programs.iter().map(|programs| &programs.name));
         let names = workers
             .map(|workers| &workers.name)
             .chain(others.filter(|other| *other == name));
         let names: Vec<String> = names.cloned().collect();
         if !names.is_empty() {
-            let is_group = scenario.workers.iter().any(|workers| workers.group == name);
+            let is_group =
+                scenario.workers.iter().any(|workers| workers.group == name) || !scenario.programs.is_empty();
             let group = is_group.then(|| name.to_owned());
             return Ok(Subject::Clients { group, names });
         }

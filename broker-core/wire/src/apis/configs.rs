@@ -101,12 +101,19 @@ fn of_broker(cx: Context<'_>, call: Call, name: &str) -> Result<Vec<Entry>, Fail
         };
         entry(setting, &own[setting.key], source)
     });
-    let ids = ["broker.id", "node.id"].map(|key| {
+    let port = cx.ports[call.broker.0 as usize - 1];
+    let listener = format!("PLAINTEXT://{}:{port}", cx.host);
+    let identity = [
+        ("broker.id", &id, 3),
+        ("node.id", &id, 3),
+        ("advertised.listeners", &listener, 2),
+    ];
+    let ids = identity.map(|(key, value, config_type)| {
         Entry::default()
             .with_name(text(key))
-            .with_value(Some(text(&id)))
+            .with_value(Some(text(value)))
             .with_config_source(STATIC_BROKER)
-            .with_config_type(3)
+            .with_config_type(config_type)
     });
     Ok(settings.chain(ids).map(|entry| entry.with_read_only(true)).collect())
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use broker_core::digest::digest_of;
 use broker_core::protocol::consumer_protocol::Assignment;
 use broker_core::protocol::{OffsetCommitRequest, Request, Response, SyncGroupRequest};
-use broker_core::types::{Offset, TopicPartition};
+use broker_core::types::{GroupId, NodeId, Offset, TopicPartition};
 
 use crate::history::At;
 use crate::model::{Evidence, Model, Notes, Scene};
@@ -224,6 +224,62 @@ impl Rule for Skips {
             );
             scene.rule_counting(Check::PollSkip, ruling, shape, &partition.notes, count, || {
                 format!("{name} fetched {label} from offset {to}, but had only reached offset {from}")
+            });
+        }
+    }
+}
+
+/// A consumer that fails to fetch its committed offsets asks again. It has those that it still lacks, each with its group.
+#[derive(Default)]
+pub(crate) struct Resets(BTreeMap<(NodeId, TopicPartition), GroupId>);
+
+impl Rule for Resets {
+    const EVIDENCE: Tier = Tier::Requests;
+
+    fn client_answered(
+        &mut self,
+        scene: &mut Scene<'_>,
+        _: &Model,
+        asked: Option<(At, &Request)>,
+        response: &Response,
+    ) {
+        let (Some((_, Request::OffsetFetch(asked))), Response::OffsetFetch(body)) = (asked, response) else {
+            return;
+        };
+        if body.error.is_ok() {
+            self.0
+                .retain(|(node, _), group| *node != scene.node || *group != asked.group);
+        } else {
+            let partitions = asked.partitions.iter().flatten();
+            self.0
+                .extend(partitions.map(|id| ((scene.node, *id), asked.group.clone())));
+        }
+    }
+
+    fn client_asked(&mut self, scene: &mut Scene<'_>, model: &Model, request: &Request) {
+        let Request::Fetch(fetch) = request else { return };
+        for wanted in &fetch.partitions {
+            let (id, offset, reads) = (wanted.partition, wanted.fetch_offset, &model.external.reads);
+            // It may have asked about a partition that it was reading already.
+            let lacking = self.0.remove(&(scene.node, id));
+            let Some(group) = lacking.filter(|_| reads.cursor(scene.node, id).position != Some(offset)) else {
+                continue;
+            };
+            let committed = reads.committed.get(&(group.clone(), id));
+            let Some((committed, _)) = committed.filter(|(committed, _)| *committed != offset) else {
+                continue;
+            };
+            let (name, label, ruling) = (
+                scene.name(),
+                model.label(id),
+                Clause::Suspected.with("it may be a seek"),
+            );
+            let shape = "a consumer started without its committed offset";
+            scene.rule(Check::UnexplainedReset, ruling, shape, &Notes::default(), || {
+                format!(
+                    "{name} fetched {label} from offset {offset} after its OffsetFetch had failed; group {group} had \
+                     committed offset {committed}"
+                )
             });
         }
     }

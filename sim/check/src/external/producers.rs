@@ -1,10 +1,11 @@
-//! duplicate, nonmonotonic-send and L11, as far as the wire shows them.
+//! duplicate, nonmonotonic-send, L5 and L11, as far as the wire shows them.
 
+use core::ops::Range;
 use core::time::Duration;
 use std::collections::BTreeMap;
 
-use broker_core::protocol::{ApiKey, Request, Response};
-use broker_core::types::{NodeId, Offset};
+use broker_core::protocol::{ApiKey, ErrorCode, RecordBatch, Request, Response};
+use broker_core::types::{NodeId, Offset, ProducerEpoch, ProducerId, TopicPartition};
 
 use crate::history::{At, SimTime, Uid};
 use crate::model::placement::PlacedBatch;
@@ -96,6 +97,75 @@ impl Rule for Retried {
                 );
             } else {
                 *latest = (root, offset);
+            }
+        }
+    }
+}
+
+/// A producer that has skipped sequence numbers sends them after all, or starts a new epoch.
+#[derive(Default)]
+pub(crate) struct SequenceGaps(BTreeMap<(TopicPartition, ProducerId, ProducerEpoch), Sequences>);
+
+#[derive(Default)]
+struct Sequences {
+    /// The first one that has not been sent.
+    next: i64,
+    /// How many batches beyond it were refused.
+    refusals: u32,
+}
+
+/// Twice the batches that may be in flight behind one that never left its client.
+const REFUSALS: u32 = 10;
+
+impl SequenceGaps {
+    /// The state of a batch's producer, and the batch's sequence numbers.
+    fn of(&mut self, partition: TopicPartition, batch: &RecordBatch) -> Option<(&mut Sequences, Range<i64>)> {
+        let producer = Some(batch.producer_id()).filter(|id| id.0 >= 0)?;
+        let first = i64::from(batch.base_sequence().0);
+        let sequences = self.0.entry((partition, producer, batch.producer_epoch())).or_default();
+        Some((sequences, first..first + i64::from(batch.count())))
+    }
+}
+
+impl Rule for SequenceGaps {
+    const EVIDENCE: Tier = Tier::Requests;
+
+    fn client_asked(&mut self, _: &mut Scene<'_>, _: &Model, request: &Request) {
+        let Request::Produce(produce) = request else { return };
+        for (partition, batch) in &produce.partitions {
+            if let Some((sequences, sent)) = self.of(*partition, batch).filter(|(of, sent)| sent.contains(&of.next)) {
+                (sequences.next, sequences.refusals) = (sent.end, 0);
+            }
+        }
+    }
+
+    fn client_answered(
+        &mut self,
+        scene: &mut Scene<'_>,
+        model: &Model,
+        asked: Option<(At, &Request)>,
+        response: &Response,
+    ) {
+        let (Some((_, Request::Produce(produce))), Response::Produce(body)) = (asked, response) else {
+            return;
+        };
+        for (partition, batch) in &produce.partitions {
+            let result = body.partitions.iter().find(|result| result.partition == *partition);
+            let beyond = self.of(*partition, batch).filter(|(of, sent)| sent.start > of.next);
+            let Some(((sequences, sent), result)) = beyond.zip(result) else {
+                continue;
+            };
+            if result.error.is_ok() {
+                // A leader accepts any sequence of a producer that it does not know.
+                (sequences.next, sequences.refusals) = (sent.end, 0);
+            } else if result.error == ErrorCode::OutOfOrderSequenceNumber {
+                sequences.refusals += 1;
+                if sequences.refusals == REFUSALS {
+                    let (name, label, next) = (scene.name(), model.label(*partition), sequences.next);
+                    scene.violation(Check::L5, "a producer is stuck behind a gap in its sequences", &Notes::default(), || {
+                        format!("{name} never sent sequence {next} to {label}, and {REFUSALS} later batches were refused")
+                    });
+                }
             }
         }
     }

@@ -155,7 +155,10 @@ impl Rule for Programs {
             (false, false) => WITHOUT_FAULTS,
         };
         let (idle, waits, at) = (scene.at.time.since(last.time), waits(model, scene.nodes), scene.at);
-        if let Some(wait) = waits.first().filter(|_| idle >= patience) {
+        let Some(wait) = waits.first() else { return };
+        if idle < patience {
+            self.undecided = Some(format!("`settle` ended before the programs had caught up: {wait}"));
+        } else {
             let evidence = Evidence::from(format!(
                 "{wait}, and nothing was delivered, committed or produced for {}",
                 show_seconds(idle)
