@@ -153,14 +153,8 @@ impl<'a> Partition {
         };
         if epoch < ledger.floor {
             // A deposed leader that does not know it yet commits what is already lost.
-            let next = ledger.next_lost();
-            let continues_lost = |last| {
-                log.batches()
-                    .get(last)
-                    .is_some_and(|batch| ledger.was_committed(last, batch))
-            };
-            if log.shares(&ledger.batches, next) || continues_lost(next - 1) {
-                from(next).for_each(|(index, batch)| ledger.freeze_lost(*batch, log.records(index)));
+            if let Some((at, next)) = ledger.continued_by(log, epoch) {
+                from(next).for_each(|(index, batch)| ledger.freeze_lost(at, *batch, log.records(index)));
             }
         } else if log.shares(&ledger.batches, first) {
             let isr = replica.leading.as_ref().map(|leading| leading.maximal_isr);

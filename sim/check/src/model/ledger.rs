@@ -11,7 +11,7 @@ use codecs::CODECS;
 use crate::history::{At, SimTime, Uid, fingerprint};
 use crate::mark;
 use crate::model::keys::Keys;
-use crate::model::mirror::{Batch, count_below};
+use crate::model::mirror::{Batch, Mirror, count_below};
 use crate::model::replica_set::ReplicaSet;
 use crate::model::witness::Note;
 use crate::verdict::Ruling;
@@ -33,8 +33,8 @@ pub(crate) struct Ledger {
     pub keys: Option<Keys>,
     /// Leaders of lower epochs do not decide any more: a later one began without what they had committed.
     pub floor: LeaderEpoch,
-    /// Takes what those still commit, if the later one lacked nothing: an empty version, and the ruling on what comes into it.
-    abandoned: Option<(Version, Ruling)>,
+    /// Takes what those still commit, if a later one lacked nothing: empty versions, each with the ruling on what comes into it.
+    abandoned: Vec<(Version, Ruling)>,
 }
 
 /// How a batch was committed.
@@ -83,6 +83,8 @@ pub(crate) struct Version {
     pub commits: Vec<Commit>,
     /// When it was lost: a leader began without it.
     pub at: At,
+    /// The epoch of that leader.
+    epoch: LeaderEpoch,
     /// What happened to the logs that had it.
     pub notes: Vec<Note>,
 }
@@ -168,13 +170,13 @@ impl Ledger {
             records: self.records.split_off(base.0 as usize),
             commits: self.commits.split_off(first),
             at,
+            epoch,
             notes,
         });
         if let Some(keys) = &mut self.keys {
             keys.lose(base);
         }
         self.floor = self.floor.max(epoch);
-        self.abandoned = None;
     }
 
     /// A leader from outside the ISR begins, and has all that is committed so far. Its predecessor may go on without it.
@@ -187,28 +189,37 @@ impl Ledger {
             records: Vec::new(),
             commits: Vec::new(),
             at,
+            epoch,
             notes: Vec::new(),
         };
-        self.abandoned = Some((version, ruling));
+        self.abandoned.push((version, ruling));
         self.floor = self.floor.max(epoch);
     }
 
-    /// The index of the next batch that a deposed leader can commit.
-    pub fn next_lost(&self) -> usize {
-        let newest = self
-            .abandoned
-            .as_ref()
-            .map(|(version, _)| version)
-            .or(self.versions.last());
-        newest.map_or(self.batches.len(), |version| version.first + version.batches.len())
+    /// The version that the log of the deposed leader of `epoch` continues: when it was lost, and the index of its next batch.
+    pub fn continued_by(&self, log: &Mirror, epoch: LeaderEpoch) -> Option<(At, usize)> {
+        let continues = |next: usize| {
+            let is_lost = |last| {
+                log.batches()
+                    .get(last)
+                    .is_some_and(|batch| self.was_committed(last, batch))
+            };
+            log.shares(&self.batches, next) || is_lost(next - 1)
+        };
+        let abandoned = self.abandoned.iter().map(|(version, _)| version);
+        let later = self.versions.iter().chain(abandoned).filter(|lost| lost.epoch > epoch);
+        let ends = later.map(|lost| (lost.at, lost.first + lost.batches.len()));
+        ends.filter(|(_, next)| continues(*next)).min()
     }
 
-    /// A deposed leader that does not know it yet committed that batch after the loss: it belongs to what was lost, under the
-    /// same ruling.
-    pub fn freeze_lost(&mut self, batch: Batch, content: Option<&RecordBatch>) {
-        let (begun, ruling) = self.abandoned.take().unzip();
-        self.versions.extend(begun);
-        let Some(version) = self.versions.last_mut() else {
+    /// A deposed leader that does not know it yet committed that batch after the loss `at`: it belongs to what was lost, under
+    /// the same ruling.
+    pub fn freeze_lost(&mut self, at: At, batch: Batch, content: Option<&RecordBatch>) {
+        let index = self.versions.partition_point(|lost| lost.at < at);
+        let abandoned = self.abandoned.iter().position(|(version, _)| version.at == at);
+        let (begun, ruling) = abandoned.map(|found| self.abandoned.remove(found)).unzip();
+        self.versions.splice(index..index, begun);
+        let Some(version) = self.versions.get_mut(index) else {
             return;
         };
         let Some(ruling) = ruling.or_else(|| version.rulings.last().cloned()) else {
