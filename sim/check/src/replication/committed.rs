@@ -54,7 +54,8 @@ impl Rule for CommittedPrefix {
 
 fn check_prefix(scene: &mut Scene<'_>, replica: ReplicaRef<'_>) {
     let high_watermark = replica.high_watermark;
-    if let Some(offset) = divergence(replica, high_watermark) {
+    // A power loss may undo a reset in part: the log starts at the new offset, and has nothing below its high watermark.
+    if let Some(offset) = divergence(replica, high_watermark).filter(|_| replica.mirror.start < high_watermark) {
         violation!(scene, replica, Check::R1 => "an entry below the high watermark is not the committed one",
             "has other records at offset {offset} than were committed, with high watermark {high_watermark}");
     }
