@@ -5,7 +5,7 @@
 
 use core::time::Duration;
 
-use broker_core::trace::{Event, ResetCause};
+use broker_core::trace::{Event, OffsetDeleted, OffsetExpired, ResetCause};
 use broker_core::types::{GroupEpoch, GroupId, LeaderEpoch, NodeId, TopicPartition};
 
 use super::Groups;
@@ -117,8 +117,13 @@ impl Model {
                     .push(fact.partition, commit(Some(fact.offset), Some(fact.at)));
                 group.work.committed(log, fact.partition, fact.offset);
             }
-            Event::OffsetExpired(fact) => group.offsets.push(fact.partition, commit(None, None)),
-            Event::OffsetDeleted(fact) => group.offsets.push(fact.partition, commit(None, None)),
+            Event::OffsetExpired(OffsetExpired { partition, .. })
+            | Event::OffsetDeleted(OffsetDeleted { partition, .. }) => {
+                group.offsets.push(*partition, commit(None, None));
+                if let Some(progress) = group.work.partitions.get_mut(partition) {
+                    progress.acked = Default::default();
+                }
+            }
             _ => {}
         }
     }

@@ -30,7 +30,7 @@ pub(crate) struct Progress {
     polled: Vec<(NodeId, u32, Range<Offset>)>,
     /// The probes among them. A deposed leader may have served some that no committed log has.
     probes: SortedSet<Offset>,
-    /// The highest and the latest offset whose commit was acknowledged.
+    /// The highest and the latest offset whose commit was acknowledged, since the offset last expired or was deleted.
     pub acked: (Offset, Offset),
     /// What the group legitimately jumped over: up to its first position, and by seeks and resets.
     jumps: Vec<Range<Offset>>,
