@@ -26,6 +26,8 @@ struct OfGroup {
     /// The topics with which each classic member last joined.
     topics: SortedMap<NodeId, Vec<TopicName>>,
     last: (GroupEpoch, SortedMap<MemberId, Partitions>),
+    /// What each classic member last received. A leader may compute two assignments in one generation, and only one counts.
+    received: SortedMap<MemberId, (GroupEpoch, Partitions)>,
     /// The generations in which a partition that a member claimed was assigned to nobody.
     withholding: SortedSet<GroupEpoch>,
     /// Who shared which topics when the group was last stable.
@@ -69,9 +71,12 @@ impl Rule for Assignors {
                 self.of(group).joined(scene, group, join, body);
             }
             (Request::SyncGroup(sync), Response::SyncGroup(body)) => {
-                if let Some(group) = model.groups.named(&sync.group.0)
-                    && let Some(topics) = self.of(group).topics.get(&scene.node)
-                    && let Ok(given) = Assignment::decode(&body.assignment)
+                let (Some(group), Ok(given)) =
+                    (model.groups.named(&sync.group.0), Assignment::decode(&body.assignment))
+                else {
+                    return;
+                };
+                if let Some(topics) = self.of(group).topics.get(&scene.node)
                     && let Some((topic, _)) = given.partitions.iter().find(|(topic, _)| !topics.contains(topic))
                 {
                     let member = scene.name();
@@ -81,6 +86,10 @@ impl Rule for Assignors {
                             group.id
                         )
                     });
+                }
+                if body.error.is_ok() {
+                    let received = (sync.generation, flatten(given.partitions));
+                    self.of(group).received.insert(sync.member.clone(), received);
                 }
             }
             _ => {}
@@ -94,6 +103,7 @@ impl Rule for Assignors {
             && fact.epoch <= self.of(group).last.0
         {
             self.of(group).last.1.clear();
+            self.of(group).received.clear();
         }
     }
 
@@ -146,13 +156,13 @@ impl OfGroup {
                 return;
             };
             claimed.extend(flatten(subscription.owned));
+            let had = self.received.get(&member.member).filter(|(generation, _)| {
+                [subscription.generation, self.last.0] == [*generation; 2] && generation.0 + 1 == sync.generation.0
+            });
             shares.push(Share {
                 member: member.member.clone(),
                 topics: subscription.topics.into_iter().collect(),
-                had: match subscription.generation == self.last.0 {
-                    true => self.had(&member.member, sync.generation),
-                    false => Partitions::new(),
-                },
+                had: had.map(|(_, had)| had.clone()).unwrap_or_default(),
                 gets: flatten(given.partitions),
             });
         }
