@@ -8,7 +8,7 @@ use broker_core::sorted::SortedMap;
 use broker_core::trace::Event;
 use broker_core::types::NodeId;
 
-use crate::deadline::Deadline;
+use crate::deadline::{Deadline, Excuses, Who};
 use crate::history::{At, Link, SimTime};
 use crate::model::wire::{Asked, Connection, Exchange, ROOMY_FETCH};
 use crate::model::{Model, Scene};
@@ -59,10 +59,17 @@ impl Rule for FetchLimits {
         {
             scene.observe_timer(FETCH_MIN_BYTES, (link.server, exchange.turn), fetch.max_wait, link);
         }
-        // A response without records needs no disk, but a server that is starting reads its requests late.
+        // A response without records needs no disk, unless they were deleted or truncated while they were read.
+        let was_shortened = |answer: &FetchPartitionResponse| {
+            let mut replicas = model.find(answer.partition).into_iter().flat_map(|of| &of.replicas);
+            replicas.any(|of| of.node == link.server && of.mirror.start_raised.max(of.cut) >= exchange.turn)
+        };
+        let with_disk = Deadline::new(Who::Node(link.server), Excuses::Io, exchange.turn, fetch.max_wait);
+        // A server that is starting reads its requests late.
         if batches == 0
             && !fetch.is_of_metadata
             && scene.is_overdue(Deadline::timer(link.server, exchange.turn, fetch.max_wait))
+            && (!response.partitions.iter().any(was_shortened) || scene.is_overdue(with_disk))
             && response.error.is_ok()
             && response.partitions.iter().all(|partition| partition.error.is_ok())
             && let Some(voter) = model.quorum.current(scene.nodes, link.server)
