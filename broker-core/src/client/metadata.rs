@@ -270,13 +270,13 @@ impl Metadata {
         self.pause(cx, false);
     }
 
-    /// Takes an answer over; true if anything changed. `is_used` says whether the client sends requests for a topic id,
-    /// and would therefore learn from an error that the topic was deleted.
+    /// Takes an answer over; true if anything changed. `is_used` says whether the client sends requests to a partition's
+    /// leader, and would therefore learn from an error that the topic was deleted.
     pub fn update(
         &mut self,
         cx: &mut Context<'_>,
         answer: MetadataResponse,
-        is_used: impl Fn(TopicId) -> bool,
+        is_used: impl Fn(TopicPartition) -> bool,
     ) -> bool {
         self.is_asked = false;
         self.expires = cx.now + self.max_age;
@@ -312,7 +312,7 @@ impl Metadata {
         is_news
     }
 
-    fn update_topic(&mut self, answer: MetadataTopic, is_used: impl Fn(TopicId) -> bool) -> bool {
+    fn update_topic(&mut self, answer: MetadataTopic, is_used: impl Fn(TopicPartition) -> bool) -> bool {
         // A topic that was dropped while the request was out.
         let Some(wanted) = self.topics.get_mut(&answer.name) else {
             return false;
@@ -322,15 +322,15 @@ impl Metadata {
         // behind, has them the wrong way round: it finds out when brokers insist, and the one that it has is of no use.
         let again = answer.id.filter(|id| self.replaced.contains(id));
         wanted.contradictions = again.map_or(0, |_| wanted.contradictions + 1);
-        let is_leaderless = |id: TopicId| {
+        let is_unreachable = |id: TopicId| {
             self.leaders
                 .iter()
-                .all(|(of, known)| of.topic != id || known.leader.is_none())
+                .all(|(of, known)| of.topic != id || known.leader.is_none() || !is_used(*of))
         };
         if let Some(again) = again.filter(|_| wanted.contradictions > CONTRADICTIONS)
             && wanted
                 .latest_id
-                .is_some_and(|id| self.doubted.contains(&id) || is_leaderless(id) || !is_used(id))
+                .is_some_and(|id| self.doubted.contains(&id) || is_unreachable(id))
         {
             self.replaced.remove(&again);
             self.doubted.remove(&again);

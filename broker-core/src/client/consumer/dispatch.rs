@@ -42,7 +42,7 @@ impl Consumer {
         }
         match (asked, reply) {
             (Asked::Metadata, Reply::Answer(Response::Metadata(answer))) => {
-                let is_assigned = |topic| self.assigned.ids().any(|id| id.topic == topic);
+                let is_assigned = |partition| self.assigned.ids().any(|id| id == partition);
                 if self.metadata.update(&mut context!(self, now), answer, is_assigned) {
                     self.follow_metadata();
                 }

@@ -135,7 +135,9 @@ impl Producer {
                 if self.quirks.sequence_reset_on_metadata_loss {
                     self.forget_lost_topics(&answer);
                 }
-                let is_changed = self.metadata.update(&mut context!(self, now), answer, |_| true);
+                // An idle producer may send to any partition next.
+                let is_used = |partition| self.buffered == 0 || self.accumulator.queued(partition) > 0;
+                let is_changed = self.metadata.update(&mut context!(self, now), answer, is_used);
                 if is_changed {
                     self.follow_metadata(now);
                 }
