@@ -49,14 +49,15 @@ fn main() {
     let folder = root.join("target/mutants");
     let all = sites::find(&root.join("broker-core/src"));
     println!("{} of {} places", arguments.count, all.len());
+    // A scenario that is added during the build is not in the copy.
+    let mut scenarios = copy::files(&root);
+    scenarios.retain(|name| name.starts_with("scenarios/") && name.ends_with(".toml"));
+    scenarios.retain(|name| LEFT_OUT.iter().all(|part| !name.contains(part)));
     // Some do not compile.
     let mut mutants = draw(all, arguments.seed, arguments.count + arguments.count / 10 + 3);
     let program = copy::build(&root, &folder, &mut mutants);
     mutants.truncate(arguments.count);
 
-    let mut scenarios = copy::files(&root);
-    scenarios.retain(|name| name.starts_with("scenarios/") && name.ends_with(".toml"));
-    scenarios.retain(|name| LEFT_OUT.iter().all(|part| !name.contains(part)));
     let runner = Runner { program, folder };
     let survey = runner.survey(&scenarios, arguments.swarm_seeds);
     let is_wanted = |site: &Site| arguments.only.is_empty() || arguments.only.contains(&site.id);
