@@ -108,7 +108,7 @@ fn the_records_that_took_one_offset_are_told_apart() {
     let checks = watch(&steps(&format!("{BEGIN}{script}"), UNCLEAN), UNCLEAN);
     let partition = checks.model.find(ORDERS).expect("it has facts");
     let leaders = ['a', 'b', 'c', 'd'].map(|name| {
-        let append = partition.append_of_record(uid(&name.to_string()), Offset(1))?;
+        let append = partition.append_of_record(uid(&name.to_string()), Offset(1), None)?;
         Some(partition.replicas[append.slot as usize].node.0)
     });
     assert_eq!(leaders, [None, Some(1), Some(2), Some(3)]);
