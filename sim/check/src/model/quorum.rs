@@ -26,6 +26,8 @@ pub(crate) struct Quorum {
     /// The leader of each epoch, as first reported.
     pub leaders: SortedMap<LeaderEpoch, NodeId>,
     pub committed: Vec<Batch>,
+    /// The epoch in which each of them was committed.
+    committed_in: Vec<LeaderEpoch>,
     pub notes: Notes,
     /// The digest of each metadata record, as first applied.
     records: SortedMap<Offset, u64>,
@@ -71,6 +73,7 @@ impl Quorum {
             check_quorum: millis(contract.config.controller_quorum_fetch_timeout_ms) * 3 / 2,
             leaders: SortedMap::new(),
             committed: Vec::new(),
+            committed_in: Vec::new(),
             notes: Notes::about("__cluster_metadata/0"),
             records: SortedMap::new(),
         }
@@ -203,6 +206,7 @@ impl Quorum {
                 let before = replace(&mut voter.high_watermark, fact.to).max(fact.from);
                 if fact.role == ReplicaRole::Leader && fact.to != before {
                     commit(&mut self.committed, mirror, fact.to);
+                    self.committed_in.resize(self.committed.len(), voter.epoch);
                 }
                 QuorumUpdate::HighWatermark(Watermark {
                     fact,
@@ -212,6 +216,7 @@ impl Quorum {
             }
             Event::MetadataApplied(fact) => {
                 commit(&mut self.committed, mirror, fact.end);
+                self.committed_in.resize(self.committed.len(), voter.epoch);
                 QuorumUpdate::Applied(fact)
             }
             Event::VoteStored(fact) => QuorumUpdate::VoteStored(fact, replace(&mut voter.durable_epoch, fact.epoch)),
@@ -236,9 +241,12 @@ impl Quorum {
                 high_watermark: voter.high_watermark,
             };
             scene.note(&mut self.notes, noted);
-            // From now on its log decides what is committed.
+            // From now on its log decides what is committed, unless it counted its votes after a later epoch had committed.
             let held = voter.mirror.common(&self.committed);
-            missing = self.committed.drain(held..).next().map(|batch| batch.base);
+            if self.committed_in.get(held).is_some_and(|of| *of <= epoch) {
+                self.committed_in.truncate(held);
+                missing = self.committed.drain(held..).next().map(|batch| batch.base);
+            }
         } else if let Some(leader) = leader {
             self.leaders.entry(epoch).or_insert(leader);
         }
