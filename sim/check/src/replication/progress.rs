@@ -5,7 +5,7 @@ use core::mem::take;
 
 use broker_core::sorted::SortedMap;
 use broker_core::trace::ReplicaRole;
-use broker_core::types::{NodeId, Offset, PartitionEpoch};
+use broker_core::types::{LeaderEpoch, NodeId, Offset, PartitionEpoch};
 
 use crate::Finish;
 use crate::deadline::{Excuses, Who, slack};
@@ -15,7 +15,7 @@ use crate::model::{
 };
 use crate::rule::{Rule, Tier, violation};
 use crate::units::show_seconds;
-use crate::verdict::Check;
+use crate::verdict::{Check, Clause, Ruling};
 
 /// stalled-high-watermark: a leader advances its high watermark in the step in which it learns that it can.
 #[derive(Default)]
@@ -255,10 +255,22 @@ impl Rule for IsrShrinking {
 pub(crate) struct ReplicationLatency {
     /// When the high watermark last rose, while a leader works off the backlog that it had when its ISR last changed.
     draining: PerReplica<Option<SimTime>>,
+    /// The slot of the last leader that each replica has known in this run, and whether it was also the one before.
+    leaders: PerReplica<(Option<usize>, bool)>,
 }
 
 impl Rule for ReplicationLatency {
     const EVIDENCE: Tier = Tier::Brokers;
+
+    fn role_changed(&mut self, _: &mut Scene<'_>, replica: ReplicaRef<'_>, change: &RoleChange<'_>) {
+        let known = self.leaders.of(replica);
+        if change.epoch_before == LeaderEpoch::NONE {
+            *known = (None, false);
+        }
+        if let Some(&leader) = replica.partition.leaders.get(&replica.epoch) {
+            *known = (Some(leader), known.0 == Some(leader));
+        }
+    }
 
     fn high_watermark_changed(&mut self, scene: &mut Scene<'_>, leader: ReplicaRef<'_>, change: &Watermark<'_>) {
         let rose = change.fact.role == ReplicaRole::Leader && change.fact.to >= change.before;
@@ -323,9 +335,21 @@ impl Rule for ReplicationLatency {
             let is_behind =
                 |of: &ReplicaRef<'_>| of.is_in_sync() && (Offset(1)..committed).contains(&of.high_watermark);
             if let Some(follower) = partition.live(scene.nodes).find(is_behind) {
+                // A fetch session outlives the re-election of its leader (KIP-227, KAFKA-18991).
+                let elected = leader.leading.as_ref().map(|leading| leading.since);
+                let is_of_earlier_epoch = elected.is_some_and(|at| leader.high_watermark_at(at) >= committed);
+                let ruling = match is_of_earlier_epoch && *self.leaders.of(follower) == (Some(leader.slot), true) {
+                    true => Clause::DiscardedFetchResponse.into(),
+                    false => Ruling::Violation,
+                };
                 let (known, shape) = (follower.high_watermark, "a follower does not learn what is committed");
-                violation!(scene, follower, Check::StalledHighWatermark => shape,
-                    "has high watermark {known}, but its leader's has been {committed} for {}", show_seconds(budget));
+                let (label, name) = (&partition.label, follower.name(scene));
+                scene.rule(Check::StalledHighWatermark, ruling, shape, &partition.notes, || {
+                    let time = show_seconds(budget);
+                    format!(
+                        "{label}: {name} has high watermark {known}, but its leader's has been {committed} for {time}"
+                    )
+                });
             }
         }
     }

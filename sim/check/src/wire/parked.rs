@@ -3,26 +3,36 @@
 use core::time::Duration;
 
 use broker_core::config::millis;
-use broker_core::protocol::ApiKey;
+use broker_core::protocol::{ApiKey, Request};
+use broker_core::sorted::SortedMap;
 use broker_core::trace::QuorumRole;
-use broker_core::types::NodeId;
+use broker_core::types::{MemberId, NodeId};
 
 use crate::deadline::{Deadline, Excuses, Who, slack};
 
 use crate::model::wire::{Asked, Exchange};
 use crate::model::{Model, Partition, Scene};
-use crate::rule::{Rule, Tier, violation};
-use crate::verdict::Check;
+use crate::rule::{Rule, Tier};
+use crate::verdict::{Check, Clause, Ruling};
 
 /// How long a broker waits for a block of producer ids.
 const ALLOCATION_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A request without a response has something to wait for, also while other nodes are down or partitioned.
 #[derive(Default)]
-pub(crate) struct ParkedRequests;
+pub(crate) struct ParkedRequests {
+    /// The number of the connection over which a coordinator last read each member's JoinGroup and SyncGroup.
+    latest: SortedMap<(NodeId, ApiKey, MemberId), usize>,
+}
 
 impl Rule for ParkedRequests {
     const EVIDENCE: Tier = Tier::Brokers;
+
+    fn request_read(&mut self, _: &mut Scene<'_>, _: &Model, exchange: &Exchange) {
+        if let Some(key) = member_request(exchange) {
+            self.latest.insert(key, exchange.link.number);
+        }
+    }
 
     fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _awaited: &[NodeId], _hindered: &[NodeId]) {
         for connection in model.wire.connections.open() {
@@ -36,11 +46,31 @@ impl Rule for ParkedRequests {
                     .into_iter()
                     .all(|since| scene.is_overdue(Deadline::new(Who::Node(server), Excuses::Io, since, budget)))
             {
-                violation!(scene, exchange, Check::Unanswered => "a request is parked although there is nothing to wait for",
-                    "the server read it at {}, and the client still waits for the response", exchange.turn);
+                let ruling = match member_request(exchange).and_then(|key| self.latest.get(&key)) {
+                    Some(latest) if *latest != exchange.link.number => Clause::ReplacedRequest.into(),
+                    _ => Ruling::Violation,
+                };
+                let (shape, turn) = (
+                    "a request is parked although there is nothing to wait for",
+                    exchange.turn,
+                );
+                exchange.rule(scene, Check::Unanswered, ruling, shape, || {
+                    format!("the server read it at {turn}, and the client still waits for the response")
+                });
             }
         }
     }
+}
+
+/// The coordinator, API and member of a request of which a coordinator keeps one per member.
+#[inline]
+fn member_request(exchange: &Exchange) -> Option<(NodeId, ApiKey, MemberId)> {
+    let member = match exchange.request()? {
+        Request::JoinGroup(join) => join.member.as_ref()?,
+        Request::SyncGroup(sync) => &sync.member,
+        _ => return None,
+    };
+    Some((exchange.link.server, exchange.api(), member.clone()))
 }
 
 /// How long a server in this quorum role may hold a request; `None` if that depends on other nodes.

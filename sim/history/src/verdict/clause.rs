@@ -118,6 +118,13 @@ clauses! {
         "static member: it stays in the group and keeps its partitions when it misses a rebalance";
     FencedByEarlierJoin = "fenced-by-earlier-join", [DeadWorker]:
         "static member: its own earlier JoinGroup arrived late and fenced it";
+    ReplacedRequest = "replaced-request", [Unanswered]:
+        "replaced request: a late JoinGroup or SyncGroup of the same member took its place, and the coordinator responds \
+        only to that one";
+
+    DiscardedFetchResponse = "discarded-fetch-response", [StalledHighWatermark]:
+        "discarded response: a follower ignores a Fetch response of an earlier leader epoch, and its fetch session does \
+        not repeat the high watermark";
 }
 
 impl Clause {

@@ -10,9 +10,9 @@ use broker_core::protocol::{Acks, ApiKey, Request};
 use broker_core::types::{NodeId, TopicPartition};
 
 use crate::history::{Link, SimTime};
-use crate::model::Scene;
 use crate::model::nodes::Nodes;
-use crate::verdict::Check;
+use crate::model::{Notes, Scene};
+use crate::verdict::{Check, Ruling};
 
 /// Every connection, indexed by its link.
 #[derive(Default)]
@@ -235,9 +235,22 @@ impl Exchange {
     /// Reports a violation in the response, or in its absence.
     #[cold]
     pub fn violation(&self, scene: &mut Scene<'_>, check: Check, shape: &str, text: impl FnOnce() -> String) {
+        self.rule(scene, check, Ruling::Violation, shape, text);
+    }
+
+    /// The same for any ruling.
+    #[cold]
+    pub fn rule(
+        &self,
+        scene: &mut Scene<'_>,
+        check: Check,
+        ruling: Ruling,
+        shape: &str,
+        text: impl FnOnce() -> String,
+    ) {
         let [client, server] = [self.link.client, self.link.server].map(|node| scene.nodes.named(node));
         let (api, sent) = (self.api(), self.sent);
-        scene.finds(check, shape, || {
+        scene.rule(check, ruling, shape, &Notes::default(), || {
             format!("{api:?} request from {client} to {server} at {sent}: {}", text())
         });
     }
