@@ -122,8 +122,16 @@ clauses! {
         "at least once: the pipeline may process an input again";
     AtMostOncePipeline = "at-most-once-pipeline", [MissingOutput]:
         "at most once: the pipeline may drop an input";
-    Suspected = "suspected", [Duplicate, NonmonotonicSend, PollSkip, MissingOutput, L11]:
+    Suspected = "suspected", [Duplicate, NonmonotonicSend, PollSkip, UnexplainedReset, MissingOutput, L11]:
         "suspected: the wire cannot tell it from what a program may do on purpose";
+
+    ReplacedRequest = "replaced-request", [Unanswered]:
+        "replaced request: a late JoinGroup or SyncGroup of the same member took its place, and the coordinator responds \
+        only to that one";
+
+    DiscardedFetchResponse = "discarded-fetch-response", [StalledHighWatermark]:
+        "discarded response: a follower ignores a Fetch response of an earlier leader epoch, and its fetch session does \
+        not repeat the high watermark";
 }
 
 impl Clause {
