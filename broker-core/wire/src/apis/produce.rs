@@ -9,10 +9,10 @@ use bytes::Bytes;
 use codecs::CODECS;
 use kafka_protocol::messages as kafka;
 use kafka_protocol::messages::produce_response::{
-    LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse, TopicProduceResponse,
+    BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse, TopicProduceResponse,
 };
 
-use super::convert::{broker_id, by_name, millis};
+use super::convert::{broker_id, by_name, error_text, millis};
 use crate::plan::{Call, Context, Plan};
 
 /// What the batches of one request may still hold once they are decompressed.
@@ -66,12 +66,16 @@ pub(super) fn produce(cx: Context<'_>, call: Call, request: kafka::ProduceReques
         let mut partitions = layout.iter().flat_map(|(_, partitions)| partitions);
         return Plan::Tell(request.into(), partitions.any(|(_, partition)| partition.is_err()));
     }
+    let sent: BTreeMap<TopicPartition, RecordBatch> = request.partitions.iter().cloned().collect();
     Plan::ask(request, move |cx, answer: core::ProduceResponse| {
         let results: BTreeMap<TopicPartition, _> = answer.partitions.iter().map(|of| (of.partition, of)).collect();
         let topics = layout.into_iter().map(|(topic, partitions)| {
             let partitions = partitions.into_iter().map(|(index, partition)| {
                 let result = partition.and_then(|id| results.get(&id).ok_or(ErrorCode::UnknownServerError));
                 match result {
+                    Ok(result) if result.error == ErrorCode::InvalidRecord && call.version >= 8 => {
+                        naming_keyless(appended(call, result), &sent[&result.partition])
+                    }
                     Ok(result) => appended(call, result),
                     Err(error) => PartitionProduceResponse::default()
                         .with_error_code(error as i16)
@@ -112,6 +116,18 @@ fn appended(call: Call, result: &core::ProducePartitionResponse) -> PartitionPro
         .with_log_append_time_ms(result.log_append_time.map_or(-1, |time| time.0))
         .with_log_start_offset(result.log_start_offset.0)
         .with_current_leader(leader.unwrap_or_default())
+}
+
+/// Names the records at fault (KIP-467). After [`parse`], the core only refuses those without a key, in a compacted topic.
+fn naming_keyless(response: PartitionProduceResponse, batch: &RecordBatch) -> PartitionProduceResponse {
+    let plain = batch.decompressed(CODECS);
+    let records = plain.iter().flat_map(RecordBatch::views).map_while(Result::ok);
+    let errors = records
+        .filter(|record| record.key.is_none())
+        .map(|record| BatchIndexAndErrorMessage::default().with_batch_index(record.offset.0 as i32));
+    response
+        .with_record_errors(errors.collect())
+        .with_error_message(error_text("A compacted topic cannot accept a record without a key."))
 }
 
 /// Checks what the core takes for granted of a batch, with the errors of Kafka's `LogValidator`.

@@ -1,7 +1,7 @@
 //! Record batches that are stored as they came, and those that are refused.
 
-use broker_core::protocol::{CorruptBatch, RecordBatch};
-use broker_core::types::Compression;
+use broker_core::protocol::{BatchBuilder, CorruptBatch, RecordBatch};
+use broker_core::types::{Compression, Timestamp};
 use codecs::CODECS;
 
 use super::requests::batch;
@@ -94,6 +94,23 @@ fn an_invalid_batch_is_refused_and_nothing_is_appended() {
     assert_eq!(
         host.call(12, &names.fetch(12)).responses[0].partitions[0].high_watermark,
         2
+    );
+}
+
+#[test]
+fn a_compacted_topic_names_the_records_without_a_key() {
+    let (mut host, names) = Host::populated();
+    host.call(1, &names.alter_config("cleanup.policy", "compact"));
+    let mut builder = BatchBuilder::new();
+    for key in [Some(&b"a"[..]), None, Some(b"b"), None] {
+        builder.push(Timestamp(1_000), key, Some(b"value"), &[]);
+    }
+    let response = host.call(9, &names.produce(9, -1, builder.build().bytes().clone()));
+    let result = &response.responses[0].partition_responses[0];
+    let indexes: Vec<i32> = result.record_errors.iter().map(|error| error.batch_index).collect();
+    assert_eq!(
+        (result.error_code, indexes),
+        (ErrorCode::InvalidRecord as i16, vec![1, 3])
     );
 }
 
