@@ -122,7 +122,7 @@ impl Store {
     /// When something cannot be written.
     pub fn keep(&self, scenario: &Scenario, outcome: &Outcome) -> Result<PathBuf, KeepError> {
         let unfinished = self.scratch(scenario, outcome.seed)?;
-        self.keep_with(scenario, outcome.seed, Some(outcome), &unfinished)
+        self.keep_with(scenario, outcome.seed, Some(outcome), &unfinished, true)
     }
 
     /// Makes the hidden folder in which a trial's files are gathered until they are complete.
@@ -140,9 +140,10 @@ impl Store {
         seed: u64,
         outcome: Option<&Outcome>,
         unfinished: &Path,
+        with_plots: bool,
     ) -> Result<PathBuf, KeepError> {
         let folder = unfinished.with_file_name(seed.to_string());
-        let written = write(unfinished, &scenario.case(seed), outcome);
+        let written = write(unfinished, &scenario.case(seed), outcome, with_plots);
         let written = written.and_then(|()| replace(&folder, unfinished).map_err(at(&folder)));
         if let Err(error) = written {
             // The first error is the one to report.
@@ -223,13 +224,15 @@ fn link(target: &Path, link: &Path) -> io::Result<()> {
     fs::write(link, target.to_string_lossy().as_bytes())
 }
 
-fn write(folder: &Path, scenario: &Scenario, outcome: Option<&Outcome>) -> Result<(), KeepError> {
+fn write(folder: &Path, scenario: &Scenario, outcome: Option<&Outcome>, with_plots: bool) -> Result<(), KeepError> {
     let file = folder.join("scenario.toml");
     whole::write(&file, to_toml(scenario).as_bytes()).map_err(at(&file))?;
     if let Some(record) = outcome.and_then(|outcome| outcome.record.as_ref()) {
         save(record, &folder.join("record.json"))?;
-        #[cfg(feature = "plots")]
-        plot::write_plots(record, folder)?;
+        if with_plots {
+            #[cfg(feature = "plots")]
+            plot::write_plots(record, folder)?;
+        }
     }
     Ok(())
 }

@@ -343,6 +343,10 @@ pub fn scenario(contract: Contract) -> Scenario {
     let more: &[&str] = if copies { &["retry", "dead"] } else { &[] };
     let topics = ["orders"].iter().chain(more);
     Scenario {
+        programs: Vec::new(),
+        pipelines: Vec::new(),
+        evidence: crate::scenario::Evidence::Clients,
+        wall_clock: None,
         cases: None,
         name: "check".to_owned(),
         teaches: String::new(),
@@ -376,6 +380,8 @@ pub fn scenario(contract: Contract) -> Scenario {
         },
         topics: topics.map(|name| topic(name, contract)).collect(),
         producers: vec![ProducerGroup {
+            value: None,
+            header_values: Vec::new(),
             name: "p".to_owned(),
             count: 1,
             topics: vec!["orders".to_owned()],

@@ -91,6 +91,7 @@ impl Stage {
             offset: Offset(0),
             name: "orders".into(),
             topic: ORDERS.topic,
+            config: Box::default(),
         });
         stage.fact(NodeId(9), created.clone());
         stage.fact(NodeId(8), created);

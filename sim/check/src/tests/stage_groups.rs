@@ -84,6 +84,7 @@ impl Stage {
                 offset: Offset(self.metadata),
                 name: TopicName::CONSUMER_OFFSETS.into(),
                 topic: OFFSETS.topic,
+                config: Box::default(),
             });
             self.fact(NodeId(9), created);
         }
@@ -235,6 +236,7 @@ impl Stage {
                     Event::OffsetDeleted(trace::OffsetDeleted {
                         group: group(),
                         partition: partition(words[0]),
+                        is_requested: false,
                     }),
                 );
             }
@@ -482,6 +484,7 @@ impl Stage {
                     offset: Offset(self.metadata),
                     name: if to == "r" { "retry" } else { "dead" }.into(),
                     topic: partition.topic,
+                    config: Box::default(),
                 });
                 self.fact(NodeId(9), created);
             }

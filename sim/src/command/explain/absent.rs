@@ -61,9 +61,9 @@ pub const ABSENT: &[Absent] = &[
             "dynamic configuration",
             "dynamic config",
             "group configuration",
-            "ListConfigResources",
         ],
-        consequence: "only the settings of topics can change during a trial",
+        consequence: "only the settings of topics can change during a trial. Those of brokers can be described, and those \
+            of groups cannot",
     },
     Absent {
         names: &["admin client in Rust programs", "admin client", "admin"],
@@ -76,8 +76,9 @@ pub const ABSENT: &[Absent] = &[
             "DescribeLogDirs",
             "DescribeProducers",
             "DescribeQuorum",
+            "ListConfigResources",
         ],
-        consequence: "real clients cannot describe log directories, producers or the quorum",
+        consequence: "DescribeLogDirs, DescribeProducers, DescribeQuorum and ListConfigResources are not served",
     },
     Absent {
         names: &["quotas", "client quotas", "throttling"],

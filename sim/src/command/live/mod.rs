@@ -139,6 +139,7 @@ fn run(
         store,
         interrupted: interruption(),
         mode,
+        is_sweep: seeds.is_some(),
     };
     voice.flush();
     let exit = run_seeds(&live, &loaded, (seeds, seed), jobs, &mut voice);
@@ -164,7 +165,7 @@ fn run_seeds(
     jobs: usize,
     voice: &mut Voice,
 ) -> Exit {
-    let is_sweep = seeds.is_some();
+    let is_sweep = live.is_sweep;
     let left: Mutex<Box<dyn Iterator<Item = u64> + Send>> = Mutex::new(match seeds {
         Some(seeds) => Box::new(seeds),
         None => Box::new([seed].into_iter()),

@@ -17,6 +17,7 @@ use crate::panics::{self, Panic};
 use crate::runner::{self, Outcome, Wanted, on_fresh_thread};
 use crate::scenario::Scenario;
 use crate::sweep::keep::Store;
+use crate::sweep::{Came, judge};
 use crate::world::external::{self, Site};
 
 /// What the trials of one command share.
@@ -26,6 +27,7 @@ pub(super) struct Live<'a> {
     pub store: Store,
     pub interrupted: Arc<AtomicBool>,
     pub mode: Mode<'a>,
+    pub is_sweep: bool,
 }
 
 pub(super) enum Mode<'a> {
@@ -104,9 +106,11 @@ impl Live<'_> {
             recorded.map(|()| outcome.map(finish))
         })?;
         let wall = stopwatch.elapsed();
+        // Drawing takes processor time from the trials that still run. A replay draws the plots on demand.
+        let with_plots = !self.is_sweep || judge(seed, &outcome, wall).came != Came::AsExpected;
         let folder = self
             .store
-            .keep_with(&scenario, seed, outcome.as_ref().ok(), &scratch)
+            .keep_with(&scenario, seed, outcome.as_ref().ok(), &scratch, with_plots)
             .map_err(io::Error::other)?;
         Ok(Ran {
             scenario,

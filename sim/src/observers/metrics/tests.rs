@@ -170,6 +170,7 @@ fn lag_is_what_is_committed_and_not_yet_given_to_the_group() {
             offset: Offset(5),
             name: "orders".into(),
             topic: TopicId(100),
+            config: Box::default(),
         }),
     );
     feed.high_watermark(500, orders(0), 0, 10);

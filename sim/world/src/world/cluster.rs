@@ -220,6 +220,7 @@ mod tests {
             offset: Offset(4),
             name: "orders".into(),
             topic: TopicId(100),
+            config: Box::default(),
         });
         for (node, event) in [
             (2, created),

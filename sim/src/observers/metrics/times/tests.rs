@@ -28,6 +28,7 @@ impl Feed {
             name: "orders".into(),
             topic: TOPIC,
             offset: Offset(0),
+            config: Box::default(),
         }));
         Feed(timer)
     }

@@ -308,6 +308,8 @@ mod tests {
             partitions: 1,
             replication_factor: 1,
             config: Default::default(),
+            assignments: Vec::new(),
+            overrides: Vec::new(),
         }
     }
 

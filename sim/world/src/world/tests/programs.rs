@@ -15,6 +15,8 @@ use crate::scenario::{ConsumerGroup, Keys, ProducerGroup, Topic};
 /// Adds the program `load/1`. Without a topic there is nobody to answer it.
 pub(super) fn add_load(stage: &mut Stage, rate: f64) {
     stage.scenario.producers.push(ProducerGroup {
+        value: None,
+        header_values: Vec::new(),
         name: "load".to_owned(),
         count: 1,
         topics: vec!["orders".to_owned()],
