@@ -394,10 +394,10 @@ fn replace(value: &mut toml::Value, path: &[String], replacement: Option<&toml::
 }
 
 #[test]
-fn a_scenario_needs_topics() {
+fn a_scenario_needs_no_topics() {
     let text = "duration = \"5s\"";
-    assert!(parse("scenario", "scenario.toml", text).is_err());
-    assert!(!validator().is_valid(&json(text)));
+    assert!(parse("scenario", "scenario.toml", text).is_ok());
+    assert!(validator().is_valid(&json(text)));
 }
 
 /// What the schema says of the value behind some keys, apart from what it may be drawn from.

@@ -125,7 +125,7 @@ impl Checks {
         let (mut nodes, mut rules) = (Nodes::new(&contract.names, contract.round_trips), Rules::new(contract));
         nodes.wall_clock = contract.wall_clock;
         if contract.is_from_wire {
-            rules.retain(external::applies);
+            rules.retain(|rule| external::applies(rule.name, rule.evidence));
         }
         Checks {
             model: Model::new(contract),

@@ -117,11 +117,32 @@ pub fn of(name: &str) -> Vec<String> {
     if let Some((term, meaning)) = GLOSSARY.iter().find(|(term, _)| *term == name) {
         texts.push(format!("{term} (term)\n  It means: {meaning}.\n"));
     }
+    if REAL_CLIENT_NAMES.contains(&name) {
+        texts.push(REAL_CLIENTS.to_owned());
+    }
     if name == "schema" {
         texts.push(SCHEMA.to_owned());
     }
     texts
 }
+
+const REAL_CLIENT_NAMES: [&str; 7] = [
+    "real clients",
+    "serve",
+    "exec",
+    "bootstrap.servers",
+    "wire protocol",
+    "automatic topic creation",
+    "auto-create",
+];
+
+const REAL_CLIENTS: &str = "\
+real clients: any Kafka client can connect to a trial that runs in real time
+  trial serve [FILE]            prints `bootstrap.servers=…`, and judges the traffic after Ctrl-C
+  trial exec FILE -- COMMAND    runs a command, or the file's `programs`, with KAFKA_BOOTSTRAP_SERVERS set
+  trial fault 'kill broker 1'   injects a fault into either
+  Topics are created on demand for real clients, but not for simulated ones. See docs/real-clients.md.
+";
 
 const SCHEMA: &str = "\
 schema: `trial schema` prints a JSON Schema (draft 2020-12) of scenario files

@@ -137,9 +137,10 @@ pub(crate) fn run_real(
     gateway: &mut dyn Gateway,
     wanted: Wanted<'_>,
 ) -> Outcome {
-    let (plan, names) = (nemesis::plan(scenario, seed), external::names(scenario));
+    let (mut plan, names) = (nemesis::plan(scenario, seed), external::names(scenario));
     let observers = FromWire::new(observers(scenario, Own::NONE, names.clone(), wanted));
-    let (report, observers) = external::run(setup(scenario, seed, &plan, wanted), site, gateway, observers);
+    let (report, injected, observers) = external::run(setup(scenario, seed, &plan, wanted), site, gateway, observers);
+    plan.extend(injected);
     conclude(scenario, &names, (seed, plan), wanted, (report, observers.finish()))
 }
 

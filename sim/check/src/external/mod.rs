@@ -11,11 +11,10 @@ pub(crate) mod progress;
 mod route;
 
 use crate::rule::Tier;
-use crate::rules::RuleInfo;
 
 /// Whether a rule holds in a trial that is judged from the wire.
-pub(crate) fn applies(rule: RuleInfo) -> bool {
-    rule.evidence <= Tier::Brokers || ["send_outcomes", "observed_offsets", "content"].contains(&rule.name)
+pub(crate) fn applies(name: &str, evidence: Tier) -> bool {
+    evidence <= Tier::Brokers || ["send_outcomes", "observed_offsets", "content"].contains(&name)
 }
 
 /// What no such trial checks.

@@ -31,7 +31,10 @@ impl Rule for Pipelines {
             let (mut judged, mut pending, mut strays) = (0, 0, 0);
             for (id, matched) in &pipeline.by_id {
                 let committed = |all: &[Traced]| -> Vec<Traced> {
-                    all.iter().copied().filter(|of| of.is_committed(model)).collect()
+                    // A retry may get the offset that its first attempt had in the log of a deposed leader.
+                    let mut seen = BTreeSet::new();
+                    let all = all.iter().copied().filter(|of| of.is_committed(model));
+                    all.filter(|of| seen.insert((of.partition, of.offset))).collect()
                 };
                 let (inputs, outputs) = (committed(&matched.inputs), committed(&matched.outputs));
                 // An input that was lost with its leader may have been processed before.
@@ -160,8 +163,9 @@ impl<'a> Judge<'a> {
                     Some((group, offset)) => format!("group {group} committed offset {offset}"),
                     None => "a later input of the partition had its output".to_owned(),
                 };
+                let own = if outputs > 0 { " of its own" } else { "" };
                 let text = format!(
-                    "the input at {place} ({} {id}) has no output in {topics}, and {passed}",
+                    "the input at {place} ({} {id}) has no output{own} in {topics}, and {passed}",
                     spec.matches
                 );
                 let evidence = Evidence::from(text).because(input.at, format!("the input was appended at {place}"));

@@ -514,10 +514,9 @@ mod tests {
             ("", None),
             ("two\nlines", None),
         ] {
-            let value = [&[0; 8], payload.as_bytes()].concat();
-            assert_eq!(beginning(&value).as_deref(), shown, "{payload}");
+            assert_eq!(beginning(payload.as_bytes()).as_deref(), shown, "{payload}");
         }
-        assert_eq!(beginning(&[0, 0, 0, 0, 0, 0, 0, 1, 0xff, 0xfe]), None);
+        assert_eq!(beginning(&[0xff, 0xfe]), None);
         assert_eq!(beginning(&[1, 2, 3]), None);
     }
 }

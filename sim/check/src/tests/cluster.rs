@@ -301,16 +301,18 @@ pub const BROKEN: &[Story<'_>] = &[
         "a follower forgets to take over the high watermark",
         PLAIN,
         "
-            send a b
+            send a b c
             commit a
             ok a@0
             1 appends b
             2 copies
-            1 learns 2 1
+            1 learns 2 2
+            1 appends c
             2 cuts 0
             2 copies
-            1 learns 2 2
-            unknown b",
+            1 learns 2 3
+            unknown b
+            unknown c",
         "R3 stalled-high-watermark R11",
     ),
     story(

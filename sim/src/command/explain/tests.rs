@@ -323,7 +323,12 @@ fn every_word_behind_a_key_is_explained() {
         let example = line(&text, "example:");
         assert!(example.contains(&format!("\"{word}\"")), "{example}");
         match *key {
-            "expect" => is_read(&with("", example)),
+            "expect" | "evidence" => is_read(&with("", example)),
+            "pipelines.guarantee" => {
+                let pipeline = format!(r#"input = "orders", outputs = ["out"], match = "key", {example}"#);
+                let topic = "[[topics]]\nname = \"out\"\n";
+                is_read(&(with("", &format!("pipelines = [{{ {pipeline} }}]")) + topic));
+            }
             "producers.keys" => is_read(&with("producers", example)),
             "cluster.hardware" => is_read(&with("cluster", example)),
             "cluster.hardware.profile" => is_read(&with("cluster", &format!("hardware = {{ {example} }}"))),

@@ -4,7 +4,7 @@ use reports::escape::terminal;
 use sim_gateway::control;
 
 use super::CONTROL_PORT;
-use super::args::FaultArgs;
+use crate::command::args::live::FaultArgs;
 use crate::command::exit::Exit;
 use crate::command::voice::Voice;
 use crate::world::external::Control;

@@ -1,6 +1,5 @@
 //! `trial serve` and `trial exec`: trials in real time, with real clients.
 
-pub mod args;
 pub mod fault;
 mod recording;
 mod trial;
@@ -19,6 +18,7 @@ use signal_hook::consts::{SIGINT, SIGTERM};
 use sim_gateway::{Addresses, Echo};
 
 use super::Host;
+use super::args::live::{ExecArgs, LiveArgs, ServeArgs};
 use super::exit::Exit;
 use super::line::TrialLine;
 use super::plan::{PlanError, one_seed, threads, with_quirks};
@@ -31,7 +31,6 @@ use crate::sweep::keep::Store;
 use crate::sweep::story::story;
 use crate::sweep::summary::Notes;
 use crate::sweep::{Came, judge};
-use args::{ExecArgs, LiveArgs, ServeArgs};
 use trial::{Live, Mode, Ran};
 
 pub use recording::Recording;

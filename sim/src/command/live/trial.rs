@@ -10,8 +10,8 @@ use std::{fs, io, thread};
 use reports::escape::{self, terminal};
 use sim_gateway::{Addresses, Command, Echo, Header, Options, Reactor, Recorder, Stop};
 
-use super::args::LiveArgs;
 use super::recording::RECORDING;
+use crate::command::args::live::LiveArgs;
 use crate::command::{identity, wall};
 use crate::panics::{self, Panic};
 use crate::runner::{self, Outcome, Wanted, on_fresh_thread};

@@ -8,7 +8,7 @@ use broker_core::types::DirectoryId;
 use super::NewNode;
 use super::engine::World;
 use super::event::WorldEvent;
-use super::external::Order;
+use super::gateway::Order;
 use super::node::{Kind, State};
 use super::turn::OVERLOAD;
 use crate::history::{At, Environment, SimTime};

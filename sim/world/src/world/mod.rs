@@ -21,6 +21,7 @@ pub mod external;
 mod faults;
 mod filters;
 mod flows;
+mod gateway;
 mod handshake;
 mod host;
 mod idle;

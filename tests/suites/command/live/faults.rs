@@ -3,6 +3,7 @@
 use std::io::ErrorKind;
 use std::net::TcpStream;
 
+use broker_core::protocol::RecordBatch;
 use broker_core::types::{ProducerEpoch, ProducerId, Sequence};
 use kafka_protocol::messages::{InitProducerIdRequest, MetadataRequest, ProduceRequest};
 
@@ -14,6 +15,7 @@ use crate::place::{Place, Said};
 pub const TESTS: &[(&str, Test)] = tests![
     a_dead_broker_refuses_and_returns_with_its_port_and_data,
     a_request_is_applied_and_its_response_lost,
+    a_retry_at_the_offset_of_a_lost_append_is_one_input,
     a_web_page_cannot_call_the_control_endpoint,
     a_served_trial_replays_without_its_clients,
     a_recording_of_format_1_opens,
@@ -55,7 +57,9 @@ fn a_dead_broker_refuses_and_returns_with_its_port_and_data(place: &Place) {
 
     let said = fault(place, &server, &["kill broker 9"]).ended(64);
     assert!(said.err.contains("broker 9"), "{}", said.err);
-    server.stop().ended(0);
+    fault(place, &server, &[r#"kill = "broker 1", at = "1h""#]).ended(0);
+    let said = server.stop().ended(0);
+    assert!(said.err.contains("1 of 2 faults took effect"), "{}", said.err);
 }
 
 /// Sends a batch, loses the response, and sends it again. Returns the log and the verdict.
@@ -64,11 +68,7 @@ fn retried(place: &Place, is_idempotent: bool) -> (Vec<String>, Said) {
     let address = &server.brokers[server.leader("orders")];
     let (mut client, mut batch) = (Client::connect(address), batch(&["once"]));
     if is_idempotent {
-        let request = InitProducerIdRequest::default().with_transactional_id(None);
-        let id = eventually("it has an id", || {
-            Some(client.call(4, &request)).filter(|id| id.error_code == 0)
-        });
-        batch = batch.with_producer(ProducerId(id.producer_id.0), ProducerEpoch(0), Sequence(0));
+        batch = idempotent(&mut client, &batch);
     }
     server.post("/faults", r#"{"drop": {"from": "leader of orders/0", "to": "client external", "api": "Produce", "response": true}, "for": "1s"}"#);
     client.send(9, &produce("orders", -1, &batch));
@@ -160,4 +160,58 @@ fn a_recording_of_format_1_opens(place: &Place) {
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/suites/command/live/recording-1");
     let said = Said::by(real(place, "replay --json").arg(folder)).ended(0);
     assert_eq!(said.json()[0]["records_acked"], 3, "{}", said.err);
+}
+
+/// The batch as the first of a new producer.
+fn idempotent(client: &mut Client, batch: &RecordBatch) -> RecordBatch {
+    let request = InitProducerIdRequest::default().with_transactional_id(None);
+    let id = eventually("it has an id", || {
+        Some(client.call(4, &request)).filter(|id| id.error_code == 0)
+    });
+    batch
+        .clone()
+        .with_producer(ProducerId(id.producer_id.0), ProducerEpoch(0), Sequence(0))
+}
+
+fn a_retry_at_the_offset_of_a_lost_append_is_one_input(place: &Place) {
+    let pipeline = r#"
+[[topics]]
+name = "invoices"
+partitions = 1
+
+[[pipelines]]
+input = "orders"
+outputs = ["invoices"]
+match = "key"
+guarantee = "exactly-once"
+"#;
+    let server = Server::start(place, Some(&format!("{CLUSTER}{pipeline}")));
+    let deposed = server.leader("orders");
+    let mut client = Client::connect(&server.brokers[deposed]);
+    let order = idempotent(&mut client, &batch(&["1"]));
+    let hold = format!(
+        r#"{{"hold": {{"from": "broker {}", "to": "all", "api": "Fetch", "response": true}}}}"#,
+        deposed + 1
+    );
+    server.post("/faults", &hold);
+    let response = client.call(9, &produce("orders", -1, &order).with_timeout_ms(100));
+    assert_eq!(
+        response.responses[0].partition_responses[0].error_code, 7,
+        "it was appended, and timed out"
+    );
+    server.post("/faults", r#"{"kill": "leader of orders/0"}"#);
+
+    for (topic, batch) in [("orders", order), ("invoices", batch(&["1"]))] {
+        let offset = eventually("another leader takes it", || {
+            let leader = Some(server.leader(topic)).filter(|leader| *leader != deposed)?;
+            Client::connect(&server.brokers[leader]).produce(topic, -1, &batch).ok()
+        });
+        assert_eq!(offset, 0);
+    }
+    let said = server.stop().ended(0);
+    assert!(
+        !said.err.contains("missing-output") && !said.err.contains("had not been consumed"),
+        "{}",
+        said.err
+    );
 }

@@ -208,7 +208,8 @@ fn every_change_of_one_event_is_caught_somewhere_or_as_good() {
         .filter_map(|line| line.trim().strip_suffix("),")?.split_once('('));
     let absent: Vec<&str> = variants
         .map(|(kind, _)| kind)
-        .filter(|kind| !kinds.contains(*kind))
+        // Only a real client changes a topic's settings: see `live::admin` in the suite `command`.
+        .filter(|kind| !kinds.contains(*kind) && *kind != "TopicConfigured")
         .collect();
     assert!(
         missed.is_empty() && absent.is_empty(),

@@ -6,22 +6,13 @@ use broker_core::types::{Listener, NodeId};
 use bytes::Bytes;
 use wire::{Action, Context, Session};
 
-use super::{Emission, World};
+use super::{Connection, Emission, World};
 use crate::address;
 use crate::program::client::ClientMachine;
 
 /// About what the world and the checks keep of each connection and each record, in bytes.
 const CONNECTION_SIZE: u64 = 1_024;
 const RECORD_SIZE: u64 = 200;
-
-pub(super) struct Connection {
-    client: usize,
-    /// The index of its client's node, and that node's number for it.
-    link: (usize, u64),
-    session: Session,
-    /// The client has closed it. What it sent before is still passed on.
-    is_closing: bool,
-}
 
 impl World<'_> {
     pub(super) fn connect(&mut self, connection: u64, client: usize, broker: NodeId) {

@@ -8,6 +8,7 @@ use core::time::Duration;
 use broker_core::types::NodeId;
 
 use super::{Accepting, Control, Emission, Order, State, World};
+use crate::faults::PlannedFault;
 use crate::history::{Environment, SimTime};
 use crate::program::Role;
 use crate::scenario::parse_fault;
@@ -134,7 +135,7 @@ impl World<'_> {
         if self.faults.plan.len() + plan.len() > MOST_FAULTS {
             return Err(format!("a trial has at most {MOST_FAULTS} faults"));
         }
-        let is_now = |planned: &&crate::faults::PlannedFault| planned.at.is_zero() && planned.occasions.when.is_none();
+        let is_now = |planned: &&PlannedFault| planned.at.is_zero() && planned.occasions.when.is_none();
         if let Some(planned) = plan
             .iter()
             .filter(is_now)
@@ -153,6 +154,9 @@ impl World<'_> {
                 self.queue.push(SimTime::after(until).0, WorldEvent::End(number));
             }
             let at = SimTime::after(planned.at).0;
+            if let Some(external) = &mut self.external {
+                external.injected.push(planned.clone());
+            }
             self.faults.add(planned);
             match is_now {
                 // It is in effect by the time of the reply.

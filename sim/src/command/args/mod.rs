@@ -1,5 +1,7 @@
 //! Command-line arguments.
 
+pub mod live;
+
 use core::time::Duration;
 use std::path::PathBuf;
 
@@ -9,13 +11,13 @@ use clap::{Args, Parser, Subcommand};
 
 use super::exit::Exit;
 use super::filter::Filter;
-use super::live::args::{ExecArgs, FaultArgs, ServeArgs};
 use super::moment::Moment;
 use super::shard::Shard;
 use super::vary::Vary;
 use crate::load::shipped;
 pub use crate::sweep::seed::{Seed, SeedError, SeedRange};
 use crate::units;
+use live::{ExecArgs, FaultArgs, ServeArgs};
 
 /// Simulates a Kafka-like cluster: each seed is one trial, and any trial can be replayed from its seed.
 #[derive(Parser, Debug)]

@@ -1,0 +1,165 @@
+//! What a trial exchanges with the real world, and what it keeps about real clients. `external` acts on it.
+
+use core::time::Duration;
+use std::collections::BTreeMap;
+
+use broker_core::types::{NodeId, Offset};
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use wire::{Catalog, Session};
+
+use super::FiredFault;
+use super::cluster::PartitionState;
+use crate::faults::FaultPlan;
+use crate::history::SimTime;
+
+/// The real world as a trial sees it.
+pub trait Gateway {
+    /// Waits for real time to reach `until`. Returns what arrives before that, with its time.
+    fn next(&mut self, until: SimTime) -> Option<(SimTime, Arrival)>;
+
+    /// Takes something to do in the real world.
+    fn emit(&mut self, now: SimTime, emission: Emission);
+}
+
+/// Where real clients connect.
+///
+/// Clients are numbered: 0 is `external`, the command or whoever connects, and the instances of the programs follow.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Site {
+    /// The advertised host.
+    pub host: String,
+    /// For each client the port of each broker.
+    pub ports: Vec<Vec<u16>>,
+    /// The trial ends with the scenario's duration, rather than when client 0 exits.
+    pub ends_with_duration: bool,
+}
+
+/// What happens in the real world.
+#[derive(Clone, Debug, Hash, Serialize, Deserialize)]
+#[allow(missing_docs)] // the fields are named in the docs of the variants
+pub enum Arrival {
+    /// A `client` opened a `connection` to a `broker`. No two connections have the same number.
+    Connected {
+        connection: u64,
+        client: usize,
+        broker: NodeId,
+    },
+    /// A request without its size.
+    #[serde(skip)]
+    Frame { connection: u64, frame: Bytes },
+    /// The client closed it, or the gateway did.
+    Disconnected { connection: u64 },
+    /// A `run` of a process ended, and how if that is a `failure`.
+    Exited {
+        client: usize,
+        run: u32,
+        failure: Option<String>,
+    },
+    /// A control request. Each gets one [`Emission::Reply`].
+    Control(Control),
+    /// The trial has fallen this far behind real time.
+    Lagged(Duration),
+    /// The trial ends undecided, for this reason.
+    Abort(String),
+}
+
+/// What a user can ask of a running trial.
+#[derive(Clone, Debug, Hash, Serialize, Deserialize)]
+pub enum Control {
+    /// Inject the fault that this text describes.
+    Inject(String),
+    /// End the fault with this id, or all.
+    Heal(Option<usize>),
+    /// Nothing but the state.
+    State,
+}
+
+/// What the real world has to do.
+#[derive(Debug)]
+#[allow(missing_docs)] // the fields are named in the docs of the variants
+pub enum Emission {
+    /// The cluster has booted. Real time starts here.
+    Ready,
+    /// Whether a `broker` accepts connections from now on.
+    Listening { broker: NodeId, is_open: bool },
+    /// The oldest request of a `connection` is finished, with this `response` unless it has none.
+    Finished { connection: u64, response: Option<Bytes> },
+    /// Close a `connection` after its responses. There is a `reason` if a request was at fault.
+    Close { connection: u64, reason: Option<String> },
+    /// Do something to a `run` of the process of a `client`.
+    Process { client: usize, run: u32, order: Order },
+    /// The state after the oldest control request, or why it was refused.
+    Reply(Result<State, String>),
+}
+
+/// What to do to a process.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Order {
+    /// Start it.
+    Start,
+    /// Ask it to shut down.
+    Stop,
+    /// End it at once. Its exit is not reported.
+    Kill,
+    /// Suspend it.
+    Pause,
+    /// Let it go on.
+    Resume,
+}
+
+/// The cluster at one moment.
+#[derive(Clone, Debug)]
+pub struct State {
+    /// The time of the trial.
+    pub time: SimTime,
+    /// Each broker, with `running`, `starting`, `fenced`, `paused` or `down`.
+    pub brokers: Vec<(NodeId, &'static str)>,
+    /// The active controller.
+    pub controller: Option<NodeId>,
+    /// Every partition.
+    pub partitions: Vec<PartitionState>,
+    /// The faults that have begun, each with its id and whether it still lasts.
+    pub faults: Vec<(usize, FiredFault, bool)>,
+    /// The id of the fault that the request has injected.
+    pub injected: Option<usize>,
+}
+
+/// The world's state about real clients.
+pub(super) struct External<'a> {
+    pub gateway: &'a mut dyn Gateway,
+    pub site: &'a Site,
+    /// The index in the cast of client 0.
+    pub first_program: usize,
+    /// How many faults the scenario planned. Injected ones follow.
+    pub planned: usize,
+    pub injected: &'a mut FaultPlan,
+    pub is_ready: bool,
+    /// Events wait for real time. They do not while the cluster boots, or once no process is left.
+    pub is_paced: bool,
+    /// The programs have been asked to stop for good.
+    pub is_stopping: bool,
+    pub catalog: Catalog,
+    pub connections: BTreeMap<u64, Connection>,
+    /// The same by their client's node and its number for them.
+    pub by_link: BTreeMap<(usize, u64), u64>,
+    pub brokers: Vec<Accepting>,
+}
+
+/// Whether a broker accepts clients, which it does once it has been unfenced in its current run.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Accepting {
+    /// Once it sees a registration of its own after this offset unfenced. Earlier ones belong to earlier runs.
+    AfterOffset(Offset),
+    Yes,
+}
+
+/// A connection of a real client.
+pub(super) struct Connection {
+    pub client: usize,
+    /// The index of its client's node, and that node's number for it.
+    pub link: (usize, u64),
+    pub session: Session,
+    /// The client has closed it. What it sent before is still passed on.
+    pub is_closing: bool,
+}
