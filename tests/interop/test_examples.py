@@ -26,7 +26,7 @@ def test_the_correct_service_passes(language, tmp_path):
     result = trial("exec", ROOT / f"scenarios/programs/{language}.toml", "--out", tmp_path)
     assert result["faults_fired"] == 2
     # At least once: an invoice that was written just before the fault is written again after the restart.
-    assert {finding["check"] for finding in result["findings"]} <= {"duplicate-output"}
+    assert {finding["check"] for finding in result.get("findings", [])} <= {"duplicate-output"}
     assert [note for note in result["untested"] if "pipeline" in note] == []
     assert result["records_consumed"] > 200
 

@@ -100,6 +100,7 @@ def main() -> int:
     selected = [case for case in cases() if not args.tests or str(case).startswith(tuple(args.tests))]
     if not selected:
         parser.error("no such test")
+    selected.sort(key=lambda case: case.number != "0113")  # It takes ten minutes.
     with ThreadPoolExecutor(args.jobs) as pool:
         results = pool.map(lambda case: run(case, args.group_protocol, args.quick), selected)
         counts = Counter(result for rows in results for _, result in rows)
