@@ -1,11 +1,11 @@
 //! Commits, ownership and skipped records, as far as the wire shows them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::digest::digest_of;
 use broker_core::protocol::consumer_protocol::Assignment;
-use broker_core::protocol::{OffsetCommitRequest, Request, Response, SyncGroupRequest};
-use broker_core::types::{GroupId, NodeId, Offset, TopicPartition};
+use broker_core::protocol::{ErrorCode, OffsetCommitRequest, Request, Response, SyncGroupRequest};
+use broker_core::types::{NodeId, Offset, TopicPartition};
 
 use crate::history::At;
 use crate::model::{Evidence, Model, Notes, Scene};
@@ -229,44 +229,57 @@ impl Rule for Skips {
     }
 }
 
-/// A consumer that fails to fetch its committed offsets asks again. It has those that it still lacks, each with its group.
+/// A member does not start over below its group's committed offset, unless a leader has refused its position.
 #[derive(Default)]
-pub(crate) struct Resets(BTreeMap<(NodeId, TopicPartition), GroupId>);
+pub(crate) struct Resets {
+    /// The offset that each client has looked up since its last fetch.
+    looked_up: BTreeMap<(NodeId, TopicPartition), Offset>,
+    /// The positions that were refused since their last lookup was used.
+    refused: BTreeSet<(NodeId, TopicPartition)>,
+}
 
 impl Rule for Resets {
     const EVIDENCE: Tier = Tier::Requests;
 
-    fn client_answered(
-        &mut self,
-        scene: &mut Scene<'_>,
-        _: &Model,
-        asked: Option<(At, &Request)>,
-        response: &Response,
-    ) {
-        let (Some((_, Request::OffsetFetch(asked))), Response::OffsetFetch(body)) = (asked, response) else {
-            return;
-        };
-        if body.error.is_ok() {
-            self.0
-                .retain(|(node, _), group| *node != scene.node || *group != asked.group);
-        } else {
-            let partitions = asked.partitions.iter().flatten();
-            self.0
-                .extend(partitions.map(|id| ((scene.node, *id), asked.group.clone())));
+    fn client_answered(&mut self, scene: &mut Scene<'_>, _: &Model, _: Option<(At, &Request)>, response: &Response) {
+        match response {
+            Response::ListOffsets(body) => {
+                let found = body
+                    .partitions
+                    .iter()
+                    .filter_map(|of| Some(((scene.node, of.partition), of.offset?)));
+                self.looked_up.extend(found);
+            }
+            Response::Fetch(body) => {
+                let refused = body
+                    .partitions
+                    .iter()
+                    .filter(|of| of.error == ErrorCode::OffsetOutOfRange);
+                self.refused.extend(refused.map(|of| (scene.node, of.partition)));
+            }
+            _ => {}
         }
     }
 
     fn client_asked(&mut self, scene: &mut Scene<'_>, model: &Model, request: &Request) {
         let Request::Fetch(fetch) = request else { return };
         for wanted in &fetch.partitions {
-            let (id, offset, reads) = (wanted.partition, wanted.fetch_offset, &model.external.reads);
-            // It may have asked about a partition that it was reading already.
-            let lacking = self.0.remove(&(scene.node, id));
-            let Some(group) = lacking.filter(|_| reads.cursor(scene.node, id).position != Some(offset)) else {
+            let (node, id, offset) = (scene.node, wanted.partition, wanted.fetch_offset);
+            if self.looked_up.remove(&(node, id)) != Some(offset) || self.refused.remove(&(node, id)) {
                 continue;
-            };
-            let committed = reads.committed.get(&(group.clone(), id));
-            let Some((committed, _)) = committed.filter(|(committed, _)| *committed != offset) else {
+            }
+            let external = &model.external;
+            let undone = external
+                .reads
+                .committed
+                .iter()
+                .find(|((group, partition), (committed, _))| {
+                    let mut members = external.members.of(group);
+                    *partition == id
+                        && offset < *committed
+                        && members.any(|(_, member)| member.node == node && member.assigned.contains_key(&id))
+                });
+            let Some(((group, _), (committed, _))) = undone else {
                 continue;
             };
             let (name, label, ruling) = (
@@ -274,11 +287,10 @@ impl Rule for Resets {
                 model.label(id),
                 Clause::Suspected.with("it may be a seek"),
             );
-            let shape = "a consumer started without its committed offset";
+            let shape = "a member started over below its committed offset";
             scene.rule(Check::UnexplainedReset, ruling, shape, &Notes::default(), || {
                 format!(
-                    "{name} fetched {label} from offset {offset} after its OffsetFetch had failed; group {group} had \
-                     committed offset {committed}"
+                    "{name} reset {label} to offset {offset}, although group {group} had committed offset {committed}"
                 )
             });
         }

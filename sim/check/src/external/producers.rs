@@ -1,10 +1,9 @@
 //! duplicate, nonmonotonic-send, L5 and L11, as far as the wire shows them.
 
-use core::ops::Range;
 use core::time::Duration;
 use std::collections::BTreeMap;
 
-use broker_core::protocol::{ApiKey, ErrorCode, RecordBatch, Request, Response};
+use broker_core::protocol::{ApiKey, ErrorCode, Request, Response};
 use broker_core::types::{NodeId, Offset, ProducerEpoch, ProducerId, TopicPartition};
 
 use crate::history::{At, SimTime, Uid};
@@ -104,37 +103,44 @@ impl Rule for Retried {
 
 /// A producer that has skipped sequence numbers sends them after all, or starts a new epoch.
 #[derive(Default)]
-pub(crate) struct SequenceGaps(BTreeMap<(TopicPartition, ProducerId, ProducerEpoch), Sequences>);
+pub(crate) struct SequenceGaps {
+    /// The first sequence number that each producer has not sent.
+    next: BTreeMap<Sequenced, i64>,
+    /// By client and partition, while its latest batch lies beyond a gap.
+    gaps: BTreeMap<(NodeId, TopicPartition), Gap>,
+}
 
-#[derive(Default)]
-struct Sequences {
-    /// The first one that has not been sent.
-    next: i64,
-    /// How many batches beyond it were refused.
+type Sequenced = (TopicPartition, ProducerId, ProducerEpoch);
+
+struct Gap {
+    of: Sequenced,
+    /// The sequence number after that batch.
+    end: i64,
     refusals: u32,
 }
 
 /// Twice the batches that may be in flight behind one that never left its client.
 const REFUSALS: u32 = 10;
 
-impl SequenceGaps {
-    /// The state of a batch's producer, and the batch's sequence numbers.
-    fn of(&mut self, partition: TopicPartition, batch: &RecordBatch) -> Option<(&mut Sequences, Range<i64>)> {
-        let producer = Some(batch.producer_id()).filter(|id| id.0 >= 0)?;
-        let first = i64::from(batch.base_sequence().0);
-        let sequences = self.0.entry((partition, producer, batch.producer_epoch())).or_default();
-        Some((sequences, first..first + i64::from(batch.count())))
-    }
-}
-
 impl Rule for SequenceGaps {
     const EVIDENCE: Tier = Tier::Requests;
 
-    fn client_asked(&mut self, _: &mut Scene<'_>, _: &Model, request: &Request) {
+    fn client_asked(&mut self, scene: &mut Scene<'_>, _: &Model, request: &Request) {
         let Request::Produce(produce) = request else { return };
-        for (partition, batch) in &produce.partitions {
-            if let Some((sequences, sent)) = self.of(*partition, batch).filter(|(of, sent)| sent.contains(&of.next)) {
-                (sequences.next, sequences.refusals) = (sent.end, 0);
+        for (partition, batch) in produce
+            .partitions
+            .iter()
+            .filter(|(_, batch)| batch.producer_id().0 >= 0)
+        {
+            let of = (*partition, batch.producer_id(), batch.producer_epoch());
+            let first = i64::from(batch.base_sequence().0);
+            let (next, end) = (self.next.entry(of).or_default(), first + i64::from(batch.count()));
+            let open = self.gaps.remove(&(scene.node, *partition)).filter(|gap| gap.of == of);
+            if first <= *next {
+                *next = end.max(*next);
+            } else {
+                let refusals = open.map_or(0, |gap| gap.refusals);
+                self.gaps.insert((scene.node, *partition), Gap { of, end, refusals });
             }
         }
     }
@@ -143,27 +149,26 @@ impl Rule for SequenceGaps {
         &mut self,
         scene: &mut Scene<'_>,
         model: &Model,
-        asked: Option<(At, &Request)>,
+        _: Option<(At, &Request)>,
         response: &Response,
     ) {
-        let (Some((_, Request::Produce(produce))), Response::Produce(body)) = (asked, response) else {
-            return;
-        };
-        for (partition, batch) in &produce.partitions {
-            let result = body.partitions.iter().find(|result| result.partition == *partition);
-            let beyond = self.of(*partition, batch).filter(|(of, sent)| sent.start > of.next);
-            let Some(((sequences, sent), result)) = beyond.zip(result) else {
-                continue;
-            };
+        let Response::Produce(body) = response else { return };
+        for result in &body.partitions {
+            let key = (scene.node, result.partition);
+            let Some(gap) = self.gaps.get_mut(&key) else { continue };
             if result.error.is_ok() {
                 // A leader accepts any sequence of a producer that it does not know.
-                (sequences.next, sequences.refusals) = (sent.end, 0);
+                self.next.insert(gap.of, gap.end);
+                self.gaps.remove(&key);
             } else if result.error == ErrorCode::OutOfOrderSequenceNumber {
-                sequences.refusals += 1;
-                if sequences.refusals == REFUSALS {
-                    let (name, label, next) = (scene.name(), model.label(*partition), sequences.next);
-                    scene.violation(Check::L5, "a producer is stuck behind a gap in its sequences", &Notes::default(), || {
-                        format!("{name} never sent sequence {next} to {label}, and {REFUSALS} later batches were refused")
+                gap.refusals += 1;
+                if gap.refusals == REFUSALS {
+                    let (name, label, next) = (scene.name(), model.label(result.partition), self.next[&gap.of]);
+                    let shape = "a producer is stuck behind a gap in its sequences";
+                    scene.violation(Check::L5, shape, &Notes::default(), || {
+                        format!(
+                            "{name} never sent sequence {next} to {label}, and {REFUSALS} later batches were refused"
+                        )
                     });
                 }
             }
