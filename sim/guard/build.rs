@@ -1,4 +1,6 @@
 //! Stops a build that would not get the simulator: madsim without its cfg is another library, and says so in many errors.
+//!
+//! It belongs to this crate because the world depends on it, which makes Cargo run it before it compiles madsim.
 
 use std::env;
 
