@@ -42,8 +42,7 @@ pub(crate) fn parse(bytes: &[u8]) -> Option<Result<Control, Rejection>> {
         );
     }
     let (method, path) = (request.method.unwrap_or_default(), request.path.unwrap_or_default());
-    if method == "POST"
-        && !header("content-type").is_some_and(|kind| kind.split(';').next() == Some("application/json"))
+    if method == "POST" && header("content-type").is_none_or(|kind| kind.split(';').next() != Some("application/json"))
     {
         return reject(415, "send `Content-Type: application/json`");
     }

@@ -81,6 +81,14 @@ pub const ABSENT: &[Absent] = &[
         consequence: "DescribeLogDirs, DescribeProducers, DescribeQuorum and ListConfigResources are not served",
     },
     Absent {
+        names: &["custom node ids", "broker 0"],
+        consequence: "brokers are numbered from 1",
+    },
+    Absent {
+        names: &["background pattern resolution"],
+        consequence: "a KIP-848 member gets the topics of its pattern with its first assignment, not in a later one",
+    },
+    Absent {
         names: &["quotas", "client quotas", "throttling"],
         consequence: "brokers never throttle a client; only the simulated hardware limits it",
     },
