@@ -1,6 +1,7 @@
 // Writes an invoice for each order. With --commit-early it can lose invoices.
 "use strict";
 
+const { setTimeout } = require("node:timers/promises");
 const { Kafka, Partitioners, logLevel } = require("kafkajs");
 
 const commitEarly = process.argv.includes("--commit-early");
@@ -45,15 +46,29 @@ async function bill({ batch }) {
   }
 }
 
+/**
+ * KafkaJS does not retry its first Metadata request if the connection closes.
+ * @returns {Promise<void>}
+ */
+async function start() {
+  try {
+    await producer.connect();
+    await consumer.connect();
+    await consumer.subscribe({ topics: ["orders"], fromBeginning: true });
+  } catch (error) {
+    if (!(/** @type {import("kafkajs").KafkaJSError} */ (error).retriable)) throw error;
+    await setTimeout(200);
+    await start();
+  }
+}
+
 /** @returns {Promise<void>} */
 async function main() {
   process.once("SIGTERM", async () => {
     await consumer.disconnect();
     await producer.disconnect();
   });
-  await producer.connect();
-  await consumer.connect();
-  await consumer.subscribe({ topics: ["orders"], fromBeginning: true });
+  await start();
   await consumer.run({ autoCommit: false, eachBatch: bill });
 }
 

@@ -57,7 +57,8 @@ def run(case: Case, protocol: str, quick: bool) -> list[tuple[str, str]]:
     folder = INSTALLED / "librdkafka-runs" / protocol / str(case)
     shutil.rmtree(folder, ignore_errors=True)
     log = folder / "test.log"
-    with Server(folder, HERE / f"librdkafka/{case.scenario}.toml") as server, log.open("w") as out:
+    cluster = "short-timers" if case.number == "0113" else case.scenario
+    with Server(folder, HERE / f"librdkafka/{cluster}.toml") as server, log.open("w") as out:
         (folder / "test.conf").write_text(f"bootstrap.servers={server.bootstrap}\n")
         environment = {
             **os.environ,
