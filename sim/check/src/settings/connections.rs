@@ -162,7 +162,9 @@ impl Rule for IdleConnections {
     }
 
     fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _awaited: &[NodeId], _hindered: &[NodeId]) {
-        for server in core::mem::take(&mut self.rejecting) {
+        // From the wire, this rule does not see the connections of clients close.
+        let rejecting = core::mem::take(&mut self.rejecting).into_iter();
+        for server in rejecting.filter(|_| !model.contract.is_from_wire) {
             violation!(scene, scene.nodes.named(server), Check::Unanswered => "a producer cannot know that its records were rejected",
                 "rejected records at acks=0 and kept their connection open");
         }

@@ -780,15 +780,9 @@ fn every_check_has_a_story() {
     let finds: Vec<&str> = stories.collect();
     for check in Check::ALL {
         let name = check.id();
-        // Code of a user speaks in whole trials only: the suite `own_trials` has its stories.
-        if matches!(check, Check::Own | Check::Panic) {
-            continue;
-        }
-        // So do real clients: see `live::findings` and `live::exec` in the suite `command`.
-        if matches!(
-            check,
-            Check::MissingOutput | Check::DuplicateOutput | Check::UndeliveredCommit | Check::CommandFailed
-        ) {
+        // Users' code and real clients take part in whole trials only: see the suites `own_trials` and `command::live`.
+        let is_of_user = matches!(check, Check::Own | Check::Panic | Check::CommandFailed);
+        if is_of_user || check == &Check::UndeliveredCommit || name.ends_with("-output") {
             continue;
         }
         let is_caught = match check {

@@ -15,6 +15,8 @@ use crate::model::Scene;
 #[derive(Default)]
 pub(crate) struct Members {
     members: BTreeMap<GroupId, BTreeMap<MemberId, Member>>,
+    /// The members that a coordinator has removed: when, their node, and their partitions.
+    removed: BTreeMap<(GroupId, MemberId), (At, NodeId, Vec<TopicPartition>)>,
     /// The groups that each node has joined and not left, also in an earlier run of its process.
     pub joined: BTreeSet<(NodeId, GroupId)>,
     /// The classic groups whose members are not consumers, and whose assignments cannot be read.
@@ -106,7 +108,7 @@ impl Members {
     pub(super) fn returned(
         &mut self,
         scene: &Scene<'_>,
-        request: &Request,
+        (sent, request): (At, &Request),
         response: &Response,
         topic: impl Fn(&str) -> Option<TopicId>,
         out: &mut Output,
@@ -134,8 +136,23 @@ impl Members {
             {
                 (&heartbeat.group, &heartbeat.member, partitions.clone())
             }
+            // The removal was never committed, or a deposed coordinator made it.
+            (Request::Heartbeat(heartbeat), Response::Heartbeat(body))
+                if body.error.is_ok()
+                    && let Some(partitions) = self.removed_before(sent, &heartbeat.group, &heartbeat.member) =>
+            {
+                (&heartbeat.group, &heartbeat.member, partitions)
+            }
+            (Request::ConsumerGroupHeartbeat(heartbeat), Response::ConsumerGroupHeartbeat(body))
+                if body.error.is_ok()
+                    && body.member_epoch > GroupEpoch::ZERO
+                    && let Some(partitions) = self.removed_before(sent, &heartbeat.group, &heartbeat.member) =>
+            {
+                (&heartbeat.group, &heartbeat.member, partitions)
+            }
             _ => return,
         };
+        self.removed.remove(&(group.clone(), id.clone()));
         let member = self
             .members
             .entry(group.clone())
@@ -151,7 +168,22 @@ impl Members {
         member.assign(scene.at, (group, id), &partitions, out);
     }
 
-    pub(super) fn remove(&mut self, at: At, group: &GroupId, id: &MemberId, out: &mut Output) {
+    /// The partitions that a member had, if it was removed before this moment.
+    fn removed_before(&self, at: At, group: &GroupId, id: &MemberId) -> Option<Vec<TopicPartition>> {
+        let (removed, _, partitions) = self.removed.get(&(group.clone(), id.clone()))?;
+        (*removed < at).then(|| partitions.clone())
+    }
+
+    /// A coordinator has removed a member.
+    pub(super) fn expel(&mut self, at: At, group: &GroupId, id: &MemberId, out: &mut Output) {
+        if let Some(member) = self.get_mut(group, id) {
+            let had = (at, member.node, member.assigned.keys().copied().collect());
+            self.removed.insert((group.clone(), id.clone()), had);
+        }
+        self.remove(at, group, id, out);
+    }
+
+    fn remove(&mut self, at: At, group: &GroupId, id: &MemberId, out: &mut Output) {
         if let Some(mut member) = self.members.get_mut(group).and_then(|members| members.remove(id)) {
             member.assign(at, (group, id), &[], out);
         }
@@ -166,6 +198,7 @@ impl Members {
     }
 
     pub(super) fn process_ended(&mut self, scene: &Scene<'_>, out: &mut Output) {
+        self.removed.retain(|_, (_, node, _)| *node != scene.node);
         for (group, members) in &mut self.members {
             for (id, mut member) in members.extract_if(.., |_, member| member.node == scene.node) {
                 member.assign(scene.at, (group, &id), &[], out);

@@ -139,7 +139,7 @@ impl Model {
             return external.sends.returned(scene, link, id, body, &mut external.derived);
         }
         let connection = external.connections.get_mut(&link.number);
-        let Some((_, request)) = connection.and_then(|connection| connection.open.remove(&id)) else {
+        let Some((sent, request)) = connection.and_then(|connection| connection.open.remove(&id)) else {
             return;
         };
         self.consumer_got(scene, link, &request, response);
@@ -150,7 +150,7 @@ impl Model {
         };
         external
             .members
-            .returned(scene, &request, response, current, &mut external.derived);
+            .returned(scene, (sent, &request), response, current, &mut external.derived);
     }
 
     /// The client has closed a connection, or lost it. The broker may still read what was sent.
@@ -176,7 +176,7 @@ impl Model {
             Event::MemberRemoved(fact) => {
                 external
                     .members
-                    .remove(scene.at, &fact.group, &fact.member, &mut external.derived)
+                    .expel(scene.at, &fact.group, &fact.member, &mut external.derived)
             }
             Event::CoordinatorLoaded(_) => external.members.forget_reports(),
             _ => {}
