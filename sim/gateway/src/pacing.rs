@@ -7,7 +7,7 @@ use mio::Waker;
 use sim_history::history::SimTime;
 use sim_world::world::external::{Arrival, Emission, Gateway};
 
-/// So many emissions are passed on without waiting for the world to be idle.
+/// The number of pending emissions at which they are flushed, even if the world is not idle.
 const BATCH: usize = 8;
 
 /// From the world to the reactor.

@@ -180,15 +180,7 @@ pub fn deletion(cause: StartCause) -> &'static str {
 /// Kafka's name of a group state.
 #[must_use]
 pub fn group_state(state: GroupState) -> &'static str {
-    match state {
-        GroupState::Empty => "Empty",
-        GroupState::PreparingRebalance => "PreparingRebalance",
-        GroupState::CompletingRebalance => "CompletingRebalance",
-        GroupState::Assigning => "Assigning",
-        GroupState::Reconciling => "Reconciling",
-        GroupState::Stable => "Stable",
-        GroupState::Dead => "Dead",
-    }
+    state.name()
 }
 
 /// Why a coordinator removed a member.

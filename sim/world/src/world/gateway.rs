@@ -24,7 +24,7 @@ pub trait Gateway {
 
 /// Where real clients connect.
 ///
-/// Clients are numbered: 0 is `external`, the command or whoever connects, and the instances of the programs follow.
+/// Clients are numbered: 0 is `external` (the command, or all clients of `serve`), and the programs' instances follow.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Site {
     /// The advertised host.
