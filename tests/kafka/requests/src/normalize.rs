@@ -65,8 +65,7 @@ impl<'a> Symbols<'a> {
             match value {
                 Value::Object(fields) => {
                     fields.retain(|name, _| !PROSE.contains(&name.as_str()));
-                    // Clients treat no list of aborted transactions as an empty one.
-                    fields.retain(|name, value| name != "aborted_transactions" || !value.is_null());
+                    trim_aborted(fields);
                     self.name_roles(api, coordinator, fields);
                 }
                 Value::Array(all) if field == "configs" => *value = by_name(all),
@@ -144,6 +143,17 @@ pub(crate) fn walk(field: &str, value: &mut Value, visit: &impl Fn(&str, &mut Va
         _ => {}
     }
     visit(field, value);
+}
+
+/// Keeps the aborted transactions that begin within the records, which are all that a client looks at. Kafka may list more.
+fn trim_aborted(fields: &mut Map<String, Value>) {
+    if let Some(Value::Array(mut aborted)) = fields.remove("aborted_transactions") {
+        let number = |value: &Value| value.as_i64().unwrap_or(0);
+        let last = fields.get("records").and_then(|batches| items(batches).last());
+        let last = last.map(|batch| number(&batch["offset"]) + number(&batch["last_offset_delta"]));
+        aborted.retain(|of| Some(number(&of["first_offset"])) <= last);
+        fields.insert("aborted_transactions".into(), aborted.into());
+    }
 }
 
 /// Omits the fields that have the zero of their type, which loses nothing. A null stays.
@@ -231,6 +241,7 @@ mod tests {
     fn only_what_a_cluster_may_choose_is_replaced() {
         let placed = |leader, replicas| json!({"name": "r1-placed", "partitions": [{"leader_id": leader, "replica_nodes": replicas}]});
         let broker = |id, port| json!({"node_id": id, "host": "h", "port": port});
+        let aborted = |list| json!({"records": [{"offset": 2, "last_offset_delta": 1}], "aborted_transactions": list});
         for (one, other, is_equal) in [
             (placed(1, [1, 2]), placed(2, [2, 1]), true),
             (placed(1, [1, 2]), placed(1, [2, 1]), false),
@@ -245,6 +256,8 @@ mod tests {
             (json!({"metadata": ""}), json!({"metadata": null}), false),
             (json!({"session_id": 7}), json!({"session_id": 0}), false),
             (json!({"offset": 7}), json!({"offset": 8}), false),
+            (aborted(json!([{"first_offset": 4}])), aborted(Value::Null), true),
+            (aborted(json!([{"first_offset": 3}])), aborted(Value::Null), false),
             (
                 json!({"timestamp": 100 * DAY}),
                 json!({"timestamp": 100 * DAY + 9}),

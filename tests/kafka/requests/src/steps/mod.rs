@@ -90,7 +90,7 @@ const MARKERS: Weights = &[
     (8, transactions::produce),
     (3, transactions::write_markers),
     (2, transactions::stall),
-    (2, transactions::create_second_topic),
+    (2, topics::create_assigned),
     (1, transactions::recreate_topic),
     (10, fetch::committed),
     (3, fetch::full),

@@ -375,23 +375,10 @@ pub(super) fn stall(run: &mut Run<'_>, dice: &Dice) {
     finish(run, who, who.version(run, dice, ApiKey::EndTxn, 5), dice.percent(50));
 }
 
-pub(super) fn create_second_topic(run: &mut Run<'_>, dice: &Dice) {
-    if run.topics.contains_key(ASSIGNED[0]) {
-        topics::create_assigned(run, dice);
-    }
-}
-
 /// Deletes the first topic, and mostly creates it again.
 pub(super) fn recreate_topic(run: &mut Run<'_>, dice: &Dice) {
     // The coordinator may not have sent the marker yet that the deleted partition would refuse.
-    if run.transactional.iter().any(|producer| producer.is_stalled) {
-        return;
-    }
-    let states = [0, 1].map(|producer| settled(run, producer));
-    let mut partitions = states.iter().flat_map(|state| added(run, state));
-    let is_in_transaction = partitions.any(|(topic, _)| topic == ASSIGNED[0]);
-    topics::recreate(run, dice);
-    if is_in_transaction && run.topics.contains_key(ASSIGNED[0]) {
-        run.diverge("recreated-topic-in-transaction");
+    if run.transactional.iter().all(|producer| !producer.is_stalled) {
+        topics::recreate(run, dice);
     }
 }
