@@ -1,8 +1,7 @@
 //! One story a test, mostly of Kafka's `UnifiedLogTest`.
 //!
-//! Left out: the last stable offset and the index of aborted transactions, because no leader takes transactional batches;
-//! remote storage and moves between folders, because a log has one place. What a leader asks of records (their size, keys
-//! and timestamps) is tested where it takes them, in `replica`.
+//! Left out: remote storage and moves between folders, because a log has one folder. Transactions have tests of their own. What
+//! a leader asks of records (their size, keys and timestamps) is tested where it takes them, in `replica`.
 
 use alloc::vec;
 use alloc::vec::Vec;
