@@ -142,7 +142,7 @@ quirks! {
     delayed_end_txn_hits_next = "delayed-end-txn-hits-next",
         "the epoch stays the same between transactions even with transaction.version=2, so a delayed EndTxn ends the next one (KIP-890 undone)";
     lso_off_by_one = "lso-off-by-one",
-        "the last stable offset is one past the first record of the oldest open transaction (Redpanda)";
+        "the last stable offset is one batch past the start of the oldest open transaction (Redpanda)";
     unstable_offset_ignored = "unstable-offset-ignored",
         "a group coordinator answers a fetch of stable offsets while transactional commits are pending (KIP-447 undone)";
     pending_marker_wrong_owner = "pending-marker-wrong-owner",

@@ -20,7 +20,7 @@ impl Caught {
 }
 
 /// Every quirk. `trial quirks` plants each in its story, and sees its check violated.
-pub const CAUGHT: [Caught; 45] = [
+pub const CAUGHT: [Caught; 48] = [
     caught("truncate-to-high-watermark", Check::R11),
     caught("epoch-end-next-larger", Check::R10),
     caught("fetch-epoch-unfenced", Check::R12),
@@ -66,6 +66,9 @@ pub const CAUGHT: [Caught; 45] = [
     caught("bit-rot-served", Check::D3),
     caught("retention-past-hw", Check::C1),
     caught("cleaner-past-hw", Check::C2),
+    caught("late-produce-after-abort", Check::X5),
+    caught("lso-off-by-one", Check::X6),
+    caught("cleaner-drops-marker-early", Check::C4),
 ];
 
 const fn caught(quirk: &'static str, by: Check) -> Caught {
