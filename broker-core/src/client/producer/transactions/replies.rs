@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use crate::client::network::Reply;
 use crate::protocol::{ErrorCode, Response};
-use crate::types::{TopicPartition, TransactionResult, TransactionVersion};
+use crate::types::{ProducerId, TopicPartition, TransactionResult, TransactionVersion};
 
 use super::super::sequence::ProducerIdentity;
 use super::manager::TransactionManager;
@@ -80,7 +80,7 @@ impl TransactionManager {
                 return self.enqueue(Queued::new(Ask::CommitOffsets(offsets), queued.call));
             }
             (Ask::EndTxn(_), Response::EndTxn(ended)) => {
-                if self.requester.version == TransactionVersion::V2 {
+                if self.requester.version == TransactionVersion::V2 && ended.producer_id != ProducerId::NONE {
                     self.requester.identity = Some(ProducerIdentity {
                         id: ended.producer_id,
                         epoch: ended.producer_epoch,
