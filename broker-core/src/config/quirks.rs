@@ -146,7 +146,7 @@ quirks! {
     unstable_offset_ignored = "unstable-offset-ignored",
         "a group coordinator answers a fetch of stable offsets while transactional commits are pending (KIP-447 undone)";
     pending_marker_wrong_owner = "pending-marker-wrong-owner",
-        "a response to the markers of an earlier coordinator epoch cancels those of the current one, and the transaction never completes (KAFKA-16352)";
+        "the clean-up of an earlier coordinator epoch removes the pending markers of the current one, and their transaction never completes (KAFKA-16352)";
     end_txn_lax_epoch = "end-txn-lax-epoch",
         "a transaction coordinator accepts EndTxn with a producer epoch other than the current one (KAFKA-9600)";
     txn_epoch_overflow = "txn-epoch-overflow",

@@ -20,7 +20,7 @@ impl Caught {
 }
 
 /// Every quirk. `trial quirks` plants each in its story, and sees its check violated.
-pub const CAUGHT: [Caught; 48] = [
+pub const CAUGHT: [Caught; 53] = [
     caught("truncate-to-high-watermark", Check::R11),
     caught("epoch-end-next-larger", Check::R10),
     caught("fetch-epoch-unfenced", Check::R12),
@@ -67,7 +67,12 @@ pub const CAUGHT: [Caught; 48] = [
     caught("retention-past-hw", Check::C1),
     caught("cleaner-past-hw", Check::C2),
     caught("late-produce-after-abort", Check::X5),
+    caught("delayed-end-txn-hits-next", Check::TornTransaction),
     caught("lso-off-by-one", Check::X6),
+    caught("unstable-offset-ignored", Check::UnstableOffset),
+    caught("pending-marker-wrong-owner", Check::L6),
+    caught("end-txn-lax-epoch", Check::ZombieEffect),
+    caught("txn-epoch-overflow", Check::L6),
     caught("cleaner-drops-marker-early", Check::C4),
 ];
 
