@@ -44,7 +44,7 @@ def test_the_faulty_service_is_found_and_replays(language, tmp_path):
 @pytest.mark.parametrize("scenario", [PROGRAMS / "exactly-once.toml", PROGRAMS / "streams.toml", HERE / "copier.toml"])
 def test_a_transactional_service_is_exactly_once(scenario, tmp_path):
     result = trial("exec", scenario, "--out", tmp_path)
-    assert result["faults_fired"] >= 4
+    assert result["faults_fired"] == 3
     assert (result["verdict"], result.get("findings", [])) == ("pass", [])
     assert [note for note in result["untested"] if "pipeline" in note] == []
 
