@@ -2,7 +2,7 @@
 
 use broker_core::protocol::ErrorCode::{self, *};
 
-const ERRORS: [ErrorCode; 50] = [
+const ERRORS: [ErrorCode; 51] = [
     UnknownServerError,
     OffsetOutOfRange,
     CorruptMessage,
