@@ -61,7 +61,7 @@ async fn invoice(
 
 const CLUSTER: &str = r#"
     duration = "12s"
-    topics = [{ name = "orders", partitions = 2 }, { name = "invoices" }]
+    topics = [{ name = "orders", partitions = 2 }, { name = "invoices", partitions = 1 }]
     [cluster.config]
     "offsets.topic.num.partitions" = 1
     "transaction.state.log.num.partitions" = 1

@@ -20,7 +20,7 @@ impl Caught {
 }
 
 /// Every quirk. `trial quirks` plants each in its story, and sees its check violated.
-pub const CAUGHT: [Caught; 53] = [
+pub const CAUGHT: [Caught; 54] = [
     caught("truncate-to-high-watermark", Check::R11),
     caught("epoch-end-next-larger", Check::R10),
     caught("fetch-epoch-unfenced", Check::R12),
@@ -73,6 +73,7 @@ pub const CAUGHT: [Caught; 53] = [
     caught("pending-marker-wrong-owner", Check::L6),
     caught("end-txn-lax-epoch", Check::ZombieEffect),
     caught("txn-epoch-overflow", Check::L6),
+    caught("epoch-bump-mid-txn", Check::TornTransaction),
     caught("cleaner-drops-marker-early", Check::C4),
 ];
 

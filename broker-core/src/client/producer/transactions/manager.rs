@@ -267,8 +267,9 @@ impl TransactionManager {
     /// The error with which batches fail that were never sent, if they are not to be sent any more.
     pub fn unsent_error(&self) -> Option<ErrorCode> {
         match self.state {
-            State::Abortable(error) => Some(error),
-            State::Aborting => Some(ErrorCode::TransactionAbortable),
+            // A retriable error would invite the application to send the record again in this transaction.
+            State::Abortable(error) if !error.is_retriable() && error != ErrorCode::InvalidTxnState => Some(error),
+            State::Abortable(_) | State::Aborting => Some(ErrorCode::TransactionAbortable),
             _ => None,
         }
     }

@@ -38,7 +38,7 @@ pub enum TransactionError {
     #[error("the transaction failed with {0:?}: abort it")]
     Abortable(ErrorCode),
     /// The producer cannot be used any more. PRODUCER_FENCED means that another producer has its `transactional.id`, or
-    /// that its transaction timed out. A commit that fails this way may have taken effect.
+    /// that its transaction timed out; INVALID_TXN_STATE can mean the same. A commit that fails this way may have taken effect.
     #[error("the producer failed with {0:?}: create a new one")]
     Fatal(ErrorCode),
     /// The call did not end within `max.block.ms`, and may still take effect. An init, commit or abort must be called again

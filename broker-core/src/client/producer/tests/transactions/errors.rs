@@ -251,6 +251,19 @@ fn a_retried_batch_that_expires_during_the_commit_needs_a_new_epoch() {
 }
 
 #[test]
+fn unsent_records_do_not_inherit_a_retriable_error() {
+    let config = ProducerConfig {
+        linger_ms: 20_000,
+        ..transactional()
+    };
+    let mut bench = Bench::begun(config, V2);
+    bench.send("lingers");
+    bench.accept_all();
+    bench.producer.give_up_send(bench.now());
+    assert_eq!(bench.results(), [Err((E::TransactionAbortable, false))]);
+}
+
+#[test]
 fn a_record_that_the_producer_cannot_take_fails_the_transaction() {
     let mut bench = Bench::written(transactional(), V2);
     let large = record(&"x".repeat(2_000_000));
