@@ -31,13 +31,13 @@ impl FileRead {
 
 impl Log {
     /// Forgets the batches of the oldest segments, as long as there are more than `max_batches` in memory. Only of segments below
-    /// `high_watermark`: nobody cuts them, but for an unclean election.
-    pub(super) fn forget_batches(&mut self, high_watermark: Offset) {
+    /// the last stable offset: no reader's limit lies within them, and nobody cuts them, but for an unclean election.
+    pub(super) fn forget_batches(&mut self, last_stable_offset: Offset) {
         let in_memory = self.segments.iter().map(|segment| segment.batches.len()).sum::<usize>();
         let mut excess = in_memory.saturating_sub(self.config.max_batches);
         for at in 0..self.segments.len() {
             let segment = &self.segments[at];
-            if excess == 0 || segment.end > high_watermark {
+            if excess == 0 || segment.end > last_stable_offset {
                 break;
             }
             let is_indexed = segment.end > segment.base_offset && segment.indexed_end == segment.end;

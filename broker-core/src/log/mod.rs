@@ -96,7 +96,7 @@ pub struct LogConfig {
     /// Whether deleted segments stay on the disk until their owner removes them: see [`Log::take_deleted_files`].
     pub defers_deletion: bool,
     /// Of so many batches it is known in memory where they stand; of older ones, only their indexes say it. Those of the active
-    /// segment stay in any case, and those that are not committed.
+    /// segment stay in any case, and those that are not below the last stable offset.
     pub max_batches: usize,
     /// Planted defects.
     pub quirks: Quirks,

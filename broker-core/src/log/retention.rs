@@ -66,7 +66,7 @@ impl Log {
             self.oldest(high_watermark, |segment, _| is_old(segment))
         });
         self.delete(ctx, too_old, role, Some(StartCause::Age));
-        self.forget_batches(high_watermark);
+        self.forget_batches(self.last_stable_offset(high_watermark));
         self.start > start
     }
 

@@ -75,6 +75,10 @@ impl Script {
                 begun.map_or_else(error, |guard| guard.map_or("ongoing", |_| "").to_string())
             }
             ["lso", high_watermark] => log.last_stable_offset(offset(high_watermark)).to_string(),
+            ["readable", from] => {
+                let stable = log.last_stable_offset(log.log_end_offset());
+                log.readable_bytes(offset(from), stable, u64::MAX).unwrap().to_string()
+            }
             ["open"] => list(log.producers().open_transactions().map(|(_, first)| first)),
             ["producers"] => list(log.producers().describe().map(|producer| producer.producer_id)),
             ["aborted", from, to] => list(log.aborted_transactions(offset(from)..offset(to)).map(|txn| {
@@ -254,6 +258,18 @@ fn producer_state_and_last_stable_offset_behave_as_in_kafka() {
         Script::run(LAZY, name, steps);
         Script::run(INDEXED, name, steps);
     }
+}
+
+/// Otherwise a waiting fetch would not be woken when the last stable offset moves into a segment that only its index describes.
+#[test]
+fn the_batches_around_the_last_stable_offset_stay_in_memory() {
+    let size = batch(1, 1).size();
+    let config = LogConfig {
+        segment_bytes: 2 * size,
+        ..INDEXED
+    };
+    let steps = format!("plain 1; txn 1 1; plain 1; delete 0; lso 3 = 1; readable 0 = {size}");
+    Script::run(config, "within a closed segment", &steps);
 }
 
 #[test]
