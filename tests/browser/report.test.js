@@ -258,6 +258,15 @@ describe("other trials", () => {
       assert.ok((await page.locator("#timeline .lane").count()) > lanes);
     }, { fragment: "#cursor=35" }));
 
+  test("transactions have a lane for each id, and a chart of what they hold back", () =>
+    visit(browser, makeReport("transactions", 0, "run", "shipped:transactions/zombie-producer"), async (page) => {
+      assert.match(await text(page, "#timeline"), /Beyond the LSO.*payments.*Transactions/s);
+      const lane = track(page, "payments-1");
+      assert.ok((await lane.locator(".bar.stable").count()) > 10);
+      await hover(lane.locator(".bar.isr"));
+      assert.match(await page.getByRole("tooltip").innerText(), /fenced\s+epoch \d+/);
+    }));
+
   test("a trial of an earlier release has its verdict and its charts", () => {
     const folder = scratch("released");
     fs.copyFileSync(path.join(ROOT, "tests/suites/released/data/record-lossy.json"), path.join(folder, "record.json"));
