@@ -776,6 +776,7 @@ fn every_check_has_a_story() {
     let of_retention = super::retention::BROKEN.iter().map(|(.., finds)| *finds);
     let stories = stories.chain(of_others).chain(of_groups).chain(of_retention);
     let stories = stories.chain(super::compaction::BROKEN.iter().map(|(.., finds)| *finds));
+    let stories = stories.chain(super::transactions::BROKEN.iter().map(|(.., finds)| *finds));
     let stories = stories.chain(super::altered::BROKEN.iter().map(|(_, check, _)| check.id()));
     let finds: Vec<&str> = stories.collect();
     for check in Check::ALL {

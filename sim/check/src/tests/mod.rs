@@ -23,6 +23,7 @@ mod stage_groups;
 mod stage_quorum;
 mod stage_reader;
 mod stage_retention;
+mod transactions;
 mod witness;
 
 use crate::Judged;

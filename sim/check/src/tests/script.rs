@@ -243,6 +243,8 @@ pub enum Step {
     Congested,
     /// So many seconds pass.
     Wait(u64),
+    /// The periodic checks run.
+    Tick,
 }
 
 impl Step {
@@ -273,13 +275,18 @@ pub fn watch(steps: &[Step], contract: Contract) -> Checks {
 }
 
 fn feed(mut checks: Checks, steps: &[Step], contract: Contract) -> Checks {
-    let mut waited = 0;
     checks.entry(&Entry {
         at: At::default(),
         process: NodeId(101),
         incarnation: 0,
         what: What::ProducerOpened(scenario(contract).producers[0].config.clone().into()),
     });
+    feed_steps(checks, steps)
+}
+
+/// Shows the checks one step each millisecond.
+pub fn feed_steps(mut checks: Checks, steps: &[Step]) -> Checks {
+    let mut waited = 0;
     for (number, step) in (1..).zip(steps) {
         let at = At {
             step: number,
@@ -299,6 +306,7 @@ fn feed(mut checks: Checks, steps: &[Step], contract: Contract) -> Checks {
             Step::Neglected(node, client, how) => checks.neglected(at, *node, *client, *how),
             Step::Congested => checks.congested(at),
             Step::Wait(nanos) => waited += nanos,
+            Step::Tick => checks.look(at, &[], &[]),
         }
     }
     checks

@@ -2,6 +2,7 @@
 
 mod groups;
 mod replication;
+mod transactions;
 mod trials;
 
 use broker_core::disk::DiskError;
@@ -19,6 +20,7 @@ use crate::history::{
     CommitEnded, CommitInvoked, Paused, PolledRecord, ProcessEnded, ProcessOutcome, Processing, SendFailed,
     SendUnknown, SendsOk, SentRecord, Sought, SoughtTo, Uid, What,
 };
+use crate::verdict::Findings;
 
 /// Changes that leave a history as good as it was, by the beginnings of their names, and why. `+` and `-` are the next
 /// larger and smaller value, `~` another one.
@@ -371,6 +373,10 @@ fn of_event(event: &Event) -> Vec<(String, Event)> {
         PartitionsAssigned { member, epoch, partitions },
         PartitionsRevoked { member, epoch, partitions },
         PartitionsLost { member, partitions },
+        TransactionalIdExpired { coordinator_epoch, at },
+        TransactionsLoaded { partition, coordinator_epoch, end, entries },
+        TxnOffsetApplied { group, partition, offset, producer_id, at },
+        LastStableOffsetChanged { last_stable_offset },
     })
 }
 
@@ -478,6 +484,7 @@ fn mutants(step: &Step) -> Vec<(String, Step)> {
                 elsewhere.map(|(word, node)| (format!("{name}.node{word}"), Step::Fact(node, event.clone())));
             let changed = of_event(event)
                 .into_iter()
+                .chain(transactions::of_event(event))
                 .map(|(change, event)| (change, Step::Fact(*node, event)));
             changed.chain(elsewhere).collect()
         }
@@ -485,7 +492,7 @@ fn mutants(step: &Step) -> Vec<(String, Step)> {
             .into_iter()
             .map(|(change, what)| (change, Step::Line(*process, what)))
             .collect(),
-        Step::NotDurable(..) | Step::Neglected(..) | Step::Congested | Step::Wait(_) => Vec::new(),
+        Step::NotDurable(..) | Step::Neglected(..) | Step::Congested | Step::Wait(_) | Step::Tick => Vec::new(),
     }
 }
 
@@ -501,7 +508,12 @@ fn hunt(history: &str, contract: Contract, is_meant: fn(&str) -> bool, as_good: 
         };
         watch(history, contract).finish(end).findings
     };
-    let of_good = judge(&good);
+    hunt_in(&good, judge, is_meant, as_good)
+}
+
+/// The same for any steps, and the findings that `judge` has of them.
+fn hunt_in(good: &[Step], judge: impl Fn(&[Step]) -> Findings, is_meant: fn(&str) -> bool, as_good: AsGood) -> usize {
+    let of_good = judge(good);
     assert!(of_good.kept().is_empty(), "the history is good: {:#?}", of_good.kept());
     let notices = |history: &[Step]| !judge(history).is_clean();
     let (mut caught, mut missed) = (0, Vec::new());
@@ -509,7 +521,7 @@ fn hunt(history: &str, contract: Contract, is_meant: fn(&str) -> bool, as_good: 
     for (index, step) in good.iter().enumerate() {
         let meant = mutants(step).into_iter().filter(|(change, _)| is_meant(change));
         for (change, mutant) in meant {
-            let mut history = good.clone();
+            let mut history = good.to_vec();
             history[index] = mutant;
             if notices(&history) {
                 caught += 1;

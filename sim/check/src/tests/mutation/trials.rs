@@ -8,6 +8,7 @@ use broker_core::trace::Event;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 use bytes::Bytes;
 
+use super::transactions::is_of_transactions;
 use super::{mutants, of_event_in_trial};
 use crate::Checks;
 use crate::history::{At, Entry, Link, Observer, Traffic};
@@ -178,18 +179,28 @@ fn swarm(name: &str) -> Scenario {
 
 #[test]
 fn every_change_of_one_event_is_caught_somewhere_or_as_good() {
-    let swarms = SWARMS.map(swarm);
+    hunt(&SWARMS, 450, |kind| !is_of_transactions(kind));
+}
+
+#[test]
+fn the_same_holds_for_transactions() {
+    hunt(&["exactly-once", "transaction-epochs"], 12, is_of_transactions);
+}
+
+/// Tries the changes of the kinds of steps that are meant, in this many trials of these swarms.
+fn hunt(swarms: &[&str], trials: u64, is_meant: fn(&str) -> bool) {
+    let swarms: Vec<Scenario> = swarms.iter().copied().map(swarm).collect();
     let as_good: Vec<&str> = include_str!("as_good.txt")
         .lines()
         .filter_map(|line| line.split_once(':'))
         .flat_map(|(names, _)| names.split(' '))
         .collect();
     let (mut kinds, mut caught, mut missed) = (BTreeSet::new(), BTreeSet::new(), BTreeMap::<String, usize>::new());
-    for (seed, swarm) in (0..450).zip(swarms.iter().cycle()) {
+    for (seed, swarm) in (0..trials).zip(swarms.iter().cycle()) {
         let scenario = &*swarm.case(seed);
         let (is_clean, steps) = judge(scenario, seed, usize::MAX, &[]);
         assert!(is_clean, "{} with seed {seed}", scenario.name);
-        for (kind, place) in one_of_each(&steps) {
+        for (kind, place) in one_of_each(&steps).filter(|(kind, _)| is_meant(kind)) {
             for (name, others) in changes(&kind, &steps[place]) {
                 if caught.contains(&name)
                     || missed.get(&name) == Some(&TRIES)
@@ -213,7 +224,7 @@ fn every_change_of_one_event_is_caught_somewhere_or_as_good() {
     let absent: Vec<&str> = variants
         .map(|(kind, _)| kind)
         // Only a real client changes a topic's settings: see `live::admin` in the suite `command`.
-        .filter(|kind| !kinds.contains(*kind) && *kind != "TopicConfigured")
+        .filter(|kind| is_meant(kind) && !kinds.contains(*kind) && *kind != "TopicConfigured")
         .collect();
     assert!(
         missed.is_empty() && absent.is_empty(),
