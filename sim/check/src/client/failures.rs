@@ -6,7 +6,7 @@ use broker_core::types::{GroupEpoch, NodeId};
 
 use crate::Finish;
 use crate::deadline::{Excuses, Who};
-use crate::history::{At, ConsumerFailure};
+use crate::history::{At, ConsumerFailure, Decision};
 use crate::model::names::error_text;
 use crate::model::send_counts::Bad;
 use crate::model::witness::{Evidence, Notes};
@@ -107,14 +107,26 @@ impl Rule for FailedSends {
                     || was_server_down(bad.first_sent, bad.first) && was_server_down(bad.last_sent, bad.last))
         };
         for (node, (ever, since_heal)) in model.sends.counts().iter().filter(|_| end.cut_off.is_none()) {
-            let (counts, when) =
-                if ever.ok == 0 && (ever.failed > 0 || ever.unknown >= MANY) && !ever.bad.is_some_and(is_outage) {
-                    (ever, "")
-                } else if since_heal.ok == 0 && since_heal.failed + since_heal.unknown >= MANY {
-                    (since_heal, " after the faults ended")
-                } else {
-                    continue;
-                };
+            // One transaction that fails may keep its producer busy for as long as the faults last.
+            let has_committed = || {
+                let mut all = model
+                    .transactions
+                    .begun
+                    .values()
+                    .filter(|of| of.node == *node && !of.sends.is_empty());
+                all.any(|of| of.ended.is_some_and(|(_, decision)| decision == Decision::Commit))
+            };
+            let (counts, when) = if ever.ok == 0
+                && (ever.failed > 0 || ever.unknown >= MANY)
+                && !ever.bad.is_some_and(is_outage)
+                && !has_committed()
+            {
+                (ever, "")
+            } else if since_heal.ok == 0 && since_heal.failed + since_heal.unknown >= MANY {
+                (since_heal, " after the faults ended")
+            } else {
+                continue;
+            };
             // Whether a transactional producer was rightly fenced is a rule of its own.
             let Some(bad) = counts.bad.filter(|_| !model.transactions.fenced.contains(node)) else {
                 continue;

@@ -70,11 +70,12 @@ impl Rule for LogStates {
     }
 }
 
-/// Whether a producer has written nothing to `log` for `producer.id.expiration.ms`, so that a replica may forget it.
+/// Whether a producer has written nothing to `log` for `producer.id.expiration.ms`, so that a replica may forget it. A marker
+/// does not bring back what is forgotten.
 pub(super) fn is_expired(nodes: &Nodes, now: SimTime, partition: &Partition, log: &[Batch], id: ProducerId) -> bool {
     let newest = log
         .iter()
-        .rfind(|batch| batch.producer() == Some(id))
+        .rfind(|batch| batch.is_sent_by(id))
         .map_or(0, |batch| batch.timestamp.0);
     // A replica whose clock was ahead for a moment has forgotten it for good.
     let replicas = partition.replicas.iter().map(|replica| replica.node);
@@ -90,7 +91,7 @@ pub(crate) fn had_expired(nodes: &Nodes, partition: &Partition, offset: Offset, 
     let Some(id) = from.first().and_then(Batch::producer) else {
         return false;
     };
-    let previous = before.iter().rfind(|batch| batch.producer() == Some(id));
+    let previous = before.iter().rfind(|batch| batch.is_sent_by(id));
     let previous = previous.and_then(|batch| partition.append_of(batch.base, appended));
     let idle = previous.map(|previous| appended.time.since(previous.at.time));
     idle >= Some(millis(partition.producers_expire_ms)) && is_expired(nodes, appended.time, partition, before, id)
@@ -194,8 +195,8 @@ impl Rule for ProducerIds {
         let Event::ProducerIdAssigned(fact) = event else { return };
         let (id, epoch) = (fact.producer_id, fact.producer_epoch);
         let this = (scene.node, scene.nodes.life(scene.node));
-        let other = match model.transactions.owner(id) {
-            Some(_) => {
+        let other = match model.wire.clients.is_transactional(scene.node) {
+            true => {
                 let other = self
                     .transactional
                     .insert((id, epoch), this)
@@ -203,7 +204,7 @@ impl Rule for ProducerIds {
                 let idempotent = self.idempotent.get(&id).map(|(holder, _, epoch)| (*holder, *epoch));
                 other.map(|(holder, _)| (holder, epoch)).or(idempotent)
             }
-            None => {
+            false => {
                 let other = self.idempotent.insert(id, (this.0, this.1, epoch));
                 let other = other.filter(|&(holder, life, before)| epoch <= before || (holder, life) != this);
                 other.map(|(holder, _, before)| (holder, before))

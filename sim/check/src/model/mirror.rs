@@ -65,6 +65,12 @@ impl Batch {
         self.numbered.map(|numbered| numbered.producer)
     }
 
+    /// Whether it has records of this producer, and is no marker.
+    pub fn is_sent_by(&self, producer: ProducerId) -> bool {
+        self.numbered
+            .is_some_and(|of| of.producer == producer && !of.is_marker())
+    }
+
     /// The same offsets, epoch and content, whatever came before.
     pub fn same(&self, other: &Batch) -> bool {
         (self.base, self.next, self.epoch, self.crc) == (other.base, other.next, other.epoch, other.crc)

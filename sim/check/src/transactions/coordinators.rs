@@ -37,9 +37,11 @@ impl Rule for TransactionCoordinators {
         let id = &model.transactions.ids[name];
         let partition = &model.partitions[id.log];
         let replica = partition.slot_of(scene.node).map(|slot| partition.replica(slot));
-        let is_written = replica
-            .zip(id.writes.last())
-            .is_some_and(|(replica, write)| replica.leading_in(epoch).is_some() && write.is_in(&replica.mirror));
+        let is_written = replica.zip(id.writes.last()).is_some_and(|(replica, write)| {
+            // Several tombstones may be appended at once.
+            let is_last = write.change.is_none() || write.offset.next() == replica.mirror.end();
+            replica.leading_in(epoch).is_some() && write.is_in(&replica.mirror) && is_last
+        });
         let term = (epoch, scene.nodes.life(scene.node));
         if partition.id != log || !is_written || self.loaded.get(&(scene.node, log)) != Some(&term) {
             violation!(scene, scene.name(), Check::X2 => "a broker that is not the coordinator changed a transaction",
@@ -50,20 +52,21 @@ impl Rule for TransactionCoordinators {
 }
 
 fn check_loaded(scene: &mut Scene<'_>, model: &Model, fact: &TransactionsLoaded) {
+    let shape = "a transaction coordinator loaded a state that differs from its log";
     let log = model.find(fact.partition);
     let Some(replica) = log.and_then(|log| Some(log.replica(log.slot_of(scene.node)?))) else {
-        return;
+        return violation!(scene, scene.name(), Check::X2 => shape,
+            "loaded {}, of which it has no replica", model.label(fact.partition));
     };
-    let shape = "a transaction coordinator loaded a state that differs from its log";
     if replica.leading_in(fact.coordinator_epoch).is_none() || fact.end != replica.mirror.end() {
         return violation!(scene, replica, Check::X2 => shape,
             "loaded it up to offset {} in epoch {}, but it ends at {} in epoch {}",
             fact.end, fact.coordinator_epoch, replica.mirror.end(), replica.epoch);
     }
     // Partitions are stored by name, and this node may not know a topic that is new or deleted.
-    let has_all_topics = model.wire.applied.is_current(scene, scene.node);
+    let has_all_topics = !model.wire.applied.is_behind(scene, scene.node);
     let outline = |entry: &TransactionEntry| {
-        let is_lasting = |id: &TopicPartition| model.find(*id).is_some_and(|of| !model.was_ever_deleted(of));
+        let is_lasting = |id: &TopicPartition| model.find(*id).is_none_or(|of| !model.was_ever_deleted(of));
         let mut entry = entry.clone();
         entry.partitions.retain(|id| has_all_topics && is_lasting(id));
         entry.partitions.sort();

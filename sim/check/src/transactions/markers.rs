@@ -46,7 +46,7 @@ impl Rule for MarkerDecisions {
             let mut decisions = id.decisions((producer, decision), partition.id, scene.at);
             decisions.any(|write| match write.coordinator_epoch == marker.coordinator_epoch {
                 true => write.was_committed(&model.partitions[id.log]),
-                false => write.coordinator_epoch < marker.coordinator_epoch,
+                false => write.coordinator_epoch < marker.coordinator_epoch && write.was_loaded,
             })
         });
         if is_decided || self.forced.contains(&producer.0) || model.was_ever_deleted(partition) {

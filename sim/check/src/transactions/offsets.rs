@@ -7,8 +7,7 @@ use broker_core::types::{LeaderEpoch, NodeId, Offset, TopicPartition};
 use super::report_producer;
 use crate::Finish;
 use crate::history::{At, Decision};
-use crate::model::groups::Group;
-use crate::model::groups::coordinators::Term;
+use crate::model::groups::{commit_of, group_of};
 use crate::model::mirror::Kind;
 use crate::model::transactions::OffsetWrite;
 use crate::model::{Batch, Evidence, Model, Partition, Scene, count_below};
@@ -24,11 +23,16 @@ impl Rule for StableOffsets {
     const EVIDENCE: Tier = Tier::Brokers;
 
     #[inline]
-    fn group_fact(&mut self, scene: &mut Scene<'_>, model: &Model, group: &Group, term: Option<Term>, event: &Event) {
-        let (Event::OffsetsFetched(fact), Some(term)) = (event, term) else {
+    fn fact(&mut self, scene: &mut Scene<'_>, model: &Model, event: &Event) {
+        let Event::OffsetsFetched(fact) = event else { return };
+        let Some(group) = model.groups.named(&fact.group.0) else {
             return;
         };
-        let Some(log) = group.log(model).filter(|log| term.leader_epoch >= log.ledger.floor) else {
+        let is_current = |log: &&Partition| {
+            log.slot_of(scene.node)
+                .is_some_and(|slot| log.replicas[slot].epoch >= log.ledger.floor)
+        };
+        let Some(log) = group.log(model).filter(is_current) else {
             return;
         };
         let spans = log.ledger.transactions.unstable(fact.read_at);
@@ -65,13 +69,7 @@ impl Rule for StableOffsets {
 
 /// Whether a pending offset may have been removed, with the committed one or with its topic.
 fn was_deleted(model: &Model, write: &OffsetWrite) -> bool {
-    let commits = model.groups.list()[write.group]
-        .offsets
-        .of(write.partition)
-        .iter()
-        .rev();
-    let mut later = commits.take_while(|commit| commit.at >= write.at);
-    later.any(|commit| commit.offset.is_none())
+    model.transactions.was_offset_removed(write.partition, write.at)
         || model.find(write.partition).is_none_or(|of| model.was_ever_deleted(of))
 }
 
@@ -82,7 +80,11 @@ pub(crate) struct AtomicOffsets {
     applied: SortedMap<(TopicPartition, Offset, LeaderEpoch), Vec<Applied>>,
     /// The markers that were committed since the last tick. A marker may be committed before its offsets are traced.
     markers: Vec<(At, usize, Batch)>,
+    commits: Commits,
 }
+
+/// When an offset was committed, by the index of its group and its partition.
+type Commits = SortedMap<(usize, TopicPartition), Vec<At>>;
 
 /// The index of a group, a partition and its offset.
 type Applied = (usize, TopicPartition, Offset);
@@ -91,15 +93,23 @@ impl Rule for AtomicOffsets {
     const EVIDENCE: Tier = Tier::Brokers;
 
     #[inline]
-    fn group_fact(&mut self, scene: &mut Scene<'_>, model: &Model, group: &Group, _: Option<Term>, event: &Event) {
+    fn fact(&mut self, scene: &mut Scene<'_>, model: &Model, event: &Event) {
+        if let Some((partition, ..)) = commit_of(event).filter(|_| !model.transactions.ids.is_empty())
+            && let Some(group) = group_of(event).and_then(|id| model.groups.named(&id.0))
+        {
+            self.commits.entry((group.index, partition)).or_default().push(scene.at);
+        }
         let Event::TxnOffsetApplied(fact) = event else { return };
+        let group = model.groups.named(&fact.group.0);
         let (log, offset) = fact.at;
         let batch = model.find(log).and_then(|log| {
             let batches = log.replicas[log.slot_of(scene.node)?].mirror.batches();
             batches.get(count_below(batches, offset))
         });
         let marker = (fact.producer_id, Kind::Marker(Decision::Commit));
-        if let Some(batch) = batch.filter(|batch| batch.numbered.map(|of| (of.producer, of.kind)) == Some(marker)) {
+        if let Some(group) = group
+            && let Some(batch) = batch.filter(|batch| batch.numbered.map(|of| (of.producer, of.kind)) == Some(marker))
+        {
             let applied = self.applied.entry((log, offset, batch.epoch)).or_default();
             return applied.push((group.index, fact.partition, fact.offset));
         }
@@ -110,7 +120,7 @@ impl Rule for AtomicOffsets {
             fact.producer_id,
             (Check::X8, Ruling::Violation, shape),
             || {
-                let (id, label) = (&group.id, model.label(fact.partition));
+                let (id, label) = (&fact.group, model.label(fact.partition));
                 format!(
                     "{node} committed offset {} of {label} for group {id} without a COMMIT marker of its producer",
                     fact.offset
@@ -139,7 +149,7 @@ impl Rule for AtomicOffsets {
                     model,
                     log,
                     &marker,
-                    &applied.unwrap_or_default(),
+                    (&applied.unwrap_or_default(), &self.commits),
                 );
             }
         }
@@ -150,7 +160,13 @@ impl Rule for AtomicOffsets {
     }
 }
 
-fn check_marker(scene: &mut Scene<'_>, model: &Model, log: &Partition, marker: &Batch, applied: &[Applied]) {
+fn check_marker(
+    scene: &mut Scene<'_>,
+    model: &Model,
+    log: &Partition,
+    marker: &Batch,
+    (applied, commits): (&[Applied], &Commits),
+) {
     let Some(producer) = marker.producer() else { return };
     let span = log.ledger.transactions.span_at(producer, marker.base);
     let mut pending = SortedMap::new();
@@ -159,13 +175,9 @@ fn check_marker(scene: &mut Scene<'_>, model: &Model, log: &Partition, marker: &
     }
     let appended = log.appended_at(marker.base);
     let is_owed = |write: &OffsetWrite| {
-        let commits = model.groups.list()[write.group]
-            .offsets
-            .of(write.partition)
-            .iter()
-            .rev();
-        let mut later = commits.take_while(|commit| commit.at > write.at);
-        !later.any(|commit| commit.at < appended) && !was_deleted(model, write)
+        let commits = commits.get(&(write.group, write.partition)).into_iter().flatten().rev();
+        let mut later = commits.take_while(|at| **at > write.at);
+        !later.any(|at| *at < appended) && !was_deleted(model, write)
     };
     let is_pending = |&(group, partition, offset): &Applied| {
         pending

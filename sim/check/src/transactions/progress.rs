@@ -1,7 +1,7 @@
 //! Every transaction ends (L6), and a transactional producer fails only for a cause (failed-sends).
 
 use broker_core::config::millis;
-use broker_core::protocol::ErrorCode;
+use broker_core::protocol::{ErrorCode, Response};
 use broker_core::sorted::SortedMap;
 use broker_core::trace::TransactionPhase;
 use broker_core::types::{NodeId, ProducerEpoch, ProducerId, TransactionalId};
@@ -11,6 +11,7 @@ use crate::Finish;
 use crate::deadline::{Deadline, Excuses, Obligations, Who, slack};
 use crate::history::{At, Entry, SimTime, TransactionStep, Transactional, What};
 use crate::liveness::wait::{On, Wait};
+use crate::model::groups::sessions::GroupExchange;
 use crate::model::names::error_text;
 use crate::model::transactions::ids::{Id, is_unfinished};
 use crate::model::{Evidence, Model, Nodes, Notes, Partition, Scene};
@@ -82,6 +83,14 @@ fn owed(scene: &Scene<'_>, model: &Model, id: &Id) -> Option<((TransactionalId, 
     {
         return None;
     }
+    // The coordinator has done its part, and replication has rules of its own.
+    if id
+        .writes
+        .last()
+        .is_some_and(|last| last.at > write.at && last.coordinator_epoch == log.newest_epoch())
+    {
+        return None;
+    }
     let partitions = entry.partitions.iter().filter_map(|id| model.find(*id));
     let needed = partitions.filter(|partition| partition.deleted.is_none()).chain([log]);
     let works_for = needed.map(|partition| partition.is_led_for(scene)).min()??;
@@ -148,7 +157,11 @@ pub(crate) fn is_blocked(model: &Model, nodes: &Nodes, wait: &Wait) -> bool {
 
 /// failed-sends: a producer has a fatal error only after its coordinator has fenced it.
 #[derive(Default)]
-pub(crate) struct FatalErrors(SortedMap<NodeId, Producer>);
+pub(crate) struct FatalErrors {
+    producers: SortedMap<NodeId, Producer>,
+    /// When a deposed transaction coordinator last refused a request.
+    stale_refusal: Option<SimTime>,
+}
 
 struct Producer {
     opened: At,
@@ -159,18 +172,37 @@ struct Producer {
 impl Rule for FatalErrors {
     const EVIDENCE: Tier = Tier::Clients;
 
+    fn group_response_sent(
+        &mut self,
+        scene: &mut Scene<'_>,
+        model: &Model,
+        exchange: GroupExchange<'_>,
+        response: &Response,
+    ) {
+        let is_deposed = |id: &Id| {
+            let log = &model.partitions[id.log];
+            let replica = log.slot_of(exchange.server).map(|slot| &log.replicas[slot]);
+            replica.is_some_and(|replica| replica.leading.is_some() && replica.epoch < log.newest_epoch())
+        };
+        if model.transactions.ids.values().any(is_deposed) && response.errors().into_iter().any(is_fencing) {
+            self.stale_refusal = Some(scene.at.time);
+        }
+    }
+
     #[inline]
     fn entry(&mut self, scene: &mut Scene<'_>, model: &Model, entry: &Entry) {
         match &entry.what {
             What::ProducerOpened(_) => {
                 let (opened, identity) = (scene.at, None);
-                self.0.insert(scene.node, Producer { opened, identity });
+                self.producers.insert(scene.node, Producer { opened, identity });
             }
-            What::Transaction(call) => match (&call.step, self.0.get_mut(&scene.node)) {
+            What::Transaction(call) => match (&call.step, self.producers.get_mut(&scene.node)) {
                 (&(TransactionStep::Initialized(id, epoch) | TransactionStep::Begun(_, id, epoch)), Some(producer)) => {
                     producer.identity = Some((id, epoch));
                 }
-                (TransactionStep::Failed(error), Some(producer)) => producer.failed(scene, model, call, *error),
+                (TransactionStep::Failed(error), Some(producer)) => {
+                    producer.failed(scene, model, (call, *error), self.stale_refusal)
+                }
                 _ => {}
             },
             _ => {}
@@ -179,18 +211,23 @@ impl Rule for FatalErrors {
 }
 
 impl Producer {
-    fn failed(&self, scene: &mut Scene<'_>, model: &Model, call: &Transactional, error: ErrorCode) {
+    fn failed(
+        &self,
+        scene: &mut Scene<'_>,
+        model: &Model,
+        (call, error): (&Transactional, ErrorCode),
+        stale_refusal: Option<SimTime>,
+    ) {
         use ErrorCode as E;
         let (id, at) = (model.transactions.ids.get(&call.transactional_id), scene.at);
         let is_fenced = |id| {
-            self.identity
-                .is_none_or(|identity| model.may_be_fenced(id, identity, self.opened))
+            let identity = self.identity;
+            identity.is_none_or(|identity| model.may_be_fenced(id, identity, self.opened))
+                || may_have_failed_to_fence(scene, model, id)
         };
         let has_cause = match error {
-            E::ProducerFenced | E::InvalidProducerEpoch | E::InvalidProducerIdMapping | E::InvalidTxnState => {
-                id.is_some_and(is_fenced)
-            }
-            E::UnknownServerError => model.has_exhausted_id(),
+            _ if is_fencing(error) => id.is_some_and(is_fenced),
+            E::UnknownServerError => model.has_reached_last_epoch(),
             // Its group has said so.
             E::FencedInstanceId => true,
             _ => false,
@@ -198,10 +235,19 @@ impl Producer {
         if has_cause {
             return;
         }
+        let has_dropped_state = |id: &Id| {
+            id.since(self.opened)
+                .iter()
+                .any(|write| write.was_dropped(&model.partitions[id.log]))
+        };
         let mut transactions = model.transactions.begun.values().rev();
         let last = transactions.find(|transaction| transaction.node == scene.node);
         let ruling = match (last.and_then(|last| model.delayed_end(last)), self.identity) {
             (Some(_), _) => Clause::DelayedEndTxn.into(),
+            _ if is_fencing(error) && stale_refusal > Some(scene.ago(slack::RECOVERY)) => {
+                Clause::DeposedCoordinator.into()
+            }
+            _ if is_fencing(error) && id.is_some_and(has_dropped_state) => Clause::UnreplicatedState.into(),
             (None, Some((producer, _))) => model.after_transaction_loss(producer, None),
             (None, None) => Ruling::Violation,
         };
@@ -217,4 +263,24 @@ impl Producer {
             Evidence::from(with_way_out(text, way_out_of(error))).and(lines)
         });
     }
+}
+
+fn is_fencing(error: ErrorCode) -> bool {
+    use ErrorCode::{InvalidProducerEpoch, InvalidProducerIdMapping, InvalidTxnState, ProducerFenced};
+    matches!(
+        error,
+        ProducerFenced | InvalidProducerEpoch | InvalidProducerIdMapping | InvalidTxnState
+    )
+}
+
+/// Under version 1 a coordinator raises the epoch before it appends an abort, and keeps it if its ISR is too small for that.
+fn may_have_failed_to_fence(scene: &Scene<'_>, model: &Model, id: &Id) -> bool {
+    let log = &model.partitions[id.log];
+    let ongoing = id.current(log).filter(|write| {
+        write
+            .entry()
+            .is_some_and(|entry| entry.phase == TransactionPhase::Ongoing)
+    });
+    model.has_old_protocol()
+        && ongoing.is_some_and(|write| log.is_led_for(scene) < Some(scene.at.time.since(write.at.time)))
 }

@@ -129,7 +129,7 @@ impl Step<'_> {
         // The log names partitions by their topics' names.
         let is_within = |some: &TransactionEntry, all: &TransactionEntry| {
             let mut missing = some.partitions.iter().filter(|of| !all.partitions.contains(of));
-            missing.all(|id| self.model.find(*id).is_none_or(|of| self.model.was_ever_deleted(of)))
+            missing.all(|id| self.model.find(*id).is_some_and(|of| self.model.was_ever_deleted(of)))
         };
         match new.phase {
             Phase::Ongoing => is_within(old, new),

@@ -26,7 +26,7 @@ impl Rule for UnexpectedErrors {
             return;
         }
         let is_unexpected = |error: &ErrorCode| match error {
-            ErrorCode::UnknownServerError if model.has_exhausted_id() => false,
+            ErrorCode::UnknownServerError if model.has_reached_last_epoch() => false,
             // A voter with a new disk is no voter any more, and the others do not know that.
             ErrorCode::InvalidRequest | ErrorCode::UnknownServerError => {
                 !scene.nodes.has_new_disk_since(exchange.link.server, 0)

@@ -97,7 +97,8 @@ checks! {
     RetryKeyOrder = "retry-key-order", Records: "a record was processed after a later record with the same key";
     KeyMoved = "key-moved", Keys: "records with the same key are in different partitions";
     WrongPartition = "wrong-partition", Keys: "a key is not in the partition that its producer's partitioner chooses";
-    FailedSends = "failed-sends", Sends: "none of a producer's sends succeeded, in the whole trial or since the faults ended";
+    FailedSends = "failed-sends", Sends: "none of a producer's sends succeeded, in the whole trial or since the faults ended, or a \
+        transactional producer has a fatal error although nothing fenced it";
     ThrownOut = "thrown-out", Consumers: "a consumer has no valid position, auto.offset.reset is none, and the application did not seek";
     DeadWorker = "dead-worker", Consumers: "a consumer cannot rejoin its group: it is fenced, the group is full, or there is no common assignor";
     SlowPoll = "slow-poll", Groups: "members are evicted repeatedly because processing takes longer than max.poll.interval.ms";
@@ -116,7 +117,7 @@ checks! {
     StalledHighWatermark = "stalled-high-watermark", Times: "a high watermark does not advance to what the whole ISR holds, or records stay uncommitted without a cause";
     R7 = "R7" "premature-isr-expansion", Times: "a replica joined the ISR although it lacked records, had restarted, or was not \
         proposed by the leader";
-    R8 = "R8" "invalid-leader-or-isr", Times: "a leader was elected from outside the ISR, a fenced broker or one without a replica is leader or in the ISR, or the offsets topic has too few replicas";
+    R8 = "R8" "invalid-leader-or-isr", Times: "a leader was elected from outside the ISR, a fenced broker or one without a replica is leader or in the ISR, or an internal topic has too few replicas";
     R9 = "R9" "leader-epoch-conflict", Times: "a leader epoch decreased, had two leaders, or increased without a leader change";
     R10 = "R10" "follower-log-diverges", Times: "a follower truncated too little and appended after records that differ from the leader's";
     R11 = "R11" "illegal-truncation", Times: "a replica truncated committed records, or truncated without a response from the leader";

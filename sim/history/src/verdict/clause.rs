@@ -193,12 +193,13 @@ clauses! {
     ]:
         "late marker: a WriteTxnMarkers request that had been sent again arrived during the next transaction, whose epoch is \
         the same (KAFKA-19446)";
-    UnreplicatedDecision = "unreplicated-decision", [
+    UnreplicatedState = "unreplicated-state", [
         TornTransaction, OutcomeLie, AbortedRead, IntermediateRead, PrecommittedRead, WriteReadCycle, ExactlyOnceCount,
-        ExactlyOnceOrder, TransactionOrder, DuplicateHop
+        ExactlyOnceOrder, TransactionOrder, DuplicateHop, MissingOutput, DuplicateOutput, FailedSends, L6
     ]:
-        "unreplicated decision: a new coordinator sends the markers of what it has loaded at once, and its successor lacked \
-        that record";
+        "unreplicated state: a new transaction coordinator acts at once on what it has loaded, and its successor lacked that record";
+    DeposedCoordinator = "deposed-coordinator", [FailedSends]:
+        "deposed coordinator: it refuses requests by its stale state until it learns that it was replaced";
     MissedMarker = "missed-marker", [AbortedRead, IntermediateRead, PrecommittedRead, EarlyRead, UnstableOffset, R14, X6, X8]:
         "missed marker: compaction removed a marker before a follower had copied it";
     LastEpoch = "last-epoch", [L6]:

@@ -26,6 +26,7 @@ impl Model {
             Event::TransactionalIdExpired(fact) => {
                 return self.add_write(scene, &fact.transactional_id, (fact.coordinator_epoch, fact.at), None);
             }
+            Event::TransactionsLoaded(fact) => return self.load_transactions(scene, fact.partition),
             Event::TxnOffsetCommitted(fact) => return self.add_offset_write(scene, fact),
             Event::OffsetExpired(fact) => (fact.partition, Clause::OffsetExpired),
             Event::OffsetDeleted(fact) => (fact.partition, Clause::OffsetExpired),
@@ -58,7 +59,23 @@ impl Model {
             coordinator_epoch,
             offset,
             change,
+            was_loaded: false,
         });
+    }
+
+    fn load_transactions(&mut self, scene: &Scene<'_>, log: TopicPartition) {
+        let log = self.place(log);
+        let log = &self.partitions[log];
+        let Some(slot) = log.slot_of(scene.node) else { return };
+        for id in self.transactions.ids.values_mut().filter(|id| id.log == log.index) {
+            if let Some(write) = id
+                .writes
+                .iter_mut()
+                .rfind(|write| write.is_in(&log.replicas[slot].mirror))
+            {
+                write.was_loaded = true;
+            }
+        }
     }
 
     fn add_offset_write(&mut self, scene: &Scene<'_>, fact: &TxnOffsetCommitted) {

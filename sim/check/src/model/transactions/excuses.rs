@@ -47,6 +47,16 @@ impl Model {
         self.config.transaction_version < 2 || !self.contract.real_clients.is_empty()
     }
 
+    /// Whether some id has reached its last epochs, in which a coordinator may fail a request with UNKNOWN_SERVER_ERROR.
+    pub fn has_reached_last_epoch(&self) -> bool {
+        let mut writes = self.transactions.ids.values().flat_map(|id| id.writes.iter().rev());
+        writes.any(|write| {
+            write
+                .entry()
+                .is_some_and(|entry| entry.producer_epoch.0 >= i16::MAX - 1)
+        })
+    }
+
     pub fn has_exhausted_id(&self) -> bool {
         self.transactions
             .ids
@@ -67,6 +77,7 @@ impl Model {
         let keeps_epoch = |decision: &Write| decision.entry().is_some_and(|entry| entry.producer_epoch == span.epoch);
         match is_unverified && self.decided_before(partition, span).is_some_and(keeps_epoch) {
             true => Clause::UnverifiedProduce.into(),
+            false if self.rests_on_unreplicated_state(partition, span) => Clause::UnreplicatedState.into(),
             false => self.after_transaction_loss(span.producer, Some(partition)),
         }
     }
@@ -102,8 +113,8 @@ impl Model {
             Clause::DelayedProduce.into()
         } else if spans().any(|(partition, span)| self.is_ended_by_late_marker(partition, span)) {
             Clause::LateMarker.into()
-        } else if spans().any(|(partition, span)| self.is_ended_without_replication(partition, span)) {
-            Clause::UnreplicatedDecision.into()
+        } else if spans().any(|(partition, span)| self.rests_on_unreplicated_state(partition, span)) {
+            Clause::UnreplicatedState.into()
         } else {
             let losses = stored().map(|(log, ..)| self.partitions[log].ruling_of_loss_since(transaction.begun));
             let groups = transaction
@@ -167,15 +178,16 @@ impl Model {
         })
     }
 
-    /// Whether a new coordinator sent the marker of a span for a decision that its own successor then lacked.
-    fn is_ended_without_replication(&self, partition: &Partition, span: &Span) -> bool {
-        let (Some(id), Some(marker)) = (self.transactions.owner(span.producer), &span.end) else {
+    /// Whether a new coordinator has admitted or ended a span by a state that was never replicated.
+    fn rests_on_unreplicated_state(&self, partition: &Partition, span: &Span) -> bool {
+        let Some(id) = self.transactions.owner(span.producer) else {
             return false;
         };
-        let log = &self.partitions[id.log];
-        let had_loaded = |write: &Write| log.leaders.range(write.coordinator_epoch..).count() > 2;
-        self.decision(partition, span.producer, marker)
-            .is_some_and(|decision| !decision.was_committed(log) && had_loaded(decision))
+        let decision = span
+            .end
+            .and_then(|marker| self.decision(partition, span.producer, &marker));
+        let mut writes = decision.into_iter().chain(self.admission(partition, span));
+        writes.any(|write| write.was_dropped(&self.partitions[id.log]))
     }
 
     /// Whether a TxnOffsetCommit request of a transaction arrived after its end, and was committed with a later one.

@@ -27,6 +27,8 @@ pub(crate) struct Write {
     pub offset: Offset,
     /// `None` for a tombstone.
     pub change: Option<(TransactionEntry, TransactionCause)>,
+    /// A later coordinator has loaded it as the state of its id. That one acts on it, replicated or not.
+    pub was_loaded: bool,
 }
 
 /// What a state has decided, if it waits for markers.
@@ -69,6 +71,11 @@ impl Write {
     pub fn was_committed(&self, log: &Partition) -> bool {
         let mut records = log.ledger.ever_at(self.offset);
         records.any(|(record, _)| record.epoch == self.coordinator_epoch)
+    }
+
+    /// Whether a coordinator has loaded it, and another record has taken its offset.
+    pub fn was_dropped(&self, log: &Partition) -> bool {
+        self.was_loaded && self.offset < log.ledger.end() && !self.was_committed(log)
     }
 
     pub fn is_in(&self, log: &Mirror) -> bool {
@@ -117,7 +124,7 @@ impl Id {
         self.writes.iter().rfind(|write| write.commit(log).is_some())
     }
 
-    /// The newest committed write up to `until` by which this producer may write to a partition.
+    /// The newest write up to `until` by which this producer may write to a partition.
     pub fn admission(
         &self,
         log: &Partition,
@@ -127,7 +134,8 @@ impl Id {
     ) -> Option<&Write> {
         self.until(until).iter().rfind(|write| {
             let entry = write.entry().filter(|entry| entry.phase == TransactionPhase::Ongoing);
-            entry.is_some_and(|entry| concerns(entry, producer, partition)) && write.was_committed(log)
+            entry.is_some_and(|entry| concerns(entry, producer, partition))
+                && (write.was_loaded || write.was_committed(log))
         })
     }
 

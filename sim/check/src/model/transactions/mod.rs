@@ -72,6 +72,12 @@ impl Transactions {
         &self.offset_writes[partition_point_near_end(&self.offset_writes, |write| write.at < since)..]
     }
 
+    /// Whether some group's offset of a partition has expired or was deleted since then.
+    pub fn was_offset_removed(&self, partition: TopicPartition, since: At) -> bool {
+        let mut later = self.rewinds.iter().rev().take_while(|(at, ..)| *at >= since);
+        later.any(|(_, of, clause)| (*of, *clause) == (partition, Clause::OffsetExpired))
+    }
+
     /// The first completed initialisation that fenced this producer: when, by which node, and with which epoch.
     pub fn successor(&self, (id, epoch): (ProducerId, ProducerEpoch)) -> Option<(At, NodeId, ProducerEpoch)> {
         let later = self.initialized.range((id, epoch)..=(id, ProducerEpoch(i16::MAX)));

@@ -86,7 +86,10 @@ pub(super) fn is_of_transactions(name: &str) -> bool {
         .any(|kind| name.starts_with(kind))
 }
 
-const AS_GOOD: AsGood = &[];
+const AS_GOOD: AsGood = &[
+    ("LastStableOffsetChanged.node", "a node without a replica serves nobody"),
+    ("TransactionalIdExpired.at-", "tombstones share a batch"),
+];
 
 #[test]
 fn every_change_of_a_transaction_is_caught_or_as_good() {

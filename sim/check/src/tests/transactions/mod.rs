@@ -20,7 +20,7 @@ type Case = (&'static str, Cluster, &'static str, &'static str);
 /// An input is transformed, once in vain; the id is fenced, times out, moves to another coordinator and expires.
 pub(super) const EVERYTHING: &str = "
     plain a 0; poll a; fetched -
-    run 0 abort x:1 1:g; transform a x
+    run 0 abort x:1; transform a x
     begin 1; state Ongoing 1 1,g; send y; transform a y; write y 1 1; lso 1 2; serve 1 0 2 2 0; offsets 1; pending 1 1
     commit; state PrepareCommit 2 1,g; committed; load
     marker 1 commit 2; lso 1 4; marker g commit 2; apply 1; state CompleteCommit 2
@@ -31,6 +31,13 @@ pub(super) const EVERYTHING: &str = "
 
 const GOOD: &[Case] = &[
     ("every kind of step", V2, EVERYTHING, ""),
+    (
+        "a new coordinator acts on a state that is not replicated yet",
+        V2,
+        "begin 0; state Ongoing 0 0 held; load; send a; write a 0 0; replicate
+        commit; state PrepareCommit 1 0 held; load; marker 0 commit 1; replicate; state CompleteCommit 1",
+        "",
+    ),
     (
         "version 1 keeps its epoch",
         V1,
