@@ -1,11 +1,14 @@
 //! Clicks on ads are counted for those who pay for them, in windows of ten seconds, while counters die.
 
+mod exactly_once;
 mod hot_ad;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use sim::program::{ConsumerConfig, Env, Instances, Offset, ProducerConfig, ProducerRecord, TopicPartition};
+use sim::program::{
+    ConsumerConfig, Env, Instances, IsolationLevel, Offset, ProducerConfig, ProducerRecord, TopicPartition,
+};
 use sim::trial::{History, Trial};
 
 use crate::{SECOND, first_that_breaks, keep, member_of, seeds};
@@ -13,7 +16,7 @@ use hot_ad::Spread;
 
 const STAGE: &str = r#"
 duration = "60s"
-cluster = { brokers = 3, config = { "offsets.topic.num.partitions" = 4 } }
+cluster = { brokers = 3, config = { "offsets.topic.num.partitions" = 4, "transaction.state.log.num.partitions" = 4 } }
 topics = [
   { name = "clicks", partitions = 6, replication_factor = 3, config = { "min.insync.replicas" = 2 } },
   { name = "counts", partitions = 1, replication_factor = 3, config = { "min.insync.replicas" = 2 } },
@@ -87,15 +90,11 @@ async fn counter(env: Env, in_blocks: bool, effort: Duration) {
             positions.insert(click.partition, position);
         }
         for name in changed {
-            let mut counts: BTreeMap<&str, u32> = BTreeMap::new();
-            blocks[&name]
-                .values()
-                .for_each(|ad| *counts.entry(ad).or_default() += 1);
-            let counts: Vec<String> = counts.iter().map(|(ad, count)| format!("{ad}={count}")).collect();
+            let counts = counts(blocks[&name].values().cloned());
             let (partition, block) = &name;
             let count = ProducerRecord::to("counts").key(format!("{partition} {block}"));
             producer
-                .send(count.payload(counts.join(" ")))
+                .send(count.payload(counts))
                 .await
                 .expect("a cluster that takes it in time");
         }
@@ -107,6 +106,14 @@ async fn counter(env: Env, in_blocks: bool, effort: Duration) {
         blocks.retain(|_, clicks| in_blocks && clicks.len() < BLOCK as usize);
     }
     consumer.close().await;
+}
+
+/// How often each ad occurs: `3/0=12 3/17=1`.
+fn counts(ads: impl Iterator<Item = String>) -> String {
+    let mut counts: BTreeMap<String, u32> = BTreeMap::new();
+    ads.for_each(|ad| *counts.entry(ad).or_default() += 1);
+    let counts: Vec<String> = counts.iter().map(|(ad, count)| format!("{ad}={count}")).collect();
+    counts.join(" ")
 }
 
 /// Adds the counts up. The newest one of a block is the one that counts.
@@ -138,6 +145,7 @@ impl Bill {
 async fn billing(env: Env) {
     let mut consumer = env.consumer(ConsumerConfig {
         group_id: None,
+        isolation_level: IsolationLevel::ReadCommitted,
         ..member_of("")
     });
     consumer.assign([("counts", 0)]);
@@ -182,15 +190,19 @@ fn is_right(history: &History) -> Result<(), String> {
     }
 }
 
-fn agency(in_blocks: bool) -> Trial {
+/// Everything but the counters.
+fn without_counters() -> Trial {
     Trial::from_toml(STAGE)
         .keep(keep())
         .program("readers", |env| readers(env, 40, Spread::Keyless { batch: 500 }))
-        .programs("counter", Instances::of(3), move |env| {
-            counter(env, in_blocks, Duration::ZERO)
-        })
         .program("billing", billing)
         .check(RIGHT, is_right)
+}
+
+fn agency(in_blocks: bool) -> Trial {
+    without_counters().programs("counter", Instances::of(3), move |env| {
+        counter(env, in_blocks, Duration::ZERO)
+    })
 }
 
 #[test]

@@ -1,0 +1,76 @@
+//! A count for each poll, in one transaction with the poll's offsets.
+
+use std::collections::BTreeMap;
+
+use sim::program::{
+    ConsumerClient, ConsumerConfig, ConsumerRecord, Env, Instances, ProducerClient, ProducerConfig, ProducerRecord,
+    TransactionError,
+};
+
+use super::{counts, without_counters};
+use crate::{SECOND, member_of, seeds};
+
+async fn counter(env: Env) {
+    // The id is the same after a restart, so this aborts whatever the last run left open.
+    let producer = env.producer(ProducerConfig {
+        transactional_id: Some(env.name.to_string()),
+        ..ProducerConfig::default()
+    });
+    producer
+        .init_transactions()
+        .await
+        .expect("a coordinator is found in time");
+    let mut consumer = env.consumer(ConsumerConfig {
+        session_timeout_ms: 10_000,
+        max_poll_records: 50,
+        ..member_of("counters")
+    });
+    consumer.subscribe(&["clicks"]);
+    while !env.is_stopping() {
+        let clicks = consumer.poll(SECOND).await.expect("it is a member of the group");
+        if clicks.is_empty() {
+            continue;
+        }
+        match count(&env, &producer, &consumer, &clicks).await {
+            Ok(()) => {}
+            // The group has rebalanced, for example. Whoever owns the partitions now counts these clicks again.
+            Err(TransactionError::Abortable(_)) => {
+                producer.abort_transaction().await.expect("no other counter has its id");
+                for click in clicks.iter().rev() {
+                    consumer.seek(&click.partition, click.offset());
+                }
+            }
+            Err(error) => panic!("the counter cannot go on: {error}"),
+        }
+    }
+    consumer.close().await;
+}
+
+async fn count(
+    env: &Env,
+    producer: &ProducerClient,
+    consumer: &ConsumerClient,
+    clicks: &[ConsumerRecord],
+) -> Result<(), TransactionError> {
+    producer.begin_transaction()?;
+    let ads = clicks
+        .iter()
+        .map(|click| String::from_utf8_lossy(click.payload()).into_owned());
+    // Every count has its own key, so the bill would add up one that was sent twice.
+    let key = format!("{} {}", env.name, env.clock.now());
+    drop(producer.send(ProducerRecord::to("counts").key(key).payload(counts(ads))));
+    let next = clicks
+        .iter()
+        .map(|click| (click.partition.clone(), click.offset().next()));
+    let offsets = Vec::from_iter(BTreeMap::from_iter(next));
+    producer
+        .send_offsets_to_transaction(&offsets, &consumer.group_metadata())
+        .await?;
+    producer.commit_transaction().await
+}
+
+#[test]
+fn a_count_for_each_poll_in_a_transaction_bills_clicks_once() {
+    let agency = without_counters().programs("counter", Instances::of(3), counter);
+    agency.sweep(seeds()).assert_pass();
+}
