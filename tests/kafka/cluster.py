@@ -9,6 +9,7 @@ waits until it is ready. Logs stay in `folder`. Run as a program, this module pr
 
 import base64
 import json
+import os
 import re
 import shutil
 import signal
@@ -44,6 +45,15 @@ ENVELOPE = 58
 """The API in which a broker forwards a client's request to the controller."""
 
 Settings = Mapping[str, str | int | float | bool]
+
+
+def rust_program(name: str) -> str:
+    """The path of a program of this workspace. It is built, unless `BUILT` names a folder that has it."""
+    if "BUILT" in os.environ:
+        return str(Path(os.environ["BUILT"], name).resolve(strict=True))
+    command = ["cargo", "build", "--quiet", "--package", name, "--message-format", "json-render-diagnostics"]
+    messages = subprocess.run(command, cwd=ROOT, check=True, stdout=subprocess.PIPE, text=True).stdout
+    return str(next(filter(None, (json.loads(line).get("executable") for line in messages.splitlines()))))
 
 
 class Cluster(ABC):

@@ -6,7 +6,7 @@ import sys
 from pathlib import Path
 
 import differences
-from cluster import KAFKA_HOME, LIGHT_JVM, OUTPUT
+from cluster import KAFKA_HOME, LIGHT_JVM, OUTPUT, rust_program
 from differences import Difference
 
 HERE = Path(__file__).parent
@@ -25,7 +25,7 @@ def main() -> int:
     javac = ["javac", "-Xlint:all", "-Werror", "-cp", class_path, "-d", str(classes)]
     subprocess.run([*javac, str(HERE / "Application.java")], check=True)
 
-    command = ["cargo", "run", "--quiet", "--package", "java-client", "--"]
+    command = [rust_program("java-client")]
     command += [f"--{flag}" for flag in ("short", "record") if getattr(flags, flag)]
     command += [f"--only={text}" for text in flags.only]
     command += ["--", "java", *LIGHT_JVM, "-cp", class_path, "Application"]

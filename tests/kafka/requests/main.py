@@ -6,7 +6,7 @@ import tomllib
 from pathlib import Path
 
 import differences
-from cluster import OUTPUT, Kafka, Trial
+from cluster import OUTPUT, Kafka, Trial, rust_program
 
 HERE = Path(__file__).resolve().parent
 SHORT_SEQUENCES = 200
@@ -19,14 +19,13 @@ def main() -> int:
     if flags.record:
         others += ["--record", str(HERE / "responses.txt")]
     settings = tomllib.loads((HERE / "cluster.toml").read_text())["cluster"]["config"]
-    subprocess.run(["cargo", "build", "--quiet", "--package", "requests"], cwd=HERE, check=True)
+    program = rust_program("requests")
     with (
         Kafka(OUTPUT / "requests/kafka", settings) as kafka,
         Trial(OUTPUT / "requests/trial", settings) as trial,
     ):
         servers = ["--kafka", kafka.bootstrap, "--trial", trial.bootstrap]
-        command = ["cargo", "run", "--quiet", "--package", "requests", "--", *servers, *others]
-        return subprocess.run(command, cwd=HERE).returncode
+        return subprocess.run([program, *servers, *others], cwd=HERE).returncode
 
 
 if __name__ == "__main__":
