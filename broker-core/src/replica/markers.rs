@@ -6,13 +6,9 @@ use crate::config::millis;
 use crate::log::{AppendOrigin, Writer};
 use crate::machine::Context;
 use crate::protocol::{Acks, DescribeProducersRequest, DescribeProducersResponse, ErrorCode, RecordBatch};
-use crate::replica::produce::Waiter;
+use crate::replica::produce::{MarkerId, Waiter};
 use crate::replica::{Replicas, not_led};
 use crate::types::TopicPartition;
-
-/// Names one call of [`Replicas::append_marker`].
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub struct MarkerId(u64);
 
 #[derive(Default)]
 pub(super) struct Markers {

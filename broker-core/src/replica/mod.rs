@@ -78,7 +78,7 @@ use verification::Verifications;
 
 pub use crate::log::VerificationGuard;
 pub use fact::ReplicaFact;
-pub use markers::MarkerId;
+pub use produce::MarkerId;
 pub use state::PartitionState;
 pub use verification::{Verification, VerificationId, Verified};
 

@@ -9,10 +9,14 @@ use crate::protocol::{Acks, ErrorCode, ProducePartitionResponse, ProduceRequest,
 use crate::replica::partition::{Moved, Partition};
 use crate::replica::purgatory::ParkedId;
 use crate::replica::state::View;
-use crate::replica::{MarkerId, Replicas, Verified, not_led};
+use crate::replica::{Replicas, Verified, not_led};
 use crate::sorted::SortedMap;
 use crate::trace::{self, Event};
 use crate::types::{Offset, Timestamp, TimestampType, TopicPartition};
+
+/// Names one call of [`Replicas::append_marker`].
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct MarkerId(pub(super) u64);
 
 /// Who waits for appends.
 #[derive(Clone, Copy)]

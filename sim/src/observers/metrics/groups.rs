@@ -197,7 +197,7 @@ impl Groups {
                 .map(|(partition, position)| (name(*partition), (partition, position)))
                 .collect();
             let reader = match group.reads_committed {
-                true => Reader::ReadCommittedGroup,
+                true => Reader::Group,
                 false => Reader::ReadUncommitted,
             };
             let lags = named.into_iter().map(|(name, (partition, position))| PartitionLag {

@@ -24,8 +24,8 @@ pub(super) enum Reader {
     ReadUncommitted,
     /// As the consumer's own metric has it: up to the last stable offset. Aborted records do not count.
     ReadCommitted,
-    /// As Kafka's tools show a group: up to the high watermark. Aborted records do not count.
-    ReadCommittedGroup,
+    /// A `read_committed` group, as Kafka's tools show it: up to the high watermark. Aborted records do not count.
+    Group,
 }
 
 /// Where a consumer group began in a partition, and where it ended.
@@ -102,7 +102,7 @@ pub(super) fn lag(committed: Option<&Progress>, position: &Position, buckets: us
         .map(|bucket| {
             let end = match reader {
                 Reader::ReadCommitted => end.at(bucket).min(held_back.at(bucket)),
-                Reader::ReadUncommitted | Reader::ReadCommittedGroup => end.at(bucket),
+                Reader::ReadUncommitted | Reader::Group => end.at(bucket),
             };
             committed.records(position.at(bucket), end, reader)
         })

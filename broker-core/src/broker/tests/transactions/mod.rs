@@ -144,13 +144,10 @@ impl Producer {
             acks: Acks::All,
             timeout: 30 * SECOND,
             partitions: [(self.orders, batch.into_transactional())].into(),
-            transaction: Some(
-                ProduceTransaction {
-                    transactional_id: ID.into(),
-                    transaction_version: self.version,
-                }
-                .into(),
-            ),
+            transaction: Some(ProduceTransaction {
+                transactional_id: ID.into(),
+                transaction_version: self.version,
+            }),
         };
         let leader = self.leader();
         match self.cluster.ask(leader, request) {
