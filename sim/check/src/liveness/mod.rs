@@ -5,4 +5,5 @@ pub(crate) mod outages;
 pub(crate) mod overdue;
 pub(crate) mod settling;
 pub(crate) mod stalls;
+mod transactions;
 pub(crate) mod wait;

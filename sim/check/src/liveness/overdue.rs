@@ -11,7 +11,6 @@ use super::wait::{Fate, On, Wait, last_error};
 use crate::Finish;
 use crate::deadline::slack;
 use crate::model::witness::{Evidence, Line, Notes, SHOWN, shown};
-use crate::transactions;
 use crate::verdict::{Check, Finding, Findings, Ruling};
 
 /// A producer that still sends this long after `duration` is behind its schedule: the cluster cannot take its load.
@@ -63,7 +62,7 @@ impl Settling<'_> {
 
     /// Removes the waits that clients are to blame for, and reports why. Returns false if some client was only slow.
     fn explain(self, waits: &mut Vec<Wait>, findings: &mut Findings) -> bool {
-        waits.retain(|wait| !transactions::progress::is_blocked(self.model, self.nodes, wait));
+        waits.retain(|wait| !super::transactions::is_blocked(self.model, self.nodes, wait));
         // Whatever is wrong with the cluster comes first.
         if !waits
             .iter()

@@ -11,7 +11,6 @@ use crate::model::nodes::Nodes;
 use crate::model::reads::Stream;
 use crate::model::{Model, Partition};
 use crate::scenario::ConsumerGroup;
-use crate::transactions;
 use crate::verdict::Check;
 
 /// The cluster at one moment of the settle period.
@@ -61,7 +60,7 @@ impl<'a> Settling<'a> {
         );
         waits.extend(partitions().filter_map(|partition| self.consumers(partition)));
         model.groups.waits(nodes, model, &mut waits);
-        transactions::progress::waits(model, &mut waits);
+        super::transactions::waits(model, &mut waits);
         waits
     }
 

@@ -16,7 +16,7 @@ use crate::mark;
 use crate::model::keys::Keys;
 use crate::model::mirror::{Batch, Kind, Mirror, count_below};
 use crate::model::replica_set::ReplicaSet;
-use crate::model::transactions::index::{Marker, Status, TransactionIndex};
+use crate::model::transaction_index::{Marker, Status, TransactionIndex};
 use crate::model::witness::Note;
 use crate::verdict::Ruling;
 

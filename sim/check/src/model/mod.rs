@@ -34,6 +34,7 @@ mod scene;
 pub(crate) mod send_counts;
 pub(crate) mod sends;
 pub(crate) mod sent_keys;
+mod transaction_index;
 pub(crate) mod transactions;
 pub(crate) mod wire;
 pub(crate) mod witness;

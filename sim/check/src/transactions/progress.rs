@@ -10,11 +10,10 @@ use super::report_producer;
 use crate::Finish;
 use crate::deadline::{Deadline, Excuses, Obligations, Who, slack};
 use crate::history::{At, Entry, SimTime, TransactionStep, Transactional, What};
-use crate::liveness::wait::{On, Wait};
 use crate::model::groups::sessions::GroupExchange;
 use crate::model::names::error_text;
 use crate::model::transactions::ids::{Id, is_unfinished};
-use crate::model::{Evidence, Model, Nodes, Notes, Partition, Scene};
+use crate::model::{Evidence, Model, Notes, Scene};
 use crate::rule::{Rule, Tier};
 use crate::units::show_seconds;
 use crate::verdict::{Check, Clause, Ruling, way_out_of, with_way_out};
@@ -107,52 +106,6 @@ fn owed(scene: &Scene<'_>, model: &Model, id: &Id) -> Option<((TransactionalId, 
     let since = write.at.time.max(scene.ago(works_for));
     let deadline = Deadline::new(Who::Servers, Excuses::AnyFault, since, budget);
     Some(((id.name.clone(), write.at), deadline))
-}
-
-/// Adds the transactions that a coordinator has yet to end. Real programs may leave theirs open.
-pub(crate) fn waits(model: &Model, waits: &mut Vec<Wait>) {
-    for id in model
-        .transactions
-        .ids
-        .values()
-        .filter(|_| model.contract.real_clients.is_empty())
-    {
-        let log = &model.partitions[id.log];
-        let Some(entry) = id.current(log).and_then(|write| write.entry()) else {
-            continue;
-        };
-        let is_open_in = |partition: &Partition| {
-            let mut open = partition.ledger.transactions.open();
-            partition.deleted.is_none() && open.any(|span| span.producer == entry.producer_id)
-        };
-        let is_awaited = match entry.phase {
-            TransactionPhase::Ongoing => {
-                !id.is_exhausted(log) && entry.partitions.iter().filter_map(|id| model.find(*id)).any(is_open_in)
-            }
-            phase => is_unfinished(phase),
-        };
-        if is_awaited {
-            let (name, phase) = (words::transactional_id(&id.name), words::transaction_phase(entry.phase));
-            let text = format!("{name} is in state {phase}");
-            waits.push(Wait::new(Check::L6, On::Transaction(id.name.clone()), text));
-        }
-    }
-}
-
-/// Whether a client waits for a transaction that nothing will end, which is a finding of its own.
-pub(crate) fn is_blocked(model: &Model, nodes: &Nodes, wait: &Wait) -> bool {
-    let has_hanging = |log: &Partition| {
-        log.ledger
-            .transactions
-            .open()
-            .any(|span| model.is_hanging(nodes, log, span))
-    };
-    let log = match &wait.on {
-        On::Group(id, _) => model.groups.named(&id.0).and_then(|group| group.log(model)),
-        On::Send(_) => None,
-        _ => return false,
-    };
-    model.has_exhausted_id() || log.is_some_and(has_hanging)
 }
 
 /// failed-sends: a producer has a fatal error only after its coordinator has fenced it.

@@ -1,21 +1,20 @@
-//! Transactions, from three sides: the coordinators' logs ([`ids`]), the partitions' logs ([`index`]), and the calls of
+//! Transactions, from three sides: the coordinators' logs ([`ids`]), the partitions' logs ([`super::transaction_index`]), and the calls of
 //! applications ([`calls`]). The first two need nothing but the brokers' facts.
 
 mod apply;
 pub(crate) mod calls;
 mod excuses;
 pub(crate) mod ids;
-pub(crate) mod index;
 
 use broker_core::sorted::{SortedMap, SortedSet, partition_point_near_end};
 use broker_core::types::{LeaderEpoch, NodeId, Offset, ProducerEpoch, ProducerId, TopicPartition, TransactionalId};
 
+pub(crate) use super::transaction_index::{Marker, Span, Status};
 use super::{Model, Nodes, Partition};
 use crate::history::{At, TransactionNumber, Transformed, Uid};
 use crate::verdict::Clause;
 use calls::{SentOffset, Transaction};
 use ids::{Id, Write};
-pub(crate) use index::{Marker, Span, Status};
 
 #[derive(Default)]
 pub(crate) struct Transactions {
