@@ -119,6 +119,9 @@ pub(super) fn in_session(run: &mut Run<'_>, dice: &Dice) {
     } else if run.has_stale_session {
         run.accept("fetch-sessions", "responses");
         run.accept("fetch-sessions", "node_endpoints");
+    } else if epoch == 1 && request.max_bytes <= 1 {
+        // Only the session's first partition with records gets any.
+        run.accept("fetch-sessions", "partitions");
     }
     let answered = int(&response["session_id"]);
     if answered > 0 {
