@@ -3,7 +3,7 @@
 use broker_core::trace::{Event, TransactionCause as Cause, TransactionEntry, TransactionPhase as Phase};
 
 use crate::model::transactions::ids::{Id, Write, is_unfinished};
-use crate::model::{CLOCKS, Evidence, Model, Notes, Partition, Scene};
+use crate::model::{CLOCKS, Evidence, Mirror, Model, Notes, Partition, Scene};
 use crate::rule::{Rule, Tier};
 use crate::verdict::Check;
 
@@ -46,7 +46,13 @@ fn check(scene: &mut Scene<'_>, model: &Model, id: &Id) {
         states.push(None);
     }
     let flaws = states.iter().map(|before| {
-        let step = Step { scene, model, id, log };
+        let step = Step {
+            scene,
+            model,
+            id,
+            log,
+            mirror: &replica.mirror,
+        };
         step.flaw(*before, write)
     });
     let Some(flaws) = flaws
@@ -67,6 +73,8 @@ struct Step<'a> {
     model: &'a Model,
     id: &'a Id,
     log: &'a Partition,
+    /// The coordinator's replica. A deposed one lacks what its successor has written.
+    mirror: &'a Mirror,
 }
 
 impl Step<'_> {
@@ -138,13 +146,18 @@ impl Step<'_> {
         }
     }
 
+    /// The writes in the coordinator's log, newest first.
+    fn known(&self) -> impl Iterator<Item = &Write> {
+        self.id.writes.iter().rev().filter(|write| write.is_in(self.mirror))
+    }
+
     /// The earliest write that can have started the current transaction.
     fn start(&self) -> Option<&Write> {
         let is_part = |write: &&Write| {
             write.entry().is_some_and(|entry| is_unfinished(entry.phase))
                 || write.may_have_failed(self.log, self.scene.nodes)
         };
-        self.id.writes.iter().rev().take_while(is_part).last()
+        self.known().take_while(is_part).last()
     }
 
     /// Whether no coordinator's clock can say that this many milliseconds have passed since a write.
@@ -152,7 +165,7 @@ impl Step<'_> {
         let (now, nodes) = (self.scene.at.time, self.log.replicas.iter().map(|replica| replica.node));
         // A state is stamped when it is prepared, which for a complete one is before its markers are sent.
         let stamped = match write.cause() {
-            Some(Cause::MarkersWritten) => self.id.until(write.at).iter().rfind(|of| of.decision().is_some()),
+            Some(Cause::MarkersWritten) => self.known().find(|of| of.at <= write.at && of.decision().is_some()),
             _ => None,
         };
         let since = stamped.unwrap_or(write).at.time;
