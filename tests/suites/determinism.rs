@@ -28,13 +28,14 @@ const CHILD: &str = "TRIAL_DETERMINISM_CHILD";
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 const SEEDS: [u64; 4] = [0, 1, 2, 3];
 const EVERY_FAULT: &str = "tests/suites/determinism";
-const SCENARIOS: [&str; 6] = [
+const SCENARIOS: [&str; 7] = [
     "scenarios/durability/nemesis",
     "scenarios/ordering/retries-with-idempotence",
     "scenarios/durability/power-loss-lazy-flush",
     "scenarios/groups/nemesis-classic",
     "scenarios/groups/nemesis-consumer-protocol",
     EVERY_FAULT,
+    "scenarios/swarm/short-exactly-once",
 ];
 
 /// The digests of all trials, one after the other on one thread.

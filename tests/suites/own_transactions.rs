@@ -3,6 +3,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use sim::program::PartitionIndex;
 use sim::{
     AutoOffsetReset, Check, ConsumerClient, ConsumerConfig, ConsumerRecord, Env, Instances, IsolationLevel,
     ProducerClient, ProducerConfig, ProducerRecord, SendError, TransactionError, Trial,
@@ -151,6 +152,63 @@ async fn fence_and_read(env: &Env) {
         Vec::from_iter(records.iter().map(ConsumerRecord::payload)),
         [b"committed"]
     );
+}
+
+/// Moves money between two accounts, each in a partition of its own.
+async fn transfers(env: Env) {
+    let producer = env.producer(ProducerConfig {
+        transactional_id: Some("bank".to_owned()),
+        ..ProducerConfig::default()
+    });
+    producer.init_transactions().await.expect("a producer id");
+    while !env.is_stopping() {
+        producer.begin_transaction().expect("not fenced");
+        for (account, amount) in [(0, "-5"), (1, "5")] {
+            let entry = ProducerRecord::to("orders").partition(PartitionIndex(account)).payload(amount);
+            producer.send(entry).await.expect("no broker fails");
+            env.clock.sleep(Duration::from_millis(200)).await;
+        }
+        producer.commit_transaction().await.expect("not fenced");
+    }
+}
+
+/// Whether the amounts that a reader with this isolation level gets add up to 0, if a transfer dies after its debit.
+fn is_money_conserved(isolation: &str) -> bool {
+    let scenario = format!(
+        r#"{CLUSTER}
+        [[consumers]]
+        name = "auditor"
+        topic = "orders"
+        config = {{ "isolation.level" = "{isolation}" }}
+        [[faults]]
+        when = "high_watermark(orders/0) >= 5"
+        for = "1s"
+        kill = "client bank/1"
+        "#
+    );
+    let trial = Trial::from_toml(&scenario).programs("bank", Instances::of(1), transfers);
+    let trial = trial.check("conservation", |history| {
+        let read = history.polled().filter(|(event, _)| &*event.who == "auditor/1");
+        let amounts: Vec<i64> = read
+            .map(|(_, sent)| String::from_utf8_lossy(&sent.payload).parse().expect("an amount"))
+            .collect();
+        assert!(amounts.len() > 20);
+        match amounts.iter().sum::<i64>() {
+            0 => Ok(()),
+            sum => Err(format!("the accounts add up to {sum}")),
+        }
+    });
+    let run = trial.run(0);
+    assert_eq!(run.faults_fired(), 1);
+    let worst = run.findings.worst();
+    assert!(worst.is_none_or(|finding| finding.evidence.contains("the accounts add up to -5")));
+    worst.is_none()
+}
+
+#[test]
+fn money_is_conserved_only_for_a_read_committed_reader() {
+    assert!(is_money_conserved("read_committed"));
+    assert!(!is_money_conserved("read_uncommitted"));
 }
 
 #[test]

@@ -189,7 +189,9 @@ impl Controller {
                     response: decision.response,
                     refusal,
                 };
-                if let Some(reply) = active.replies.hold(quorum.next_offset(), None, reply) {
+                // Not the quorum's next offset: a leader that resigns during the append drops the records again.
+                let end = next_offset.plus(decision.records.len() as i64);
+                if let Some(reply) = active.replies.hold(end, None, reply) {
                     ctx.out.respond(reply.reply_to, reply.response);
                 }
             }

@@ -491,9 +491,19 @@ fn the_files_are_what_their_names_say() {
         let timed = ["latency", "latency-distribution"];
         let timed = if record.latencies.is_empty() { &[][..] } else { &timed };
         let stored: &[&str] = if record.storage.is_empty() { &[] } else { &["storage"] };
+        let stable: &[&str] = if record.stable.is_empty() {
+            &[]
+        } else {
+            &["last-stable-offset"]
+        };
         let more = ["group-lag", "assignment", "processing"];
         let more = if record.groups.is_empty() { &[][..] } else { &more };
-        let names = ["throughput", "lag"].iter().chain(timed).chain(stored).chain(more);
+        let names = ["throughput", "lag"]
+            .iter()
+            .chain(timed)
+            .chain(stored)
+            .chain(stable)
+            .chain(more);
         let files = names.flat_map(|name| ["svg", "png"].map(|ending| dir.join(format!("{name}.{ending}"))));
         assert_eq!(paths, files.collect::<Vec<_>>());
         let widths = scenes(&record).into_iter().flat_map(|scene| [scene.width; 2]);

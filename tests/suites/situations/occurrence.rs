@@ -40,6 +40,10 @@ fn condition(name: &str) -> Option<fn(&Recording) -> bool> {
                     |fact| matches!(fact, Event::PositionReset(reset) if reset.cause == ResetCause::OutOfRange),
                 )
         },
+        "21-transactions" => |trial| {
+            trial.all_batches(RecordBatch::is_transactional)
+                && trial.has_fact(|fact| matches!(fact, Event::FetchServed(served) if served.stable.is_some()))
+        },
         "22-compaction" => a_late_reader_got_the_last_values_only,
         "23-compression" => |trial| {
             let is_large = |record: &SentRecord| record.value.as_ref().is_some_and(|value| value.len() > 16_000);

@@ -100,6 +100,35 @@ fn a_broker_is_not_the_controller() {
 }
 
 #[test]
+fn a_controller_that_resigns_while_it_appends_does_not_report_success() {
+    let mut cluster = Cluster::new(Quirks::NONE);
+    cluster.pass(5 * SECOND);
+    cluster.create_topic("orders");
+    let controller = cluster.controller().expect("one is elected");
+    let reply_to = ReplyTo {
+        node: CLIENT,
+        connection: ConnectionId::Inbound(200),
+        id: RequestId(1_000_000),
+    };
+    cluster.announce(controller, reply_to.connection, CLIENT.0, Listener::Controller);
+    cluster.pass(SECOND);
+    // The request is the first input after a pause that is longer than the quorum's timeouts.
+    let now = Now::at(cluster.now + 10 * SECOND);
+    let machine = cluster
+        .nodes
+        .get_mut(&controller)
+        .and_then(|node| node.machine.as_mut());
+    let machine = machine.expect("it runs");
+    let body = more_partitions().into();
+    machine.handle(now, Input::Request { reply_to, body });
+    let errors = core::iter::from_fn(|| machine.poll()).filter_map(|output| match output {
+        Output::Response { to, body } if to == reply_to => Some(body.errors()),
+        _ => None,
+    });
+    assert_eq!(errors.flatten().collect::<Vec<_>>(), [ErrorCode::NotController]);
+}
+
+#[test]
 fn a_request_that_was_passed_on_is_sent_again_for_a_minute() {
     let mut cluster = dedicated();
     let passed_on = |cluster: &mut Cluster| match cluster.ask(2, more_partitions()) {

@@ -7,7 +7,7 @@ use crate::types::{LeaderEpoch, Timestamp};
 
 impl Cluster {
     /// The node that last became the leader of the quorum.
-    fn controller(&self) -> Option<u32> {
+    pub(super) fn controller(&self) -> Option<u32> {
         let leads =
             |event: &Event| matches!(event, Event::QuorumRoleChanged(fact) if fact.role == trace::QuorumRole::Leader);
         self.events.iter().rfind(|(_, event)| leads(event)).map(|(id, _)| *id)

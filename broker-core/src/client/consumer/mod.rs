@@ -184,10 +184,11 @@ impl Consumer {
         self.assigned.iter().find(is_it)?.id()
     }
 
-    /// The name of an assigned partition's topic.
+    /// The name of a partition's topic, if the partition is assigned or its topic is in the metadata.
     #[must_use]
     pub fn topic_name(&self, partition: TopicPartition) -> Option<TopicName> {
-        Some(self.assigned.find(partition)?.topic.clone())
+        let assigned = self.assigned.find(partition).map(|assigned| &assigned.topic);
+        assigned.or_else(|| self.metadata.name(partition.topic)).cloned()
     }
 
     /// The partitions that it reads: assigned by hand, or owned as a member.

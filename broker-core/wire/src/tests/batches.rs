@@ -131,7 +131,8 @@ fn an_invalid_batch_does_not_affect_other_partitions() {
     let response = host.call(9, &request);
     let results = response.responses[0].partition_responses.iter();
     let results: Vec<_> = results.map(|it| (it.index, it.error_code, it.base_offset)).collect();
-    assert_eq!(results, [(0, ErrorCode::InvalidRecord as i16, -1), (1, 0, 0)]);
+    // Partition 1 has the record of the open transaction at offset 0.
+    assert_eq!(results, [(0, ErrorCode::InvalidRecord as i16, -1), (1, 0, 1)]);
 }
 
 #[test]

@@ -107,15 +107,16 @@ impl Rule for FailedSends {
                     || was_server_down(bad.first_sent, bad.first) && was_server_down(bad.last_sent, bad.last))
         };
         for (node, (ever, since_heal)) in model.sends.counts().iter().filter(|_| end.cut_off.is_none()) {
-            // One transaction that fails may keep its producer busy for as long as the faults last.
-            let has_committed = || {
-                let mut all = model
-                    .transactions
-                    .begun
-                    .values()
-                    .filter(|of| of.node == *node && !of.sends.is_empty());
-                all.any(|of| of.ended.is_some_and(|(_, decision)| decision == Decision::Commit))
+            // One transaction that fails may keep its producer busy for as long as the faults last. An abort also fails the
+            // records that were not sent yet.
+            let transactions = || {
+                let all = model.transactions.begun.values();
+                all.filter(|of| of.node == *node && !of.sends.is_empty())
             };
+            let has_committed =
+                || transactions().any(|of| of.ended.is_some_and(|(_, decision)| decision == Decision::Commit));
+            let is_few_aborts =
+                |bad: Bad| bad.error == ErrorCode::TransactionAbortable && (transactions().count() as u64) < MANY;
             let (counts, when) = if ever.ok == 0
                 && (ever.failed > 0 || ever.unknown >= MANY)
                 && !ever.bad.is_some_and(is_outage)
@@ -127,8 +128,10 @@ impl Rule for FailedSends {
             } else {
                 continue;
             };
-            // Whether a transactional producer was rightly fenced is a rule of its own.
-            let Some(bad) = counts.bad.filter(|_| !model.transactions.fenced.contains(node)) else {
+            // Transactional producers that were fenced, or that reuse sequence numbers, have a rule of their own.
+            let is_judged_elsewhere =
+                model.transactions.fenced.contains(node) || model.refused_transactions().any(|of| of.node == *node);
+            let Some(bad) = counts.bad.filter(|bad| !is_judged_elsewhere && !is_few_aborts(*bad)) else {
                 continue;
             };
             let (name, count) = (nodes.named(*node), counts.failed + counts.unknown);

@@ -7,7 +7,6 @@ use broker_core::types::Offset;
 use super::{Site, loss};
 use crate::Finish;
 use crate::history::{At, PolledRecord, Uid};
-use crate::model::blame;
 use crate::model::ledger::Committed;
 use crate::model::names::{error_text, record_name};
 use crate::model::reads::Poll;
@@ -95,7 +94,7 @@ fn check_ack(scene: &mut Scene<'_>, model: &Model, send: &Send, ack: Ack, is_dra
             offset,
             uid,
         },
-        blame::uncommitted_loss(partition, ack.acks, ack.offset, ack.at),
+        loss::ruling_of_uncommitted(model, send, ack),
     );
     let (nodes, shape) = (scene.nodes, "an ack named an offset that holds another record");
     let other_site = other.map(|other| Site { uid: other.uid, ..site });

@@ -13,6 +13,14 @@ use crate::model::{LeaderAppend, Model, Scene};
 use crate::verdict::{Check, Clause, Count, Finding, Ruling};
 use crate::words;
 
+/// The ruling on an acknowledged send that was never committed where its ack says.
+pub(super) fn ruling_of_uncommitted(model: &Model, send: &Send, ack: Ack) -> Ruling {
+    match model.is_taken_for_duplicate(send) {
+        true => Clause::ReusedSequence.into(),
+        false => blame::uncommitted_loss(&model.partitions[ack.partition], ack.acks, ack.offset, ack.at),
+    }
+}
+
 /// Reports an acknowledged send that is not in the committed log.
 pub(super) fn report(scene: &mut Scene<'_>, model: &Model, send: &Send, ack: Ack, is_drained: bool) {
     let lost = model.sends.lost.get(&send.uid);
@@ -32,7 +40,7 @@ pub(super) fn report(scene: &mut Scene<'_>, model: &Model, send: &Send, ack: Ack
             "an acked write was not committed when the trial ended",
         ),
         None => (
-            blame::uncommitted_loss(partition, ack.acks, ack.offset, ack.at),
+            ruling_of_uncommitted(model, send, ack),
             "an acked write was never committed",
         ),
     };

@@ -45,8 +45,10 @@ impl Rule for Coordinators {
     }
 
     fn group_fact(&mut self, scene: &mut Scene<'_>, model: &Model, group: &Group, term: Option<Term>, event: &Event) {
-        let (Event::OffsetsFetched(_), None) = (event, term) else {
-            return;
+        let did = match (event, term) {
+            (Event::OffsetsFetched(_), None) => "returned the offsets",
+            (Event::TxnOffsetCommitted(_), None) => "accepted a transaction's offsets",
+            _ => return,
         };
         let (node, coordinators) = (scene.name(), &model.groups.coordinators);
         let (shape, why) = match coordinators.is_loading(scene, coordinators.partition_of(&group.id)) {
@@ -57,7 +59,7 @@ impl Rule for Coordinators {
             ),
         };
         scene.finds(Check::G1, shape, || {
-            format!("{node} returned the offsets of group {} although it {why}", group.id)
+            format!("{node} {did} of group {} although it {why}", group.id)
         });
     }
 }

@@ -28,10 +28,13 @@ impl Settling<'_> {
         // The cluster had no time for what began just before the end.
         let is_recent = |wait: &Wait| wait.since.step > 0 && self.now.time.since(wait.since.time) < slack::PROGRESS;
         let timed_out = !end.settled && end.cut_off.is_none();
-        let only_recent = timed_out && waits.iter().all(is_recent);
+        // It keeps the trial from settling, and is a finding of its own.
+        let has_stuck_producer = timed_out && self.model.has_stuck_producer(self.nodes);
+        let only_recent = timed_out && !has_stuck_producer && waits.iter().all(is_recent);
         waits.retain(|wait| only_recent || !timed_out || !is_recent(wait));
         // A producer that cannot reach a partition at all is not merely late.
         let is_load_late = !end.settled
+            && !has_stuck_producer
             && sends.is_behind(BEHIND)
             && sends.unreached(self.nodes).next().is_none()
             && waits
@@ -52,7 +55,8 @@ impl Settling<'_> {
             }
             limit => limit.as_ref().map(|limit| format!("the trial was cut off: {limit}")),
         };
-        let is_explained = unknown.is_none() && !waits.is_empty() && self.explain(&mut waits, findings);
+        let is_explained =
+            unknown.is_none() && (has_stuck_producer || !waits.is_empty()) && self.explain(&mut waits, findings);
         let ruling = unknown.map_or(Ruling::Violation, Ruling::Unknown);
         waits
             .iter()

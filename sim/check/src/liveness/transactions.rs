@@ -9,7 +9,7 @@ use crate::verdict::Check;
 use crate::words;
 
 /// Adds the transactions that a coordinator has yet to end. Real programs may leave theirs open.
-pub(super) fn waits(model: &Model, waits: &mut Vec<Wait>) {
+pub(super) fn waits(model: &Model, nodes: &Nodes, waits: &mut Vec<Wait>) {
     for id in model
         .transactions
         .ids
@@ -25,12 +25,10 @@ pub(super) fn waits(model: &Model, waits: &mut Vec<Wait>) {
             partition.deleted.is_none() && open.any(|span| span.producer == entry.producer_id)
         };
         let is_awaited = match entry.phase {
-            TransactionPhase::Ongoing => {
-                !id.is_exhausted(log) && entry.partitions.iter().filter_map(|id| model.find(*id)).any(is_open_in)
-            }
+            TransactionPhase::Ongoing => entry.partitions.iter().filter_map(|id| model.find(*id)).any(is_open_in),
             phase => is_unfinished(phase),
         };
-        if is_awaited {
+        if is_awaited && !model.is_exhausted(nodes, id) {
             let (name, phase) = (words::transactional_id(&id.name), words::transaction_phase(entry.phase));
             let text = format!("{name} is in state {phase}");
             waits.push(Wait::new(Check::L6, On::Transaction(id.name.clone()), text));
@@ -51,5 +49,5 @@ pub(super) fn is_blocked(model: &Model, nodes: &Nodes, wait: &Wait) -> bool {
         On::Send(_) => None,
         _ => return false,
     };
-    model.has_exhausted_id() || log.is_some_and(has_hanging)
+    model.has_stuck_producer(nodes) || log.is_some_and(has_hanging)
 }

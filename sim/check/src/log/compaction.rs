@@ -15,8 +15,8 @@ use crate::model::{count_below, originals, span};
 use crate::rule::{Rule, Tier, violation};
 use crate::verdict::Check;
 
-/// C2, C3, C4: compaction cleans only closed segments below the last stable offset. It changes no record, and keeps the latest one of each
-/// key and tombstones that are not due.
+/// C2, C3, C4: compaction cleans only closed segments below the last stable offset. It changes no record, and keeps the
+/// latest one of each key and tombstones that are not due.
 #[derive(Default)]
 pub(crate) struct CompactedRecords;
 
@@ -41,7 +41,10 @@ impl Rule for CompactedRecords {
         let did = || format!("compacted up to offset {end} with high watermark {high_watermark}");
         if end > high_watermark {
             replica.violation(scene, Check::C2, "the cleaner went beyond the high watermark", did);
-        } else if end > ledger.stable_end(replica.mirror.start) && !ledger.is_disputed() {
+        } else if !ledger.transactions.is_empty()
+            && !ledger.is_disputed()
+            && end > ledger.stable_end(replica.mirror.start)
+        {
             replica.violation(scene, Check::C2, "the cleaner went beyond the last stable offset", did);
         } else if !replica.mirror.begins_segment(end) {
             let shape = "the cleaner compacted the active segment, or a part of a segment";

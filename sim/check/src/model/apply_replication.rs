@@ -44,6 +44,9 @@ impl<'a> Partition {
         };
         scene.note(&mut self.notes, noted);
         let before = before?;
+        if before.isr.len() < self.effective_min_isr() {
+            self.left_small_isr = Some(scene.at);
+        }
         if is_election {
             let election = state.leader.map(|leader| before.election_of(leader));
             self.unclean_pending |= election == Some(Election::Unclean);

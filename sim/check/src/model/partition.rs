@@ -29,6 +29,8 @@ pub(crate) struct Partition {
     pub replicas: Vec<Replica>,
     /// When the controller first committed a state for it.
     pub created: Option<SimTime>,
+    /// When the controller last replaced an ISR that was smaller than `min.insync.replicas`.
+    pub left_small_isr: Option<At>,
     /// When its topic was deleted. The ledger stays, and nothing more is expected of the partition.
     pub deleted: Option<At>,
     /// The newest state that the controller committed.
@@ -176,6 +178,7 @@ impl Partition {
             is_transaction_log: false,
             replicas: Vec::new(),
             created: None,
+            left_small_isr: None,
             state: None,
             isrs: SortedMap::new(),
             leaders: SortedMap::new(),
@@ -407,5 +410,11 @@ impl Partition {
     pub fn effective_min_isr(&self) -> u32 {
         let all = self.state.as_ref().map_or(u32::MAX, |state| state.replicas.len());
         self.promise.min_insync_replicas.min(all)
+    }
+
+    /// Whether its ISR has been too small for writes with `acks=all` at some time since then.
+    pub fn had_small_isr_since(&self, since: At) -> bool {
+        let is_small = |state: &ControllerState| state.isr.len() < self.effective_min_isr();
+        self.left_small_isr >= Some(since) || self.state.as_ref().is_some_and(is_small)
     }
 }

@@ -6,7 +6,7 @@ use broker_core::sorted::SortedMap;
 use broker_core::trace::TransactionPhase;
 use broker_core::types::{NodeId, ProducerEpoch, ProducerId, TransactionalId};
 
-use super::report_producer;
+use super::{report_producer, report_transaction};
 use crate::Finish;
 use crate::deadline::{Deadline, Excuses, Obligations, Who, slack};
 use crate::history::{At, Entry, SimTime, TransactionStep, Transactional, What};
@@ -52,7 +52,7 @@ impl Rule for OpenTransactions {
         for partition in model.partitions.iter().filter(|partition| partition.deleted.is_none()) {
             for span in partition.ledger.transactions.open() {
                 let id = model.transactions.owner(span.producer);
-                let ruling = if id.is_some_and(|id| id.is_exhausted(&model.partitions[id.log])) {
+                let ruling = if id.is_some_and(|id| model.is_exhausted(scene.nodes, id)) {
                     Clause::LastEpoch.into()
                 } else if model.is_hanging(scene.nodes, partition, span) && !model.was_ever_deleted(partition) {
                     model.ruling_of_hanging(partition, span)
@@ -70,6 +70,19 @@ impl Rule for OpenTransactions {
                 });
             }
         }
+        for id in model.transactions.ids.values() {
+            let entry = id.current(&model.partitions[id.log]).and_then(|write| write.entry());
+            if let Some(entry) = entry.filter(|_| model.is_exhausted(scene.nodes, id)) {
+                let found = (
+                    Check::L6,
+                    Clause::LastEpoch.into(),
+                    "a transactional id has run out of epochs",
+                );
+                report_producer(scene, model, entry.producer_id, found, || {
+                    format!("no producer can use {} any more", words::transactional_id(&id.name))
+                });
+            }
+        }
     }
 }
 
@@ -78,7 +91,8 @@ fn owed(scene: &Scene<'_>, model: &Model, id: &Id) -> Option<((TransactionalId, 
     let (log, config, now) = (&model.partitions[id.log], &model.config, scene.at.time);
     let write = id.current(log)?;
     let entry = write.entry().filter(|entry| is_unfinished(entry.phase))?;
-    if id.is_exhausted(log) || write.coordinator_epoch == log.newest_epoch() && write.may_have_failed(log, scene.nodes)
+    if model.is_exhausted(scene.nodes, id)
+        || write.coordinator_epoch == log.newest_epoch() && write.may_have_failed(log, scene.nodes)
     {
         return None;
     }
@@ -161,6 +175,16 @@ impl Rule for FatalErrors {
             _ => {}
         }
     }
+
+    fn finish(&mut self, scene: &mut Scene<'_>, model: &Model, _: &Finish<'_>) {
+        for transaction in model.refused_transactions() {
+            let shape = "a transactional producer repeats a sequence number that its leader refuses";
+            let error = error_text(ErrorCode::OutOfOrderSequenceNumber);
+            let text = format!("{} failed with {error}", transaction.name(scene.nodes));
+            let found = (Check::FailedSends, Clause::ReusedSequence.into(), shape);
+            report_transaction(scene, model, transaction, found, Evidence::from(text));
+        }
+    }
 }
 
 impl Producer {
@@ -176,7 +200,7 @@ impl Producer {
         let is_fenced = |id| {
             let identity = self.identity;
             identity.is_none_or(|identity| model.may_be_fenced(id, identity, self.opened))
-                || may_have_failed_to_fence(scene, model, id)
+                || model.may_have_failed_to_fence(scene.nodes, id)
         };
         let has_cause = match error {
             _ if is_fencing(error) => id.is_some_and(is_fenced),
@@ -224,16 +248,4 @@ fn is_fencing(error: ErrorCode) -> bool {
         error,
         ProducerFenced | InvalidProducerEpoch | InvalidProducerIdMapping | InvalidTxnState
     )
-}
-
-/// Under version 1 a coordinator raises the epoch before it appends an abort, and keeps it if its ISR is too small for that.
-fn may_have_failed_to_fence(scene: &Scene<'_>, model: &Model, id: &Id) -> bool {
-    let log = &model.partitions[id.log];
-    let ongoing = id.current(log).filter(|write| {
-        write
-            .entry()
-            .is_some_and(|entry| entry.phase == TransactionPhase::Ongoing)
-    });
-    model.has_old_protocol()
-        && ongoing.is_some_and(|write| log.is_led_for(scene) < Some(scene.at.time.since(write.at.time)))
 }

@@ -203,7 +203,11 @@ clauses! {
     MissedMarker = "missed-marker", [AbortedRead, IntermediateRead, PrecommittedRead, EarlyRead, UnstableOffset, R14, X6, X8]:
         "missed marker: compaction removed a marker before a follower had copied it";
     LastEpoch = "last-epoch", [L6]:
-        "last epoch: a producer began a transaction in epoch 32767, which nothing can end (KAFKA-20090)";
+        "last epoch: nothing can end a transaction in epoch 32767, which its producer began there (KAFKA-20090) or a failed \
+        abort left there";
+    ReusedSequence = "reused-sequence", [LostWrite, FalseAckOffset, InconsistentOffset, ExactlyOnceCount, FailedSends]:
+        "reused sequence: under transaction version 1, a batch failed with an unknown outcome while its transaction was being \
+        ended, and the producer went on without a new epoch";
 }
 
 impl Clause {

@@ -8,10 +8,13 @@ use core::time::Duration;
 
 use broker_core::config::AcksSetting;
 
-use super::Scenario;
+use super::{Scenario, Transactions, WorkerProgram};
 
 /// Events that one core handles in a second, in a release build.
 const EVENTS_A_SECOND: f64 = 500_000.0;
+
+/// Events of a request that writes to three replicas.
+const REPLICATED_WRITE: f64 = 7.0;
 
 /// What one trial takes.
 #[derive(Clone, Copy, PartialEq, Debug)]
@@ -69,7 +72,21 @@ pub fn estimate(scenario: &Scenario) -> Cost {
                 AcksSetting::All => leaders * f64::from(group.count) * span / round,
                 AcksSetting::Leader | AcksSetting::None => records,
             };
-            let batches = batches.max(full).min(records).min(answered);
+            let transactions = group.transactions.as_ref().map_or(0.0, |spec| {
+                transaction_count(spec, records, f64::from(group.count) * span)
+            });
+            let batches = batches.max(full).max(transactions * leaders).min(records).min(answered);
+            events += transactions * transaction_events(leaders);
+            for workers in scenario.workers.iter().filter(|of| of.topics.contains(&topic.name)) {
+                if matches!(workers.program, WorkerProgram::Transform { .. }) && workers.producer.linger_ms == 0 {
+                    events += records * REPLICATED_WRITE;
+                }
+                if let Some(spec) = &workers.transactions {
+                    let count = transaction_count(spec, records, f64::from(workers.count) * span);
+                    // One partition for the outputs, and one for the offsets.
+                    events += count * transaction_events(2.0);
+                }
+            }
             // The consumers of a group share the partitions: each batch is read once.
             let readings = scenario
                 .consumers
@@ -84,4 +101,15 @@ pub fn estimate(scenario: &Scenario) -> Cost {
         events: events as u64,
         wall: Duration::from_secs_f64((events / EVENTS_A_SECOND).min(1e12)),
     }
+}
+
+/// How many transactions these records take, if their programs run for this many seconds in all.
+fn transaction_count(spec: &Transactions, records: f64, seconds: f64) -> f64 {
+    let by_size = spec.size.map_or(0.0, |size| records / f64::from(size));
+    by_size.max(seconds / spec.duration.as_secs_f64()).min(records)
+}
+
+/// A transaction has three states in its coordinator's log, and a verification and a marker in each partition.
+fn transaction_events(partitions: f64) -> f64 {
+    2.5 * REPLICATED_WRITE + partitions * (4.0 + REPLICATED_WRITE)
 }

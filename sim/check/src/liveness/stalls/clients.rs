@@ -199,7 +199,9 @@ impl Survey<'_, '_, Owed> {
         let can_complete = partitions.peek().is_some() && partitions.all(|of| self.works(of) && !of.has_refused_large);
         // A transaction also needs its coordinator, and the previous one all of its partitions.
         let mut all = model.partitions.iter().filter(|of| model.exists(of));
-        if config.transactional_id.is_some() && (model.has_exhausted_id() || !all.all(|of| self.works(of))) {
+        if config.transactional_id.is_some()
+            && (model.has_stuck_producer(self.scene.nodes) || !all.all(|of| self.works(of)))
+        {
             return;
         }
         // A producer keeps asking the broker that it is connected to, which has no ids until it is registered.

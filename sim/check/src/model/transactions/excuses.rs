@@ -1,5 +1,7 @@
 //! When Kafka itself breaks a transaction. Each clause needs its witness in the logs and the history.
 
+use broker_core::protocol::ErrorCode;
+use broker_core::sorted::SortedSet;
 use broker_core::trace::{TransactionCause, TransactionPhase};
 use broker_core::types::{ProducerEpoch, ProducerId, TopicPartition};
 
@@ -7,7 +9,8 @@ use super::calls::{Part, Transaction};
 use super::ids::{Id, Write};
 use super::{Span, Status};
 use crate::history::{At, Decision, SimTime};
-use crate::model::{Model, Partition};
+use crate::model::sends::{Outcome, Send};
+use crate::model::{Model, Nodes, Partition};
 use crate::verdict::{Clause, Ruling};
 
 /// The first of these rulings that is no violation.
@@ -33,14 +36,6 @@ impl Partition {
     }
 }
 
-impl Id {
-    /// Whether a transaction began in the last epoch, so that nothing can end it (KAFKA-20090).
-    pub fn is_exhausted(&self, log: &Partition) -> bool {
-        let entry = self.current(log).and_then(Write::entry);
-        entry.is_some_and(|entry| (entry.phase, entry.producer_epoch.0) == (TransactionPhase::Ongoing, i16::MAX))
-    }
-}
-
 impl Model {
     /// Whether producers may use the protocol of transaction version 1. Real clients may do so on any cluster.
     pub fn has_old_protocol(&self) -> bool {
@@ -57,11 +52,67 @@ impl Model {
         })
     }
 
-    pub fn has_exhausted_id(&self) -> bool {
-        self.transactions
-            .ids
-            .values()
-            .any(|id| id.is_exhausted(&self.partitions[id.log]))
+    /// Whether the coordinator may have failed to abort the present transaction of an id. Under version 1 it raises the epoch
+    /// before it appends the abort, and keeps that epoch if the append fails.
+    pub fn may_have_failed_to_fence(&self, nodes: &Nodes, id: &Id) -> bool {
+        let log = &self.partitions[id.log];
+        let write = id.current(log).filter(|_| self.config.transaction_version < 2);
+        write.is_some_and(|write| match write.entry().map(|entry| entry.phase) {
+            Some(TransactionPhase::Ongoing) => log.had_small_isr_since(write.at),
+            // The coordinator takes the transaction for ongoing if it has given up on the decision.
+            Some(TransactionPhase::PrepareAbort) if !matches!(write.cause(), Some(TransactionCause::EndTxn(_))) => {
+                write.may_have_failed(log, nodes)
+            }
+            _ => write.decision().is_some() && write.may_have_failed(log, nodes) && log.had_small_isr_since(write.at),
+        })
+    }
+
+    /// Whether an id may have an open transaction in the last epoch, which nothing can end (KAFKA-20090).
+    pub fn is_exhausted(&self, nodes: &Nodes, id: &Id) -> bool {
+        let entry = id.current(&self.partitions[id.log]).and_then(Write::entry);
+        entry.is_some_and(|entry| {
+            (entry.phase, entry.producer_epoch.0) == (TransactionPhase::Ongoing, i16::MAX)
+                || entry.producer_epoch.0 >= i16::MAX - 1 && self.may_have_failed_to_fence(nodes, id)
+        })
+    }
+
+    /// Whether the producer of a transaction has kept its epoch after a send with an unknown outcome. Java's does if the send
+    /// fails while its transaction is being ended, and may then use its sequence numbers again.
+    pub fn may_reuse_sequences(&self, transaction: &Transaction) -> bool {
+        let mut earlier = self.transactions.begun.range(..transaction.number);
+        let is_unknown = |send: &usize| self.sends.sends[*send].outcome == Outcome::Unknown;
+        self.has_old_protocol()
+            && earlier.any(|(_, of)| {
+                of.producer == transaction.producer && of.ended.is_some() && of.sends.iter().any(is_unknown)
+            })
+    }
+
+    /// Whether the leader took a send for a duplicate of a batch of an earlier transaction, whose sequence numbers it had.
+    pub fn is_taken_for_duplicate(&self, send: &Send) -> bool {
+        let (Some(ack), Some(transaction)) = (self.sends.ack(send), self.transaction_of(send.uid)) else {
+            return false;
+        };
+        let other = ack
+            .offset
+            .and_then(|offset| self.transaction_at(&self.partitions[ack.partition], offset));
+        other.is_some_and(|other| other.producer == transaction.producer && other.number < transaction.number)
+            && self.may_reuse_sequences(transaction)
+    }
+
+    /// Of each id the last transaction that ended, if a leader has refused its reused sequence numbers.
+    pub fn refused_transactions(&self) -> impl Iterator<Item = &Transaction> {
+        let mut seen = SortedSet::new();
+        let refused = Outcome::Failed(ErrorCode::OutOfOrderSequenceNumber);
+        let all = self.transactions.begun.values().rev();
+        all.filter(move |of| of.ended.is_some() && seen.insert(&of.id))
+            .filter(move |of| of.sends.iter().any(|send| self.sends.sends[*send].outcome == refused))
+            .filter(|of| self.may_reuse_sequences(of))
+    }
+
+    /// Whether a flaw of Kafka may keep a transactional producer from ever committing again.
+    pub fn has_stuck_producer(&self, nodes: &Nodes) -> bool {
+        self.transactions.ids.values().any(|id| self.is_exhausted(nodes, id))
+            || self.refused_transactions().next().is_some()
     }
 
     /// The ruling on a consequence of what the coordinator of a producer id, or this partition, has lost.
@@ -107,8 +158,11 @@ impl Model {
                 Some((partition, span))
             })
         };
+        let mut sends = transaction.sends.iter().map(|send| &self.sends.sends[*send]);
         if self.delayed_end(transaction).is_some() {
             Clause::DelayedEndTxn.into()
+        } else if sends.any(|send| self.is_taken_for_duplicate(send)) {
+            Clause::ReusedSequence.into()
         } else if self.has_delayed_write(transaction, &parts) {
             Clause::DelayedProduce.into()
         } else if spans().any(|(partition, span)| self.is_ended_by_late_marker(partition, span)) {

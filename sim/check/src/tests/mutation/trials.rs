@@ -184,7 +184,7 @@ fn every_change_of_one_event_is_caught_somewhere_or_as_good() {
 
 #[test]
 fn the_same_holds_for_transactions() {
-    hunt(&["exactly-once", "transaction-coordinators"], 40, is_of_transactions);
+    hunt(&["exactly-once", "transaction-coordinators"], 120, is_of_transactions);
 }
 
 /// Tries the changes of the kinds of steps that are meant, in this many trials of these swarms.

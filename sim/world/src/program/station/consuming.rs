@@ -111,11 +111,12 @@ impl Station {
             return name.clone();
         }
         let topic = self.consumer(index).topic_name(id);
-        let topic = topic.or_else(|| self.recreated.get(&id.topic).cloned());
-        let name = TopicPartition {
-            topic: topic.unwrap_or_else(|| TopicName::from(&*format!("topic id {}", id.topic))),
-            partition: id.partition,
+        let partition = id.partition;
+        let Some(topic) = topic.or_else(|| self.recreated.get(&id.topic).cloned()) else {
+            let topic = TopicName::from(&*format!("topic id {}", id.topic));
+            return TopicPartition { topic, partition };
         };
+        let name = TopicPartition { topic, partition };
         self.clients[index].consuming.names.insert(id, name.clone());
         name
     }
