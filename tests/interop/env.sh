@@ -16,14 +16,16 @@ export MAVEN_OPTS="-Xmx256m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC"
 step() { printf '\n== %s\n' "$*"; "$@"; }
 maven() { mvn --batch-mode --quiet -Dmaven.repo.local="$root/target/maven" "$@"; }
 
-# require COMMAND PACKAGE VERSION: installs a missing command from conda-forge.
-require() {
-    command -v "$1" >/dev/null && return
+# from_conda PACKAGE VERSION: installs a package of conda-forge.
+from_conda() {
     local conda
     conda=$(type -P micromamba mamba conda | head -1) || true
-    [[ $conda ]] || { echo "$1 is missing: install $2 $3, or micromamba" >&2 && exit 64; }
-    step "$conda" create --quiet --yes --prefix "$installed/$2" --override-channels --channel conda-forge "$2=$3"
+    [[ $conda ]] || { echo "$1 is missing: install $1 $2, or micromamba" >&2 && exit 64; }
+    step "$conda" create --quiet --yes --prefix "$installed/$1" --override-channels --channel conda-forge "$1=$2"
 }
+
+# require COMMAND PACKAGE VERSION: installs a missing command.
+require() { command -v "$1" >/dev/null || from_conda "$2" "$3"; }
 
 install_python() {
     [[ -x $installed/python/bin/python ]] || python3 -m venv "$installed/python"

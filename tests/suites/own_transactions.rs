@@ -164,7 +164,9 @@ async fn transfers(env: Env) {
     while !env.is_stopping() {
         producer.begin_transaction().expect("not fenced");
         for (account, amount) in [(0, "-5"), (1, "5")] {
-            let entry = ProducerRecord::to("orders").partition(PartitionIndex(account)).payload(amount);
+            let entry = ProducerRecord::to("orders")
+                .partition(PartitionIndex(account))
+                .payload(amount);
             producer.send(entry).await.expect("no broker fails");
             env.clock.sleep(Duration::from_millis(200)).await;
         }

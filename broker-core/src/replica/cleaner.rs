@@ -9,6 +9,7 @@ use crate::log::{Next, Pass};
 use crate::machine::{Context, Instant};
 use crate::protocol::RecordBatch;
 use crate::replica::Replicas;
+use crate::replica::partition::Partition;
 use crate::replica::reads::ReadFor;
 use crate::types::TopicPartition;
 
@@ -54,7 +55,10 @@ impl Replicas {
     }
 
     /// The disk has answered an operation on a log's file.
-    pub(super) fn cleaner_on_disk(&mut self, ctx: &mut Context<'_>, op: OpId) {
+    pub(super) fn cleaner_on_disk(&mut self, ctx: &mut Context<'_>, id: TopicPartition, op: OpId) {
+        // It may be the flush of the first closed segment, and nothing else need wake a broker that only follows.
+        let has_work = |partition: &Partition| partition.is_compacted() && partition.log().has_closed_segments();
+        self.cleaner.is_wanted |= self.cleaner.is_on && self.partitions.get(&id).is_some_and(has_work);
         let work = self.cleaner.work.as_mut();
         if work.is_some_and(|work| work.replacing.take_if(|replacing| *replacing == op).is_some()) {
             self.go_on_cleaning(ctx);

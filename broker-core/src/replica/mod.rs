@@ -348,7 +348,7 @@ impl Replicas {
             }
         }
         self.schedule_file_deletions(ctx.now, id);
-        self.cleaner_on_disk(ctx, op);
+        self.cleaner_on_disk(ctx, id, op);
         self.settle(ctx);
     }
 

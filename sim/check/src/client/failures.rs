@@ -115,8 +115,11 @@ impl Rule for FailedSends {
             };
             let has_committed =
                 || transactions().any(|of| of.ended.is_some_and(|(_, decision)| decision == Decision::Commit));
-            let is_few_aborts =
-                |bad: Bad| bad.error == ErrorCode::TransactionAbortable && (transactions().count() as u64) < MANY;
+            let is_few_aborts = |bad: Bad| {
+                use ErrorCode::{IllegalGeneration, TransactionAbortable, UnknownMemberId};
+                matches!(bad.error, TransactionAbortable | UnknownMemberId | IllegalGeneration)
+                    && (transactions().count() as u64) < MANY
+            };
             let (counts, when) = if ever.ok == 0
                 && (ever.failed > 0 || ever.unknown >= MANY)
                 && !ever.bad.is_some_and(is_outage)

@@ -349,7 +349,12 @@ impl Partition {
 
     /// For how long it has had its leader and its ISR, if they are all awake and enough to commit.
     pub fn is_led_for(&self, scene: &Scene<'_>) -> Option<Duration> {
-        let leading = self.replicas[self.state.as_ref()?.leader?].leading.as_ref()?;
+        let leader = self
+            .state
+            .as_ref()?
+            .leader
+            .filter(|leader| self.is_live(*leader, scene.nodes))?;
+        let leading = self.replicas[leader].leading.as_ref()?;
         let is_awake = |member: usize| scene.nodes.is_awake(self.replicas[member].node);
         let works = leading.isr.len() >= self.effective_min_isr() && leading.maximal_isr.iter().all(is_awake);
         works.then(|| scene.at.time.since(leading.isr_since))

@@ -4,14 +4,15 @@
 use core::mem::take;
 
 use broker_core::sorted::SortedMap;
-use broker_core::trace::ReplicaRole;
+use broker_core::trace::{ReplicaRole, TruncationCause};
 use broker_core::types::{LeaderEpoch, NodeId, Offset, PartitionEpoch};
 
 use crate::Finish;
 use crate::deadline::{Excuses, Who, slack};
-use crate::history::SimTime;
+use crate::history::{At, SimTime};
 use crate::model::{
-    Append, FollowerFetch, Leading, Model, PerReplica, Proposal, ReplicaRef, ReplicaSet, RoleChange, Scene, Watermark,
+    Append, FollowerFetch, Leading, Model, Noted, PerReplica, Proposal, ReplicaRef, ReplicaSet, RoleChange, Scene,
+    Watermark,
 };
 use crate::rule::{Rule, Tier, violation};
 use crate::units::show_seconds;
@@ -338,7 +339,20 @@ impl Rule for ReplicationLatency {
                 // A fetch session outlives the re-election of its leader (KIP-227, KAFKA-18991).
                 let elected = leader.leading.as_ref().map(|leading| leading.since);
                 let is_of_earlier_epoch = elected.is_some_and(|at| leader.high_watermark_at(at) >= committed);
-                let ruling = match is_of_earlier_epoch && *self.leaders.of(follower) == (Some(leader.slot), true) {
+                // A follower takes nothing else from a response that makes it truncate.
+                let has_diverged = partition.notes.since(At::default()).any(|note| {
+                    matches!(
+                        note.what,
+                        Noted::Truncated {
+                            cause: TruncationCause::DivergingEpoch,
+                            ..
+                        }
+                    ) && note.node == follower.node
+                        && Some(note.at.time) >= elected
+                        && leader.high_watermark_at(note.at.time) >= committed
+                });
+                let is_discarded = is_of_earlier_epoch && *self.leaders.of(follower) == (Some(leader.slot), true);
+                let ruling = match is_discarded || has_diverged {
                     true => Clause::DiscardedFetchResponse.into(),
                     false => Ruling::Violation,
                 };

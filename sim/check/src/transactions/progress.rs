@@ -225,6 +225,9 @@ impl Producer {
                 Clause::DeposedCoordinator.into()
             }
             _ if is_fencing(error) && id.is_some_and(has_dropped_state) => Clause::UnreplicatedState.into(),
+            _ if error == E::InvalidTxnState && model.partitions.iter().any(|of| of.ledger.has_missed_marker) => {
+                Clause::MissedMarker.into()
+            }
             (None, Some((producer, _))) => model.after_transaction_loss(producer, None),
             (None, None) => Ruling::Violation,
         };

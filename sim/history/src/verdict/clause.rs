@@ -166,8 +166,8 @@ clauses! {
         only to that one";
 
     DiscardedFetchResponse = "discarded-fetch-response", [StalledHighWatermark]:
-        "discarded response: a follower ignores a Fetch response of an earlier leader epoch, and its fetch session does \
-        not repeat the high watermark";
+        "discarded response: a follower ignores the high watermark in a Fetch response that is of an earlier leader epoch \
+        or makes it truncate, and its fetch session does not repeat it";
 
     AbortedTransaction = "aborted-transaction", [Reprocessed, TerminalOutcome]:
         "aborted transaction: its inputs are processed again, and only its records and offsets are undone";
@@ -200,7 +200,9 @@ clauses! {
         "unreplicated state: a new transaction coordinator acts at once on what it has loaded, and its successor lacked that record";
     DeposedCoordinator = "deposed-coordinator", [FailedSends]:
         "deposed coordinator: it refuses requests by its stale state until it learns that it was replaced";
-    MissedMarker = "missed-marker", [AbortedRead, IntermediateRead, PrecommittedRead, EarlyRead, UnstableOffset, R14, X6, X8]:
+    MissedMarker = "missed-marker", [
+        AbortedRead, IntermediateRead, PrecommittedRead, EarlyRead, UnstableOffset, FailedSends, R14, X5, X6, X8, L6
+    ]:
         "missed marker: compaction removed a marker before a follower had copied it";
     LastEpoch = "last-epoch", [L6]:
         "last epoch: nothing can end a transaction in epoch 32767, which its producer began there (KAFKA-20090) or a failed \

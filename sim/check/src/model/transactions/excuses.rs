@@ -56,7 +56,7 @@ impl Model {
     /// before it appends the abort, and keeps that epoch if the append fails.
     pub fn may_have_failed_to_fence(&self, nodes: &Nodes, id: &Id) -> bool {
         let log = &self.partitions[id.log];
-        let write = id.current(log).filter(|_| self.config.transaction_version < 2);
+        let write = id.acted_on(log).filter(|_| self.config.transaction_version < 2);
         write.is_some_and(|write| match write.entry().map(|entry| entry.phase) {
             Some(TransactionPhase::Ongoing) => log.had_small_isr_since(write.at),
             // The coordinator takes the transaction for ongoing if it has given up on the decision.
@@ -129,6 +129,8 @@ impl Model {
         match is_unverified && self.decided_before(partition, span).is_some_and(keeps_epoch) {
             true => Clause::UnverifiedProduce.into(),
             false if self.rests_on_unreplicated_state(partition, span) => Clause::UnreplicatedState.into(),
+            // A leader does not verify a batch of a transaction that it takes for open.
+            false if partition.ledger.has_missed_marker => Clause::MissedMarker.into(),
             false => self.after_transaction_loss(span.producer, Some(partition)),
         }
     }

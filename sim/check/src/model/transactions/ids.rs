@@ -124,6 +124,12 @@ impl Id {
         self.writes.iter().rfind(|write| write.commit(log).is_some())
     }
 
+    /// Its newest write that is committed, or that a coordinator has loaded and may act on.
+    pub fn acted_on(&self, log: &Partition) -> Option<&Write> {
+        let mut writes = self.writes.iter();
+        writes.rfind(|write| write.commit(log).is_some() || write.was_loaded && !write.was_dropped(log))
+    }
+
     /// The newest write up to `until` by which this producer may write to a partition.
     pub fn admission(
         &self,
