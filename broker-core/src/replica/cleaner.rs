@@ -132,13 +132,18 @@ mod tests {
     use crate::config::{CleanupPolicy, Quirks, Ratio, TopicConfig};
     use crate::disk::{DiskOp, DiskReply, FileName};
     use crate::log::{AppendOrigin, Writer};
-    use crate::machine::{Now, Outbox, Output};
-    use crate::protocol::BatchBuilder;
+    use crate::machine::{ConnectionId, Now, Outbox, Output, ReplyTo, RequestId};
+    use crate::protocol::{
+        BatchBuilder, EndTxnMarker, FetchMetadata, FetchPartition, FetchPartitionResponse, FetchRequest,
+        IsolationLevel, Response,
+    };
     use crate::random::Random;
     use crate::replica::PartitionState;
     use crate::sorted::SortedMap;
     use crate::trace::Event;
-    use crate::types::{LeaderEpoch, NodeId, PartitionEpoch, Timestamp, TopicId};
+    use crate::types::{
+        LeaderEpoch, NodeId, Offset, PartitionEpoch, ProducerEpoch, ProducerId, Sequence, Timestamp, TopicId,
+    };
 
     /// A broker with three compacted partitions of its own, and its disk.
     struct Bench {
@@ -149,16 +154,28 @@ mod tests {
         files: SortedMap<FileName, Vec<u8>>,
         /// The partitions that were cleaned.
         cleaned: Vec<i32>,
+        /// While there is a list, disk operations wait in it.
+        held: Option<Vec<(OpId, DiskOp)>>,
+        fetched: Vec<FetchPartitionResponse>,
     }
 
     fn tp(partition: i32) -> TopicPartition {
         TopicPartition::new(TopicId(100), partition)
     }
 
+    fn record(key: &[u8]) -> RecordBatch {
+        let mut builder = BatchBuilder::new();
+        builder.push(Timestamp(1), Some(key), Some(b"value"), &[]);
+        builder.build()
+    }
+
     impl Bench {
-        fn new() -> Bench {
-            let (now, id, found) = (Instant(0), NodeId(1), SortedMap::new());
-            let (config, quirks) = (BrokerConfig::default(), Quirks::default());
+        fn new(segment_bytes: u64) -> Bench {
+            let (now, id, found, quirks) = (Instant(0), NodeId(1), SortedMap::new(), Quirks::default());
+            let config = BrokerConfig {
+                log_tail_cache_bytes: 1,
+                ..BrokerConfig::default()
+            };
             let mut rng = Random::new(1, "cleaner");
             let mut bench = Bench {
                 replicas: Replicas::new(now, &mut rng, id, &config, quirks, found, &Bytes::new()),
@@ -167,12 +184,14 @@ mod tests {
                 out: Outbox::default(),
                 files: SortedMap::new(),
                 cleaned: Vec::new(),
+                held: None,
+                fetched: Vec::new(),
             };
             let config = TopicConfig {
                 cleanup_policy: CleanupPolicy::Compact,
                 min_cleanable_dirty_ratio: Ratio::of(1, 10),
-                // A segment for each batch.
-                segment_bytes: 1,
+                delete_retention_ms: 0,
+                segment_bytes,
                 ..TopicConfig::default()
             };
             for partition in 0..3 {
@@ -193,7 +212,14 @@ mod tests {
             act(&mut self.replicas, &mut ctx);
             while let Some(output) = self.out.poll() {
                 match output {
-                    Output::Disk { op, what } => self.carry_out(op, what),
+                    Output::Disk { op, what } => match &mut self.held {
+                        Some(held) => held.push((op, what)),
+                        None => self.carry_out(op, what),
+                    },
+                    Output::Response {
+                        body: Response::Fetch(body),
+                        ..
+                    } => self.fetched.extend(body.partitions),
                     Output::Trace(Event::LogCleaned(fact)) => self.cleaned.push(fact.partition.partition.0),
                     _ => {}
                 }
@@ -203,7 +229,10 @@ mod tests {
         fn carry_out(&mut self, op: OpId, what: DiskOp) {
             let (file, reply) = match what {
                 DiskOp::Write { file, bytes, .. } => return self.files.entry(file).or_default().extend(bytes),
-                DiskOp::Read { file, .. } => (file, DiskReply::Data(self.files[&file].clone().into())),
+                DiskOp::Read { file, at, len } => {
+                    let bytes = self.files[&file].iter().skip(at as usize).take(len as usize);
+                    (file, DiskReply::Data(bytes.copied().collect()))
+                }
                 DiskOp::Replace { file, bytes } => {
                     self.files.insert(file, bytes.to_vec());
                     (file, DiskReply::Done)
@@ -215,17 +244,17 @@ mod tests {
         }
 
         fn append(&mut self, partition: i32, batches: usize) {
-            let mut builder = BatchBuilder::new();
-            builder.push(Timestamp(1), Some(b"key"), Some(b"value"), &[]);
-            let batch = builder.build();
             for _ in 0..batches {
-                self.with(|replicas, ctx| {
-                    let led = replicas.partitions.get_mut(&tp(partition)).expect("it is there");
-                    let origin = AppendOrigin::unverified(Writer::Client);
-                    led.append(ctx, replicas.own.view(), &batch, origin)
-                        .expect("it is taken");
-                });
+                self.write(partition, &record(b"key"), Writer::Client);
             }
+        }
+
+        fn write(&mut self, partition: i32, batch: &RecordBatch, writer: Writer) {
+            self.with(|replicas, ctx| {
+                let led = replicas.partitions.get_mut(&tp(partition)).expect("it is there");
+                led.append(ctx, replicas.own.view(), batch, AppendOrigin::unverified(writer))
+                    .expect("it is taken");
+            });
         }
 
         /// The partitions that are cleaned once the cleaner looks again.
@@ -239,7 +268,8 @@ mod tests {
     /// As Kafka's `LogCleanerManagerTest` has it of the filthiest log.
     #[test]
     fn the_dirtiest_log_comes_first() {
-        let mut bench = Bench::new();
+        // A segment for each batch.
+        let mut bench = Bench::new(1);
         for partition in 0..3 {
             bench.append(partition, 4);
         }
@@ -249,6 +279,72 @@ mod tests {
                 bench.append(partition, batches);
             }
             assert_eq!(bench.clean(), expected, "after {more:?} more batches");
+        }
+    }
+
+    #[test]
+    fn a_fetch_lists_no_transaction_whose_marker_was_removed_while_it_read_the_index() {
+        let (mut bench, producer, epoch) = (Bench::new(400), ProducerId(1), ProducerEpoch(0));
+        for (sequence, committed) in [(0, false), (1, true)] {
+            let batch = record(b"own").into_transactional();
+            bench.write(
+                0,
+                &batch.with_producer(producer, epoch, Sequence(sequence)),
+                Writer::Client,
+            );
+            let coordinator_epoch = LeaderEpoch(0);
+            let marker = EndTxnMarker {
+                committed,
+                coordinator_epoch,
+            };
+            bench.write(0, &marker.batch(producer, epoch, Timestamp(1)), Writer::Coordinator);
+        }
+        let request = FetchRequest {
+            replica: None,
+            isolation: IsolationLevel::ReadCommitted,
+            max_wait_ms: 0,
+            min_bytes: 1,
+            max_bytes: 1 << 20,
+            metadata: FetchMetadata::INITIAL,
+            partitions: Vec::from([FetchPartition {
+                partition: tp(0),
+                current_leader_epoch: None,
+                fetch_offset: Offset(0),
+                last_fetched_epoch: None,
+                log_start_offset: Offset(0),
+                max_bytes: 1 << 20,
+            }]),
+            forgotten: [].into(),
+        };
+        let reply_to = ReplyTo {
+            node: NodeId(9),
+            connection: ConnectionId::Inbound(1),
+            id: RequestId(1),
+        };
+        // The passes remove the aborted record, set the delete horizon of its marker, and remove the marker.
+        for has_marker in [true, true, false] {
+            bench.append(0, 200);
+            bench.held = Some(Vec::new());
+            bench.with(|replicas, ctx| replicas.on_fetch(ctx, reply_to, request.clone()));
+            let (op, read) = bench
+                .held
+                .take()
+                .and_then(|mut held| held.pop())
+                .expect("it reads from the disk");
+            assert!(matches!(
+                read,
+                DiskOp::Read {
+                    file: FileName::SegmentIndex { .. },
+                    ..
+                }
+            ));
+            assert_eq!(bench.clean(), [0]);
+            bench.carry_out(op, read);
+            let fetched = bench.fetched.pop().expect("it is answered");
+            let mut markers = fetched.records.iter().filter_map(RecordBatch::end_txn_marker);
+            assert!(!fetched.records.is_empty(), "{fetched:?}");
+            assert_eq!(markers.any(|marker| !marker.committed), has_marker);
+            assert_eq!(fetched.aborted_transactions.len(), usize::from(has_marker));
         }
     }
 }

@@ -275,6 +275,15 @@ impl Replicas {
         }
     }
 
+    /// A read follows that of its segment's index. The cleaner may have removed markers in between, and a consumer that is told
+    /// of a transaction without its marker skips what the producer wrote later.
+    pub(super) fn list_aborted_again(&mut self, answer: AnswerId, index: usize, read: &FileRead) {
+        if let Some(reading) = self.readings.get_mut(&answer) {
+            let answer = &mut reading.response.partitions[index];
+            answer.aborted_transactions = aborted(&self.partitions[&answer.partition], reading.reader, read.offsets());
+        }
+    }
+
     fn respond_fetch(&self, ctx: &mut Context<'_>, reply_to: ReplyTo, reader: Reader, response: FetchResponse) {
         if let Reader::Consumer(isolation) = reader {
             for answer in &response.partitions {

@@ -90,6 +90,9 @@ impl Replicas {
         let (batches, is_damaged) = match replica {
             Ok(replica) if read.is_of_index() => match replica.log_mut().open_index(&read, result) {
                 Ok(Some(next)) => {
+                    if let ReadFor::Answer { answer, index } = purpose {
+                        self.list_aborted_again(answer, index, &next);
+                    }
                     self.reads.begin(ctx, partition, next, purpose);
                     return true;
                 }

@@ -5,7 +5,9 @@
 use alloc::vec::Vec;
 
 use super::OffsetCommitted;
-use crate::types::{GroupId, LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicPartition, TransactionalId};
+use crate::types::{
+    GroupId, LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId, TopicPartition, TransactionalId,
+};
 
 /// The states of a transactional id that are written to `__transaction_state`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
@@ -52,6 +54,8 @@ pub struct TransactionEntry {
     pub phase: TransactionPhase,
     /// The partitions of its transaction, in any order.
     pub partitions: Vec<TopicPartition>,
+    /// Its partitions of `__consumer_offsets`, if the coordinator does not know that topic yet.
+    pub offsets_partitions: Vec<PartitionIndex>,
     /// The producer's `transaction.timeout.ms`.
     pub timeout_ms: u64,
 }

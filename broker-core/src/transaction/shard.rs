@@ -21,7 +21,7 @@ use crate::protocol::{
 use crate::sorted::SortedMap;
 use crate::trace::{self, Event, TransactionCause, TransactionPhase};
 use crate::types::{
-    Offset, ProducerEpoch, ProducerId, TopicPartition, TransactionState, TransactionVersion, TransactionalId,
+    Offset, ProducerEpoch, ProducerId, TopicName, TopicPartition, TransactionState, TransactionVersion, TransactionalId,
 };
 
 pub(super) type Host<'a> = coordinator::Host<'a, Shared>;
@@ -373,6 +373,8 @@ fn resolve(topics: &dyn Topics, stored: &Stored) -> Vec<TopicPartition> {
 }
 
 fn entry(topics: &dyn Topics, id: &TransactionalId, stored: &Stored) -> trace::TransactionEntry {
+    let is_unknown = |topic: &TopicName| &*topic.0 == TopicName::CONSUMER_OFFSETS && topics.topic(topic).is_none();
+    let unknown = stored.partitions.iter().filter(|(topic, _)| is_unknown(topic));
     trace::TransactionEntry {
         transactional_id: id.clone(),
         producer_id: stored.producer_id,
@@ -386,6 +388,7 @@ fn entry(topics: &dyn Topics, id: &TransactionalId, stored: &Stored) -> trace::T
             TransactionState::CompleteAbort => TransactionPhase::CompleteAbort,
         },
         partitions: resolve(topics, stored),
+        offsets_partitions: unknown.map(|(_, index)| *index).collect(),
         timeout_ms: stored.timeout.as_millis() as u64,
     }
 }

@@ -82,9 +82,12 @@ impl Cleaning<'_> {
                 true => self.clean_control(batch)?,
                 false => self.clean_data(batch)?,
             };
-            match cleaned.last_mut() {
-                Some(before) if let Some(joined) = before.joined(&batch) => *before = joined,
-                _ => cleaned.push(batch),
+            if let Some(before) = cleaned.last_mut()
+                && let Some(joined) = before.joined(&batch)
+            {
+                *before = joined;
+            } else {
+                cleaned.push(batch);
             }
         }
         Ok(cleaned)

@@ -308,6 +308,8 @@ impl Rule for ReplicationLatency {
         // Only a fetch beyond all earlier ones proves that a response arrived: an old request may be delivered late.
         let is_same_run = fact.broker_epoch.is_some() && fact.broker_epoch == before.broker_epoch;
         let (sent, known) = (before.high_watermark.min(fact.fetch_offset), follower.high_watermark);
+        // A deposed leader may get a request of a follower that has restarted since.
+        let is_same_run = is_same_run && follower.epoch == leader.epoch;
         if known < sent && is_same_run && fact.fetch_offset > before.most && follower.is_live(scene) {
             let (name, shape) = (scene.name(), "a follower does not adopt its leader's high watermark");
             violation!(scene, follower, Check::StalledHighWatermark => shape,

@@ -67,7 +67,7 @@ fn check_loaded(scene: &mut Scene<'_>, model: &Model, fact: &TransactionsLoaded)
     let has_all_topics = !model.wire.applied.is_behind(scene, scene.node);
     let outline = |entry: &TransactionEntry| {
         let is_lasting = |id: &TopicPartition| model.find(*id).is_none_or(|of| !model.was_ever_deleted(of));
-        let mut entry = entry.clone();
+        let mut entry = model.resolved(entry);
         entry.partitions.retain(|id| has_all_topics && is_lasting(id));
         entry.partitions.sort();
         entry

@@ -37,12 +37,12 @@ fn check(scene: &mut Scene<'_>, model: &Model, id: &Id) {
     let mut states = Vec::new();
     for before in earlier.iter().rev().filter(|before| before.is_in(&replica.mirror)) {
         states.push(Some(before));
-        if before.coordinator_epoch != write.coordinator_epoch || !before.may_have_failed(log, nodes) {
+        if before.coordinator_epoch != write.coordinator_epoch || !before.may_be_unconfirmed(log, nodes) {
             break;
         }
     }
     let is_own = |before: &Write| before.coordinator_epoch == write.coordinator_epoch;
-    if (states.last().copied().flatten()).is_none_or(|oldest| is_own(oldest) && oldest.may_have_failed(log, nodes)) {
+    if (states.last().copied().flatten()).is_none_or(|oldest| is_own(oldest) && oldest.may_be_unconfirmed(log, nodes)) {
         states.push(None);
     }
     let flaws = states.iter().map(|before| {
@@ -155,7 +155,7 @@ impl Step<'_> {
     fn start(&self) -> Option<&Write> {
         let is_part = |write: &&Write| {
             write.entry().is_some_and(|entry| is_unfinished(entry.phase))
-                || write.may_have_failed(self.log, self.scene.nodes)
+                || write.may_be_unconfirmed(self.log, self.scene.nodes)
         };
         self.known().take_while(is_part).last()
     }

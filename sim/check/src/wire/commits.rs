@@ -6,7 +6,7 @@ use broker_core::client::consumer::Rebalance;
 use broker_core::config::millis;
 use broker_core::protocol::ApiKey;
 
-use crate::deadline::{Excuses, Who};
+use crate::deadline::{Excuses, Who, slack};
 use crate::history::{Entry, SimTime, What};
 use crate::model::{Model, Scene};
 use crate::rule::{Rule, Tier, violation};
@@ -82,8 +82,8 @@ impl Rule for CleanClose {
             "a consumer closed while a commit was in flight"
         } else if consumer.heartbeat_due.is_some()
             && config.group_instance_id.is_none()
-            // A process that was paused until now finds all its timers expired at once.
-            && scene.undisturbed_for(Who::Node(node), Excuses::Downtime) > Some(Duration::ZERO)
+            // A process that was paused finds all its timers expired at once, and has to look up its coordinator again.
+            && scene.undisturbed_for(Who::Node(node), Excuses::Downtime) > Some(slack::PROGRESS)
         {
             "a consumer closed without leaving its group"
         } else {

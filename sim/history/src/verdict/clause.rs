@@ -208,8 +208,8 @@ clauses! {
         "last epoch: nothing can end a transaction in epoch 32767, which its producer began there (KAFKA-20090) or a failed \
         abort left there";
     ReusedSequence = "reused-sequence", [LostWrite, FalseAckOffset, InconsistentOffset, ExactlyOnceCount, FailedSends]:
-        "reused sequence: under transaction version 1, a batch failed with an unknown outcome while its transaction was being \
-        ended, and the producer went on without a new epoch";
+        "reused sequence: a batch failed with an unknown outcome, and a later one got its sequence numbers in the same epoch. \
+        Only under transaction version 1 can that one be committed";
 }
 
 impl Clause {

@@ -95,6 +95,7 @@ mod tests {
                     producer_epoch: ProducerEpoch(0),
                     phase: *phase,
                     partitions: Vec::new(),
+                    offsets_partitions: Vec::new(),
                     timeout_ms: 1_000,
                 },
                 cause: *cause,

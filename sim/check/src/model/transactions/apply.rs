@@ -1,7 +1,7 @@
 //! How facts and history entries change the transactions.
 
 use broker_core::trace::{Event, ResetCause, TransactionCause, TransactionEntry, TxnOffsetCommitted};
-use broker_core::types::{LeaderEpoch, Offset, TopicPartition, TransactionalId};
+use broker_core::types::{LeaderEpoch, Offset, TopicId, TopicName, TopicPartition, TransactionalId};
 
 use super::OffsetWrite;
 use super::calls::{SentOffset, Transaction};
@@ -16,7 +16,7 @@ impl Model {
     pub(crate) fn apply_transaction_fact(&mut self, scene: &Scene<'_>, event: &Event) {
         let (partition, clause) = match event {
             Event::TransactionChanged(fact) => {
-                let (id, change) = (&fact.entry.transactional_id, (fact.entry.clone(), fact.cause));
+                let (id, change) = (&fact.entry.transactional_id, (self.resolved(&fact.entry), fact.cause));
                 self.transactions
                     .owners
                     .entry(fact.entry.producer_id)
@@ -25,6 +25,11 @@ impl Model {
             }
             Event::TransactionalIdExpired(fact) => {
                 return self.add_write(scene, &fact.transactional_id, (fact.coordinator_epoch, fact.at), None);
+            }
+            Event::TopicCreated(fact) if &*fact.name.0 == TopicName::CONSUMER_OFFSETS => {
+                let writes = self.transactions.ids.values_mut().flat_map(|id| &mut id.writes);
+                let changes = writes.filter_map(|write| write.change.as_mut());
+                return changes.for_each(|(entry, _)| resolve(entry, fact.topic));
             }
             Event::TransactionsLoaded(fact) => return self.load_transactions(scene, fact.partition),
             Event::TxnOffsetCommitted(fact) => return self.add_offset_write(scene, fact),
@@ -38,6 +43,15 @@ impl Model {
         if !self.transactions.ids.is_empty() {
             self.transactions.rewinds.push((scene.at, partition, clause));
         }
+    }
+
+    /// An entry with all of its partitions that exist, whether or not its coordinator knew them.
+    pub(crate) fn resolved(&self, entry: &TransactionEntry) -> TransactionEntry {
+        let mut entry = entry.clone();
+        if let Some(topic) = self.offsets_topic {
+            resolve(&mut entry, topic);
+        }
+        entry
     }
 
     fn add_write(
@@ -157,4 +171,12 @@ impl Model {
             }
         }
     }
+}
+
+/// A producer may add a group's offsets to its transaction before the offsets topic is created.
+fn resolve(entry: &mut TransactionEntry, offsets_topic: TopicId) {
+    let indexes = entry.offsets_partitions.drain(..);
+    entry
+        .partitions
+        .extend(indexes.map(|index| TopicPartition::new(offsets_topic, index.0)));
 }

@@ -76,27 +76,33 @@ impl Model {
         })
     }
 
-    /// Whether the producer of a transaction has kept its epoch after a send with an unknown outcome. Java's does if the send
-    /// fails while its transaction is being ended, and may then use its sequence numbers again.
-    pub fn may_reuse_sequences(&self, transaction: &Transaction) -> bool {
-        let mut earlier = self.transactions.begun.range(..transaction.number);
-        let is_unknown = |send: &usize| self.sends.sends[*send].outcome == Outcome::Unknown;
-        self.has_old_protocol()
-            && earlier.any(|(_, of)| {
-                of.producer == transaction.producer && of.ended.is_some() && of.sends.iter().any(is_unknown)
-            })
+    /// Java's producer gives the sequence numbers of a failed batch to later ones, even if that batch may be in the log.
+    fn has_unknown_send(&self, transaction: &Transaction) -> bool {
+        let mut sends = transaction.sends.iter();
+        sends.any(|send| self.sends.sends[*send].outcome == Outcome::Unknown)
     }
 
-    /// Whether the leader took a send for a duplicate of a batch of an earlier transaction, whose sequence numbers it had.
+    /// Whether the producer of a transaction has kept its epoch after such a send. Under version 1 it does if the send fails
+    /// while its transaction is being ended.
+    fn may_reuse_sequences(&self, transaction: &Transaction) -> bool {
+        let mut earlier = self.transactions.begun.range(..transaction.number);
+        self.has_old_protocol()
+            && earlier.any(|(_, of)| of.producer == transaction.producer && self.has_unknown_send(of))
+    }
+
+    /// Whether the leader took a send for a duplicate of an earlier batch, whose sequence numbers it had.
     pub fn is_taken_for_duplicate(&self, send: &Send) -> bool {
         let (Some(ack), Some(transaction)) = (self.sends.ack(send), self.transaction_of(send.uid)) else {
             return false;
         };
-        let other = ack
+        let there = ack
             .offset
-            .and_then(|offset| self.transaction_at(&self.partitions[ack.partition], offset));
-        other.is_some_and(|other| other.producer == transaction.producer && other.number < transaction.number)
-            && self.may_reuse_sequences(transaction)
+            .and_then(|offset| self.partitions[ack.partition].ledger.at(offset)?.uid);
+        let earlier = there
+            .filter(|uid| *uid < send.uid)
+            .and_then(|uid| self.transaction_of(uid));
+        earlier.is_some_and(|earlier| earlier.producer == transaction.producer)
+            && (self.has_unknown_send(transaction) || self.may_reuse_sequences(transaction))
     }
 
     /// Of each id the last transaction that ended, if a leader has refused its reused sequence numbers.

@@ -6,7 +6,7 @@ use broker_core::trace::{TransactionCause, TransactionEntry, TransactionPhase};
 use broker_core::types::{LeaderEpoch, NodeId, Offset, ProducerEpoch, ProducerId, TopicPartition, TransactionalId};
 
 use crate::history::{At, Decision};
-use crate::model::witness::Line;
+use crate::model::witness::{Line, Note, Noted};
 use crate::model::{Commit, Mirror, Nodes, Partition, count_below};
 use crate::words;
 
@@ -91,6 +91,15 @@ impl Write {
         };
         let took = nodes.clocks.elapsed(self.node, self.at.time, commit.at.time);
         took >= millis(entry.timeout_ms) * 9 / 10 || commit.isr.len() < log.effective_min_isr()
+    }
+
+    /// The same, or it was committed only once a successor led: a deposed coordinator never learns of that.
+    pub fn may_be_unconfirmed(&self, log: &Partition, nodes: &Nodes) -> bool {
+        let is_successor =
+            |note: &Note| matches!(note.what, Noted::BecameLeader { epoch, .. } if epoch > self.coordinator_epoch);
+        let succeeded = log.notes.since(self.at).find(|note| is_successor(note));
+        self.may_have_failed(log, nodes)
+            || succeeded.is_some_and(|note| self.commit(log).is_some_and(|commit| commit.at >= note.at))
     }
 
     pub fn line(&self, nodes: &Nodes, id: &TransactionalId) -> Line {

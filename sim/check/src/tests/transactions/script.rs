@@ -313,6 +313,7 @@ impl Script {
                 .flat_map(|list| list.split(','))
                 .map(log)
                 .collect(),
+            offsets_partitions: Vec::new(),
             timeout_ms: 10_000,
         };
         self.states.insert(self.is_other, entry.clone());
