@@ -140,7 +140,7 @@ mod tests {
     use crate::random::Random;
     use crate::replica::PartitionState;
     use crate::sorted::SortedMap;
-    use crate::trace::Event;
+    use crate::trace::{Event, ReplicaRole};
     use crate::types::{
         LeaderEpoch, NodeId, Offset, PartitionEpoch, ProducerEpoch, ProducerId, Sequence, Timestamp, TopicId,
     };
@@ -324,6 +324,13 @@ mod tests {
         // The passes remove the aborted record, set the delete horizon of its marker, and remove the marker.
         for has_marker in [true, true, false] {
             bench.append(0, 200);
+            bench.with(|replicas, ctx| {
+                let led = replicas.partitions.get_mut(&tp(0)).expect("it is there");
+                let high_watermark = led.high_watermark();
+                // This also makes the log forget where its old batches are.
+                led.log_mut()
+                    .delete_old_segments(ctx, high_watermark, ReplicaRole::Leader);
+            });
             bench.held = Some(Vec::new());
             bench.with(|replicas, ctx| replicas.on_fetch(ctx, reply_to, request.clone()));
             let (op, read) = bench

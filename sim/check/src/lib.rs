@@ -174,7 +174,10 @@ impl Checks {
     pub fn finish(mut self, end: Finish<'_>) -> Judged {
         let mut findings = core::mem::take(&mut self.findings);
         // The cluster may have settled although real programs have not caught up.
-        let has_cluster_settled = end.settled || self.model.contract.is_from_wire && self.settling().waits().is_empty();
+        let has_cluster_settled = end.settled
+            || self.model.contract.is_from_wire
+                && self.settling().waits().is_empty()
+                && !self.model.has_stuck_producer(&self.nodes);
         let is_explained = (end.settled || !has_cluster_settled) && self.settling().judge(&end, &mut findings);
         self.findings = findings;
         self.settle_groups(self.now);

@@ -2,7 +2,7 @@
 //!
 //! Left out: older message formats, because there is one; several batches for a partition, because a request has room for
 //! one; which records are wrong, because an answer has no room for that. Batches that are refused by their header are among
-//! the stories of `replica` and the cases of `log`.
+//! the tests of `replica` and the cases of `log`.
 
 use core::time::Duration;
 
@@ -18,7 +18,7 @@ use crate::types::{BrokerEpoch, Compression, LeaderEpoch, NodeId, PartitionEpoch
 
 const LEADER: NodeId = NodeId(1);
 
-/// So many milliseconds after the batches arrive.
+/// A timestamp relative to the arrival of the batches.
 fn at(milliseconds: i64) -> Timestamp {
     Timestamp(Now::at(Instant(0)).wall.0 + milliseconds)
 }

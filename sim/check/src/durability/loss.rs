@@ -15,10 +15,8 @@ use crate::words;
 
 /// The ruling on an acknowledged send that was never committed where its ack says.
 pub(super) fn ruling_of_uncommitted(model: &Model, send: &Send, ack: Ack) -> Ruling {
-    match model.is_taken_for_duplicate(send) {
-        true => Clause::ReusedSequence.into(),
-        false => blame::uncommitted_loss(&model.partitions[ack.partition], ack.acks, ack.offset, ack.at),
-    }
+    let of_partition = || blame::uncommitted_loss(&model.partitions[ack.partition], ack.acks, ack.offset, ack.at);
+    model.ruling_of_false_duplicate(send).unwrap_or_else(of_partition)
 }
 
 /// Reports an acknowledged send that is not in the committed log.

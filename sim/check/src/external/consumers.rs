@@ -8,6 +8,7 @@ use broker_core::protocol::{ErrorCode, Request, Response, SyncGroupRequest};
 use broker_core::types::{GroupId, MemberId, NodeId, Offset, TopicPartition};
 
 use crate::history::At;
+use crate::model::external::reads::Cursor;
 use crate::model::{Evidence, Model, Notes, Scene};
 use crate::rule::{Rule, Tier};
 use crate::verdict::{Check, Clause, Count, Ruling};
@@ -47,12 +48,13 @@ impl Rule for Commits {
 }
 
 fn check_delivered(scene: &mut Scene<'_>, model: &Model, group: &GroupId, id: TopicPartition, offset: Offset) {
-    let (cursor, name, label) = (
-        model.external.reads.cursor(scene.node, id),
-        scene.name(),
-        model.label(id),
-    );
-    let furthest = cursor.reached.unwrap_or_default().max(cursor.sought);
+    let (name, label) = (scene.name(), model.label(id));
+    // The producer and the consumer of a simulated program are two nodes.
+    let cursors = model.external.reads.cursors(id);
+    let cursors = cursors.filter(|(node, _)| model.groups.workers.is_one_program(*node, scene.node));
+    let reach = |cursor: &Cursor| cursor.reached.unwrap_or_default().max(cursor.sought);
+    let cursor = cursors.map(|(_, cursor)| cursor).max_by_key(reach).unwrap_or_default();
+    let furthest = reach(&cursor);
     // Offsets belong to a topic's name in the client, which may not have noticed that the topic was recreated.
     if offset <= furthest || model.find(id).is_none_or(|partition| model.was_ever_deleted(partition)) {
         return;

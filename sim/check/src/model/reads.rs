@@ -255,15 +255,15 @@ impl Partition {
         let ledger = &self.ledger;
         let may_be_aborted = isolation == IsolationLevel::ReadCommitted && ledger.is_disputed();
         (from.0..to.min(ledger.end()).0).map(Offset).filter_map(move |offset| {
-            // A deposed leader serves lost records as it has compacted them.
-            let is_compacted = ledger
+            // A deposed leader serves lost records as it has compacted them, and its markers may be at other offsets.
+            let may_be_absent = ledger
                 .versions
                 .iter()
-                .any(|lost| lost.at(offset).is_some_and(|of| of.is_removed));
+                .any(|lost| lost.at(offset).is_some_and(|of| of.is_removed || !of.visible));
             let record = ledger
                 .at(offset)
                 .filter(|record| !may_be_aborted || record.status == Status::Plain);
-            record.filter(|record| record.is_due(isolation) && !is_compacted)
+            record.filter(|record| record.is_due(isolation) && !may_be_absent)
         })
     }
 

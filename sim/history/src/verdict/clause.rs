@@ -65,10 +65,10 @@ clauses! {
     TooManyPowerLosses = "too-many-power-losses", [LostWrite, InconsistentOffset, R3]:
         "too many power losses: at least min.insync.replicas replicas lost the record before a flush";
     AfterLoss = "after-allowed-loss", [
-        Duplicate, NonmonotonicSend, StaleOwnerCommit, OverlappingOwners, Reprocessed, UnexplainedReprocess,
-        TerminalOutcome, RetryKeyOrder, G2, G5, TornTransaction, OutcomeLie, ZombieEffect, AbortedRead, IntermediateRead,
-        PrecommittedRead, EarlyRead, WriteReadCycle, ExactlyOnceCount, UnstableOffset, ExactlyOnceOrder, TransactionOrder,
-        DuplicateHop, FailedSends, R14, S4, X4, X5, X6, X8, L6
+        LostWrite, FalseAckOffset, InconsistentOffset, Duplicate, NonmonotonicSend, StaleOwnerCommit, OverlappingOwners,
+        Reprocessed, UnexplainedReprocess, TerminalOutcome, RetryKeyOrder, G2, G5, TornTransaction, OutcomeLie,
+        ZombieEffect, AbortedRead, IntermediateRead, PrecommittedRead, EarlyRead, WriteReadCycle, ExactlyOnceCount,
+        UnstableOffset, ExactlyOnceOrder, TransactionOrder, DuplicateHop, FailedSends, R14, S4, X4, X5, X6, X8, L6
     ]:
         "after an allowed loss: a log lost records, and with them producer state, group state, committed offsets or markers";
 
@@ -207,6 +207,9 @@ clauses! {
     LastEpoch = "last-epoch", [L6]:
         "last epoch: nothing can end a transaction in epoch 32767, which its producer began there (KAFKA-20090) or a failed \
         abort left there";
+    CarriedOffset = "carried-offset", [ExactlyOnceCount, ExactlyOnceOrder, DuplicateHop]:
+        "carried offset: Java's producer keeps the offsets of a TxnOffsetCommit request that it gave up, and commits them with \
+        its next transaction unless that has its own for the partition";
     ReusedSequence = "reused-sequence", [LostWrite, FalseAckOffset, InconsistentOffset, ExactlyOnceCount, FailedSends]:
         "reused sequence: a batch failed with an unknown outcome, and a later one got its sequence numbers in the same epoch. \
         Only under transaction version 1 can that one be committed";

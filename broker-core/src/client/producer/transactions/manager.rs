@@ -9,7 +9,7 @@ use crate::client::consumer::ConsumerGroupMetadata;
 use crate::config::{ProducerConfig, millis};
 use crate::machine::Instant;
 use crate::protocol::{CoordinatorType, ErrorCode, OffsetAndMetadata};
-use crate::sorted::SortedSet;
+use crate::sorted::{SortedMap, SortedSet};
 use crate::types::{NodeId, TopicPartition, TransactionResult, TransactionVersion, TransactionalId};
 
 use super::requests::{Ask, InitReason, Offsets, Queued, Requester};
@@ -36,6 +36,9 @@ pub(in super::super) struct TransactionManager {
     pub(super) is_started: bool,
     /// The abort of this transaction is followed by an InitProducerId (KIP-360). Under KIP-890 every EndTxn bumps the epoch.
     needs_epoch_bump: bool,
+    /// The offsets that no response has confirmed or refused. Those of a request that was given up are sent with the next one,
+    /// even in a later transaction (`pendingTxnOffsetCommits`).
+    pub(super) pending_offsets: SortedMap<TopicPartition, OffsetAndMetadata>,
     call: Option<Call>,
     calls: u64,
 }
@@ -77,6 +80,7 @@ impl TransactionManager {
             has_partitions: false,
             is_started: false,
             needs_epoch_bump: false,
+            pending_offsets: SortedMap::new(),
             call: None,
             calls: 0,
         }
@@ -124,17 +128,27 @@ impl TransactionManager {
             return Ok(());
         }
         self.check_in_transaction()?;
-        let offsets = Offsets::new(offsets, group);
+        let offsets = Offsets { group, offsets };
         let ask = match self.requester.version {
             TransactionVersion::V1 => Ask::AddOffsets(offsets),
             TransactionVersion::V2 => {
                 self.is_started = true;
-                Ask::CommitOffsets(offsets)
+                self.commit_offsets(offsets)
             }
         };
         let call = self.begin_call(TransactionCall::SendOffsets, expires);
         self.enqueue(Queued::new(ask, Some(call)));
         Ok(())
+    }
+
+    /// The TxnOffsetCommit request for these offsets and all that are pending. Its retries carry the same.
+    pub(super) fn commit_offsets(&mut self, Offsets { group, offsets }: Offsets) -> Ask {
+        self.pending_offsets.extend(offsets);
+        let pending = self.pending_offsets.iter();
+        let offsets = pending
+            .map(|(partition, offset)| (*partition, offset.clone()))
+            .collect();
+        Ask::CommitOffsets(Offsets { group, offsets })
     }
 
     /// Commits or aborts.

@@ -3,12 +3,13 @@
 use core::time::Duration;
 
 use crate::client::network::Reply;
-use crate::protocol::{ErrorCode, Response};
+use crate::protocol::{ErrorCode, OffsetAndMetadata, Response};
+use crate::sorted::SortedMap;
 use crate::types::{ProducerId, TopicPartition, TransactionResult, TransactionVersion};
 
 use super::super::sequence::ProducerIdentity;
 use super::manager::TransactionManager;
-use super::requests::{Ask, InitReason, Offsets, Queued};
+use super::requests::{Ask, InitReason, Queued};
 use super::state::{State, TransactionError};
 
 /// The pause before the first AddPartitionsToTxn of a transaction is retried while the previous one completes.
@@ -30,7 +31,7 @@ impl TransactionManager {
         let Reply::Answer(response) = reply else {
             return self.retry_after_lookup(queued);
         };
-        let error = error_of(&mut queued.ask, &response);
+        let error = error_of(&queued.ask, &response, &mut self.pending_offsets);
         if error.is_ok() {
             return self.succeeded(queued, &response, version);
         }
@@ -77,7 +78,8 @@ impl TransactionManager {
             (Ask::AddPartitions(_), _) => (self.has_partitions, self.is_started) = (true, true),
             (Ask::AddOffsets(offsets), _) => {
                 self.is_started = true;
-                return self.enqueue(Queued::new(Ask::CommitOffsets(offsets), queued.call));
+                let ask = self.commit_offsets(offsets);
+                return self.enqueue(Queued::new(ask, queued.call));
             }
             (Ask::EndTxn(_), Response::EndTxn(ended)) => {
                 if self.requester.version == TransactionVersion::V2 && ended.producer_id != ProducerId::NONE {
@@ -95,7 +97,7 @@ impl TransactionManager {
 }
 
 /// The error that decides about a response.
-fn error_of(ask: &mut Ask, response: &Response) -> ErrorCode {
+fn error_of(ask: &Ask, response: &Response, pending: &mut SortedMap<TopicPartition, OffsetAndMetadata>) -> ErrorCode {
     match (ask, response) {
         (Ask::FindCoordinator(_), Response::FindCoordinator(body)) => match (body.error, body.coordinator) {
             (ErrorCode::None, None) => ErrorCode::CoordinatorNotAvailable,
@@ -110,22 +112,26 @@ fn error_of(ask: &mut Ask, response: &Response) -> ErrorCode {
             decisive.unwrap_or(ErrorCode::None)
         }
         (Ask::AddOffsets(_), Response::AddOffsetsToTxn(body)) => body.error,
-        (Ask::CommitOffsets(offsets), Response::TxnOffsetCommit(body)) => confirm(offsets, &body.partitions),
+        (Ask::CommitOffsets(_), Response::TxnOffsetCommit(body)) => confirm(pending, &body.partitions),
         (Ask::EndTxn(_), Response::EndTxn(body)) => body.error,
         _ => ErrorCode::UnknownServerError,
     }
 }
 
 /// Notes the offsets that were accepted, and returns the gravest error of the others.
-fn confirm(offsets: &mut Offsets, results: &[(TopicPartition, ErrorCode)]) -> ErrorCode {
+fn confirm(
+    pending: &mut SortedMap<TopicPartition, OffsetAndMetadata>,
+    results: &[(TopicPartition, ErrorCode)],
+) -> ErrorCode {
     for (partition, _) in results.iter().filter(|(_, error)| error.is_ok()) {
-        offsets.unconfirmed.remove(partition);
+        pending.remove(partition);
     }
     let errors = || results.iter().map(|(_, error)| *error).filter(|error| !error.is_ok());
     if let Some(error) = errors().find(|error| !error.is_retriable()) {
+        pending.clear();
         return error;
     }
-    if offsets.unconfirmed.is_empty() {
+    if pending.is_empty() {
         return ErrorCode::None;
     }
     let retriable = errors().min_by_key(|error| !loses_group_coordinator(*error));

@@ -8,7 +8,6 @@ use crate::protocol::{
     AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, AddPartitionsToTxnTransaction, EndTxnRequest,
     FindCoordinatorRequest, InitProducerIdRequest, OffsetAndMetadata, Request, TxnOffsetCommitRequest,
 };
-use crate::sorted::SortedSet;
 use crate::types::{TopicPartition, TransactionResult, TransactionVersion, TransactionalId};
 
 use super::super::sequence::ProducerIdentity;
@@ -52,10 +51,8 @@ pub(super) enum InitReason {
 
 /// A group's offsets that are to become part of the transaction.
 pub(super) struct Offsets {
-    group: ConsumerGroupMetadata,
-    offsets: Vec<(TopicPartition, OffsetAndMetadata)>,
-    /// The partitions that no response has confirmed. A retry still carries all of them.
-    pub unconfirmed: SortedSet<TopicPartition>,
+    pub group: ConsumerGroupMetadata,
+    pub offsets: Vec<(TopicPartition, OffsetAndMetadata)>,
 }
 
 impl Queued {
@@ -64,16 +61,6 @@ impl Queued {
             ask,
             call,
             backoff: None,
-        }
-    }
-}
-
-impl Offsets {
-    pub fn new(offsets: Vec<(TopicPartition, OffsetAndMetadata)>, group: ConsumerGroupMetadata) -> Offsets {
-        Offsets {
-            unconfirmed: offsets.iter().map(|(partition, _)| *partition).collect(),
-            group,
-            offsets,
         }
     }
 }
@@ -142,7 +129,7 @@ impl Ask {
                 }
                 .into()
             }
-            Ask::CommitOffsets(Offsets { group, offsets, .. }) => {
+            Ask::CommitOffsets(Offsets { group, offsets }) => {
                 let (producer_id, producer_epoch) = identity();
                 TxnOffsetCommitRequest {
                     transactional_id,

@@ -5,7 +5,7 @@
 
 mod members;
 mod pipelines;
-mod reads;
+pub(crate) mod reads;
 mod sends;
 mod transactions;
 

@@ -46,6 +46,12 @@ impl Reads {
         self.cursors.get(&(node, partition)).copied().unwrap_or_default()
     }
 
+    /// The cursors of all clients in a partition.
+    pub fn cursors(&self, partition: TopicPartition) -> impl Iterator<Item = (NodeId, Cursor)> {
+        let cursors = self.cursors.iter().filter(move |((_, of), _)| *of == partition);
+        cursors.map(|((node, _), cursor)| (*node, *cursor))
+    }
+
     fn cursor_mut(&mut self, node: NodeId, partition: TopicPartition) -> &mut Cursor {
         self.cursors.entry((node, partition)).or_default()
     }

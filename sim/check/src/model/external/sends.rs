@@ -353,8 +353,19 @@ impl Sends {
             .retain(|number, (_, attempts)| *number != link.number || !attempts.is_empty());
     }
 
+    /// A broker still appends the batches that wait for the verification of their transaction.
     pub(super) fn abandoned(&mut self, link: Link) {
-        self.unserved.remove(&link.number);
+        let Some((server, mut attempts)) = self.unserved.remove(&link.number) else {
+            return;
+        };
+        attempts.truncate(1);
+        let is_transactional = |attempt: &Attempt| attempt.batches.iter().any(|(_, batch)| batch.is_transactional());
+        if attempts
+            .iter()
+            .any(|attempt| attempt.is_received && is_transactional(attempt))
+        {
+            self.unserved.insert(link.number, (server, attempts));
+        }
     }
 
     pub(super) fn process_ended(&mut self, scene: &Scene<'_>, out: &mut Output) {

@@ -8,6 +8,7 @@ use broker_core::types::{NodeId, Offset, TopicPartition};
 
 use crate::history::{At, PolledRecord, ProcessOutcome, Processing, Uid};
 use crate::model::Partition;
+use crate::model::ledger::Ledger;
 
 pub(crate) struct Work {
     pub(super) partitions: SortedMap<TopicPartition, Progress>,
@@ -127,10 +128,15 @@ impl Progress {
 
     fn is_finished(&self, log: Option<&Partition>, offset: Offset) -> bool {
         self.mark(offset).is_some_and(|mark| mark.flags.is_finished())
-            || log
-                .and_then(|log| log.ledger.at(offset))
-                .is_some_and(|record| !record.is_for_programs(self.isolation))
+            || log.is_some_and(|log| self.may_be_hidden(&log.ledger, offset))
             || self.probes.contains(&offset)
+    }
+
+    /// Whether a member may have passed an offset without getting a record, perhaps at a deposed leader.
+    fn may_be_hidden(&self, ledger: &Ledger, offset: Offset) -> bool {
+        let may_be_aborted = self.isolation == IsolationLevel::ReadCommitted && !ledger.transactions.is_empty();
+        let mut records = ledger.ever_at(offset);
+        records.any(|(record, lost)| !record.is_for_programs(self.isolation) || lost.is_some() && may_be_aborted)
     }
 
     pub(super) fn advance(&mut self, log: Option<&Partition>) {

@@ -1,16 +1,13 @@
 //! When Kafka itself breaks a transaction. Each clause needs its witness in the logs and the history.
 
-use broker_core::protocol::ErrorCode;
-use broker_core::sorted::SortedSet;
-use broker_core::trace::{TransactionCause, TransactionPhase};
+use broker_core::trace::TransactionCause;
 use broker_core::types::{ProducerEpoch, ProducerId, TopicPartition};
 
-use super::calls::{Part, Transaction};
+use super::calls::{Part, SentOffset, Transaction};
 use super::ids::{Id, Write};
 use super::{Span, Status};
 use crate::history::{At, Decision, SimTime};
-use crate::model::sends::{Outcome, Send};
-use crate::model::{Model, Nodes, Partition};
+use crate::model::{Model, Partition};
 use crate::verdict::{Clause, Ruling};
 
 /// The first of these rulings that is no violation.
@@ -40,85 +37,6 @@ impl Model {
     /// Whether producers may use the protocol of transaction version 1. Real clients may do so on any cluster.
     pub fn has_old_protocol(&self) -> bool {
         self.config.transaction_version < 2 || !self.contract.real_clients.is_empty()
-    }
-
-    /// Whether some id has reached its last epochs, in which a coordinator may fail a request with UNKNOWN_SERVER_ERROR.
-    pub fn has_reached_last_epoch(&self) -> bool {
-        let mut writes = self.transactions.ids.values().flat_map(|id| id.writes.iter().rev());
-        writes.any(|write| {
-            write
-                .entry()
-                .is_some_and(|entry| entry.producer_epoch.0 >= i16::MAX - 1)
-        })
-    }
-
-    /// Whether the coordinator may have failed to abort the present transaction of an id. Under version 1 it raises the epoch
-    /// before it appends the abort, and keeps that epoch if the append fails.
-    pub fn may_have_failed_to_fence(&self, nodes: &Nodes, id: &Id) -> bool {
-        let log = &self.partitions[id.log];
-        let write = id.acted_on(log).filter(|_| self.config.transaction_version < 2);
-        write.is_some_and(|write| match write.entry().map(|entry| entry.phase) {
-            Some(TransactionPhase::Ongoing) => log.had_small_isr_since(write.at),
-            // The coordinator takes the transaction for ongoing if it has given up on the decision.
-            Some(TransactionPhase::PrepareAbort) if !matches!(write.cause(), Some(TransactionCause::EndTxn(_))) => {
-                write.may_have_failed(log, nodes)
-            }
-            _ => write.decision().is_some() && write.may_have_failed(log, nodes) && log.had_small_isr_since(write.at),
-        })
-    }
-
-    /// Whether an id may have an open transaction in the last epoch, which nothing can end (KAFKA-20090).
-    pub fn is_exhausted(&self, nodes: &Nodes, id: &Id) -> bool {
-        let entry = id.current(&self.partitions[id.log]).and_then(Write::entry);
-        entry.is_some_and(|entry| {
-            (entry.phase, entry.producer_epoch.0) == (TransactionPhase::Ongoing, i16::MAX)
-                || entry.producer_epoch.0 >= i16::MAX - 1 && self.may_have_failed_to_fence(nodes, id)
-        })
-    }
-
-    /// Java's producer gives the sequence numbers of a failed batch to later ones, even if that batch may be in the log.
-    fn has_unknown_send(&self, transaction: &Transaction) -> bool {
-        let mut sends = transaction.sends.iter();
-        sends.any(|send| self.sends.sends[*send].outcome == Outcome::Unknown)
-    }
-
-    /// Whether the producer of a transaction has kept its epoch after such a send. Under version 1 it does if the send fails
-    /// while its transaction is being ended.
-    fn may_reuse_sequences(&self, transaction: &Transaction) -> bool {
-        let mut earlier = self.transactions.begun.range(..transaction.number);
-        self.has_old_protocol()
-            && earlier.any(|(_, of)| of.producer == transaction.producer && self.has_unknown_send(of))
-    }
-
-    /// Whether the leader took a send for a duplicate of an earlier batch, whose sequence numbers it had.
-    pub fn is_taken_for_duplicate(&self, send: &Send) -> bool {
-        let (Some(ack), Some(transaction)) = (self.sends.ack(send), self.transaction_of(send.uid)) else {
-            return false;
-        };
-        let there = ack
-            .offset
-            .and_then(|offset| self.partitions[ack.partition].ledger.at(offset)?.uid);
-        let earlier = there
-            .filter(|uid| *uid < send.uid)
-            .and_then(|uid| self.transaction_of(uid));
-        earlier.is_some_and(|earlier| earlier.producer == transaction.producer)
-            && (self.has_unknown_send(transaction) || self.may_reuse_sequences(transaction))
-    }
-
-    /// Of each id the last transaction that ended, if a leader has refused its reused sequence numbers.
-    pub fn refused_transactions(&self) -> impl Iterator<Item = &Transaction> {
-        let mut seen = SortedSet::new();
-        let refused = Outcome::Failed(ErrorCode::OutOfOrderSequenceNumber);
-        let all = self.transactions.begun.values().rev();
-        all.filter(move |of| of.ended.is_some() && seen.insert(&of.id))
-            .filter(move |of| of.sends.iter().any(|send| self.sends.sends[*send].outcome == refused))
-            .filter(|of| self.may_reuse_sequences(of))
-    }
-
-    /// Whether a flaw of Kafka may keep a transactional producer from ever committing again.
-    pub fn has_stuck_producer(&self, nodes: &Nodes) -> bool {
-        self.transactions.ids.values().any(|id| self.is_exhausted(nodes, id))
-            || self.refused_transactions().next().is_some()
     }
 
     /// The ruling on a consequence of what the coordinator of a producer id, or this partition, has lost.
@@ -169,8 +87,8 @@ impl Model {
         let mut sends = transaction.sends.iter().map(|send| &self.sends.sends[*send]);
         if self.delayed_end(transaction).is_some() {
             Clause::DelayedEndTxn.into()
-        } else if sends.any(|send| self.is_taken_for_duplicate(send)) {
-            Clause::ReusedSequence.into()
+        } else if let Some(ruling) = sends.find_map(|send| self.ruling_of_false_duplicate(send)) {
+            ruling
         } else if self.has_delayed_write(transaction, &parts) {
             Clause::DelayedProduce.into()
         } else if spans().any(|(partition, span)| self.is_ended_by_late_marker(partition, span)) {
@@ -267,6 +185,30 @@ impl Model {
         })
     }
 
+    /// Whether an offset of an aborted transaction was committed with a later one of its producer, which had none of its own
+    /// for that partition.
+    fn has_carried_offset(&self, transaction: &Transaction) -> bool {
+        let Some((ended, Decision::Abort)) = transaction.ended else {
+            return false;
+        };
+        self.transactions.offset_writes_since(ended).iter().any(|write| {
+            let is_about = |sent: &&SentOffset| (sent.group, sent.partition) == (write.group, write.partition);
+            let later = self.transactions.begun.range(transaction.number..).map(|(_, of)| of);
+            let carrier = later
+                .filter(|of| of.node == transaction.node && of.begun <= write.at)
+                .last();
+            let record = || self.partitions[write.log].ledger.at(write.stored_at);
+            transaction
+                .offsets
+                .iter()
+                .filter(is_about)
+                .any(|sent| sent.offset == write.offset)
+                && carrier
+                    .is_some_and(|of| of.producer == write.producer && !of.offsets.iter().any(|sent| is_about(&sent)))
+                && record().is_some_and(|record| record.status == Status::COMMITTED)
+        })
+    }
+
     /// The ruling on an input of a partition that does not have exactly one effect, which these transactions tried to make.
     pub fn ruling_of_input(&self, group: usize, partition: TopicPartition, attempts: &[&Transaction]) -> Ruling {
         let (Some(first), Some(last)) = (attempts.first(), attempts.last()) else {
@@ -290,7 +232,9 @@ impl Model {
                 .any(|sent| (sent.group, sent.partition) == (group, partition))
         };
         let all = self.transactions.begun.range(..=last.number).map(|(_, of)| of);
-        if all.clone().filter(moves).any(|of| self.has_delayed_offset(of)) {
+        if all.clone().filter(moves).any(|of| self.has_carried_offset(of)) {
+            return Clause::CarriedOffset.into();
+        } else if all.clone().filter(moves).any(|of| self.has_delayed_offset(of)) {
             return Clause::DelayedProduce.into();
         }
         let between = all.filter(|of| of.number >= first.number).filter(moves);

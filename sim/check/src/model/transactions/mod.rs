@@ -5,6 +5,7 @@ mod apply;
 pub(crate) mod calls;
 mod excuses;
 pub(crate) mod ids;
+mod producers;
 
 use broker_core::sorted::{SortedMap, SortedSet, partition_point_near_end};
 use broker_core::types::{LeaderEpoch, NodeId, Offset, ProducerEpoch, ProducerId, TopicPartition, TransactionalId};

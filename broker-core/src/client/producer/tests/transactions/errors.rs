@@ -277,3 +277,40 @@ fn a_record_that_the_producer_cannot_take_fails_the_transaction() {
     bench.producer.give_up_send(bench.now());
     assert_eq!(bench.commit(), Err(Abortable(E::RequestTimedOut)));
 }
+
+#[test]
+fn offsets_that_were_given_up_are_sent_with_those_of_the_next_transaction() {
+    for (is_refused, expected) in [(false, vec![(0, 3), (1, 9)]), (true, vec![(0, 3)])] {
+        let mut bench = Bench::begun(transactional(), V2);
+        bench.send("fails");
+        let produce = bench.until(A::Produce);
+        bench.send_offsets().unwrap();
+        let commit = bench.until(A::TxnOffsetCommit);
+        bench.refuse(&produce, E::InvalidRecord);
+        bench.refuse(
+            &commit,
+            if is_refused {
+                E::IllegalGeneration
+            } else {
+                E::CoordinatorLoadInProgress
+            },
+        );
+        assert!(matches!(bench.outcome(), Some((Call::SendOffsets, Err(Abortable(_))))));
+        bench.abort().unwrap();
+        bench.accept_all();
+        assert_eq!(bench.outcome(), Some((Call::Abort, Ok(()))));
+
+        bench.producer.begin_transaction().unwrap();
+        let offsets = vec![(TopicPartition::new(TOPIC, 0), OffsetAndMetadata::at(Offset(3)))];
+        let now = bench.now();
+        bench
+            .producer
+            .send_offsets_to_transaction(now, offsets, member())
+            .unwrap();
+        let Request::TxnOffsetCommit(request) = bench.until(A::TxnOffsetCommit).body else {
+            unreachable!()
+        };
+        let sent = request.partitions.iter().map(|(id, at)| (id.partition.0, at.offset.0));
+        assert_eq!(sent.collect::<Vec<_>>(), expected);
+    }
+}

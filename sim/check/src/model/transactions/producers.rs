@@ -1,0 +1,98 @@
+//! When Kafka itself fails a transactional producer: at its last epochs, and when it reuses sequence numbers.
+
+use broker_core::protocol::ErrorCode;
+use broker_core::sorted::SortedSet;
+use broker_core::trace::{TransactionCause, TransactionPhase};
+
+use super::calls::Transaction;
+use super::ids::{Id, Write};
+use crate::history::At;
+use crate::model::sends::{Outcome, Send};
+use crate::model::{Model, Nodes};
+use crate::verdict::{Clause, Ruling};
+
+impl Model {
+    /// Whether some id has reached its last epochs, in which a coordinator may fail a request with UNKNOWN_SERVER_ERROR.
+    pub fn has_reached_last_epoch(&self) -> bool {
+        let mut writes = self.transactions.ids.values().flat_map(|id| id.writes.iter().rev());
+        writes.any(|write| {
+            write
+                .entry()
+                .is_some_and(|entry| entry.producer_epoch.0 >= i16::MAX - 1)
+        })
+    }
+
+    /// Whether the coordinator may have failed to abort the present transaction of an id. Under version 1 it raises the epoch
+    /// before it appends the abort, and keeps that epoch if the append fails.
+    pub fn may_have_failed_to_fence(&self, nodes: &Nodes, id: &Id) -> bool {
+        let log = &self.partitions[id.log];
+        let write = id.acted_on(log).filter(|_| self.config.transaction_version < 2);
+        write.is_some_and(|write| match write.entry().map(|entry| entry.phase) {
+            Some(TransactionPhase::Ongoing) => log.had_small_isr_since(write.at),
+            // The coordinator takes the transaction for ongoing if it has given up on the decision.
+            Some(TransactionPhase::PrepareAbort) if !matches!(write.cause(), Some(TransactionCause::EndTxn(_))) => {
+                write.may_have_failed(log, nodes)
+            }
+            _ => write.decision().is_some() && write.may_have_failed(log, nodes) && log.had_small_isr_since(write.at),
+        })
+    }
+
+    /// Whether an id may have an open transaction in the last epoch, which nothing can end (KAFKA-20090).
+    pub fn is_exhausted(&self, nodes: &Nodes, id: &Id) -> bool {
+        let entry = id.current(&self.partitions[id.log]).and_then(Write::entry);
+        entry.is_some_and(|entry| {
+            (entry.phase, entry.producer_epoch.0) == (TransactionPhase::Ongoing, i16::MAX)
+                || entry.producer_epoch.0 >= i16::MAX - 1 && self.may_have_failed_to_fence(nodes, id)
+        })
+    }
+
+    /// Java's producer gives the sequence numbers of a failed batch to later ones, even if that batch may be in the log.
+    fn has_unknown_send(&self, transaction: &Transaction) -> bool {
+        let mut sends = transaction.sends.iter();
+        sends.any(|send| self.sends.sends[*send].outcome == Outcome::Unknown)
+    }
+
+    /// Whether the producer of a transaction has kept its epoch after such a send. Under version 1 it does if the send fails
+    /// while its transaction is being ended.
+    fn may_reuse_sequences(&self, transaction: &Transaction) -> bool {
+        let mut earlier = self.transactions.begun.range(..transaction.number);
+        self.has_old_protocol()
+            && earlier.any(|(_, of)| of.producer == transaction.producer && self.has_unknown_send(of))
+    }
+
+    /// The ruling on a send that its leader took for a duplicate of an earlier batch with the same sequence numbers.
+    pub fn ruling_of_false_duplicate(&self, send: &Send) -> Option<Ruling> {
+        let (ack, transaction) = (self.sends.ack(send)?, self.transaction_of(send.uid)?);
+        let there = self.partitions[ack.partition].ledger.at(ack.offset?)?.uid;
+        let earlier = self.transaction_of(there.filter(|uid| *uid < send.uid)?)?;
+        (earlier.producer == transaction.producer).then(|| {
+            match self.has_unknown_send(transaction) || self.may_reuse_sequences(transaction) {
+                true => Clause::ReusedSequence.into(),
+                // A coordinator that has lost records gives out an epoch again.
+                false => self.after_transaction_loss(transaction.producer.0, None),
+            }
+        })
+    }
+
+    /// Of each id the last transaction that ended, if a leader has refused its reused sequence numbers.
+    pub fn refused_transactions(&self) -> impl Iterator<Item = &Transaction> {
+        let mut seen = SortedSet::new();
+        let refused = Outcome::Failed(ErrorCode::OutOfOrderSequenceNumber);
+        let all = self.transactions.begun.values().rev();
+        all.filter(move |of| of.ended.is_some() && seen.insert(&of.id))
+            .filter(move |of| of.sends.iter().any(|send| self.sends.sends[*send].outcome == refused))
+            .filter(|of| self.may_reuse_sequences(of))
+    }
+
+    /// Whether a flaw of Kafka or an allowed loss may keep a transactional producer from ever committing again.
+    pub fn has_stuck_producer(&self, nodes: &Nodes) -> bool {
+        // A partition refuses the markers of a coordinator that has lost its newest epochs.
+        let is_refused = |id: &Id| {
+            let log = &self.partitions[id.log];
+            id.current(log).is_some_and(|write| write.decision().is_some())
+                && log.ruling_of_loss_since(At::default()) != Ruling::Violation
+        };
+        let mut ids = self.transactions.ids.values();
+        ids.any(|id| self.is_exhausted(nodes, id) || is_refused(id)) || self.refused_transactions().next().is_some()
+    }
+}
