@@ -147,7 +147,7 @@ rules! {
     stable_offsets: transactions::offsets::StableOffsets,
     atomic_offsets: transactions::offsets::AtomicOffsets,
     open_transactions: transactions::progress::OpenTransactions,
-    fatal_errors: transactions::progress::FatalErrors,
+    fatal_errors: transactions::failures::FatalErrors,
     transaction_outcomes: transactions::outcomes::TransactionOutcomes,
     transaction_order: transactions::order::TransactionOrder,
     dependency_cycles: transactions::order::DependencyCycles,

@@ -25,6 +25,8 @@ pub(crate) struct Ownership {
     offered: SortedMap<NodeId, Vec<TopicPartition>>,
     /// The partitions of that which it left out of a heartbeat, until it has revoked or lost them.
     unreported: SortedSet<(NodeId, TopicPartition)>,
+    /// What was offered to a member and withdrawn before it owned it.
+    withdrawn: SortedSet<(NodeId, TopicPartition)>,
     /// What classic members still owned when the group gave it to others, and why. They may commit it once more when they
     /// revoke it.
     outlived: SortedMap<(NodeId, TopicPartition), Clause>,
@@ -33,7 +35,13 @@ pub(crate) struct Ownership {
 impl Rule for Ownership {
     const EVIDENCE: Tier = Tier::Clients;
 
-    fn group_response_received(&mut self, scene: &mut Scene<'_>, _: &Model, request: &Request, response: &Response) {
+    fn group_response_received(
+        &mut self,
+        scene: &mut Scene<'_>,
+        model: &Model,
+        request: &Request,
+        response: &Response,
+    ) {
         if let (Response::JoinGroup(body), Request::JoinGroup(join)) = (response, request)
             && join.instance.is_some()
             && body.error.is_ok()
@@ -43,7 +51,11 @@ impl Rule for Ownership {
         if let Response::ConsumerGroupHeartbeat(body) = response
             && let Some(assignment) = &body.assignment
         {
-            self.offered.insert(scene.node, assignment.clone());
+            let (node, group) = (scene.node, model.groups.of_member(scene.node));
+            let before = self.offered.insert(node, assignment.clone()).into_iter().flatten();
+            let withdrawn = before.filter(|partition| !assignment.contains(partition));
+            let untaken = withdrawn.filter(|of| !group.is_some_and(|group| group.owns(scene.nodes, node, *of)));
+            self.withdrawn.extend(untaken.map(|partition| (node, partition)));
         }
     }
 
@@ -54,7 +66,9 @@ impl Rule for Ownership {
                 .as_ref()
                 .filter(|_| heartbeat.member_epoch > GroupEpoch::ZERO)
         {
+            let withdrawn = self.withdrawn.iter().filter(|(node, _)| *node == scene.node);
             let offered = self.offered.get(&scene.node).into_iter().flatten();
+            let offered = offered.chain(withdrawn.map(|(_, partition)| partition));
             let left_out = offered.filter(|partition| !owned.contains(partition));
             self.unreported
                 .extend(left_out.map(|partition| (scene.node, *partition)));
@@ -72,6 +86,7 @@ impl Rule for Ownership {
             | Event::PartitionsLost(PartitionsLost { partitions, .. }) => {
                 for partition in partitions {
                     self.unreported.remove(&(scene.node, *partition));
+                    self.withdrawn.remove(&(scene.node, *partition));
                 }
             }
             _ => {

@@ -124,6 +124,7 @@ fn lag(model: &Model, nodes: &Nodes, group: &Group, workers: &WorkerGroup, parti
             .of(partition.id)
             .iter()
             .filter_map(|commit| commit.offset)
+            .chain(model.offsets_of_committed_transactions(group.index, partition.id))
             .max()
     };
     if is_end(position) && (owes_no_commit || partition.ledger.versions.is_empty() && is_end(highest())) {

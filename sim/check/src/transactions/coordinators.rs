@@ -58,6 +58,12 @@ fn check_loaded(scene: &mut Scene<'_>, model: &Model, fact: &TransactionsLoaded)
         return violation!(scene, scene.name(), Check::X2 => shape,
             "loaded {}, of which it has no replica", model.label(fact.partition));
     };
+    // A broker applies a batch of metadata before its coordinator learns of any election in it, and then resigns at once.
+    if replica.epoch > fact.coordinator_epoch
+        && replica.partition.leaders.get(&fact.coordinator_epoch) == Some(&replica.slot)
+    {
+        return;
+    }
     if replica.leading_in(fact.coordinator_epoch).is_none() || fact.end != replica.mirror.end() {
         return violation!(scene, replica, Check::X2 => shape,
             "loaded it up to offset {} in epoch {}, but it ends at {} in epoch {}",

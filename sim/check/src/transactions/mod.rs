@@ -7,7 +7,8 @@
 //! | [`markers`] | X3, X4, X5 |
 //! | [`stability`] | X6, R2, R14 |
 //! | [`offsets`] | X8, unstable-offset |
-//! | [`progress`] | L6, failed-sends |
+//! | [`progress`] | L6 |
+//! | [`failures`] | failed-sends |
 //! | [`outcomes`] | torn-txn, outcome-lie, zombie-effect |
 //! | [`order`] | txn-order, wr-cycle |
 //! | [`reads`] | aborted-read, intermediate-read, precommitted-read, early-read |
@@ -17,6 +18,7 @@
 //! they judge real clients too.
 
 pub(crate) mod coordinators;
+pub(crate) mod failures;
 pub(crate) mod markers;
 pub(crate) mod offsets;
 pub(crate) mod order;

@@ -1,25 +1,21 @@
-//! Every transaction ends (L6), and a transactional producer fails only for a cause (failed-sends).
+//! L6: every transaction ends.
 
 use broker_core::config::millis;
-use broker_core::protocol::{ErrorCode, Response};
-use broker_core::sorted::SortedMap;
 use broker_core::trace::TransactionPhase;
-use broker_core::types::{NodeId, ProducerEpoch, ProducerId, TransactionalId};
+use broker_core::types::{NodeId, TransactionalId};
 
-use super::{report_producer, report_transaction};
+use super::report_producer;
 use crate::Finish;
 use crate::deadline::{Deadline, Excuses, Obligations, Who, slack};
-use crate::history::{At, Entry, SimTime, TransactionStep, Transactional, What};
-use crate::model::groups::sessions::GroupExchange;
-use crate::model::names::error_text;
+use crate::history::{At, SimTime};
 use crate::model::transactions::ids::{Id, is_unfinished};
-use crate::model::{Evidence, Model, Notes, Scene};
+use crate::model::{Evidence, Model, Scene};
 use crate::rule::{Rule, Tier};
 use crate::units::show_seconds;
-use crate::verdict::{Check, Clause, Ruling, way_out_of, with_way_out};
+use crate::verdict::{Check, Clause};
 use crate::words;
 
-/// L6: a coordinator aborts a transaction after its timeout, and completes one that is decided.
+/// A coordinator aborts a transaction after its timeout, and completes one that is decided.
 #[derive(Default)]
 pub(crate) struct OpenTransactions(Obligations<(TransactionalId, At)>);
 
@@ -120,135 +116,4 @@ fn owed(scene: &Scene<'_>, model: &Model, id: &Id) -> Option<((TransactionalId, 
     let since = write.at.time.max(scene.ago(works_for));
     let deadline = Deadline::new(Who::Servers, Excuses::AnyFault, since, budget);
     Some(((id.name.clone(), write.at), deadline))
-}
-
-/// failed-sends: a producer has a fatal error only after its coordinator has fenced it.
-#[derive(Default)]
-pub(crate) struct FatalErrors {
-    producers: SortedMap<NodeId, Producer>,
-    /// When a deposed transaction coordinator last refused a request.
-    stale_refusal: Option<SimTime>,
-}
-
-struct Producer {
-    opened: At,
-    /// The last id and epoch that its application knew of.
-    identity: Option<(ProducerId, ProducerEpoch)>,
-}
-
-impl Rule for FatalErrors {
-    const EVIDENCE: Tier = Tier::Clients;
-
-    fn group_response_sent(
-        &mut self,
-        scene: &mut Scene<'_>,
-        model: &Model,
-        exchange: GroupExchange<'_>,
-        response: &Response,
-    ) {
-        let is_deposed = |id: &Id| {
-            let log = &model.partitions[id.log];
-            let replica = log.slot_of(exchange.server).map(|slot| &log.replicas[slot]);
-            replica.is_some_and(|replica| replica.leading.is_some() && replica.epoch < log.newest_epoch())
-        };
-        if model.transactions.ids.values().any(is_deposed) && response.errors().into_iter().any(is_fencing) {
-            self.stale_refusal = Some(scene.at.time);
-        }
-    }
-
-    #[inline]
-    fn entry(&mut self, scene: &mut Scene<'_>, model: &Model, entry: &Entry) {
-        match &entry.what {
-            What::ProducerOpened(_) => {
-                let (opened, identity) = (scene.at, None);
-                self.producers.insert(scene.node, Producer { opened, identity });
-            }
-            What::Transaction(call) => match (&call.step, self.producers.get_mut(&scene.node)) {
-                (&(TransactionStep::Initialized(id, epoch) | TransactionStep::Begun(_, id, epoch)), Some(producer)) => {
-                    producer.identity = Some((id, epoch));
-                }
-                (TransactionStep::Failed(error), Some(producer)) => {
-                    producer.failed(scene, model, (call, *error), self.stale_refusal)
-                }
-                _ => {}
-            },
-            _ => {}
-        }
-    }
-
-    fn finish(&mut self, scene: &mut Scene<'_>, model: &Model, _: &Finish<'_>) {
-        for transaction in model.refused_transactions() {
-            let shape = "a transactional producer repeats a sequence number that its leader refuses";
-            let error = error_text(ErrorCode::OutOfOrderSequenceNumber);
-            let text = format!("{} failed with {error}", transaction.name(scene.nodes));
-            let found = (Check::FailedSends, Clause::ReusedSequence.into(), shape);
-            report_transaction(scene, model, transaction, found, Evidence::from(text));
-        }
-    }
-}
-
-impl Producer {
-    fn failed(
-        &self,
-        scene: &mut Scene<'_>,
-        model: &Model,
-        (call, error): (&Transactional, ErrorCode),
-        stale_refusal: Option<SimTime>,
-    ) {
-        use ErrorCode as E;
-        let (id, at) = (model.transactions.ids.get(&call.transactional_id), scene.at);
-        let is_fenced = |id| {
-            let identity = self.identity;
-            identity.is_none_or(|identity| model.may_be_fenced(id, identity, self.opened))
-                || model.may_have_failed_to_fence(scene.nodes, id)
-        };
-        let has_cause = match error {
-            _ if is_fencing(error) => id.is_some_and(is_fenced),
-            E::UnknownServerError => model.has_reached_last_epoch(),
-            // Its group has said so.
-            E::FencedInstanceId => true,
-            _ => false,
-        };
-        if has_cause {
-            return;
-        }
-        let has_dropped_state = |id: &Id| {
-            id.since(self.opened)
-                .iter()
-                .any(|write| write.was_dropped(&model.partitions[id.log]))
-        };
-        let mut transactions = model.transactions.begun.values().rev();
-        let last = transactions.find(|transaction| transaction.node == scene.node);
-        let ruling = match (last.and_then(|last| model.delayed_end(last)), self.identity) {
-            (Some(_), _) => Clause::DelayedEndTxn.into(),
-            _ if is_fencing(error) && stale_refusal > Some(scene.ago(slack::RECOVERY)) => {
-                Clause::DeposedCoordinator.into()
-            }
-            _ if is_fencing(error) && id.is_some_and(has_dropped_state) => Clause::UnreplicatedState.into(),
-            _ if error == E::InvalidTxnState && model.partitions.iter().any(|of| of.ledger.has_missed_marker) => {
-                Clause::MissedMarker.into()
-            }
-            (None, Some((producer, _))) => model.after_transaction_loss(producer, None),
-            (None, None) => Ruling::Violation,
-        };
-        let shape = format!(
-            "a transactional producer failed without being fenced ({})",
-            words::error_name(error)
-        );
-        let (node, nodes) = (scene.name(), scene.nodes);
-        scene.rule(Check::FailedSends, ruling, &shape, &Notes::default(), || {
-            let name = words::transactional_id(&call.transactional_id);
-            let text = format!("{node} can no longer use {name}: {}", error_text(error));
-            let lines = id.into_iter().flat_map(|id| id.lines(nodes, at));
-            Evidence::from(with_way_out(text, way_out_of(error))).and(lines)
-        });
-    }
-}
-
-fn is_fencing(error: ErrorCode) -> bool {
-    use ErrorCode::{InvalidProducerEpoch, InvalidProducerIdMapping, InvalidTxnState, ProducerFenced};
-    matches!(
-        error,
-        ProducerFenced | InvalidProducerEpoch | InvalidProducerIdMapping | InvalidTxnState
-    )
 }

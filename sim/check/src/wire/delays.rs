@@ -13,6 +13,7 @@ use broker_core::types::{GroupId, MemberId, NodeId, Offset, TopicPartition};
 use crate::deadline::{Deadline, Excuses, Who, slack};
 use crate::history::{At, Link, SimTime};
 use crate::model::nodes::Nodes;
+use crate::model::transactions::Status;
 use crate::model::wire::{Asked, Exchange, is_routine};
 use crate::model::witness::{Evidence, Notes};
 use crate::model::{Model, Partition, Scene};
@@ -168,6 +169,14 @@ impl Slow {
                     if acks == Acks::All {
                         due = due.max(partition.committed_by(server, offset, nodes)?);
                     }
+                }
+                // A duplicate of a transaction's batch is recognised only after its verification.
+                let is_transactional = |&(id, offset, _): &(_, _, _)| {
+                    let record = model.find(id).and_then(|partition| partition.ledger.at(offset));
+                    record.is_some_and(|record| record.status != Status::Plain)
+                };
+                if due == self.turn && batches.iter().any(is_transactional) {
+                    return None;
                 }
                 let deadline = match acks {
                     Acks::All if !may_flush => Deadline::timer(server, due, Duration::ZERO),

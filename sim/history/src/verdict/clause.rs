@@ -189,7 +189,7 @@ clauses! {
         opens a transaction that no coordinator knows (KIP-890)";
     LateMarker = "late-marker", [
         TornTransaction, OutcomeLie, AbortedRead, IntermediateRead, PrecommittedRead, WriteReadCycle, ExactlyOnceCount,
-        ExactlyOnceOrder, TransactionOrder, DuplicateHop, X4
+        ExactlyOnceOrder, TransactionOrder, DuplicateHop, FailedSends, X4
     ]:
         "late marker: a WriteTxnMarkers request that had been sent again arrived during the next transaction, whose epoch is \
         the same (KAFKA-19446)";

@@ -1,5 +1,7 @@
 //! When Kafka itself breaks a transaction. Each clause needs its witness in the logs and the history.
 
+use core::ops::RangeInclusive;
+
 use broker_core::trace::TransactionCause;
 use broker_core::types::{ProducerEpoch, ProducerId, TopicPartition};
 
@@ -70,6 +72,19 @@ impl Model {
                 .rev();
             let mut decisions = earlier.filter_map(|marker| self.decision(partition, span.producer, marker));
             decisions.any(|decision| decision.at == stray.at)
+        })
+    }
+
+    /// Whether a partition got the second copy of an earlier marker of this producer id in this interval. That invalidates a
+    /// verification which is under way.
+    pub fn has_late_marker(&self, producer: ProducerId, during: RangeInclusive<At>) -> bool {
+        self.partitions.iter().any(|partition| {
+            let decided = |marker| self.decision(partition, producer, marker).map(|decision| decision.at);
+            let markers = partition.ledger.transactions.markers(producer, partition.ledger.end());
+            let mut pairs = markers
+                .windows(2)
+                .filter(|pair| during.contains(&partition.appended_at(pair[1].offset)));
+            pairs.any(|pair| decided(&pair[1]).is_some_and(|at| at < *during.start()) && decided(&pair[0]).is_some())
         })
     }
 

@@ -181,6 +181,21 @@ impl Model {
         })
     }
 
+    /// The offsets that committed transactions have written for a group, also those that a late request replaced.
+    pub fn offsets_of_committed_transactions(
+        &self,
+        group: usize,
+        partition: TopicPartition,
+    ) -> impl Iterator<Item = Offset> {
+        let is_committed = |write: &&OffsetWrite| {
+            let record = self.partitions[write.log].ledger.at(write.stored_at);
+            write.is_committed(self) && record.is_some_and(|record| record.status == Status::COMMITTED)
+        };
+        let writes = self.transactions.offset_writes.iter();
+        let writes = writes.filter(move |write| (write.group, write.partition) == (group, partition));
+        writes.filter(is_committed).map(|write| write.offset)
+    }
+
     /// The offsets of the group with this index that are pending in its log.
     pub fn pending_offsets(&self, group: usize) -> impl Iterator<Item = &OffsetWrite> {
         let log = self.groups.list()[group].log(self).into_iter();
