@@ -35,7 +35,7 @@ const SCENARIOS: [&str; 7] = [
     "scenarios/groups/nemesis-classic",
     "scenarios/groups/nemesis-consumer-protocol",
     EVERY_FAULT,
-    "scenarios/swarm/short-exactly-once",
+    "scenarios/transactions/exactly-once",
 ];
 
 /// The digests of all trials, one after the other on one thread.

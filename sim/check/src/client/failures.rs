@@ -116,10 +116,12 @@ impl Rule for FailedSends {
             let has_committed =
                 || transactions().any(|of| of.ended.is_some_and(|(_, decision)| decision == Decision::Commit));
             let is_few_aborts = |bad: Bad| {
-                use ErrorCode::{IllegalGeneration, TransactionAbortable, UnknownMemberId};
+                use ErrorCode::{IllegalGeneration, InvalidProducerEpoch, TransactionAbortable, UnknownMemberId};
                 let since = transactions().filter(|of| of.ended.is_none_or(|(ended, _)| ended >= bad.first));
-                matches!(bad.error, TransactionAbortable | UnknownMemberId | IllegalGeneration)
-                    && (since.count() as u64) < MANY
+                matches!(
+                    bad.error,
+                    TransactionAbortable | InvalidProducerEpoch | UnknownMemberId | IllegalGeneration
+                ) && (since.count() as u64) < MANY
             };
             let (counts, when) = if ever.ok == 0
                 && (ever.failed > 0 || ever.unknown >= MANY)

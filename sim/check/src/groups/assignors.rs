@@ -10,6 +10,7 @@ use broker_core::types::{GroupEpoch, MemberId, NodeId, PartitionIndex, TopicId, 
 use crate::history::{At, Effect, SimTime};
 use crate::model::groups::Group;
 use crate::model::groups::coordinators::Term;
+use crate::model::wire::Exchange;
 use crate::model::{Model, Scene};
 use crate::rule::{Rule, Tier};
 use crate::verdict::Check;
@@ -17,7 +18,11 @@ use crate::verdict::Check;
 const UNSUBSCRIBED: &str = "a member was assigned a topic that it does not subscribe to";
 
 #[derive(Default)]
-pub(crate) struct Assignors(SortedMap<usize, OfGroup>);
+pub(crate) struct Assignors {
+    groups: SortedMap<usize, OfGroup>,
+    /// The topics that the last Metadata response to a client did not know.
+    unknown_topics: SortedMap<NodeId, Vec<TopicName>>,
+}
 
 #[derive(Default)]
 struct OfGroup {
@@ -34,6 +39,8 @@ struct OfGroup {
     shared: (SortedSet<MemberId>, SortedSet<TopicId>),
     /// In which epoch that was.
     shared_in: GroupEpoch,
+    /// The topics that the leader did not know when it computed the last assignment.
+    unknown_topics: Vec<TopicName>,
 }
 
 type Partitions = SortedSet<(TopicName, PartitionIndex)>;
@@ -54,7 +61,21 @@ impl Rule for Assignors {
         if let Request::SyncGroup(sync) = request
             && let Some(group) = model.groups.named(&sync.group.0)
         {
-            self.of(group).leader_assigned(scene, group, sync);
+            let unknown_topics = self.unknown_topics.get(&scene.node).cloned().unwrap_or_default();
+            let of = self.of(group);
+            if of.leaders.contains_key(&scene.node) {
+                of.unknown_topics = unknown_topics;
+            }
+            of.leader_assigned(scene, group, sync);
+        }
+    }
+
+    #[inline]
+    fn response_received(&mut self, _: &mut Scene<'_>, _: &Model, exchange: &Exchange, response: &Response) {
+        if let Response::Metadata(body) = response {
+            let unknown = body.topics.iter().filter(|topic| topic.partitions.is_empty());
+            let names = unknown.map(|topic| topic.name.clone()).collect();
+            self.unknown_topics.insert(exchange.link.client, names);
         }
     }
 
@@ -122,7 +143,7 @@ impl Rule for Assignors {
 
 impl Assignors {
     fn of(&mut self, group: &Group) -> &mut OfGroup {
-        self.0.entry(group.index).or_default()
+        self.groups.entry(group.index).or_default()
     }
 }
 
@@ -279,6 +300,9 @@ impl OfGroup {
             let Some(name) = second.and_then(|second| Some(&model.topics[second.topic?].name)) else {
                 continue;
             };
+            if group.members.is_classic && self.unknown_topics.iter().any(|unknown| *unknown.0 == **name) {
+                continue;
+            }
             let mut workers = model.groups.workers.of_group(&group.id).peekable();
             if workers.peek().is_some() && workers.all(|of| of.subscription().any(|topic| topic == name)) {
                 scene.violation(Check::G2, "a topic is assigned to nobody", &group.notes, || {

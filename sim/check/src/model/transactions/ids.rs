@@ -73,9 +73,13 @@ impl Write {
         records.any(|(record, _)| record.epoch == self.coordinator_epoch)
     }
 
-    /// Whether a coordinator has loaded it, and another record has taken its offset.
+    /// Whether a coordinator has loaded it, and another record has taken its offset or the newest leader lacks it.
     pub fn was_dropped(&self, log: &Partition) -> bool {
-        self.was_loaded && self.offset < log.ledger.end() && !self.was_committed(log)
+        let is_missing = || {
+            let mut replicas = log.replicas.iter();
+            replicas.any(|of| of.leading.is_some() && of.epoch == log.newest_epoch() && !self.is_in(&of.mirror))
+        };
+        self.was_loaded && (self.offset < log.ledger.end() || is_missing()) && !self.was_committed(log)
     }
 
     pub fn is_in(&self, log: &Mirror) -> bool {
