@@ -139,16 +139,8 @@ impl Machine for Broker {
                 match boot.on_disk(&mut ctx, op, file, result) {
                     Ok(None) => return,
                     Err(error) => Err(HaltReason::LogDirOffline(error)),
-                    Ok(Some(disk)) => {
-                        let early = core::mem::take(early);
-                        match Running::start(&mut ctx, &self.identity, disk, early) {
-                            Ok(running) => {
-                                self.state = State::Running(Box::new(running));
-                                return;
-                            }
-                            Err(reason) => Err(reason),
-                        }
-                    }
+                    Ok(Some(disk)) => Running::start(&mut ctx, &self.identity, disk, core::mem::take(early))
+                        .map(|running| self.state = State::Running(running)),
                 }
             }
             (State::Starting { early, .. }, input) => {
@@ -194,6 +186,8 @@ struct BrokerRole {
     groups: GroupCoordinator,
     transactions: TransactionCoordinator,
     participant: Participant,
+    /// Whether the cluster has a transaction log, or this broker got a write of a transaction. Until then, the two above are idle.
+    has_transactions: bool,
     auto_topics: AutoTopics,
     /// Topics came, grew or went, and the coordinators have not been notified.
     topics_changed: bool,
@@ -207,7 +201,15 @@ struct BrokerRole {
 }
 
 impl Running {
-    fn start(ctx: &mut Context<'_>, identity: &Identity, disk: Disk, early: Vec<Input>) -> Result<Running, HaltReason> {
+    // Inlined, its 40 KB of stack would be probed for every input.
+    #[cold]
+    #[inline(never)]
+    fn start(
+        ctx: &mut Context<'_>,
+        identity: &Identity,
+        disk: Disk,
+        early: Vec<Input>,
+    ) -> Result<Box<Running>, HaltReason> {
         let log = recover_metadata_log(ctx, identity, disk.metadata_segments);
         let voters = identity.voters.clone();
         let quorum = Quorum::new(
@@ -246,6 +248,7 @@ impl Running {
                 groups: GroupCoordinator::new(&identity.config, identity.quirks),
                 transactions: TransactionCoordinator::new(&identity.config, identity.quirks),
                 participant: Participant::new(&identity.config),
+                has_transactions: false,
                 auto_topics: AutoTopics::new(&identity.config),
                 topics_changed: false,
                 lifecycle: Lifecycle::new(ctx.now, identity, shutdown::previous_broker_epoch(&disk.clean_shutdown)),
@@ -262,7 +265,7 @@ impl Running {
         for input in early {
             running.handle(ctx, identity, input)?;
         }
-        Ok(running)
+        Ok(Box::new(running))
     }
 
     fn handle(&mut self, ctx: &mut Context<'_>, identity: &Identity, input: Input) -> Result<(), HaltReason> {
@@ -338,9 +341,9 @@ impl Running {
             | Request::CreatePartitions(_)
             | Request::IncrementalAlterConfigs(_)
             | Request::ElectLeaders(_)
-                if self.should_forward(listener)
-                    && let Some(broker) = &mut self.broker =>
+                if self.should_forward(listener) =>
             {
+                let broker = self.broker.as_mut().expect("only a broker forwards");
                 broker.forwarding.forward(ctx, self.quorum.leader(), reply_to, request);
             }
             Request::BrokerRegistration(_)
@@ -374,7 +377,7 @@ impl Running {
     /// reached the controller stays here, so that two nodes that take each other for the active one do not send it to and
     /// fro.
     fn should_forward(&self, listener: Listener) -> bool {
-        listener == Listener::Broker && !self.quorum.is_leader()
+        listener == Listener::Broker && self.broker.is_some() && !self.quorum.is_leader()
     }
 
     fn on_response(
@@ -518,10 +521,12 @@ impl Running {
             if is_due(broker.groups.deadline()) {
                 broker.groups.on_wake(ctx, &mut broker.replicas, &self.image);
             }
-            if is_due(broker.transactions.deadline()) {
-                broker.transactions.on_wake(ctx, &mut broker.replicas, &self.image);
+            if broker.has_transactions {
+                if is_due(broker.transactions.deadline()) {
+                    broker.transactions.on_wake(ctx, &mut broker.replicas, &self.image);
+                }
+                broker.participant.verifier.on_wake(ctx);
             }
-            broker.participant.verifier.on_wake(ctx);
             broker.forwarding.on_wake(ctx, self.quorum.leader());
         }
         self.close_idle(ctx);
@@ -535,8 +540,9 @@ impl Running {
             self.controller.as_ref().and_then(Controller::deadline),
             broker.and_then(|broker| broker.replicas.deadline()),
             broker.and_then(|broker| broker.groups.deadline()),
-            broker.and_then(|broker| broker.transactions.deadline()),
-            broker.and_then(|broker| broker.participant.verifier.deadline()),
+            broker
+                .filter(|broker| broker.has_transactions)
+                .and_then(BrokerRole::transactions_deadline),
             broker.and_then(|broker| broker.lifecycle.deadline()),
             broker.and_then(|broker| broker.producer_ids.deadline()),
             broker.and_then(|broker| broker.forwarding.deadline()),

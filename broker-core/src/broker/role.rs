@@ -19,7 +19,10 @@ impl BrokerRole {
         request: Request,
     ) {
         match request {
-            Request::Produce(body) => self.replicas.on_produce(ctx, reply_to, body),
+            Request::Produce(body) => {
+                self.has_transactions |= body.transaction.is_some();
+                self.replicas.on_produce(ctx, reply_to, body);
+            }
             Request::Fetch(body) => self.replicas.on_fetch(ctx, reply_to, body),
             Request::ListOffsets(body) => self.replicas.on_list_offsets(ctx, reply_to, &body),
             Request::DescribeProducers(body) => {
@@ -114,6 +117,7 @@ impl BrokerRole {
         if let Some((topic, partitions)) = image.topic(self.auto_topics.internal(CoordinatorType::Transaction)) {
             self.replicas.watch(topic);
             self.transactions.set_topic(topic, partitions);
+            self.has_transactions = true;
         }
         if core::mem::replace(&mut self.follows_metadata, true) {
             for record in changed {
@@ -142,7 +146,7 @@ impl BrokerRole {
     ) -> Result<(), HaltReason> {
         loop {
             while let Some(fact) = self.replicas.next_fact() {
-                match self.transactions.owns(fact.partition()) {
+                match self.has_transactions && self.transactions.owns(fact.partition()) {
                     true => self.transactions.on_replica(ctx, &mut self.replicas, image, fact)?,
                     false => self.groups.on_replica(ctx, &mut self.replicas, image, fact)?,
                 }
@@ -150,7 +154,9 @@ impl BrokerRole {
             if core::mem::take(&mut self.topics_changed) {
                 self.groups.topics_changed(ctx, &mut self.replicas, image);
             }
-            self.drive_transactions(ctx, image);
+            if self.has_transactions {
+                self.drive_transactions(ctx, image);
+            }
             if !self.replicas.has_facts() {
                 return Ok(());
             }

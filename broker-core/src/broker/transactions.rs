@@ -8,7 +8,7 @@ use crate::config::BrokerConfig;
 use crate::controller::image::ClusterImage;
 use crate::coordinator::{PartialResponses, ResponseId, Topics as _};
 use crate::group::CompletionId;
-use crate::machine::{Context, ReplyTo};
+use crate::machine::{Context, Instant, ReplyTo, earliest};
 use crate::protocol::{
     EndTxnMarker, ErrorCode, TxnOffsetCommitRequest, WritableTxnMarker, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
 };
@@ -58,6 +58,7 @@ impl BrokerRole {
         reply_to: ReplyTo,
         request: &WriteTxnMarkersRequest,
     ) {
+        self.has_transactions = true;
         let unanswered = |marker: &WritableTxnMarker| {
             let results = marker.partitions.iter().map(|partition| (*partition, ErrorCode::None));
             (marker.producer_id, results.collect())
@@ -92,6 +93,7 @@ impl BrokerRole {
         reply_to: ReplyTo,
         request: Box<TxnOffsetCommitRequest>,
     ) {
+        self.has_transactions = true;
         let Some(partition) = self.groups.route_transactional(ctx, image, reply_to, &request) else {
             return;
         };
@@ -107,6 +109,7 @@ impl BrokerRole {
     }
 
     /// Passes on what the replicas and the coordinators have for each other, and sends what is due. Any of it may append.
+    #[inline(never)]
     pub(super) fn drive_transactions(&mut self, ctx: &mut Context<'_>, image: &ClusterImage) {
         while let Some(verification) = self.replicas.next_verification() {
             let coordinator = self.transaction_coordinator(image, &verification.transactional_id);
@@ -127,6 +130,11 @@ impl BrokerRole {
         while let Some((id, error)) = self.groups.next_completion() {
             self.participant.marker_written(ctx, Write::GroupCoordinator(id), error);
         }
+    }
+
+    #[inline(never)]
+    pub(super) fn transactions_deadline(&self) -> Option<Instant> {
+        earliest([self.transactions.deadline(), self.participant.verifier.deadline()])
     }
 
     fn transaction_coordinator(&self, image: &ClusterImage, id: &TransactionalId) -> Option<NodeId> {

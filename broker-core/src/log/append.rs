@@ -245,8 +245,6 @@ impl Log {
 
     /// The same for a batch that is known by its header, without the tail.
     pub(super) fn take_in_entry(&mut self, entry: BatchEntry) {
-        let active = self.segments.last_mut().expect("a log has an active segment");
-        let entry = active.push_entry(entry);
         if entry.leader_epoch >= LeaderEpoch(0) && self.epochs.latest() != Some(entry.leader_epoch) {
             // An epoch that was begun here, as leader, has no record: the log goes on without it.
             self.epochs.truncate_from_end(entry.base_offset);
@@ -259,6 +257,8 @@ impl Log {
             }
             self.producers.update(&producer_batch);
         }
+        let active = self.segments.last_mut().expect("a log has an active segment");
+        active.push_entry(entry);
     }
 }
 

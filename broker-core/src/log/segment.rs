@@ -218,19 +218,18 @@ impl Segment {
     }
 
     /// Takes in a batch that stands at the end of the file.
-    pub(super) fn push(&mut self, batch: &RecordBatch) -> &BatchEntry {
-        self.push_entry(BatchEntry::new(batch, self.size))
+    pub(super) fn push(&mut self, batch: &RecordBatch) {
+        self.push_entry(BatchEntry::new(batch, self.size));
     }
 
     /// The same, if its header is known.
-    pub(super) fn push_entry(&mut self, entry: BatchEntry) -> &BatchEntry {
+    pub(super) fn push_entry(&mut self, entry: BatchEntry) {
         self.size = entry.end_position();
         self.end = entry.last_offset.next();
         self.max_timestamp = self.max_timestamp.max(entry.max_timestamp);
         self.first_timestamp = self.first_timestamp.or(entry.timestamp());
         self.last_epoch = entry.leader_epoch;
         self.batches.push(entry);
-        self.batches.last().expect("one was pushed")
     }
 
     /// Drops the batches from the one that holds `to` on, and returns them.

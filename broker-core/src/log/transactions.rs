@@ -94,8 +94,12 @@ impl Log {
     /// Where `read_committed` consumers stop: at the first transaction that is open, or whose marker is not below the high
     /// watermark yet. It lies between the log's start and the high watermark.
     #[must_use]
+    #[inline]
     pub fn last_stable_offset(&self, high_watermark: Offset) -> Offset {
         let Transactions { open, unreplicated, .. } = &self.transactions;
+        if open.is_empty() && unreplicated.is_empty() {
+            return high_watermark;
+        }
         let newest_first = unreplicated.iter().rev();
         let unreplicated = newest_first.take_while(|(_, marker)| *marker >= high_watermark);
         let first_unstable = unreplicated.map(|(first, _)| first).chain(open.first()).min();

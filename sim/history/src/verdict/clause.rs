@@ -197,7 +197,7 @@ clauses! {
         TornTransaction, OutcomeLie, AbortedRead, IntermediateRead, PrecommittedRead, WriteReadCycle, ExactlyOnceCount,
         ExactlyOnceOrder, TransactionOrder, DuplicateHop, MissingOutput, DuplicateOutput, FailedSends, L6
     ]:
-        "unreplicated state: a new transaction coordinator acts at once on what it has loaded, and its successor lacked that record";
+        "unreplicated state: a new transaction coordinator acts at once on what it has loaded, and its successor lacked that record or had a later one";
     DeposedCoordinator = "deposed-coordinator", [FailedSends]:
         "deposed coordinator: it refuses requests by its stale state until it learns that it was replaced";
     MissedMarker = "missed-marker", [

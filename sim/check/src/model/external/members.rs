@@ -127,31 +127,30 @@ impl Members {
                 (
                     &sync.group,
                     &sync.member,
-                    topics.into_iter().flat_map(resolve).collect(),
+                    Some(topics.into_iter().flat_map(resolve).collect()),
                 )
             }
             (Request::ConsumerGroupHeartbeat(heartbeat), Response::ConsumerGroupHeartbeat(body))
-                if body.member_epoch > GroupEpoch::ZERO
-                    && let Some(partitions) = &body.assignment =>
+                if body.member_epoch > GroupEpoch::ZERO =>
             {
-                (&heartbeat.group, &heartbeat.member, partitions.clone())
+                let kept = || {
+                    self.removed_before(sent, &heartbeat.group, &heartbeat.member)
+                        .filter(|_| body.error.is_ok())
+                };
+                (
+                    &heartbeat.group,
+                    &heartbeat.member,
+                    body.assignment.clone().or_else(kept),
+                )
             }
             // The removal was never committed, or a deposed coordinator made it.
-            (Request::Heartbeat(heartbeat), Response::Heartbeat(body))
-                if body.error.is_ok()
-                    && let Some(partitions) = self.removed_before(sent, &heartbeat.group, &heartbeat.member) =>
-            {
-                (&heartbeat.group, &heartbeat.member, partitions)
-            }
-            (Request::ConsumerGroupHeartbeat(heartbeat), Response::ConsumerGroupHeartbeat(body))
-                if body.error.is_ok()
-                    && body.member_epoch > GroupEpoch::ZERO
-                    && let Some(partitions) = self.removed_before(sent, &heartbeat.group, &heartbeat.member) =>
-            {
-                (&heartbeat.group, &heartbeat.member, partitions)
+            (Request::Heartbeat(heartbeat), Response::Heartbeat(body)) if body.error.is_ok() => {
+                let kept = self.removed_before(sent, &heartbeat.group, &heartbeat.member);
+                (&heartbeat.group, &heartbeat.member, kept)
             }
             _ => return,
         };
+        let Some(partitions) = partitions else { return };
         self.removed.remove(&(group.clone(), id.clone()));
         let member = self
             .members

@@ -173,7 +173,7 @@ impl Model {
         })
     }
 
-    /// Whether a new coordinator has admitted or ended a span by a state that was never replicated.
+    /// Whether a new coordinator has admitted or ended a span by a state that was not replicated, and did not last.
     fn rests_on_unreplicated_state(&self, partition: &Partition, span: &Span) -> bool {
         let Some(id) = self.transactions.owner(span.producer) else {
             return false;
@@ -181,8 +181,9 @@ impl Model {
         let decision = span
             .end
             .and_then(|marker| self.decision(partition, span.producer, &marker));
+        let log = &self.partitions[id.log];
         let mut writes = decision.into_iter().chain(self.admission(partition, span));
-        writes.any(|write| write.was_dropped(&self.partitions[id.log]))
+        writes.any(|write| write.was_dropped(log)) || decision.is_some_and(|decision| id.was_overruled(log, decision))
     }
 
     /// Whether a TxnOffsetCommit request of a transaction arrived after its end, and was committed with a later one.

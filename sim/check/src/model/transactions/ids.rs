@@ -132,6 +132,20 @@ impl Id {
         &self.writes[partition_point_near_end(&self.writes, |write| write.at < since)..]
     }
 
+    /// Whether a successor loaded a decision whose author gave up on it and then wrote the opposite one, before either was
+    /// committed.
+    pub fn was_overruled(&self, log: &Partition, decided: &Write) -> bool {
+        let producer = |write: &Write| write.entry().map(|entry| (entry.producer_id, entry.producer_epoch));
+        let is_opposite = |write: &Write| {
+            (write.coordinator_epoch, producer(write)) == (decided.coordinator_epoch, producer(decided))
+                && write
+                    .decision()
+                    .is_some_and(|decision| Some(decision) != decided.decision())
+                && decided.commit(log).is_none_or(|commit| commit.at > write.at)
+        };
+        decided.was_loaded && self.since(decided.at).iter().any(is_opposite)
+    }
+
     /// Its newest write that is committed.
     pub fn current(&self, log: &Partition) -> Option<&Write> {
         self.writes.iter().rfind(|write| write.commit(log).is_some())
