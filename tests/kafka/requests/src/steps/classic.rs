@@ -131,6 +131,9 @@ pub(super) fn join(run: &mut Run<'_>, dice: &Dice) {
                 false => (describe(run).0 == PREPARING).then_some(true),
             });
         run.note(to, version, &request, Value::Null);
+        if request.protocols.is_empty() && !request.member_id.is_empty() && members.is_empty() {
+            run.accept("unusual-requests", "error_code");
+        }
         let exchange = run.exchanges.len() - 1;
         if waits {
             run.classic[index].instance = request.group_instance_id;

@@ -82,6 +82,9 @@ pub(super) fn heartbeat(run: &mut Run<'_>, dice: &Dice) {
     let response = run.call(to, version, &request);
     if request.member_id.is_empty() {
         run.symbols.learn("member", &response["member_id"]);
+        if version == 0 && epoch == -2 {
+            run.accept("unusual-requests", "error_code");
+        }
     }
     if group != GROUPS[0] || response["error_code"] != 0 {
         return;

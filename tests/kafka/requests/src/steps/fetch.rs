@@ -4,11 +4,12 @@ use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, Forgot
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::offset_for_leader_epoch_request::{OffsetForLeaderPartition, OffsetForLeaderTopic};
 use kafka_protocol::messages::{self as kafka, ApiKey};
+use serde_json::Value;
 
 use super::Partitions;
 use crate::dice::Dice;
 use crate::run::{ASSIGNED, Run, To};
-use crate::tree::int;
+use crate::tree::{int, items};
 
 /// The first version of Fetch with topic ids.
 const BY_ID: i16 = 13;
@@ -47,6 +48,22 @@ fn request(run: &Run<'_>, dice: &Dice, version: i16, topics: &Partitions) -> kaf
         .with_isolation_level(dice.pick(&[0, 1]))
 }
 
+fn call(run: &mut Run<'_>, to: To, version: i16, request: &kafka::FetchRequest) -> Value {
+    let response = run.call(to, version, request);
+    let starts_within_transaction = |partition: &Value| {
+        let [start, stable, end] =
+            ["log_start_offset", "last_stable_offset", "high_watermark"].map(|of| partition[of].as_i64());
+        start > Some(0) && start == stable && stable < end
+    };
+    let mut partitions = items(&response["responses"])
+        .iter()
+        .flat_map(|topic| items(&topic["partitions"]));
+    if partitions.any(starts_within_transaction) {
+        run.accept("stable-offset-at-log-start", "last_stable_offset");
+    }
+    response
+}
+
 fn follows(run: &Run<'_>, broker: i32, topic: &str, index: i32) -> bool {
     run.replicas(topic, index)
         .iter()
@@ -61,7 +78,7 @@ pub(super) fn full(run: &mut Run<'_>, dice: &Dice) {
     if (7..BY_ID).contains(&version) {
         (request.session_id, request.session_epoch) = dice.mostly((0, -1), 20, &[(0, 0), (0, 0), (77, 1), (0, 1)]);
     }
-    let response = run.call(To::Broker(broker), version, &request);
+    let response = call(run, To::Broker(broker), version, &request);
     if request.session_epoch == 0 {
         run.accept("fetch-sessions", "session_id");
         let close = kafka::FetchRequest::default().with_session_id(int(&response["session_id"]));
@@ -82,7 +99,7 @@ pub(super) fn committed(run: &mut Run<'_>, dice: &Dice) {
     (partition.current_leader_epoch, partition.last_fetched_epoch) = (-1, -1);
     partition.fetch_offset = dice.mostly(0, 40, &[1, 2, 3, 4, 6]);
     let leader = run.replicas(topic, index).first().copied();
-    run.call(To::Broker(leader.unwrap_or(1)), version, &request);
+    call(run, To::Broker(leader.unwrap_or(1)), version, &request);
 }
 
 /// Opens a session, or mostly goes on with the last one.
@@ -113,7 +130,7 @@ pub(super) fn in_session(run: &mut Run<'_>, dice: &Dice) {
             .forgotten_topics_data
             .push(forgotten.with_partitions(vec![index]));
     }
-    let response = run.call(To::Session(broker), version, &request);
+    let response = call(run, To::Session(broker), version, &request);
     if epoch == 0 && topics.is_empty() {
         run.diverge("fetch-sessions");
     } else if run.has_stale_session {
