@@ -211,8 +211,8 @@ impl Model {
             let is_about = |sent: &&SentOffset| (sent.group, sent.partition) == (write.group, write.partition);
             let later = self.transactions.begun.range(transaction.number..).map(|(_, of)| of);
             let carrier = later
-                .filter(|of| of.node == transaction.node && of.begun <= write.at)
-                .last();
+                .rev()
+                .find(|of| of.node == transaction.node && of.begun <= write.at);
             let record = || self.partitions[write.log].ledger.at(write.stored_at);
             transaction
                 .offsets
