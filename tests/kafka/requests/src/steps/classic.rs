@@ -53,6 +53,12 @@ fn describe(run: &mut Run<'_>) -> (String, Vec<String>) {
     (string(&response["groups"][0]["group_state"]), ids.map(string).collect())
 }
 
+/// Whether the group is waiting for its members to rejoin.
+pub(super) fn is_preparing(run: &mut Run<'_>) -> bool {
+    let request = kafka::DescribeGroupsRequest::default().with_groups(vec![run.name(GROUPS[0])]);
+    run.connection(To::Coordinator).call(5, &request)["groups"][0]["group_state"] == PREPARING
+}
+
 fn versioned(version: i16, message: &impl Encodable) -> Bytes {
     let mut bytes = version.to_be_bytes().to_vec();
     message

@@ -12,9 +12,6 @@ use super::{any_broker, classic, group};
 use crate::cluster::{TRANSACTION_KEY, text};
 use crate::dice::Dice;
 use crate::run::{GROUPS, Member, NEIGHBOUR, Run, TRANSACTIONS, To};
-use crate::tree::items;
-
-const GROUP_SUBSCRIBED_TO_TOPIC: i32 = 86;
 
 /// A few groups that have one coordinator.
 pub(super) fn several(run: &Run<'_>, dice: &Dice) -> (To, Vec<GroupId>) {
@@ -134,13 +131,8 @@ pub(super) fn delete_offsets(run: &mut Run<'_>, dice: &Dice) {
         topic.with_partitions(indexes.into_iter().map(partition).collect())
     });
     let request = kafka::OffsetDeleteRequest::default().with_group_id(run.name(group));
-    let request = request.with_topics(topics.collect());
-    let response = run.call(to, version, &request);
-    let mut partitions = items(&response["topics"])
-        .iter()
-        .flat_map(|topic| items(&topic["partitions"]));
-    let is_rebalancing = run.classic.iter().any(|member| member.joining.is_some());
-    if is_rebalancing && partitions.any(|partition| partition["error_code"] == GROUP_SUBSCRIBED_TO_TOPIC) {
+    run.call(to, version, &request.with_topics(topics.collect()));
+    if group == GROUPS[0] && classic::is_preparing(run) {
         run.diverge("offset-delete-in-rebalance");
     }
 }
