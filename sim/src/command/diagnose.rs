@@ -77,7 +77,7 @@ pub fn shrink(args: &ShrinkArgs, host: &Host) -> Exit {
             written.map_err(|cause| Error::To(shown(to), cause))?;
         }
         let folder = failed.folder()?;
-        let kept = files::keep_shrunk(failed.trials, &folder, &shrinking)?;
+        let kept = files::keep_shrunk(failed.trials, &folder, &shrinking, failed.store.has_plots())?;
         if let Some(why) = &kept.why {
             voice.remark(format!("\n{}", text::why(why)));
         }
@@ -223,7 +223,7 @@ fn load(args: &FailedArgs, host: &Host) -> Result<(Scenario, u64, Store), Error>
     if args.out.is_some() {
         store.prepare().map_err(PlanError::from)?;
     }
-    Ok((scenario, seed, store))
+    Ok((scenario, seed, store.with_plots(!args.no_plots)))
 }
 
 /// Whether a folder has the files of this very trial.

@@ -37,6 +37,8 @@ pub struct RunPlan {
     pub quirks: Vec<String>,
     /// Whether the files of passing trials are kept too.
     pub keep: bool,
+    /// Whether kept trials and comparisons are plotted.
+    pub plots: bool,
     /// Of how many failing trials files are kept.
     pub keep_at_most: u64,
     /// Whether progress is printed in lines, also to a terminal.
@@ -214,6 +216,7 @@ pub fn plan(args: &RunArgs, seed_variable: Option<&str>) -> Result<RunPlan, Plan
             .or_else(|| args.profile.map(|_| PathBuf::from(CI_FOLDER))),
         quirks: once_each(&args.quirks),
         keep: args.keep,
+        plots: !args.no_plots,
         keep_at_most: args.keep_at_most,
         reached: args.reached,
         plain: args.profile.is_some(),

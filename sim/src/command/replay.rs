@@ -215,7 +215,10 @@ impl Replay<'_> {
         }
         let mut exit = Exit::AsExpected;
         if let (Some(out), Some(outcome)) = (&self.args.out, outcome) {
-            match Store::at(out).keep(&self.loaded.scenario, outcome) {
+            match Store::at(out)
+                .with_plots(!self.args.no_plots)
+                .keep(&self.loaded.scenario, outcome)
+            {
                 Ok(folder) => {
                     voice.remark(format!("files: {}", terminal(&folder.to_string_lossy())));
                     report_line(&folder).into_iter().for_each(|line| voice.remark(line));

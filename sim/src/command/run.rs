@@ -122,9 +122,9 @@ impl Run {
             None => store.prepare().map(|()| None)?,
         };
         let run = Run {
+            store: store.indexed().with_plots(plan.plots),
             plan,
             runner,
-            store: store.indexed(),
             keys,
             notes,
         };
@@ -159,7 +159,7 @@ impl Run {
                 scenario,
                 seed,
                 keep: plan.keep || is_first,
-                returns_record: is_first && loaded.scenario.compare.is_some(),
+                returns_record: plan.plots && is_first && loaded.scenario.compare.is_some(),
                 verify: plan.verifies(index),
                 is_rerun: false,
             }

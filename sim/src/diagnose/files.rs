@@ -32,14 +32,24 @@ pub(crate) fn wanted() -> Wanted<'static> {
 }
 
 /// Keeps the shrunk trial, with what it needs, inside the folder of the original.
-pub(crate) fn keep_shrunk(trials: Trials<'_>, folder: &Path, shrinking: &Shrinking) -> Result<ShrunkFiles, KeepError> {
+pub(crate) fn keep_shrunk(
+    trials: Trials<'_>,
+    folder: &Path,
+    shrinking: &Shrinking,
+    with_plots: bool,
+) -> Result<ShrunkFiles, KeepError> {
     let Shrinking {
         signature,
         shrunk,
         scenario,
     } = shrinking;
     let inner = folder.join(SHRUNK_FOLDER);
-    keep_in(&inner, scenario, &(trials.run)(scenario, shrunk.seed, wanted()))?;
+    keep_in(
+        &inner,
+        scenario,
+        &(trials.run)(scenario, shrunk.seed, wanted()),
+        with_plots,
+    )?;
     write(&inner.join(SCENARIO), &shrunk.scenario)?;
     let is_small = shrunk.is_minimal && shrunk.after.events <= MOST_EVENTS_TO_EXPLAIN;
     let why = is_small.then(|| why(trials, scenario, shrunk.seed, RERUNS));

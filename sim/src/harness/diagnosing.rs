@@ -59,7 +59,7 @@ impl Trial {
             following.print(self, &shrinking.scenario, shrinking.shrunk.seed);
         }
         if let Some(folder) = &run.folder {
-            let kept = files::keep_shrunk(trials, folder, &shrinking)?;
+            let kept = files::keep_shrunk(trials, folder, &shrinking, true)?;
             let why = kept.why.as_ref().map(text::why).unwrap_or_default();
             let report = report_line(&kept.folder).unwrap_or_default();
             println!("{why}\n{report}");

@@ -50,6 +50,7 @@ pub struct Store {
     folder: Mutex<Folder>,
     /// Whether the run will end with an index, to which reports link.
     is_indexed: bool,
+    has_plots: bool,
 }
 
 #[derive(Debug)]
@@ -77,6 +78,7 @@ impl Store {
         Store {
             folder: Mutex::new(Folder::ByTime(now)),
             is_indexed: false,
+            has_plots: true,
         }
     }
 
@@ -89,6 +91,7 @@ impl Store {
                 latest: Latest::Never,
             }),
             is_indexed: false,
+            has_plots: true,
         }
     }
 
@@ -101,6 +104,7 @@ impl Store {
                 latest: Latest::Wanted,
             }),
             is_indexed: false,
+            has_plots: true,
         }
     }
 
@@ -111,6 +115,17 @@ impl Store {
             is_indexed: true,
             ..self
         }
+    }
+
+    /// The same, with or without plots.
+    #[must_use]
+    pub fn with_plots(self, has_plots: bool) -> Store {
+        Store { has_plots, ..self }
+    }
+
+    /// Whether plots are drawn.
+    pub fn has_plots(&self) -> bool {
+        self.has_plots
     }
 
     /// The folder of the run, if the user chose it or something is kept in it.
@@ -172,7 +187,7 @@ impl Store {
         with_plots: bool,
     ) -> Result<PathBuf, KeepError> {
         let folder = unfinished.with_file_name(seed.to_string());
-        let written = write(unfinished, &scenario.case(seed), outcome, with_plots);
+        let written = write(unfinished, &scenario.case(seed), outcome, with_plots && self.has_plots);
         commit(written, unfinished, &folder)?;
         Ok(folder)
     }
@@ -214,9 +229,9 @@ impl Store {
 ///
 /// # Errors
 /// When something cannot be written.
-pub fn keep_in(folder: &Path, scenario: &Scenario, outcome: &Outcome) -> Result<(), KeepError> {
+pub fn keep_in(folder: &Path, scenario: &Scenario, outcome: &Outcome, with_plots: bool) -> Result<(), KeepError> {
     let unfinished = scratch_beside(folder)?;
-    let written = write(&unfinished, &scenario.case(outcome.seed), Some(outcome), true);
+    let written = write(&unfinished, &scenario.case(outcome.seed), Some(outcome), with_plots);
     commit(written, &unfinished, folder)
 }
 

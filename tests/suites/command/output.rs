@@ -82,6 +82,7 @@ fn a_passing_scenario_gets_one_line_unless_more_is_asked_for(place: &Place) {
 }
 
 fn a_run_ends_with_the_page_to_open(place: &Place) {
+    place.draw_plots();
     place.scenario("alone", "nothing", "");
     let said = place.trial("run scenarios --out out").ended(0);
     assert_eq!(said.last_line(), "report to open: out/alone/0/report.html");
@@ -106,6 +107,7 @@ fn a_run_ends_with_the_page_to_open(place: &Place) {
 
 /// The first command of the README.
 fn the_tour_is_short_and_small(place: &Place) {
+    place.draw_plots();
     let said = place.real("run --shipped tour --out out").ended(0);
     // Lines of progress depend on the machine's speed: one every ten seconds.
     let errors = said.err.lines().filter(|line| !line.contains(" trials, "));

@@ -3,12 +3,13 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
 use serde_json::Value;
 
 /// A folder of its own for each test, the command's working directory.
-pub struct Place(pub PathBuf);
+pub struct Place(pub PathBuf, AtomicBool);
 
 /// How a process ended and what it said.
 pub struct Said {
@@ -22,7 +23,12 @@ impl Place {
         let folder = std::env::temp_dir().join(format!("trial-command-{}-{name}", std::process::id()));
         let _ = fs::remove_dir_all(&folder);
         fs::create_dir_all(folder.join("scenarios")).expect("a temporary folder");
-        Place(folder)
+        Place(folder, AtomicBool::new(false))
+    }
+
+    /// From now on, commands draw plots. That costs more than most trials, so they get `--no-plots` otherwise.
+    pub fn draw_plots(&self) {
+        self.1.store(true, Ordering::Relaxed);
     }
 
     /// Writes a scenario whose trials come out as `teaches` says.
@@ -43,7 +49,13 @@ impl Place {
     /// The command with arguments separated by blanks.
     pub fn command(&self, arguments: &str) -> Command {
         let mut command = Command::new(std::env::current_exe().expect("this executable"));
-        command.args(arguments.split_whitespace()).current_dir(&self.0);
+        let mut arguments: Vec<&str> = arguments.split_whitespace().collect();
+        if let ["run" | "replay" | "shrink" | "why" | "hunt" | "serve" | "exec", ..] = arguments[..]
+            && !self.1.load(Ordering::Relaxed)
+        {
+            arguments.insert(1, "--no-plots");
+        }
+        command.args(arguments).current_dir(&self.0);
         command
             .env("TRIAL_STAND_IN", "1")
             .env_remove("TRIAL_SEED")

@@ -19,11 +19,13 @@ pub const TESTS: &[(&str, Test)] = tests![
     jobs_change_nothing,
     fail_fast_ends_at_the_first_failure_whatever_the_jobs,
     quiet_says_the_summary_alone,
+    no_plots_keeps_everything_else,
     faults_that_never_fired_are_reported,
     trials_that_promised_nothing_are_reported,
 ];
 
 fn a_passing_run_keeps_each_scenarios_first_trial(place: &Place) {
+    place.draw_plots();
     place.scenario("a/one", "nothing", "");
     place.scenario("two", "nothing", "seeds = \"5..9\"");
     let said = place.trial("run scenarios").ended(0);
@@ -55,6 +57,7 @@ fn a_passing_run_keeps_each_scenarios_first_trial(place: &Place) {
 }
 
 fn a_failing_run_ends_with_the_command_that_replays_it(place: &Place) {
+    place.draw_plots();
     place.scenario("bad", "loses/2", "seeds = \"1..8\"");
     let said = place.trial("run scenarios").ended(1);
     assert_eq!(said.last_line(), "trial replay scenarios/bad.toml --seed 2");
@@ -401,4 +404,13 @@ fn trials_that_promised_nothing_are_reported(place: &Place) {
             &serde_json::json!([untested])
         ]
     );
+}
+
+fn no_plots_keeps_everything_else(place: &Place) {
+    place.draw_plots();
+    place.scenario("a", "nothing", "");
+    place.trial("run scenarios --out out --no-plots").ended(0);
+    let files = place.files();
+    let kept: Vec<&str> = files.iter().filter_map(|file| file.strip_prefix("out/a/0/")).collect();
+    assert_eq!(kept, ["record.json", "report.html", "scenario.toml"]);
 }

@@ -53,6 +53,7 @@ fn a_sweep_leaves_files_of_failures_alone(place: &Place) {
         "{}",
         said.out
     );
+    place.draw_plots();
     place
         .trial("run scenarios/good.toml --seeds 0..3 --keep --out kept")
         .ended(0);

@@ -16,6 +16,9 @@ pub struct FailedArgs {
     /// The seed: decimal, hex (0x…) or a 40-digit commit id [default: that of a shrunk file]
     #[arg(long, value_name = "SEED")]
     pub seed: Option<Seed>,
+    /// Do not draw the SVG and PNG plots of kept trials, which takes longer than most trials. Reports are still written
+    #[arg(long)]
+    pub no_plots: bool,
     /// Plant a bug, in addition to the scenario's own; repeatable
     #[arg(long = "quirk", value_name = "NAME")]
     pub quirks: Vec<String>,

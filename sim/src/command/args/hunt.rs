@@ -52,6 +52,9 @@ pub struct HuntArgs {
     /// Do not shrink the findings
     #[arg(long, conflicts_with = "shrink_for")]
     pub no_shrink: bool,
+    /// Do not draw the SVG and PNG plots of kept trials, which takes longer than most trials. Reports are still written
+    #[arg(long)]
+    pub no_plots: bool,
     /// Plant a bug, in addition to the scenario's own; repeatable
     #[arg(long = "quirk", value_name = "NAME")]
     pub quirks: Vec<String>,

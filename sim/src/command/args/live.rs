@@ -57,6 +57,9 @@ pub struct LiveArgs {
     /// Output folder [default: trial-runs/TIME]
     #[arg(long, value_name = "DIR")]
     pub out: Option<PathBuf>,
+    /// Do not draw the SVG and PNG plots of kept trials, which takes longer than most trials. Reports are still written
+    #[arg(long)]
+    pub no_plots: bool,
     /// Plant a bug, in addition to the scenario's own; repeatable
     #[arg(long = "quirk", value_name = "NAME")]
     pub quirks: Vec<String>,

@@ -178,6 +178,9 @@ pub struct RunArgs {
     /// Keep the files of at most N failing trials, and at most 10 per signature, besides each scenario's first trial
     #[arg(long, value_name = "N", default_value_t = 50)]
     pub keep_at_most: u64,
+    /// Do not draw the SVG and PNG plots of kept trials, which takes longer than most trials. Reports are still written
+    #[arg(long)]
+    pub no_plots: bool,
     /// Plant a bug, in addition to the scenario's own; repeatable
     #[arg(long = "quirk", value_name = "NAME")]
     pub quirks: Vec<String>,
@@ -310,6 +313,9 @@ pub struct ReplayArgs {
     /// The seed: decimal, hex (0x…) or a 40-digit commit id [default: that of a shrunk file]
     #[arg(long, value_name = "SEED")]
     pub seed: Option<Seed>,
+    /// Do not draw the SVG and PNG plots of kept trials, which takes longer than most trials. Reports are still written
+    #[arg(long)]
+    pub no_plots: bool,
     /// Plant a bug, in addition to the scenario's own; repeatable
     #[arg(long = "quirk", value_name = "NAME")]
     pub quirks: Vec<String>,

@@ -125,7 +125,7 @@ impl<'a> Findings<'a> {
             Some(Err(error)) => warn(error.to_string()),
             Some(Ok((shrinking, _))) => {
                 if let Some(folder) = &folder {
-                    files::keep_shrunk(trials, folder, &shrinking)?;
+                    files::keep_shrunk(trials, folder, &shrinking, self.store.has_plots())?;
                 }
                 finding.shrunk = Some(shrinking.shrunk.scenario);
             }

@@ -101,7 +101,8 @@ fn run(args: &HuntArgs, host: &Host, voice: &mut Voice) -> Result<Exit, Error> {
         .out
         .as_deref()
         .map_or(Store::by_time(wall::now), Store::at)
-        .indexed();
+        .indexed()
+        .with_plots(!args.no_plots);
     store.prepare().map_err(PlanError::from)?;
     let folder = store.folder()?;
     voice.remark(format!(

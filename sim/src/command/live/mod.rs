@@ -103,7 +103,7 @@ fn run(
         };
         let store = args.out.as_deref().map_or_else(|| Store::by_time(wall::now), Store::at);
         store.prepare()?;
-        Ok((loaded, seed, store))
+        Ok((loaded, seed, store.with_plots(!args.no_plots)))
     });
     let (loaded, seed, store) = match prepared {
         Ok(prepared) => prepared,

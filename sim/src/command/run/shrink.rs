@@ -53,7 +53,7 @@ impl Run {
     ) -> Result<Vec<String>, Box<dyn core::error::Error>> {
         with_trials(self.runner, self.plan.jobs, |trials| {
             let (shrinking, _) = shrink_for(trials, scenario, first.seed, time)?;
-            let files = keep_shrunk(trials, folder, &shrinking)?;
+            let files = keep_shrunk(trials, folder, &shrinking, self.store.has_plots())?;
             let (before, after) = (shrinking.shrunk.before, shrinking.shrunk.after);
             let unfinished = if shrinking.shrunk.is_minimal {
                 ""

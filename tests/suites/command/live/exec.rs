@@ -60,6 +60,7 @@ fn the_run_ends_with_its_command_and_keeps_its_output(place: &Place) {
 }
 
 fn a_correct_pipeline_passes_across_a_kill_and_a_pause(place: &Place) {
+    place.draw_plots();
     let faults = r#"faults = [{ at = "3s", pause = "client billing/1", for = "300ms" }, { at = "4s", kill = "client billing/1", for = "300ms" }]"#;
     billing(place, "correct", "at-least-once", faults);
     let said = place.real("exec billing.toml --out out --json").ended(0);

@@ -24,6 +24,7 @@ fn record(number: i64, now: DateTime<Utc>) -> Record {
 }
 
 fn rskafka_keeps_its_records_across_a_leader_kill(place: &Place) {
+    place.draw_plots();
     let server = Server::start(place, None);
     let runtime = real_tokio::runtime::Builder::new_current_thread()
         .enable_all()
