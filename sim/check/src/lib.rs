@@ -41,6 +41,7 @@ mod settings;
 mod tests;
 mod traffic;
 mod transactions;
+mod verdict;
 mod wire;
 
 use core::ops::Range;
@@ -50,7 +51,7 @@ use broker_core::trace::Event;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 use bytes::Bytes;
 use reports::record::{GroupTotals, Totals};
-use sim_history::{clocks, history, mark, units, verdict, words};
+use sim_history::{clocks, history, mark, units, words};
 use sim_scenario::scenario;
 
 use crate::history::{At, Entry, Environment, Link, Neglect, Observer, Traffic};

@@ -23,7 +23,7 @@ pub use way_out::{cause_of, way_out_of, with_way_out};
 pub enum Ruling {
     /// A guarantee was broken.
     Violation,
-    /// The contract allows it, for this reason. [`Ruling::clause`] names the clause.
+    /// The contract allows it, for this reason. [`Finding::clause`] names the clause.
     Allowed(String),
     /// It cannot be decided, for this reason.
     Unknown(String),
@@ -36,6 +36,8 @@ pub struct Finding {
     pub check: Check,
     /// Its ruling.
     pub ruling: Ruling,
+    /// The clause that allows it. `None` for other rulings, and for a user-defined reason.
+    pub clause: Option<Clause>,
     /// What the finding has in common with others of its kind, for grouping: no ids, no offsets, no times.
     pub shape: String,
     /// One sentence of evidence: uid, partition, offset, clause.

@@ -168,6 +168,7 @@ fn own_finding(name: &str, asked: Result<Result<(), String>, Panic>, at: At, his
             Some(Finding {
                 check: Check::Own,
                 ruling: Ruling::Violation,
+                clause: None,
                 shape: name.to_owned(),
                 evidence,
                 at,
@@ -191,6 +192,7 @@ pub(crate) fn panic_finding(who: &str, place: &str, message: &str, at: At) -> Fi
     Finding {
         check: Check::Panic,
         ruling: Ruling::Violation,
+        clause: None,
         shape: place.to_owned(),
         evidence: format!("{who} panicked: {message}"),
         at,

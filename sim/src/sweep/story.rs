@@ -146,6 +146,7 @@ mod tests {
         let finding = |check, second: u64| Finding {
             check,
             ruling: Ruling::Violation,
+            clause: None,
             shape: String::new(),
             evidence: format!("number {second}"),
             at: At {

@@ -213,6 +213,7 @@ mod tests {
                 outcome.findings.add(Finding {
                     check: Check::Duplicate,
                     ruling: Ruling::Allowed(format!("clause {n}")),
+                    clause: None,
                     shape: String::new(),
                     evidence: format!("evidence {n}"),
                     at: At::default(),

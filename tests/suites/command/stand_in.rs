@@ -173,6 +173,7 @@ fn find(findings: &mut Findings, check: Check, ruling: Ruling, shape: &str, seed
     findings.add(Finding {
         check,
         ruling,
+        clause: None,
         shape: shape.to_owned(),
         evidence,
         at,

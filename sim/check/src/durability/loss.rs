@@ -54,9 +54,10 @@ pub(super) fn report(scene: &mut Scene<'_>, model: &Model, send: &Send, ack: Ack
     let lost_at = version.map(|version| version.at).or_else(|| loss()?.at());
     // The guarantee is broken when both the loss and the ack have happened.
     let at = lost_at.unwrap_or_default().max(ack.at);
+    let clause = ruling.clause();
     scene
         .findings
-        .report(Check::LostWrite, ruling, at, Count::ONE, |check, ruling| {
+        .report(Check::LostWrite, ruling.worded(), at, Count::ONE, |check, ruling| {
             let causes = loss().map(|loss| loss.causes(send, nodes)).unwrap_or_default();
             let (sender, acks) = (model.sends.sender(send, nodes), words::acks(ack.acks));
             let acked = Line {
@@ -83,6 +84,7 @@ pub(super) fn report(scene: &mut Scene<'_>, model: &Model, send: &Send, ack: Ack
                 check,
                 evidence: with_reason(text, &ruling),
                 ruling,
+                clause,
                 shape: shape.to_owned(),
                 at,
                 witness: shown(lines),

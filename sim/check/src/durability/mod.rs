@@ -25,7 +25,7 @@ use crate::model::nodes::Nodes;
 use crate::model::sends::Send;
 use crate::model::witness::{Evidence, Line};
 use crate::model::{Commit, Model, Partition, Scene};
-use crate::verdict::{Check, Count, Finding, Ruling};
+use crate::verdict::{Check, Count, Finding, Ruling, Worded};
 
 /// A record at an offset of a partition. After a loss another record may take that offset, so the uid is part of it.
 #[derive(Clone, Copy)]
@@ -107,21 +107,25 @@ impl Site<'_> {
         evidence: impl FnOnce() -> E,
     ) {
         let nodes = scene.nodes;
-        scene.findings.report(check, ruling, at, count, |check, ruling| {
-            let mut evidence = evidence().into().and(self.history(nodes));
-            let at = evidence.latest().map_or(at, |latest| latest.max(at));
-            Finding {
-                check,
-                witness: self.partition.notes.witness(check, at, &mut evidence, nodes),
-                evidence: with_reason(
-                    format!("{} offset {}: {}", self.partition.label, self.offset, evidence.text),
-                    &ruling,
-                ),
-                ruling,
-                shape: shape.to_owned(),
-                at,
-            }
-        });
+        let clause = ruling.clause();
+        scene
+            .findings
+            .report(check, ruling.worded(), at, count, |check, ruling| {
+                let mut evidence = evidence().into().and(self.history(nodes));
+                let at = evidence.latest().map_or(at, |latest| latest.max(at));
+                Finding {
+                    check,
+                    witness: self.partition.notes.witness(check, at, &mut evidence, nodes),
+                    evidence: with_reason(
+                        format!("{} offset {}: {}", self.partition.label, self.offset, evidence.text),
+                        &ruling,
+                    ),
+                    ruling,
+                    clause,
+                    shape: shape.to_owned(),
+                    at,
+                }
+            });
     }
 }
 
@@ -138,9 +142,9 @@ fn send_line(model: &Model, send: &Send, nodes: &Nodes) -> Line {
 }
 
 /// The evidence, followed by why it is allowed or undecided.
-fn with_reason(evidence: String, ruling: &Ruling) -> String {
+fn with_reason(evidence: String, ruling: &Worded) -> String {
     match ruling {
-        Ruling::Violation => evidence,
-        Ruling::Allowed(reason) | Ruling::Unknown(reason) => format!("{evidence}; {reason}"),
+        Worded::Violation => evidence,
+        Worded::Allowed(reason) | Worded::Unknown(reason) => format!("{evidence}; {reason}"),
     }
 }

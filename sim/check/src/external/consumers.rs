@@ -223,7 +223,7 @@ impl Rule for Skips {
             });
             let (count, name, label) = (Count::records(skipped), scene.name(), &partition.label);
             let (ruling, shape) = (
-                Clause::Suspected.with("it may be a seek"),
+                Ruling::allowed(Clause::Suspected, "it may be a seek"),
                 "a consumer's position jumped ahead",
             );
             scene.rule_counting(Check::PollSkip, ruling, shape, &partition.notes, count, || {
@@ -289,7 +289,7 @@ impl Rule for Resets {
             let (name, label, ruling) = (
                 scene.name(),
                 model.label(id),
-                Clause::Suspected.with("it may be a seek"),
+                Ruling::allowed(Clause::Suspected, "it may be a seek"),
             );
             let shape = "a member started over below its committed offset";
             scene.rule(Check::UnexplainedReset, ruling, shape, &Notes::default(), || {

@@ -160,7 +160,7 @@ impl<'a> Judge<'a> {
         let (spec, input) = (&self.pipeline.spec, inputs[outputs]);
         let ruling = match spec.guarantee {
             Guarantee::AtMostOnce => Clause::AtMostOncePipeline.into(),
-            _ if outputs > 0 => Clause::Suspected.with("the service may merge inputs with the same id"),
+            _ if outputs > 0 => Ruling::allowed(Clause::Suspected, "the service may merge inputs with the same id"),
             _ => Ruling::Violation,
         };
         let Some((at, commit)) = self.passed(input) else { return };

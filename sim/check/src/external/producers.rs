@@ -80,10 +80,13 @@ impl Rule for Retried {
                 .entry((placed.partition, batch.link.number))
                 .or_insert((root, offset));
             if first != offset {
-                let ruling = Clause::Suspected.with(match batch.producer {
-                    Some(_) => "a retry under another producer epoch or sequence",
-                    None => "a retry without idempotence",
-                });
+                let ruling = Ruling::allowed(
+                    Clause::Suspected,
+                    match batch.producer {
+                        Some(_) => "a retry under another producer epoch or sequence",
+                        None => "a retry without idempotence",
+                    },
+                );
                 let how = || format!("equals the record at offset {first}, whose request had failed");
                 report(
                     Check::Duplicate,
@@ -92,7 +95,7 @@ impl Rule for Retried {
                     &how,
                 );
             } else if latest.0 > root {
-                let ruling: Ruling = Clause::Suspected.with("a retry was overtaken");
+                let ruling: Ruling = Ruling::allowed(Clause::Suspected, "a retry was overtaken");
                 let how = || format!("was first sent before the record at offset {}", latest.1);
                 report(
                     Check::NonmonotonicSend,
@@ -204,7 +207,7 @@ impl Rule for HastyRetries {
         *count += 1;
         if *count == BURST {
             let (ruling, shape) = (
-                Clause::Suspected.with("or it has many clients"),
+                Ruling::allowed(Clause::Suspected, "or it has many clients"),
                 "a client retries without a back-off",
             );
             scene.rule(Check::L11, ruling, shape, &Notes::default(), || {

@@ -17,7 +17,7 @@ use crate::model::witness::Evidence;
 use crate::model::{Model, Partition, Scene};
 use crate::rule::{Rule, Tier};
 use crate::units::show_duration;
-use crate::verdict::{Check, Clause, Finding, Ruling, Unit, with_way_out};
+use crate::verdict::{Check, Clause, Finding, Unit, Worded, with_way_out};
 
 const IDLE: &str = "a group processes nothing";
 
@@ -44,7 +44,8 @@ impl Groups {
         let found = |check: Check, shape: &str, at: At, evidence: String| {
             Some(Fate::Found(Box::new(Finding {
                 check,
-                ruling: Ruling::Violation,
+                ruling: Worded::Violation,
+                clause: None,
                 shape: shape.to_owned(),
                 evidence: with_way_out(format!("{evidence}; {waits_for}"), check.way_out()),
                 at,
@@ -56,6 +57,7 @@ impl Groups {
             return Some(Fate::Found(Box::new(Finding {
                 check: Check::L7,
                 ruling: Clause::SecondRebalanceMissed.into(),
+                clause: Some(Clause::SecondRebalanceMissed),
                 shape: "revoked partitions were never reassigned".to_owned(),
                 evidence: waits_for.clone(),
                 at: now,

@@ -52,6 +52,7 @@ impl Flow {
         let line = |at, text| Line { at, text };
         Finding {
             check: Check::Overload,
+            clause: Some(Clause::Overload),
             ruling: Clause::Overload.with(format_args!("{come}/s arrive and {go}/s are processed")),
             shape: "records come in faster than they are processed".to_owned(),
             evidence: format!("{said}; {waits_for}"),

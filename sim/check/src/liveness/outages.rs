@@ -14,7 +14,7 @@ use crate::model::witness::Evidence;
 use crate::model::{Model, Partition, Scene};
 use crate::rule::{Rule, Tier};
 use crate::units::show_seconds;
-use crate::verdict::{Check, Clause};
+use crate::verdict::{Check, Clause, Ruling};
 use crate::words;
 
 /// Why a partition is out of service.
@@ -126,7 +126,7 @@ impl Outage {
             true => "a group's partition of the offsets topic was unavailable",
             false => "a partition was unavailable to its clients",
         };
-        let ruling = Clause::PartitionUnavailable.with(summary);
+        let ruling = Ruling::allowed(Clause::PartitionUnavailable, summary);
         scene
             .earlier(*at)
             .rule(Check::UnavailablePartition, ruling, shape, &partition.notes, || {

@@ -152,7 +152,8 @@ impl Settling<'_> {
         }]));
         Finding {
             check: wait.check,
-            ruling,
+            ruling: ruling.worded(),
+            clause: ruling.clause(),
             shape: shape.to_owned(),
             evidence,
             at: self.now,

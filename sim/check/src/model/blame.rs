@@ -132,7 +132,10 @@ impl Partition {
     /// The ruling on a consequence of a loss in this partition: it is allowed if the loss was.
     pub fn after_loss(&self, loss: &Ruling) -> Ruling {
         match loss.clause() {
-            Some(clause) => Clause::AfterLoss.with(format_args!("{} lost records ({})", self.label, clause.name())),
+            Some(clause) => Ruling::allowed(
+                Clause::AfterLoss,
+                format_args!("{} lost records ({})", self.label, clause.name()),
+            ),
             None => loss.clone(),
         }
     }

@@ -120,17 +120,20 @@ impl<'a> Scene<'a> {
         evidence: impl FnOnce() -> E,
     ) {
         let (at, nodes) = (self.at, self.nodes);
-        self.findings.report(check, ruling, at, count, |check, ruling| {
-            let mut evidence = evidence().into();
-            Finding {
-                check,
-                ruling,
-                shape: shape.to_owned(),
-                at,
-                witness: notes.witness(check, at, &mut evidence, nodes),
-                evidence: evidence.text,
-            }
-        });
+        let clause = ruling.clause();
+        self.findings
+            .report(check, ruling.worded(), at, count, |check, ruling| {
+                let mut evidence = evidence().into();
+                Finding {
+                    check,
+                    ruling,
+                    clause,
+                    shape: shape.to_owned(),
+                    at,
+                    witness: notes.witness(check, at, &mut evidence, nodes),
+                    evidence: evidence.text,
+                }
+            });
     }
 
     /// Adds a violation, as [`Scene::rule`] does.

@@ -383,7 +383,7 @@ fn the_clause_is_the_right_one() {
             .iter()
             .find(|finding| finding.check == Check::LostWrite);
         let lost = lost.expect("the story loses a write");
-        assert_eq!(lost.ruling.clause(), Some(clause));
+        assert_eq!(lost.clause, Some(clause));
         assert!(
             lost.evidence.contains("uid 98") && lost.evidence.contains("orders/0"),
             "{}",

@@ -27,7 +27,7 @@ mod transactions;
 mod witness;
 
 use crate::Judged;
-use crate::verdict::Ruling;
+use crate::verdict::Worded;
 use script::{Contract, PLAIN, found, judge};
 
 /// Three replicas in sync, broker 1 leading.
@@ -84,14 +84,9 @@ fn unlisted_clauses(judged: &Judged) -> impl Iterator<Item = String> {
         .findings
         .kept()
         .iter()
-        .filter(|finding| matches!(finding.ruling, Ruling::Allowed(_)));
+        .filter(|finding| matches!(finding.ruling, Worded::Allowed(_)));
     allowed
-        .filter(|finding| {
-            !finding
-                .check
-                .clauses()
-                .any(|clause| finding.ruling.clause() == Some(clause))
-        })
+        .filter(|finding| !finding.check.clauses().any(|clause| finding.clause == Some(clause)))
         .map(|finding| format!("{:?} is no clause of {}", finding.ruling, finding.check.id()))
 }
 

@@ -1,7 +1,7 @@
 //! When clients stand still because a partition is out of service, a finding says which and why.
 
 use super::altered::{Altered, findings};
-use crate::verdict::{Check, Clause, Finding, Ruling};
+use crate::verdict::{Check, Clause, Finding, Worded};
 
 /// The findings about outages, when `fault` begins after five seconds.
 fn outages(offsets_replicas: u32, topic: &str, fault: &str) -> Vec<Finding> {
@@ -61,7 +61,7 @@ fn an_outage_names_the_partition_and_the_reason() {
         };
         assert_eq!(outage.ruling, Clause::PartitionUnavailable.with(reason));
         assert!(
-            matches!(outage.ruling, Ruling::Allowed(_)) && outage.evidence.starts_with(reason),
+            matches!(outage.ruling, Worded::Allowed(_)) && outage.evidence.starts_with(reason),
             "{outage:#?}"
         );
         assert!(

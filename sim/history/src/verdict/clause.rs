@@ -236,7 +236,9 @@ impl From<Clause> for Ruling {
 }
 
 impl Ruling {
-    /// The clause that allows the finding. `None` for other rulings, and for a reason of the user's own.
+    /// The clause that allows the finding. `None` for other rulings, and for a user-defined reason.
+    ///
+    /// It is recovered from the sentence, so prefer [`Finding::clause`](super::Finding::clause).
     #[must_use]
     pub fn clause(&self) -> Option<Clause> {
         let Ruling::Allowed(text) = self else { return None };

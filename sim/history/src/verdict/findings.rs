@@ -193,6 +193,7 @@ mod tests {
             Finding {
                 check,
                 ruling,
+                clause: None,
                 shape: String::new(),
                 evidence: String::new(),
                 at,

@@ -328,6 +328,7 @@ mod tests {
         Finding {
             check,
             ruling,
+            clause: None,
             shape: "a shape".to_owned(),
             evidence: "evidence".to_owned(),
             at: At::default(),

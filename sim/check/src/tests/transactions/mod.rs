@@ -287,10 +287,10 @@ fn mistakes(&(name, cluster, history, finds): &Case, clause: Option<Clause>) -> 
         words.sort();
         words
     };
-    if sorted(&found(&judged)) != sorted(finds) || kept.iter().any(|finding| finding.ruling.clause() != clause) {
+    if sorted(&found(&judged)) != sorted(finds) || kept.iter().any(|finding| finding.clause != clause) {
         let evidence = kept
             .iter()
-            .map(|of| format!("\n  {} {:?}: {}", of.check.id(), of.ruling.clause(), of.evidence));
+            .map(|of| format!("\n  {} {:?}: {}", of.check.id(), of.clause, of.evidence));
         wrong.push(format!("expected {finds:?}, found{}", evidence.collect::<String>()));
     }
     wrong.into_iter().map(|why| format!("{name}: {why}")).collect()
