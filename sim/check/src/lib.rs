@@ -267,7 +267,13 @@ impl Observer for Checks {
     }
 
     fn congested(&mut self, at: At) {
-        self.nodes.disturbances.congested(at.time);
+        self.nodes
+            .disturbances
+            .congested(None, self.now.time.min(at.time), at.time);
+    }
+
+    fn node_congested(&mut self, at: At, node: NodeId, until: history::SimTime) {
+        self.nodes.disturbances.congested(Some(node), at.time, until);
     }
 
     fn not_durable(&mut self, at: At, node: NodeId, partition: TopicPartition, offsets: Range<Offset>) {

@@ -710,6 +710,11 @@ pub trait Observer {
     /// A network card, a processor or a disk has more to do than it can: what reaches it waits, until this time at least.
     fn congested(&mut self, _at: At) {}
 
+    /// The same with the node that has to wait, from `at` on. By default it calls [`Observer::congested`].
+    fn node_congested(&mut self, at: At, _node: NodeId, until: SimTime) {
+        self.congested(At { time: until, ..at });
+    }
+
     /// Whether the healed cluster has settled; if not, what is still missing, line by line. Asked now and then
     /// after the heal, once all sends have ended; the run ends with the first `Ok`. An observer that waits for
     /// nothing is settled at once.

@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use super::own_checks::OwnWatch;
 use crate::check::Checks;
-use crate::history::{At, Entry, Link, Neglect, Observer, Traffic};
+use crate::history::{At, Entry, Link, Neglect, Observer, SimTime, Traffic};
 use crate::observers::causes::Causes;
 use crate::observers::journey::Journey;
 use crate::observers::metrics::{Metrics, Timer};
@@ -75,6 +75,7 @@ impl Observer for FanOut {
         fn look(at: At, awaited: &[NodeId], hindered: &[NodeId]);
         fn stored(at: At, node: NodeId, bytes: u64, segments: u64);
         fn congested(at: At);
+        fn node_congested(at: At, node: NodeId, until: SimTime);
     }
 
     fn wants_stored(&self) -> bool {

@@ -116,6 +116,10 @@ impl Observer for FromWire {
         self.observers.congested(at);
     }
 
+    fn node_congested(&mut self, at: At, node: NodeId, until: crate::history::SimTime) {
+        self.observers.node_congested(at, node, until);
+    }
+
     fn settled(&self, now: At) -> Result<(), Vec<String>> {
         self.observers.settled(now)
     }

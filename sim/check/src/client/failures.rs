@@ -94,17 +94,15 @@ impl Rule for FailedSends {
         /// Fewer sends with an unknown outcome, or after the faults, may be chance.
         const MANY: u64 = 5;
         let nodes = scene.nodes;
-        let disturbances = &nodes.disturbances;
-        let was_server_down =
-            |sent: At, ended: At| disturbances.was_disturbed(Who::Servers, Excuses::Downtime, sent.time, ended.time);
         // From the first to the last, the sends timed out in an outage, which may be several crashes in a row.
-        let is_outage = |bad: Bad| {
+        let is_outage = |scene: &Scene<'_>, node, bad: Bad| {
+            let was_down =
+                |sent: At, ended: At| scene.is_excused(Who::ServersAnd(node), Excuses::Downtime, sent.time, ended.time);
             // A batch for a partition that the recreated topic lacks waits until it expires.
             let has_lost_partition = |topic| model.has_lost_partition(&model.sends.topic_at(topic).0);
             bad.error == ErrorCode::RequestTimedOut
                 && (bad.topic.is_some_and(has_lost_partition)
-                    || disturbances.was_outage(bad.first.time, bad.last.time)
-                    || was_server_down(bad.first_sent, bad.first) && was_server_down(bad.last_sent, bad.last))
+                    || was_down(bad.first_sent, bad.first) && was_down(bad.last_sent, bad.last))
         };
         for (node, (ever, since_heal)) in model.sends.counts().iter().filter(|_| end.cut_off.is_none()) {
             // One transaction that fails may keep its producer busy for as long as the faults last. An abort also fails the
@@ -125,7 +123,7 @@ impl Rule for FailedSends {
             };
             let (counts, when) = if ever.ok == 0
                 && (ever.failed > 0 || ever.unknown >= MANY)
-                && !ever.bad.is_some_and(is_outage)
+                && !ever.bad.is_some_and(|bad| is_outage(scene, *node, bad))
                 && !has_committed()
             {
                 (ever, "")

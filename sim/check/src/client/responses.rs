@@ -7,7 +7,7 @@ use broker_core::sorted::SortedMap;
 use broker_core::trace::{BatchCompleted, ProduceAnswered};
 use broker_core::types::{NodeId, Offset, TopicPartition};
 
-use crate::deadline::{Excuses, Who, slack};
+use crate::deadline::{Deadline, Excuses, Who, slack};
 use crate::history::Neglect;
 use crate::model::witness::Notes;
 use crate::model::{Model, ReplicaRef, Scene};
@@ -116,8 +116,6 @@ fn is_owed(scene: &Scene<'_>, client: NodeId, api: ApiKey, waited: Duration) -> 
         ApiKey::JoinGroup | ApiKey::SyncGroup | ApiKey::Produce | ApiKey::Fetch | ApiKey::WriteTxnMarkers
     );
     // A broker that is gone stays in the ISR until its session has expired and the cluster has recovered from that.
-    let needed = waited + slack::RECOVERY * 3;
-    !may_wait
-        && waited >= slack::PROGRESS * 2
-        && scene.undisturbed_for(Who::ServersAnd(client), Excuses::AnyFault) > Some(needed)
+    let recovery = Deadline::recovery(Who::ServersAnd(client), Excuses::AnyFault, waited + slack::RECOVERY * 3);
+    !may_wait && waited >= slack::PROGRESS * 2 && scene.is_overdue(recovery)
 }

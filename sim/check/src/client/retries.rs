@@ -8,7 +8,7 @@ use broker_core::sorted::SortedMap;
 use broker_core::trace::{BatchCompleted, BatchSent};
 use broker_core::types::{NodeId, Sequence, TopicPartition};
 
-use crate::deadline::{Excuses, Who, slack};
+use crate::deadline::{Deadline, Excuses, Who, slack};
 use crate::history::SimTime;
 use crate::model::names::error_text;
 use crate::model::{Model, Notes, Partition, Scene};
@@ -91,9 +91,11 @@ impl Retries {
                 },
             );
         }
-        // After a pause a producer sends what is ready before it checks its timers, as Kafka's sender does.
-        let has_just_resumed = scene.undisturbed_for(Who::Node(scene.node), Excuses::Downtime) <= Some(Duration::ZERO);
-        if age > promise.within + slack::PROGRESS && !has_just_resumed {
+        if scene.is_overdue(Deadline::timer(
+            scene.node,
+            batch.first_retry,
+            promise.within + slack::PROGRESS,
+        )) {
             scene.finds(Check::L5, "a producer does not expire a batch in time", || {
                 let (age, timeout) = (show_seconds(age), promise.within.as_millis());
                 format!("{node} sent attempt {attempt} of a batch after {age}, but delivery.timeout.ms is {timeout}")
@@ -149,22 +151,24 @@ fn gave_up(scene: &mut Scene<'_>, model: &Model, fact: &BatchCompleted, timeout:
         });
     }
     // A recreated topic may lack the partition.
-    if model.find(fact.partition).is_none_or(|of| !model.exists(of)) {
+    let Some(partition) = model.find(fact.partition).filter(|of| model.exists(of)) else {
         return;
-    }
+    };
     // A restarted broker waits for its old session to expire, and again after each change of controller.
     let session = millis(config.broker_session_timeout_ms + 2 * config.broker_heartbeat_interval_ms);
     let recovery = slack::RECOVERY.max(session + slack::PROGRESS);
-    if let Some(calm) = scene.undisturbed_for(Who::ServersAnd(producer), Excuses::AnyFault) {
-        if calm.min(scene.at.time.since(model.quorum.led_since())) > recovery.max(timeout / 2) {
+    let (who, now) = (Who::ServersAnd(producer), scene.at.time);
+    if !scene.is_excused(who, Excuses::AnyFault, now, now) {
+        let budget = recovery.max(timeout / 2);
+        if scene.is_overdue(Deadline::new(who, Excuses::AnyFault, model.quorum.led_since(), budget).without_slack()) {
             scene.finds(Check::L5, "a producer gave up on a batch without a cause", || {
-                text(format!("there had been no fault for {}", show_seconds(calm)))
+                text(format!("there had been no fault for {}", show_seconds(budget)))
             });
         }
         return;
     }
     // Some brokers are down. Without a controller a broker cannot get producer ids.
-    if client.is_some_and(|client| client.denied_id_by.is_some()) && !model.quorum.works(scene.nodes, &[]) {
+    if client.is_some_and(|client| client.denied_id_by.is_some()) && !model.quorum.works(scene.nodes, now) {
         return;
     }
     // A transactional batch also waits for its coordinator, and for the markers of the transaction before.
@@ -172,18 +176,13 @@ fn gave_up(scene: &mut Scene<'_>, model: &Model, fact: &BatchCompleted, timeout:
         return;
     }
     // Requests wait behind those for other partitions of the same leader.
-    let Some((partition, available)) = model
-        .find(fact.partition)
-        .and_then(|of| Some((of, of.works_for(scene, producer)?)))
-    else {
-        return;
-    };
+    let found = Deadline::recovery(who, Excuses::Impairment, timeout * 2 + recovery);
     let leader = |of: &Partition| Some(of.replicas[of.state.as_ref()?.leader?].node);
     let mut neighbours = model
         .partitions
         .iter()
         .filter(|of| of.deleted.is_none() && leader(of) == leader(partition));
-    if neighbours.all(|of| of.works_for(scene, producer) > Some(timeout * 2 + recovery)) {
+    if neighbours.all(|of| scene.is_overdue(found.needing(scene, of))) {
         scene.violation(
             Check::L5,
             "a producer does not find the leader of a partition",
@@ -191,7 +190,7 @@ fn gave_up(scene: &mut Scene<'_>, model: &Model, fact: &BatchCompleted, timeout:
             || {
                 text(format!(
                     "the partition had had a leader for {}",
-                    show_seconds(available)
+                    show_seconds(found.budget)
                 ))
             },
         );

@@ -4,9 +4,10 @@
 //! [`Scene::is_overdue`] about it, or keeps it in [`Obligations`] until it is met. Only this module knows what a fault
 //! excuses and how much [`slack`] a deadline gets.
 //!
-//! A fault excuses only the nodes that it affects, and only while it lasts: the budget starts again when it ends. A wrong
-//! clock excuses no timer at all, because a timer is measured on the clock of its node.
+//! A fault or congestion excuses only the nodes that it affects, and only while it lasts: the budget starts again when it
+//! ends. A wrong clock excuses no timer at all, because a timer is measured on the clock of its node.
 
+mod excuses;
 #[cfg(test)]
 mod tests;
 
@@ -16,9 +17,10 @@ use broker_core::sorted::SortedMap;
 use broker_core::types::NodeId;
 
 use crate::history::SimTime;
-use crate::model::Scene;
 use crate::model::clocks::ClockError;
-pub(crate) use crate::model::disturbances::{Excuses, Who, slack};
+pub(crate) use crate::model::disturbances::slack;
+use crate::model::{Model, Nodes, Partition, Scene};
+pub(crate) use excuses::{Excuses, Who};
 
 /// Something that must happen within `budget` of `since`.
 #[derive(Clone, Copy, Debug)]
@@ -30,6 +32,7 @@ pub(crate) struct Deadline {
     pub since: SimTime,
     /// What the settings allow, without any slack.
     pub budget: Duration,
+    has_slack: bool,
 }
 
 impl Deadline {
@@ -39,6 +42,7 @@ impl Deadline {
             excuses,
             since,
             budget,
+            has_slack: true,
         }
     }
 
@@ -46,40 +50,94 @@ impl Deadline {
     pub fn timer(node: NodeId, since: SimTime, budget: Duration) -> Deadline {
         Deadline::new(Who::Node(node), Excuses::Downtime, since, budget)
     }
+
+    /// The servers, or they and clients, are back to normal within `budget` of the start and of each disturbance.
+    pub fn recovery(who: Who, excuses: Excuses, budget: Duration) -> Deadline {
+        Deadline::new(who, excuses, SimTime(0), budget).without_slack()
+    }
+
+    /// Work of the servers, which any fault of theirs may delay. The budget includes its margin.
+    pub fn of_servers(since: SimTime, budget: Duration) -> Deadline {
+        Deadline::new(Who::Servers, Excuses::AnyFault, since, budget).without_slack()
+    }
+
+    /// The same for a budget that includes its margin.
+    pub fn without_slack(self) -> Deadline {
+        Deadline {
+            has_slack: false,
+            ..self
+        }
+    }
+
+    /// The same, but time counts only since `partition` has had its leader and enough replicas to commit.
+    pub fn needing(self, scene: &Scene<'_>, partition: &Partition) -> Deadline {
+        self.not_before(scene.ago(partition.is_led_for(scene).unwrap_or_default()))
+    }
+
+    /// The same, but time counts only since `node` last waited for a peer that is slow or gone.
+    pub fn needing_peers_of(self, model: &Model, node: NodeId) -> Deadline {
+        self.not_before(model.wire.held_up.get(&node).copied().unwrap_or_default())
+    }
+
+    fn not_before(self, time: SimTime) -> Deadline {
+        Deadline {
+            since: self.since.max(time),
+            ..self
+        }
+    }
+}
+
+impl Nodes {
+    /// Whether nothing kept `node` from writing to its disk during an interval.
+    pub fn could_write(&self, node: NodeId, from: SimTime, until: SimTime) -> bool {
+        !self.disturbances.excuse(Who::Node(node), Excuses::Io, from, until)
+    }
+
+    /// Whether `node` runs at `now`, and its links, disk and clocks have no fault.
+    pub fn is_healthy(&self, node: NodeId, now: SimTime) -> bool {
+        self.is_awake(node) && !self.disturbances.excuse(Who::Node(node), Excuses::Impairment, now, now)
+    }
 }
 
 impl Scene<'_> {
     /// Whether a deadline has passed, and no fault excuses that.
     ///
-    /// What a single node owes is measured on its own clock, and is void once its process has ended or some hardware
-    /// was congested: nobody knows for how long that held the node up.
+    /// What a single node owes is measured on its own clock, and is void once its process has ended.
     pub fn is_overdue(&self, deadline: Deadline) -> bool {
         let Deadline {
             who,
             excuses,
             since,
             budget,
+            has_slack,
         } = deadline;
         let (now, nodes) = (self.at.time, self.nodes);
         let slack = match (who, excuses) {
+            _ if !has_slack => Duration::ZERO,
             (Who::Node(_), Excuses::Downtime) => budget / 50 + slack::TIMER,
             (Who::Node(_), _) => budget / 50 + slack::IO,
             _ => slack::PROGRESS + nodes.round_trips,
         };
-        let is_over = |since: SimTime| match who {
-            Who::Node(node) => nodes.clocks.elapsed(node, since, now) > budget.saturating_add(slack),
-            _ => now.since(since) > budget.saturating_add(slack),
-        };
-        let is_void = || match who {
-            Who::Node(node) => nodes.has_ended_since(node, since) || nodes.disturbances.was_congested(since),
-            _ => false,
+        let is_over = |since: SimTime| {
+            let elapsed = match who {
+                Who::Node(node) => nodes.clocks.elapsed(node, since, now),
+                _ => now.since(since),
+            };
+            since < now && elapsed >= budget.saturating_add(slack)
         };
         is_over(since)
-            && !is_void()
-            && nodes
-                .disturbances
-                .undisturbed_since(who, excuses, since)
-                .is_some_and(is_over)
+            && !matches!(who, Who::Node(node) if nodes.has_ended_since(node, since))
+            && is_over(nodes.disturbances.last_restart(who, excuses, since, now))
+    }
+
+    /// Whether a disturbance explains a timeout or a missed step in an interval.
+    pub fn is_excused(&self, who: Who, excuses: Excuses, from: SimTime, until: SimTime) -> bool {
+        self.nodes.disturbances.excuse(who, excuses, from, until)
+    }
+
+    /// Whether a node has no excuse at this tick: it is healthy, and waits for no peer that is slow or gone.
+    pub fn is_free(&self, model: &Model, node: NodeId) -> bool {
+        self.nodes.is_healthy(node, self.at.time) && model.wire.held_up.get(&node) != Some(&self.at.time)
     }
 
     /// Whether a timer that `node` started at `since` cannot have expired yet.
@@ -87,21 +145,12 @@ impl Scene<'_> {
         self.nodes.clocks.elapsed(node, since, self.at.time) < timeout - timeout / 50
     }
 
-    /// How long these nodes have had no excuse; `None` while they have one.
-    pub fn undisturbed_for(&self, who: Who, excuses: Excuses) -> Option<Duration> {
-        self.nodes.disturbances.undisturbed_for(who, excuses, self.at.time)
-    }
-
     /// How wrong the wall clock of `node` may have been when it decided what it does now. After a pause or a disk fault
     /// that decision may be of any age.
     pub fn clock_error(&self, node: NodeId) -> ClockError {
-        let (now, recent) = (self.at.time, slack::PROGRESS + slack::TICK);
-        let from = SimTime(now.0.saturating_sub(recent.as_nanos() as u64));
-        let disturbances = &self.nodes.disturbances;
-        let was_held_up =
-            || disturbances.was_congested(from) || disturbances.was_disturbed(Who::Node(node), Excuses::Io, from, now);
+        let (from, now) = (self.ago(slack::PROGRESS + slack::TICK), self.at.time);
         match self.nodes.clocks.error([node], SimTime(0), now) {
-            ever if ever == ClockError::NONE || was_held_up() => ever,
+            ever if ever == ClockError::NONE || !self.nodes.could_write(node, from, now) => ever,
             _ => self.nodes.clocks.error([node], from, now),
         }
     }

@@ -58,6 +58,16 @@ fn jump(seconds: i64, node: NodeId) -> Timeline {
 
 /// Asks a question at `second`, after the events of the timeline until then.
 fn ask<T>(timeline: &Timeline, second: u64, question: impl FnOnce(&Scene<'_>) -> T) -> T {
+    ask_congested(timeline, None, second, question)
+}
+
+/// The same, with a node that is congested from second 10 to second 20.
+fn ask_congested<T>(
+    timeline: &Timeline,
+    congested: Option<NodeId>,
+    second: u64,
+    question: impl FnOnce(&Scene<'_>) -> T,
+) -> T {
     let names = [
         (BROKER, "broker 1"),
         (OTHER_BROKER, "broker 2"),
@@ -65,9 +75,12 @@ fn ask<T>(timeline: &Timeline, second: u64, question: impl FnOnce(&Scene<'_>) ->
         (OTHER_CLIENT, "shop/2"),
     ];
     let names: SortedMap<NodeId, String> = names.into_iter().map(|(node, name)| (node, name.to_owned())).collect();
-    let mut nodes = Nodes::new(&names, Duration::ZERO);
+    let mut nodes = Nodes::new(&names, Duration::from_millis(10));
     for (when, node, event) in timeline.iter().filter(|(when, ..)| *when <= second) {
         nodes.environment_changed(at(*when), *node, event);
+    }
+    if congested.is_some() {
+        nodes.disturbances.congested(congested, at(10).time, at(20).time);
     }
     question(&Scene {
         at: at(second),
@@ -156,4 +169,40 @@ fn an_obligation_keeps_its_start_and_is_reported_once() {
         reported.extend(overdue.into_iter().map(|(key, _)| (key, second)));
     }
     assert_eq!(reported, [("stuck", 4), ("interrupted", 8)]);
+}
+
+#[test]
+fn congestion_excuses_only_its_node_and_its_interval() {
+    let budget = Duration::from_secs(6);
+    let timer = |since| Deadline::timer(BROKER, at(since).time, budget);
+    let step = Deadline::new(Who::ServersAnd(CLIENT), Excuses::AnyFault, at(8).time, budget);
+    for (deadline, congested, expected) in [
+        (timer(8), BROKER, 29),
+        (timer(8), OTHER_BROKER, 15),
+        (timer(1), BROKER, 8),
+        (timer(21), BROKER, 28),
+        (step, OTHER_BROKER, 29),
+        (step, CLIENT, 29),
+        (step, OTHER_CLIENT, 17),
+    ] {
+        let is_overdue = |second: &u64| {
+            ask_congested(&Vec::new(), Some(congested), *second, |scene| {
+                scene.is_overdue(deadline)
+            })
+        };
+        assert_eq!((0..60).find(is_overdue), Some(expected), "{deadline:?}, {congested}");
+    }
+}
+
+#[test]
+fn a_missed_write_is_excused_only_by_its_node_in_its_interval() {
+    for (timeline, congested) in [(fault(Effect::Disturbance, BROKER), None), (Vec::new(), Some(BROKER))] {
+        let could_write = |(node, from, until)| {
+            ask_congested(&timeline, congested, 30, |scene| {
+                scene.nodes.could_write(node, at(from).time, at(until).time)
+            })
+        };
+        let writes = [(BROKER, 9, 11), (BROKER, 5, 9), (BROKER, 21, 25), (OTHER_BROKER, 9, 11)];
+        assert_eq!(writes.map(could_write), [false, true, true, true]);
+    }
 }

@@ -10,7 +10,7 @@ use broker_core::types::{GroupEpoch, GroupId, MemberId, NodeId, TopicPartition};
 
 use super::after_state_loss;
 use crate::Finish;
-use crate::deadline::{Excuses, Who, slack};
+use crate::deadline::{Deadline, Excuses, Who, slack};
 use crate::history::{At, SimTime};
 use crate::model::groups::Group;
 use crate::model::groups::coordinators::Term;
@@ -166,7 +166,8 @@ impl Rule for Rebalances {
         }
         let now = scene.at.time;
         let needed = (now.since(since) + group.longest_session()).min(Duration::from_nanos(now.0));
-        if scene.undisturbed_for(Who::Everyone, Excuses::AnyFault) >= Some(needed) && !group.has_never_had_members() {
+        let recovery = Deadline::recovery(Who::Everyone, Excuses::AnyFault, needed);
+        if scene.is_overdue(recovery) && !group.has_never_had_members() {
             scene.violation(Check::L11, "a group rebalanced without a reason", &group.notes, || {
                 let id = &group.id;
                 format!("group {id} became stable in epoch {epoch} with the same members and partitions as at {since}")

@@ -8,7 +8,7 @@ use broker_core::sorted::SortedMap;
 use broker_core::trace::{Event, GroupState, HeartbeatTaken, MemberRemoved, RemovalCause};
 use broker_core::types::{GroupEpoch, MemberId};
 
-use crate::deadline::{Excuses, Who, slack};
+use crate::deadline::{Deadline, Excuses, Who, slack};
 use crate::history::SimTime;
 use crate::model::groups::Group;
 use crate::model::groups::coordinators::Term;
@@ -135,21 +135,15 @@ fn despite_running(
     // A static member whose application stops polling gives up its partitions and falls silent.
     let has_left = config.group_instance_id.is_some() && group.owners.all(scene.nodes).all(|(_, of)| of.node != node);
     let needed = millis(config.session_timeout_ms) + slack::PROGRESS;
-    let undisturbed = match group.log(model).filter(|log| log.state.is_some()) {
-        Some(log) => log.works_for(scene, node),
-        None => scene.undisturbed_for(Who::ServersAnd(node), Excuses::Impairment),
-    };
+    let heartbeat = Deadline::recovery(Who::ServersAnd(node), Excuses::Impairment, needed);
+    let log = group.log(model).filter(|log| log.state.is_some());
+    let heartbeat = log.map_or(heartbeat, |log| heartbeat.needing(scene, log));
     let is_unexplained = config.group_protocol == GroupProtocol::Classic
         && group.owners.is_running(scene.nodes, &fact.member)
         && !has_left
         // It reads the response to its JoinGroup only when its application polls.
         && group.sessions.get(&fact.member).is_none_or(|session| session.is_synced)
-        && model
-            .wire
-            .held_up
-            .get(&node)
-            .is_none_or(|at| scene.at.time.since(*at) > needed)
-        && undisturbed > Some(needed);
+        && scene.is_overdue(heartbeat.needing_peers_of(model, node));
     let why = "it is running and can reach its coordinator";
     is_unexplained.then(|| ("a member's session expired without a cause", why.to_owned()))
 }

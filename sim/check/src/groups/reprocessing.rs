@@ -7,7 +7,7 @@ use broker_core::sorted::SortedMap;
 use broker_core::types::{NodeId, TopicPartition};
 
 use super::{after_record_loss, after_state_loss};
-use crate::deadline::{Excuses, Who, slack};
+use crate::deadline::{Deadline, Excuses, Who, slack};
 use crate::history::{At, CommitEnded, Processing};
 use crate::model::groups::Group;
 use crate::model::groups::work::Mark;
@@ -63,8 +63,8 @@ impl Reprocessing {
         // A consumer receives a record twice only if its position moved or it was assigned the partition twice.
         let is_explained =
             (first.node, first.stint) != (node, progress.stint) || progress.was_polled_twice(node, offset);
-        let calm = scene.undisturbed_for(Who::Everyone, Excuses::AnyFault);
-        let is_calm = calm >= Some(now.time.since(first.ended.time) + slack::RECOVERY);
+        let needed = now.time.since(first.ended.time) + slack::RECOVERY;
+        let is_calm = scene.is_overdue(Deadline::recovery(Who::Everyone, Excuses::AnyFault, needed));
         let mode = model.groups.workers.of(node).map(|workers| workers.commit);
         // A cooperative member auto-commits before it joins, reads on, and revokes without a commit.
         let revokes_uncommitted = model.groups.workers.of(first.node).is_some_and(|workers| {

@@ -6,7 +6,7 @@ use broker_core::sorted::SortedMap;
 use broker_core::types::NodeId;
 
 use crate::Finish;
-use crate::deadline::{Excuses, Who, slack};
+use crate::deadline::slack;
 use crate::history::At;
 use crate::model::nodes::Nodes;
 use crate::model::transactions::ids::Id;
@@ -96,9 +96,9 @@ impl Rule for Outages {
             }
         };
         // An idle partition can only be out of service for want of its leader's process.
-        match scene.undisturbed_for(Who::Servers, Excuses::Downtime) {
-            Some(_) => model.partitions.active().for_each(&mut look_at),
-            None => model.partitions.iter().enumerate().for_each(&mut look_at),
+        match model.brokers.keys().all(|broker| nodes.is_awake(*broker)) {
+            true => model.partitions.active().for_each(&mut look_at),
+            false => model.partitions.iter().enumerate().for_each(&mut look_at),
         }
         self.0.retain(|index, outage| {
             if outage.last != at {

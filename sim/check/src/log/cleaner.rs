@@ -12,7 +12,7 @@ use codecs::CODECS;
 use twox_hash::XxHash3_64;
 
 use crate::Finish;
-use crate::deadline::{Excuses, Who};
+use crate::deadline::{Deadline, Excuses, Who};
 use crate::history::SimTime;
 use crate::model::{CLOCKS, Model, PerReplica, ReplicaRef, Restart, Scene, Truncation, bytes, count_below};
 use crate::rule::{Rule, Tier, violation};
@@ -60,7 +60,7 @@ impl Rule for CleanerPasses {
             let is_expired = batch
                 .delete_horizon()
                 .is_some_and(|horizon| horizon.0 < scene.earliest_wall(replica.node, began))
-                && scene.undisturbed_for(Who::Servers, Excuses::Impairment) > Some(PASSES);
+                && scene.is_overdue(Deadline::recovery(Who::Servers, Excuses::Impairment, PASSES));
             // All markers of one kind have the same key.
             let plain = batch.decompressed(CODECS).ok().filter(|_| !batch.is_control());
             for record in plain.iter().flat_map(RecordBatch::views).map_while(Result::ok) {
@@ -113,7 +113,8 @@ impl Rule for CleanerProgress {
 
     fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
         let budget = millis(model.config.log_cleaner_backoff_ms) * 2 + PASSES;
-        if !model.topics.iter().any(|topic| topic.promise.cleans_at_once) || scene.calm_for() <= Some(budget) {
+        let pass = Deadline::of_servers(scene.ago(budget), budget);
+        if !model.topics.iter().any(|topic| topic.promise.cleans_at_once) || !scene.is_overdue(pass) {
             return;
         }
         let partitions = model.partitions.iter();

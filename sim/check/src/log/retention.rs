@@ -5,7 +5,7 @@ use broker_core::trace::{Branch, Event, LogStartRaised, StartCause};
 use broker_core::types::{NodeId, Offset};
 
 use crate::Finish;
-use crate::deadline::slack;
+use crate::deadline::{Deadline, Excuses, Who, slack};
 use crate::history::SimTime;
 use crate::model::{Batch, Model, PerReplica, ReplicaRef, Scene, bytes, count_below};
 use crate::rule::{Rule, Tier, violation};
@@ -97,10 +97,10 @@ impl Rule for RetentionProgress {
     fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
         let config = &model.config;
         let budget = millis(config.log_initial_task_delay_ms) + millis(config.log_retention_check_interval_ms) * 2;
-        if scene.calm_for() < Some(budget) {
+        let (since, nodes) = (scene.ago(budget), scene.nodes);
+        if !scene.is_overdue(Deadline::of_servers(since, budget)) {
             return;
         }
-        let (since, nodes) = (scene.ago(budget), scene.nodes);
         let partitions = model
             .partitions
             .iter()
@@ -173,7 +173,7 @@ impl Rule for Deletions {
     fn fact(&mut self, scene: &mut Scene<'_>, model: &Model, event: &Event) {
         // A replica that has just started may not know its leader's log start offset yet.
         if let Event::RecordsDeleted(fact) = event
-            && scene.calm_for() >= Some(slack::PROGRESS)
+            && scene.is_overdue(Deadline::recovery(Who::Servers, Excuses::AnyFault, slack::PROGRESS))
             && let Some(partition) = model.find(fact.partition)
             && let mut in_sync = partition.live(scene.nodes).filter(|replica| replica.is_in_sync())
             && let Some(replica) = in_sync.find(|replica| replica.mirror.start < fact.low_watermark)

@@ -5,7 +5,6 @@
 use broker_core::protocol::Acks;
 use broker_core::types::{LeaderEpoch, Offset};
 
-use crate::deadline::{Excuses, Who};
 use crate::history::{At, SimTime};
 use crate::model::Partition;
 use crate::model::ledger::Commit;
@@ -109,11 +108,7 @@ impl Partition {
         // Behind a cut it has copied the record again.
         let due = commit.at.time.max(self.replicas[slot].cut) + within;
         let had_time = nodes.clocks.elapsed(node, commit.at.time, due) >= within;
-        failed_at > due
-            && had_time
-            && !nodes
-                .disturbances
-                .was_disturbed(Who::Node(node), Excuses::Io, commit.at.time, due)
+        failed_at > due && had_time && nodes.could_write(node, commit.at.time, due)
     }
 
     /// What follows from a loss between the two moments, if there was one that the contract allows: with the records

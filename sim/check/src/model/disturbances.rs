@@ -1,8 +1,8 @@
-//! Who was disturbed by what, and when.
+//! Who was disturbed by what, and when. Only `deadline` decides what that excuses.
 
-use core::time::Duration;
+use core::ops::RangeInclusive;
 
-use broker_core::sorted::SortedSet;
+use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::NodeId;
 
 use crate::history::{At, Effect, Environment, SimTime};
@@ -23,40 +23,8 @@ pub(crate) mod slack {
     pub const RECOVERY: Duration = Duration::from_secs(10);
 }
 
-/// The nodes on which something depends. A fault that affects none of them is no excuse.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Who {
-    Node(NodeId),
-    /// All brokers and controllers.
-    Servers,
-    /// Those and one client.
-    ServersAnd(NodeId),
-    /// Also all clients, as when the members of a group wait for each other.
-    Everyone,
-}
-
-/// Which disturbances are an excuse while they last.
-///
-/// From [`Excuses::AnyFault`] on, every other disturbance and any congestion still starts the budget again when it begins
-/// and when it ends: the cluster gets time to adapt to it.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(crate) enum Excuses {
-    /// The process is down or paused.
-    Downtime,
-    /// That, or a disk or link is slow or failing.
-    Io,
-    /// Every fault. A node that was shut down cleanly is none.
-    AnyFault,
-    /// Faults of the network, disks, clocks and metadata. The cluster must do without nodes that are down or paused.
-    Impairment,
-    /// The same, but it must also do without nodes that are partitioned from the others.
-    ImpairmentExceptPartitions,
-    /// Nothing that lasts.
-    OnlyChanges,
-}
-
 #[derive(Clone, PartialEq, Debug)]
-enum Cause {
+pub(crate) enum Cause {
     Down,
     /// It was shut down cleanly, or its program finished.
     Stopped,
@@ -66,47 +34,23 @@ enum Cause {
     Fault(String, Effect),
 }
 
-impl Excuses {
-    fn cover(self, cause: &Cause) -> bool {
-        use Excuses::{AnyFault, Downtime, Impairment, ImpairmentExceptPartitions, Io};
-        match cause {
-            Cause::Down | Cause::Paused => matches!(self, Downtime | Io | AnyFault),
-            Cause::Stopped => matches!(self, Downtime | Io),
-            Cause::Damage => false,
-            Cause::Fault(_, Effect::Disturbance) => {
-                matches!(self, Io | AnyFault | Impairment | ImpairmentExceptPartitions)
-            }
-            Cause::Fault(_, Effect::WrongClock | Effect::WrongMetadata) => {
-                matches!(self, AnyFault | Impairment | ImpairmentExceptPartitions)
-            }
-            Cause::Fault(_, Effect::Isolation) => matches!(self, AnyFault | Impairment),
-            // Its consumer carries on.
-            Cause::Fault(_, Effect::IdleProgram) => self == AnyFault,
-        }
-    }
-
-    fn restart_on_change(self) -> bool {
-        self >= Excuses::AnyFault
-    }
-}
-
-struct Disturbance {
-    cause: Cause,
+pub(crate) struct Disturbance {
+    pub cause: Cause,
     /// The nodes that it affects; `None` for all of them.
-    nodes: Option<Vec<NodeId>>,
-    began: At,
+    pub nodes: Option<Vec<NodeId>>,
+    pub began: At,
 }
 
 /// Every disturbance of a trial.
 #[derive(Default)]
 pub(crate) struct Disturbances {
-    clients: SortedSet<NodeId>,
+    pub clients: SortedSet<NodeId>,
     /// In the order in which they began.
     open: Vec<Disturbance>,
     /// In the order in which they ended.
     closed: Vec<(Disturbance, At)>,
-    /// Some hardware had a backlog until then. Congestion is not attributed to a node.
-    congested_until: Option<SimTime>,
+    /// When the hardware of each node had a backlog, in order. `None` stands for all nodes.
+    congestion: SortedMap<Option<NodeId>, Vec<RangeInclusive<SimTime>>>,
 }
 
 impl Disturbances {
@@ -166,95 +110,41 @@ impl Disturbances {
         }
     }
 
-    /// A network card, a processor or a disk has a backlog until this time at least.
-    pub fn congested(&mut self, until: SimTime) {
-        self.congested_until = self.congested_until.max(Some(until));
-    }
-
-    pub fn was_congested(&self, since: SimTime) -> bool {
-        self.congested_until >= Some(since)
-    }
-
-    fn affects(&self, disturbance: &Disturbance, who: Who) -> bool {
-        let counts = |node: &NodeId| match who {
-            Who::Node(only) => *node == only,
-            Who::Servers => !self.clients.contains(node),
-            Who::ServersAnd(client) => *node == client || !self.clients.contains(node),
-            Who::Everyone => true,
-        };
-        disturbance.nodes.as_ref().is_none_or(|nodes| nodes.iter().any(counts))
-    }
-
-    /// Since when these nodes have had no excuse, but not before `earliest`; `None` while they have one.
-    pub fn undisturbed_since(&self, who: Who, excuses: Excuses, earliest: SimTime) -> Option<SimTime> {
-        let mut since = earliest;
-        for open in self.open.iter().filter(|open| self.affects(open, who)) {
-            if excuses.cover(&open.cause) {
-                return None;
-            } else if excuses.restart_on_change() {
-                since = since.max(open.began.time);
-            }
+    /// A network card, a processor or a disk has a backlog during an interval.
+    pub fn congested(&mut self, node: Option<NodeId>, from: SimTime, until: SimTime) {
+        let intervals = self.congestion.entry(node).or_default();
+        match intervals.last_mut().filter(|last| from <= *last.end() + slack::TIMER) {
+            Some(last) => *last = *last.start()..=until.max(*last.end()),
+            None => intervals.push(from..=until),
         }
-        if excuses.restart_on_change() {
-            since = since.max(self.congested_until.unwrap_or_default());
-        }
-        let counts =
-            |of: &Disturbance| self.affects(of, who) && (excuses.restart_on_change() || excuses.cover(&of.cause));
-        let mut later = self.closed.iter().rev().take_while(|(_, ended)| ended.time > since);
-        Some(later.find(|(of, _)| counts(of)).map_or(since, |(_, ended)| ended.time))
     }
 
-    /// How long these nodes have had no excuse; `None` while they have one.
-    pub fn undisturbed_for(&self, who: Who, excuses: Excuses, now: SimTime) -> Option<Duration> {
-        Some(now.since(self.undisturbed_since(who, excuses, SimTime(0))?))
+    /// For each node, the end of the last congestion that had begun by `time`.
+    pub fn congestion(&self, time: SimTime) -> impl Iterator<Item = (Option<NodeId>, SimTime)> {
+        self.congestion.iter().filter_map(move |(node, intervals)| {
+            let last = intervals.iter().rfind(|interval| *interval.start() <= time)?;
+            Some((*node, *last.end()))
+        })
     }
 
-    /// Whether these nodes had a lasting excuse at any moment of an interval.
-    pub fn was_disturbed(&self, who: Who, excuses: Excuses, from: SimTime, until: SimTime) -> bool {
-        let mut during = self.during(from, until);
-        during.any(|of| excuses.cover(&of.cause) && self.affects(of, who))
-    }
-
-    /// Whether a fault with this effect lasts on a node.
-    pub fn is_under(&self, node: NodeId, effect: &Effect) -> bool {
-        let has_effect = |open: &&Disturbance| matches!(&open.cause, Cause::Fault(_, of) if of == effect);
-        self.open
-            .iter()
-            .filter(has_effect)
-            .any(|open| self.affects(open, Who::Node(node)))
-    }
-
-    fn during(&self, from: SimTime, until: SimTime) -> impl Iterator<Item = &Disturbance> {
+    /// The disturbances that lasted at some moment of an interval, each with its end if it has ended.
+    pub fn during(&self, from: SimTime, until: SimTime) -> impl Iterator<Item = (&Disturbance, Option<SimTime>)> {
         let closed = self
             .closed
             .iter()
             .rev()
-            .take_while(move |(_, ended)| ended.time >= from);
-        let all = self.open.iter().chain(closed.map(|(of, _)| of));
-        all.filter(move |of| of.began.time <= until)
+            .map(|(closed, ended)| (closed, Some(ended.time)));
+        let closed = closed.take_while(move |(_, ended)| *ended >= Some(from));
+        let all = self.open.iter().map(|open| (open, None)).chain(closed);
+        all.filter(move |(disturbance, _)| disturbance.began.time <= until)
     }
 
     /// The faults of the network, disks, clocks and programs that lasted at some moment of an interval, in no order: when
     /// each began, its name and its effect.
     pub fn faults(&self, from: SimTime, until: SimTime) -> impl Iterator<Item = (At, &str, &Effect)> {
-        self.during(from, until).filter_map(|of| match &of.cause {
-            Cause::Fault(name, effect) => Some((of.began, name.as_str(), effect)),
+        self.during(from, until).filter_map(|(fault, _)| match &fault.cause {
+            Cause::Fault(name, effect) => Some((fault.began, name.as_str(), effect)),
             _ => None,
-        })
-    }
-
-    /// Whether some node was down or paused for the whole of an interval, and came back.
-    pub fn was_outage(&self, from: SimTime, until: SimTime) -> bool {
-        let downtime = self.closed.iter().filter(|(of, _)| Excuses::Downtime.cover(&of.cause));
-        // A node may go from paused to down, or lose its disk while it is down.
-        downtime.clone().any(|(first, ended)| {
-            let mut end = ended.time;
-            for (next, ended) in downtime.clone().filter(|(next, _)| next.nodes == first.nodes) {
-                if next.began.time == end {
-                    end = ended.time;
-                }
-            }
-            first.began.time <= from && end >= until
         })
     }
 }

@@ -9,7 +9,6 @@ use broker_core::types::{LeaderEpoch, NodeId, Offset, PartitionEpoch, TopicName,
 
 use super::{Leading, Ledger, Model, Nodes, Notes, Promise, Replica, ReplicaRef, ReplicaSet, Scene, Topic, uid_at};
 use crate::history::{At, SimTime, Uid};
-use crate::model::disturbances::{Excuses, Who};
 use crate::verdict::Check;
 
 pub(crate) struct Partition {
@@ -358,12 +357,6 @@ impl Partition {
         let is_awake = |member: usize| scene.nodes.is_awake(self.replicas[member].node);
         let works = leading.isr.len() >= self.effective_min_isr() && leading.maximal_isr.iter().all(is_awake);
         works.then(|| scene.at.time.since(leading.isr_since))
-    }
-
-    /// The same, counted from when a fault of the servers or of `client` last began or ended.
-    pub fn works_for(&self, scene: &Scene<'_>, client: NodeId) -> Option<Duration> {
-        let steady = scene.undisturbed_for(Who::ServersAnd(client), Excuses::Impairment)?;
-        Some(self.is_led_for(scene)?.min(steady))
     }
 
     /// How soon a replica's log has to be flushed, if at all.

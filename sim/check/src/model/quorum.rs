@@ -116,12 +116,10 @@ impl Quorum {
         leaders.map(|leader| leader.since).max().unwrap_or_default()
     }
 
-    /// Whether a majority of the voters is awake and not hindered, and one of them leads the others.
-    pub fn works(&self, nodes: &Nodes, hindered: &[NodeId]) -> bool {
+    /// Whether a majority of the voters is healthy, and one of them leads the others.
+    pub fn works(&self, nodes: &Nodes, now: SimTime) -> bool {
         let with_role = |role| {
-            let awake = self
-                .running(nodes)
-                .filter(|(node, _)| nodes.is_awake(*node) && !hindered.contains(node));
+            let awake = self.running(nodes).filter(|(node, _)| nodes.is_healthy(*node, now));
             awake.filter_map(move |(_, voter)| (voter.role == role).then_some(voter.epoch))
         };
         let followers = |epoch| with_role(QuorumRole::Follower).filter(|other| *other == epoch).count();

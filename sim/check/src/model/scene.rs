@@ -6,7 +6,6 @@ use broker_core::types::NodeId;
 
 use super::{Evidence, Named, Nodes, Noted, Notes};
 use crate::history::{At, SimTime};
-use crate::model::disturbances::{Excuses, Who};
 use crate::verdict::{Check, Count, Finding, Findings, Ruling};
 
 /// How far a wall clock may be off without a fault, in milliseconds, with a wide margin.
@@ -41,11 +40,6 @@ impl<'a> Scene<'a> {
     /// The time that long ago, or the start of the trial.
     pub fn ago(&self, time: Duration) -> SimTime {
         SimTime(self.at.time.0.saturating_sub(time.as_nanos() as u64))
-    }
-
-    /// How long no fault has affected any server; `None` while one does.
-    pub fn calm_for(&self) -> Option<Duration> {
-        self.undisturbed_for(Who::Servers, Excuses::AnyFault)
     }
 
     /// The earliest timestamp that the wall clock of `node` can have shown at `time`.

@@ -6,7 +6,7 @@ use broker_core::config::millis;
 use broker_core::trace::{BrokerChanged, Event, QuorumRole};
 use broker_core::types::NodeId;
 
-use crate::deadline::{Excuses, Who, slack};
+use crate::deadline::{Deadline, Excuses, Who, slack};
 use crate::history::{Entry, Environment, SimTime, What};
 use crate::model::{Model, Quorum, QuorumRoleChange, Registration, Scene, Watermark};
 use crate::rule::{Rule, Tier, violation};
@@ -39,18 +39,18 @@ impl Rule for StableLeadership {
     fn quorum_role_changed(&mut self, scene: &mut Scene<'_>, quorum: &Quorum, change: &QuorumRoleChange<'_>) {
         let (role, epoch, now) = (change.fact.role, change.fact.epoch, scene.at.time);
         if role == QuorumRole::Candidate {
-            let undecided = now.since(*self.undecided.get_or_insert(now));
-            if undecided > ELECTIONS && scene.undisturbed_for(Who::Servers, Excuses::Impairment) > Some(ELECTIONS) {
+            let since = *self.undecided.get_or_insert(now);
+            if scene.is_overdue(Deadline::new(Who::Servers, Excuses::Impairment, since, ELECTIONS).without_slack()) {
                 self.undecided = Some(now);
                 violation!(scene, quorum, Check::L11 => "elections of the quorum have no winner",
-                    "became a candidate again after {} of elections without a winner", show_seconds(undecided));
+                    "became a candidate again after {} of elections without a winner", show_seconds(now.since(since)));
             }
         } else if role == QuorumRole::Leader {
             self.undecided = None;
-            let steady = scene.undisturbed_for(Who::Servers, Excuses::ImpairmentExceptPartitions);
-            if let Some(steady) = steady.filter(|steady| *steady > ELECTIONS && quorum.leaders.len() > 1) {
+            let stable = Deadline::recovery(Who::Servers, Excuses::ImpairmentExceptPartitions, ELECTIONS);
+            if quorum.leaders.len() > 1 && scene.is_overdue(stable) {
                 violation!(scene, quorum, Check::L11 => "the active controller changed without a fault",
-                    "became leader in epoch {epoch}, {} after a fault last began or ended", show_seconds(steady));
+                    "became leader in epoch {epoch}, although no fault began or ended for {}", show_seconds(ELECTIONS));
             }
         }
     }
@@ -103,23 +103,21 @@ impl Rule for ControllerProgress {
             return;
         }
         let has_expired = |node: NodeId, since: SimTime, timeout: Duration| {
-            nodes.clocks.elapsed(node, since.max(leader.since), now) > timeout + slack::TICK
+            scene.is_overdue(Deadline::timer(node, since.max(leader.since), timeout + slack::TICK).without_slack())
         };
         let deposed = quorum.running(nodes).find_map(|(node, voter)| {
-            let is_deposed = voter.role == QuorumRole::Leader && voter.epoch < leader.epoch && nodes.is_awake(node);
+            let is_deposed = voter.role == QuorumRole::Leader && voter.epoch < leader.epoch;
             (is_deposed && has_expired(node, voter.since, quorum.check_quorum)).then_some(node)
         });
-        // A controller that was paused reads heartbeats late, and one may arrive after its broker's death.
-        let was_awake = scene.undisturbed_for(Who::Node(controller), Excuses::Downtime) > Some(session);
+        // A heartbeat may arrive after its broker's death.
         let gone = nodes.down().find(|node| {
             let heard = model.wire.heartbeats.heard.get(node).copied().unwrap_or_default();
             // The controller checks sessions eight times per timeout.
-            let is_silent =
-                |down: SimTime| was_awake && has_expired(controller, down.max(heard), session + session / 8);
+            let is_silent = |down: SimTime| has_expired(controller, down.max(heard), session + session / 8);
             let is_unfenced = model.brokers.get(node).is_some_and(|broker| !broker.fenced);
             is_unfenced && nodes.down_since(*node).is_some_and(|down| is_silent(down.time))
         });
-        let is_steady = scene.undisturbed_for(Who::Servers, Excuses::Impairment) > Some(session * 2);
+        let is_steady = scene.is_overdue(Deadline::recovery(Who::Servers, Excuses::Impairment, session * 2));
         let mut brokers = model.brokers.keys().copied();
         let healthy = brokers.find(|node| is_steady && model.is_fenced(*node) && nodes.is_awake(*node));
         let problems = [
@@ -164,7 +162,8 @@ impl Rule for ControllerProgress {
         // The registration of an earlier run expires while the broker starts.
         let started = scene.nodes.started_at(fact.broker);
         let was_active = was.is_some_and(|was| !was.fenced && was.epoch == fact.broker_epoch && was.since > started);
-        if fact.fenced && was_active && margin >= BUSY_DISK && scene.calm_for() > Some(session * 2) {
+        let recovery = Deadline::recovery(Who::Servers, Excuses::AnyFault, session * 2);
+        if fact.fenced && was_active && margin >= BUSY_DISK && scene.is_overdue(recovery) {
             let broker = scene.nodes.named(fact.broker);
             scene.finds(Check::L3, "a broker was fenced without a reason", || {
                 format!("{broker} was fenced, although no fault was active")
@@ -196,10 +195,8 @@ fn check_shutdown(scene: &mut Scene<'_>, model: &Model) {
         violation!(scene, quorum, Check::L1 => "a quorum leader shut down cleanly without resigning",
             "shut down without sending EndQuorumEpoch");
     }
-    let gave_up = nodes
-        .disturbances
-        .faults(now, now)
-        .any(|(began, ..)| now.since(began.time) > SHUTDOWN);
+    let was_cut_off = |time| scene.is_excused(Who::Servers, Excuses::Impairment, time, time);
+    let gave_up = now > SimTime::after(SHUTDOWN) && was_cut_off(scene.ago(SHUTDOWN)) && was_cut_off(now);
     let Some(broker) = model.brokers.get(&node).filter(|_| !gave_up) else {
         return;
     };

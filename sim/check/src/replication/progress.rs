@@ -8,7 +8,7 @@ use broker_core::trace::{ReplicaRole, TruncationCause};
 use broker_core::types::{LeaderEpoch, NodeId, Offset, PartitionEpoch};
 
 use crate::Finish;
-use crate::deadline::{Excuses, Who, slack};
+use crate::deadline::{Deadline, Excuses, Who, slack};
 use crate::history::{At, SimTime};
 use crate::model::{
     Append, FollowerFetch, Leading, Model, Noted, PerReplica, Proposal, ReplicaRef, ReplicaSet, RoleChange, Scene,
@@ -177,11 +177,7 @@ fn sample(scene: &mut Scene<'_>, leader: ReplicaRef<'_>, leading: &Leading, befo
             false => streaks.stalled = before.stalled + 1,
         }
     }
-    let is_cut_off = |since| {
-        nodes
-            .disturbances
-            .was_disturbed(Who::Servers, Excuses::Impairment, since, now)
-    };
+    let is_cut_off = |since| scene.is_excused(Who::Servers, Excuses::Impairment, since, now);
     if let Some(proposal) = leading
         .proposal
         .filter(|proposal| is_current && !is_cut_off(proposal.at.time))
@@ -224,7 +220,7 @@ impl Rule for IsrShrinking {
         };
         // A member of the epoch's first ISR counts as caught up when the epoch starts.
         let at_start = (leading.isr_since == leading.since).then_some(leading.since);
-        let is_calm = scene.calm_for() >= Some(slack::RECOVERY.max(max * 2));
+        let recovery = Deadline::recovery(Who::Servers, Excuses::AnyFault, slack::RECOVERY.max(max * 2));
         for slot in leading.isr.without(new.isr).iter() {
             let name = leader.peer(slot).name(scene);
             let caught_up = leading
@@ -242,7 +238,7 @@ impl Rule for IsrShrinking {
                     .append_at(end)
                     .is_none_or(|at| scene.at.time.since(at) < max / 2)
             };
-            if is_calm && reached.is_some_and(is_recent) {
+            if reached.is_some_and(is_recent) && scene.is_overdue(recovery) {
                 violation!(scene, leader, Check::L4 => "a leader proposed to remove a replica that keeps up",
                     "proposed to remove {name} from the ISR, which lags by less than half of replica.lag.time.max.ms");
             }
@@ -295,7 +291,7 @@ impl Rule for ReplicationLatency {
             _ => return,
         };
         // The followers of a new leader may have fetched too early, and back off.
-        if scene.at.time.since(leading.since) > needed && scene.calm_for() > Some(needed) {
+        if scene.is_overdue(Deadline::of_servers(leading.since, needed)) {
             violation!(scene, leader, Check::StalledHighWatermark => "a commit was delayed without a fault",
                 "took {} ms to commit offset {} without a fault", delay.as_millis(), change.before);
         }
@@ -318,7 +314,6 @@ impl Rule for ReplicationLatency {
     }
 
     fn finish(&mut self, scene: &mut Scene<'_>, model: &Model, _: &Finish<'_>) {
-        let calm = scene.calm_for();
         for partition in model.partitions.iter().filter(|partition| partition.deleted.is_none()) {
             // By then a follower has fetched again and has had the response.
             let budget = partition.fetch_wait_max + slack::PROGRESS + slack::TICK;
@@ -326,7 +321,7 @@ impl Rule for ReplicationLatency {
             let state = partition
                 .state
                 .as_ref()
-                .filter(|state| calm > Some(budget) && state.since.time < since);
+                .filter(|state| scene.is_overdue(Deadline::of_servers(state.since.time, budget)));
             let leader = state
                 .and_then(|state| state.leader)
                 .map(|leader| partition.replica(leader));

@@ -5,7 +5,7 @@ use core::mem::take;
 use broker_core::trace::ReplicaRole;
 use broker_core::types::{LeaderEpoch, Offset};
 
-use crate::deadline::{Excuses, Who, slack};
+use crate::deadline::slack;
 use crate::history::SimTime;
 use crate::model::{DiskLoss, Leading, PerReplica, ReplicaRef, Restart, RoleChange, Scene, Watermark, count_below};
 use crate::rule::{Rule, Tier, violation};
@@ -124,19 +124,19 @@ impl Rule for Checkpoints {
     const EVIDENCE: Tier = Tier::Brokers;
 
     fn restarted(&mut self, scene: &mut Scene<'_>, replica: ReplicaRef<'_>, before: &Restart<'_>) {
-        let (checkpoint, faults) = (self.0.of(replica), &scene.nodes.disturbances);
+        let checkpoint = self.0.of(replica);
+        let could_write = |from, until| scene.nodes.could_write(replica.node, from, until);
         // The last checkpoint is written just before the process ends, unless its disk is slow.
         let written = SimTime(before.ended.0.saturating_sub(slack::TICK.as_nanos() as u64));
-        checkpoint.least = match before.was_stopped && !replica.has_new_folder && !faults.was_congested(written) {
+        let last_moment = SimTime(before.ended.0.saturating_sub(1));
+        checkpoint.least = match before.was_stopped && !replica.has_new_folder && could_write(written, last_moment) {
             true => before.history.at(written).min(before.high_watermark),
             false => Offset::ZERO,
         };
         // After a truncation or recovery the checkpoint is too high for a moment.
         let corrected = before.lowered + slack::TIMER;
-        let had_time = corrected < before.ended
-            && before.epoch != LeaderEpoch::NONE
-            && !faults.was_disturbed(Who::Node(replica.node), Excuses::Io, before.lowered, corrected)
-            && !faults.was_congested(before.lowered);
+        let had_time =
+            corrected < before.ended && before.epoch != LeaderEpoch::NONE && could_write(before.lowered, corrected);
         checkpoint.most = checkpoint.most.max(Some(before.high_watermark)).filter(|_| had_time);
     }
 

@@ -9,7 +9,7 @@ use broker_core::trace::ProduceAnswered;
 use broker_core::types::NodeId;
 
 use crate::deadline::{Deadline, Excuses, Who};
-use crate::history::{Effect, Link, SimTime};
+use crate::history::{Link, SimTime};
 use crate::model::wire::Connection;
 use crate::model::{Model, ReplicaRef, Scene};
 use crate::rule::{Rule, Tier, violation};
@@ -73,7 +73,12 @@ impl Rule for ClientTimeouts {
             };
             // A closed consumer has no timers, and its sockets stay open for as long as its program is stuck in `close`.
             if clients.consumer(link.client).is_none()
-                || !scene.nodes.disturbances.is_under(link.client, &Effect::IdleProgram)
+                || !scene.is_excused(
+                    Who::Node(link.client),
+                    Excuses::IdleProgram,
+                    scene.at.time,
+                    scene.at.time,
+                )
             {
                 scene.observe_timer(setting, (link.client, since), timeout, link);
             }

@@ -5,7 +5,7 @@ use broker_core::protocol::{ErrorCode, Request};
 use broker_core::trace::{BatchCompleted, BatchSent};
 use broker_core::types::{NodeId, ProducerId};
 
-use crate::deadline::{Excuses, Who};
+use crate::deadline::{Deadline, Excuses, Who};
 use crate::history::{Entry, SendPromise, What};
 use crate::model::wire::Connection;
 use crate::model::{Model, Scene};
@@ -121,11 +121,16 @@ impl Rule for Linger {
             };
             let (send, linger) = (&model.sends.sends[oldest], millis(config.linger_ms));
             let since = send.invoked.time.max(client.interrupted + client.timing.backoffs * 2);
-            let waited = scene.at.time.since(since);
+            let sent = Deadline::new(
+                Who::ServersAnd(node),
+                Excuses::AnyFault,
+                since,
+                scene.at.time.since(since),
+            );
             // At acks=0 nothing is in flight while a socket is full.
-            if waited > linger
+            if sent.budget > linger
                 && !model.has_lost_partition(&model.sends.topic(send).0)
-                && scene.undisturbed_for(Who::ServersAnd(node), Excuses::AnyFault) > Some(waited)
+                && scene.is_overdue(sent.without_slack())
                 && wire.connections.of(node).all(|connection| connection.waits().is_none())
             {
                 let producer = scene.nodes.named(node);

@@ -6,7 +6,7 @@ use broker_core::sorted::SortedMap;
 use broker_core::trace::{Event, QuorumRole};
 use broker_core::types::NodeId;
 
-use crate::deadline::{Excuses, Who};
+use crate::deadline::{Deadline, Excuses, Who};
 use crate::history::SimTime;
 use crate::model::Voter;
 use crate::model::wire::{Asked, Exchange};
@@ -89,10 +89,7 @@ impl Rule for QuorumTimers {
                 let since = served.map_or(voter.since, |(_, received)| *received);
                 if (voter.role, next.role) == (QuorumRole::Follower, QuorumRole::Prospective)
                     && self.resignations.get(&node).is_none_or(|(at, _)| *at < voter.since)
-                    && !scene
-                        .nodes
-                        .disturbances
-                        .was_disturbed(Who::Node(node), Excuses::Downtime, since, now)
+                    && !scene.is_excused(Who::Node(node), Excuses::Downtime, since, now)
                 {
                     let timeout = millis(model.config.controller_quorum_fetch_timeout_ms);
                     scene.observe_timer(QUORUM_FETCH_ABORT, (node, since), timeout, node);
@@ -109,12 +106,12 @@ impl Rule for QuorumTimers {
             .values()
             .map(|voter| voter.since)
             .fold(self.appended, SimTime::max);
+        let limit = (millis(config.metadata_max_idle_interval_ms) + quorum.check_quorum) * 2;
         if config.metadata_max_idle_interval_ms > 0
-            && let Some(undisturbed) = scene.undisturbed_for(Who::Servers, Excuses::AnyFault)
-            && quorum.works(scene.nodes, &[])
+            && scene.is_overdue(Deadline::of_servers(since, limit))
+            && quorum.works(scene.nodes, scene.at.time)
         {
-            let idle = undisturbed.min(scene.at.time.since(since));
-            let limit = (millis(config.metadata_max_idle_interval_ms) + quorum.check_quorum) * 2;
+            let idle = scene.at.time.since(since);
             scene.observe(METADATA_IDLE, idle.as_millis(), limit.as_millis(), || {
                 format!("since {since}")
             });

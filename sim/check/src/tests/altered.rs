@@ -415,8 +415,8 @@ impl Observer for Between {
         self.1.segments(node, &segments);
     }
 
-    fn congested(&mut self, at: At) {
-        self.1.congested(at);
+    fn node_congested(&mut self, at: At, node: NodeId, until: crate::history::SimTime) {
+        self.1.node_congested(at, node, until);
     }
 
     fn look(&mut self, at: At, awaited: &[NodeId], hindered: &[NodeId]) {

@@ -4,6 +4,7 @@ use broker_core::config::{CleanupPolicy, millis};
 use broker_core::protocol::{CreatePartitionsRequest, ErrorCode, NewTopic, Request, Response, TopicReference};
 use broker_core::types::{Offset, TopicId, TopicPartition};
 
+use crate::deadline::{Deadline, Excuses, Who};
 use crate::history::SimTime;
 use crate::model::wire::Exchange;
 use crate::model::{Model, Partition, Scene};
@@ -105,7 +106,8 @@ fn of_timeout(scene: &Scene<'_>, model: &Model, partition: &Partition, sent: Sim
             .is_some_and(|broker| broker.fenced && broker.changed.time < sent)
     };
     let follows = |slot: usize| partition.is_in_sync(slot) && partition.is_live(slot, scene.nodes);
-    let had_time = waited > partition.fetch_wait_max && partition.works_for(scene, scene.node)? > waited + backoff * 2;
+    let recovery = Deadline::recovery(Who::ServersAnd(scene.node), Excuses::Impairment, waited + backoff * 2);
+    let had_time = waited > partition.fetch_wait_max && scene.is_overdue(recovery.needing(scene, partition));
     (had_time && (0..partition.replicas.len()).all(|slot| follows(slot) || is_fenced(slot)))
         .then_some("DeleteRecords timed out although all live replicas are healthy")
 }

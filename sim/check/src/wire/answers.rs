@@ -5,7 +5,7 @@ use core::time::Duration;
 use broker_core::protocol::{ErrorCode, IsolationLevel, OffsetSpec, Request, Response};
 use broker_core::types::{EpochEndOffset, LeaderEpoch, Timestamp, TopicPartition};
 
-use crate::deadline::{Excuses, Who, slack};
+use crate::deadline::{Deadline, Excuses, Who, slack};
 use crate::model::wire::{Asked, Exchange, is_routine};
 use crate::model::{Leading, Model, Partition, Replica, Scene};
 use crate::rule::{Rule, Tier, violation};
@@ -32,7 +32,8 @@ impl Rule for UnexpectedErrors {
                 !scene.nodes.has_new_disk_since(exchange.link.server, 0)
             }
             ErrorCode::InvalidFetchSessionEpoch => {
-                scene.undisturbed_for(Who::ServersAnd(exchange.link.client), Excuses::AnyFault) >= Some(DELAYED)
+                let peers = Who::ServersAnd(exchange.link.client);
+                scene.is_overdue(Deadline::recovery(peers, Excuses::AnyFault, DELAYED))
             }
             _ => false,
         };

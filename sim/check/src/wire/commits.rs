@@ -6,7 +6,7 @@ use broker_core::client::consumer::Rebalance;
 use broker_core::config::millis;
 use broker_core::protocol::ApiKey;
 
-use crate::deadline::{Excuses, Who, slack};
+use crate::deadline::{Deadline, Excuses, Who, slack};
 use crate::history::{Entry, SimTime, What};
 use crate::model::{Model, Scene};
 use crate::rule::{Rule, Tier, violation};
@@ -70,9 +70,9 @@ impl Rule for CleanClose {
         let mut in_flight = connections.flat_map(|connection| &connection.exchanges);
         let began = SimTime(now.0.saturating_sub(took.as_nanos() as u64));
         let shape = if scene.nodes.clocks.elapsed(node, began, now) >= CLOSE_TIMEOUT {
-            let undisturbed = scene.undisturbed_for(Who::ServersAnd(node), Excuses::Impairment);
-            let idle = undisturbed.unwrap_or_default().min(now.since(consumer.last_commit));
-            if consumer.heartbeat_due.is_none() || idle <= CLOSE_TIMEOUT / 2 {
+            let (who, budget) = (Who::ServersAnd(node), CLOSE_TIMEOUT / 2);
+            let closed = Deadline::new(who, Excuses::Impairment, consumer.last_commit, budget);
+            if consumer.heartbeat_due.is_none() || !scene.is_overdue(closed) {
                 return;
             }
             "a consumer used its whole close timeout with nothing to wait for"
@@ -83,7 +83,7 @@ impl Rule for CleanClose {
         } else if consumer.heartbeat_due.is_some()
             && config.group_instance_id.is_none()
             // A process that was paused finds all its timers expired at once, and has to look up its coordinator again.
-            && scene.undisturbed_for(Who::Node(node), Excuses::Downtime) > Some(slack::PROGRESS)
+            && !scene.is_excused(Who::Node(node), Excuses::Downtime, scene.ago(slack::PROGRESS), now)
         {
             "a consumer closed without leaving its group"
         } else {

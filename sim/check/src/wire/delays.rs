@@ -219,7 +219,11 @@ impl Slow {
                     && is_of_consumer
                     && enough > self.turn
                     && now.since(due) > MISSED_WAKE_UP + nodes.round_trips
-                    && scene.undisturbed_for(Who::Servers, Excuses::Impairment) > Some(now.since(self.turn));
+                    && scene.is_overdue(Deadline::recovery(
+                        Who::Servers,
+                        Excuses::Impairment,
+                        now.since(self.turn),
+                    ));
                 if was_not_woken || scene.is_overdue(deadline(Excuses::Io, due, nodes.round_trips)) {
                     let key = if is_of_consumer {
                         "fetch.min.bytes"

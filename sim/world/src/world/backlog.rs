@@ -12,7 +12,7 @@ use broker_core::sorted::SortedSet;
 use broker_core::trace::Event;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 
-use crate::history::{At, Entry, Link, Neglect, Observer, Traffic, What};
+use crate::history::{At, Entry, Link, Neglect, Observer, SimTime, Traffic, What};
 
 /// So many things are shown at a time.
 const AT_A_TIME: usize = 256;
@@ -40,7 +40,7 @@ enum Seen {
     NotDurable(At, NodeId, TopicPartition, Range<Offset>),
     Neglected(At, NodeId, NodeId, Neglect),
     Stored(At, NodeId, u64, u64),
-    Congested(At),
+    Congested(At, NodeId, SimTime),
 }
 
 /// The traffic of an offset commit, with a copy of its message.
@@ -102,8 +102,8 @@ impl<'a> Backlog<'a> {
         self.add(Seen::Stored(at, node, bytes, segments));
     }
 
-    pub(super) fn congested(&mut self, at: At) {
-        self.add(Seen::Congested(at));
+    pub(super) fn congested(&mut self, at: At, node: NodeId, until: SimTime) {
+        self.add(Seen::Congested(at, node, until));
     }
 
     /// Messages go on to their receivers, and so they are seen at once. Offset commits are copied instead: they are not routine,
@@ -160,7 +160,7 @@ impl<'a> Backlog<'a> {
                 }
                 Seen::Neglected(at, node, client, how) => observer.neglected(at, node, client, how),
                 Seen::Stored(at, node, bytes, segments) => observer.stored(at, node, bytes, segments),
-                Seen::Congested(at) => observer.congested(at),
+                Seen::Congested(at, node, until) => observer.node_congested(at, node, until),
             }
         }
         self.unseen.clear();

@@ -274,8 +274,8 @@ impl World<'_> {
             cores.stall(self.now, time);
         }
         if node.busy_until > self.now + OVERLOAD {
-            let (step, time) = (self.step, SimTime(node.busy_until));
-            self.observer.congested(At { step, time });
+            let until = node.busy_until;
+            self.congested(index, until);
         }
         self.schedule_stall(index, self.now + time);
     }

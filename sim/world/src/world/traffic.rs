@@ -350,10 +350,7 @@ impl World<'_> {
             return self.cross_link(message, departs + delay);
         }
         let window_opens = self.network.pass_window(message.route, departs, message.size);
-        if window_opens > departs + CONGESTION {
-            let (step, time) = (self.step, SimTime(window_opens));
-            self.observer.congested(At { step, time });
-        }
+        self.note_congestion(message.route, departs, window_opens);
         if self.flows.is_some() {
             // Two cores may send over one connection, which keeps their order.
             let departs = self.network.leave_in_order(connection, direction, departs);
@@ -368,7 +365,7 @@ impl World<'_> {
         let sent = departs.max(sender.egress_free) + self.costs.nic.bytes(message.size);
         sender.egress_free = sent;
         sender.usage.sent_bytes += message.size;
-        self.note_congestion(sent - departs);
+        self.note_congestion(message.route, departs, sent);
         self.cross_link(message, sent.max(window_opens) + delay);
     }
 
@@ -395,7 +392,7 @@ impl World<'_> {
             return;
         };
         for flying in flows.passed(self.now) {
-            self.note_congestion(self.now - flying.message.departs);
+            self.note_congestion(flying.message.route, flying.message.departs, self.now);
             self.cross_link(flying.message, self.now.max(flying.window_opens) + flying.delay);
         }
         self.schedule_passage();
@@ -407,11 +404,12 @@ impl World<'_> {
         }
     }
 
-    /// A message takes so many nanoseconds to get through a network card.
+    /// A message waits for a network card or a TCP window during an interval. A long wait holds up both ends.
     #[inline(always)]
-    fn note_congestion(&mut self, time: u64) {
-        if time > CONGESTION {
-            self.observer.congested(self.at());
+    fn note_congestion(&mut self, route: Route, from: u64, until: u64) {
+        if until > from + CONGESTION {
+            self.congested(route.from, until);
+            self.congested(route.to, until);
         }
     }
 
@@ -480,7 +478,7 @@ impl World<'_> {
         if let (Some(cpu), Body::Request(request)) = (&mut self.kafka_cpu, &message.body) {
             cost += cpu.read(request);
         }
-        self.note_congestion(received - self.now);
+        self.note_congestion(message.route, self.now, received);
         let name = self.network.name(connection, direction);
         if let Some((listener, client_id)) = accepted_by {
             let opened = Input::Opened {

@@ -44,10 +44,17 @@ impl World<'_> {
             return self.turn(index, input, cost);
         }
         node.inbox.push_back((input, cost));
-        if node.state == State::Running && node.busy_until + cost * node.inbox.len() as u64 > self.now + OVERLOAD {
-            self.observer.congested(self.at());
+        let drained = node.busy_until + cost * node.inbox.len() as u64;
+        if node.state == State::Running && drained > self.now + OVERLOAD {
+            self.congested(index, drained);
         }
         self.call_later(index);
+    }
+
+    /// Reports that the hardware of a node has a backlog until that time.
+    #[cold]
+    pub(super) fn congested(&mut self, index: usize, until: u64) {
+        self.observer.congested(self.at(), self.nodes[index].id, SimTime(until));
     }
 
     /// Schedules the next input of the inbox for when the CPU is free.
@@ -523,8 +530,7 @@ impl World<'_> {
             result,
         };
         if end > self.now + OVERLOAD {
-            let (step, time) = (self.step, SimTime(end));
-            self.observer.congested(At { step, time });
+            self.congested(index, end);
         }
         self.queue.push(end, WorldEvent::Disk(Box::new(done)));
     }

@@ -133,8 +133,8 @@ impl Rule for ClientStalls {
         }
     }
 
-    fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, awaited: &[NodeId], hindered: &[NodeId]) {
-        survey(&mut self.owed, (scene, model), hindered, |survey| {
+    fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, awaited: &[NodeId], _hindered: &[NodeId]) {
+        survey(&mut self.owed, (scene, model), |survey| {
             // A client may ask any broker for metadata.
             let (nodes, brokers) = (survey.scene.nodes, || model.brokers.keys().copied());
             if brokers().any(|node| nodes.is_awake(node) && !survey.has_current_metadata(node))

@@ -55,8 +55,8 @@ impl Stall for Owed {
 impl Rule for GroupStalls {
     const EVIDENCE: Tier = Tier::Clients;
 
-    fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, awaited: &[NodeId], hindered: &[NodeId]) {
-        survey(&mut self.0, (scene, model), hindered, |survey| {
+    fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, awaited: &[NodeId], _hindered: &[NodeId]) {
+        survey(&mut self.0, (scene, model), |survey| {
             for (index, group) in model.groups.list().iter().enumerate() {
                 if !survey.has_coordinator(group) {
                     continue;

@@ -48,7 +48,6 @@ enum Kind {
 struct Survey<'a, 'b, S> {
     model: &'a Model,
     scene: &'a Scene<'b>,
-    hindered: &'a [NodeId],
     owed: Vec<(S, Deadline)>,
 }
 
@@ -56,16 +55,14 @@ struct Survey<'a, 'b, S> {
 fn survey<S: Stall>(
     open: &mut Obligations<S>,
     (scene, model): (&mut Scene<'_>, &Model),
-    hindered: &[NodeId],
     list: impl FnOnce(&mut Survey<'_, '_, S>),
 ) {
     let mut survey = Survey {
         model,
         scene,
-        hindered,
         owed: Vec::new(),
     };
-    if model.quorum.works(scene.nodes, hindered) {
+    if model.quorum.works(scene.nodes, scene.at.time) {
         list(&mut survey);
     }
     open.renew(survey.owed);
@@ -114,11 +111,8 @@ impl<S> Survey<'_, '_, S> {
         ));
     }
 
-    /// Whether a node runs, has no fault of its own and waits for no other.
     fn is_free(&self, node: NodeId) -> bool {
-        self.scene.nodes.is_awake(node)
-            && !self.hindered.contains(&node)
-            && self.model.wire.held_up.get(&node) != Some(&self.scene.at.time)
+        self.scene.is_free(self.model, node)
     }
 
     /// Whether a broker is free, registered and unfenced, and not shutting down.

@@ -93,8 +93,8 @@ impl Stall for Owed {
 impl Rule for ReplicaStalls {
     const EVIDENCE: Tier = Tier::Brokers;
 
-    fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _awaited: &[NodeId], hindered: &[NodeId]) {
-        survey(&mut self.0, (scene, model), hindered, |survey| {
+    fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _awaited: &[NodeId], _hindered: &[NodeId]) {
+        survey(&mut self.0, (scene, model), |survey| {
             for (node, voter) in &model.quorum.nodes {
                 if survey.is_free(*node) && !survey.has_current_metadata(*node) {
                     let budget = model.quorum.check_quorum * 2;

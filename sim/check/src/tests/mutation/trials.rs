@@ -94,8 +94,8 @@ impl Observer for Replacing<'_> {
         self.checks.segments(node, segments);
     }
 
-    fn congested(&mut self, at: At) {
-        self.checks.congested(at);
+    fn node_congested(&mut self, at: At, node: NodeId, until: crate::history::SimTime) {
+        self.checks.node_congested(at, node, until);
     }
 
     fn settled(&self, _now: At) -> Result<(), Vec<String>> {

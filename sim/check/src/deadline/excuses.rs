@@ -1,0 +1,109 @@
+//! Which disturbances excuse whom. A new kind of disturbance needs one row in [`Excuses::cover`], and no change in a rule.
+
+use broker_core::types::NodeId;
+
+use crate::history::{Effect, SimTime};
+use crate::model::disturbances::{Cause, Disturbances, slack};
+
+/// The nodes on which something depends. A fault that affects none of them is no excuse.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Who {
+    Node(NodeId),
+    /// All brokers and controllers.
+    Servers,
+    /// Those and one client.
+    ServersAnd(NodeId),
+    /// Also all clients, as when the members of a group wait for each other.
+    Everyone,
+}
+
+/// Which disturbances are an excuse while they last.
+///
+/// From [`Excuses::AnyFault`] on, every other disturbance still starts the budget again when it begins
+/// and when it ends: the cluster gets time to adapt to it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) enum Excuses {
+    /// The program does not call its client.
+    IdleProgram,
+    /// The process is down or paused.
+    Downtime,
+    /// That, or a disk or link is slow, congested or failing.
+    Io,
+    /// Every fault. A node that was shut down cleanly is none.
+    AnyFault,
+    /// Faults of the network, disks, clocks and metadata. The cluster must do without nodes that are down or paused.
+    Impairment,
+    /// The same, but it must also do without nodes that are partitioned from the others.
+    ImpairmentExceptPartitions,
+    /// Nothing that lasts.
+    OnlyChanges,
+}
+
+impl Excuses {
+    fn cover(self, cause: &Cause) -> bool {
+        use Excuses::{AnyFault, Downtime, IdleProgram, Impairment, ImpairmentExceptPartitions, Io};
+        let covering: &[Excuses] = match cause {
+            Cause::Down | Cause::Paused => &[Downtime, Io, AnyFault],
+            Cause::Stopped => &[Downtime, Io],
+            Cause::Damage => &[],
+            Cause::Fault(_, effect) => match effect {
+                Effect::Disturbance => &[Io, AnyFault, Impairment, ImpairmentExceptPartitions],
+                Effect::WrongClock | Effect::WrongMetadata => &[AnyFault, Impairment, ImpairmentExceptPartitions],
+                Effect::Isolation => &[AnyFault, Impairment],
+                // Its consumer carries on.
+                Effect::IdleProgram => &[IdleProgram, AnyFault],
+            },
+        };
+        covering.contains(&self)
+    }
+}
+
+impl Disturbances {
+    /// When a budget that started at `since` last started again. That is `now` or later while an excuse lasts.
+    pub(super) fn last_restart(&self, who: Who, excuses: Excuses, since: SimTime, now: SimTime) -> SimTime {
+        let restarts = self.during(since, now).filter_map(|(disturbance, ended)| {
+            let restart = match excuses.cover(&disturbance.cause) {
+                true => ended.unwrap_or(now),
+                false if excuses >= Excuses::AnyFault => ended.unwrap_or(disturbance.began.time),
+                false => return None,
+            };
+            self.affects(disturbance.nodes.as_deref(), who).then_some(restart)
+        });
+        // The end of a backlog is known only roughly. The deadlines of several nodes have that much slack anyway.
+        let drained = self
+            .congested_until(who, now)
+            .filter(|until| *until >= since)
+            .map(|until| match who {
+                Who::Node(_) => until + slack::PROGRESS,
+                _ => until,
+            });
+        restarts.chain(drained).fold(since, SimTime::max)
+    }
+
+    /// Whether these nodes had a lasting excuse at some moment of an interval.
+    pub(super) fn excuse(&self, who: Who, excuses: Excuses, from: SimTime, until: SimTime) -> bool {
+        let mut during = self.during(from, until).map(|(disturbance, _)| disturbance);
+        during.any(|disturbance| excuses.cover(&disturbance.cause) && self.affects(disturbance.nodes.as_deref(), who))
+            || excuses == Excuses::Io && self.congested_until(who, until) >= Some(from)
+    }
+
+    fn congested_until(&self, who: Who, time: SimTime) -> Option<SimTime> {
+        let congestion = self
+            .congestion(time)
+            .filter(|(node, _)| node.is_none_or(|node| self.includes(who, node)));
+        congestion.map(|(_, until)| until).max()
+    }
+
+    fn affects(&self, nodes: Option<&[NodeId]>, who: Who) -> bool {
+        nodes.is_none_or(|nodes| nodes.iter().any(|node| self.includes(who, *node)))
+    }
+
+    fn includes(&self, who: Who, node: NodeId) -> bool {
+        match who {
+            Who::Node(only) => node == only,
+            Who::Servers => !self.clients.contains(&node),
+            Who::ServersAnd(client) => node == client || !self.clients.contains(&node),
+            Who::Everyone => true,
+        }
+    }
+}
