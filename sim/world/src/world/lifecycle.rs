@@ -11,7 +11,7 @@ use super::event::WorldEvent;
 use super::gateway::Order;
 use super::node::{Kind, State};
 use super::turn::OVERLOAD;
-use crate::history::{At, Environment, SimTime};
+use crate::history::{Environment, SimTime};
 use crate::panics::Panic;
 use crate::program::Role;
 use crate::program::client::{Admin, ClientMachine};

@@ -15,7 +15,7 @@ use super::network::{Body, Condition, Connection, Direction, Message, Route};
 use super::node::{Kind, State};
 use crate::address;
 use crate::faults::Fate;
-use crate::history::{At, Link, Neglect, SimTime, Traffic};
+use crate::history::{Link, Neglect, Traffic};
 use crate::program::station::SocketBuffers;
 
 /// When the ends of a connection learn that a message was lost: TCP has then tried again a few times.

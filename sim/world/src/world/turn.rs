@@ -15,7 +15,7 @@ use super::network::Connection;
 use super::node::{Kind, Node, PerByte, State, Taken};
 
 use crate::codec_time;
-use crate::history::{At, ClockChange, Environment, SimTime, Traffic};
+use crate::history::{ClockChange, Environment, SimTime, Traffic};
 
 /// A processor or a disk that has work for longer than this holds everybody up.
 pub(super) const OVERLOAD: u64 = 250_000_000;
