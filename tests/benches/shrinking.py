@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Plants each quirk in the short swarm scenarios, shrinks its first failure, and prints the table of docs/shrinking.md.
+"""Plants each quirk in the short swarm scenarios, shrinks its first failure, and prints the sizes.
 
 Exits with 1 if a shrunk file does not reproduce its signature, or still does without one of its faults.
 """

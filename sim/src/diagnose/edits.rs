@@ -72,7 +72,7 @@ impl Edit {
     }
 }
 
-/// Whether the value is one that [`amounts`] or [`endings`] lowers, so that it must be written even if it is the default.
+/// Whether the value is an amount or a length that edits change, so that it must be written even if it is the default.
 pub(super) fn is_lowered(path: &Path) -> bool {
     !path.is_setting() && path.key().is_some_and(|key| AMOUNTS.contains(&key)) || is_length(path)
 }
@@ -99,18 +99,14 @@ pub(super) fn endings(document: &Document, failed_at: Duration) -> Vec<Edit> {
     earlier.map(Edit::EndAt).collect()
 }
 
-/// Shorter settle periods, which may also move the failure.
-pub(super) fn settle(document: &Document, _: Duration) -> Vec<Edit> {
-    settle_after_failure(document, Duration::ZERO)
-}
-
-/// Shorter settle periods that still end long after the failure. A failure to settle gets none.
-pub(super) fn settle_after_failure(document: &Document, failed_at: Duration) -> Vec<Edit> {
-    let (heal, now) = (length(document, "duration"), length(document, "settle"));
-    let shorter = [5, 10, 20, 40, 80].map(Duration::from_secs).into_iter();
-    // Programs are asked to stop halfway through it.
-    let shorter = shorter.filter(|time| *time < now && failed_at < heal + *time / 2);
-    shorter.map(|time| Edit::Set(Path::top("settle"), show(time))).collect()
+/// Adds to `settle` what an edit has cut from `duration`, so that the trial may last as long as before.
+pub(super) fn keep_total_time(before: &Document, edited: &mut Document) {
+    let cut = length(before, "duration").saturating_sub(length(edited, "duration"));
+    set(
+        edited,
+        &Path::top("settle"),
+        show(length(before, "settle").saturating_add(cut)),
+    );
 }
 
 /// All faults, then halves, quarters and so on down to each single one.

@@ -7,6 +7,7 @@ mod document;
 mod edits;
 mod events;
 pub(crate) mod files;
+mod safeguards;
 mod shrink;
 pub(crate) mod text;
 mod why;
@@ -21,7 +22,7 @@ use reports::diagnosis::Size;
 use crate::nemesis;
 use crate::runner::{Outcome, Wanted};
 use crate::scenario::Scenario;
-use crate::verdict::Word;
+use crate::verdict::{Finding, Word};
 
 pub(crate) use shrink::{Shrinking, shrink};
 pub(crate) use why::why;
@@ -83,11 +84,20 @@ impl Symptom {
         judgement.word == self.word && judgement.signature.as_ref() == Some(&self.signature)
     }
 
+    fn findings<'a>(&self, outcome: &'a Outcome) -> impl Iterator<Item = &'a Finding> {
+        outcome
+            .findings
+            .kept()
+            .iter()
+            .filter(|finding| finding.signature() == self.signature)
+    }
+
     /// When the trial first showed it, or else when it ended.
     fn time(&self, outcome: &Outcome) -> Duration {
-        let findings = outcome.findings.kept().iter();
-        let same = findings.filter(|finding| finding.signature() == self.signature);
-        let first = same.map(|finding| Duration::from_nanos(finding.at.time.0)).min();
+        let first = self
+            .findings(outcome)
+            .map(|finding| Duration::from_nanos(finding.at.time.0))
+            .min();
         first.unwrap_or(Duration::from_secs_f64(outcome.sim_seconds))
     }
 }

@@ -4,12 +4,12 @@ use core::ops::ControlFlow;
 use core::time::Duration;
 use std::collections::BTreeSet;
 
-use broker_core::config::Quirks;
 use broker_core::digest::digest_of;
 use reports::diagnosis::{Kept, Shrunk};
 
 use super::document::{self, Document, Path};
 use super::edits::{self, Pass};
+use super::safeguards::{Control, Scope, has_settled};
 use super::{DiagnoseError, Symptom, Trials, explicit, size};
 use crate::runner::{Outcome, Wanted};
 use crate::scenario::Scenario;
@@ -53,12 +53,14 @@ pub(crate) fn shrink(
         name: &scenario.name,
         symptom,
         most_events: original.events.saturating_mul(2) + 20_000,
-        needs_quirks: false,
+        scope: Scope::Everything,
+        control: None,
+        must_settle: false,
     };
     let read = document.read(&scenario.name, trials.programs);
     let read = read.map_err(|error| DiagnoseError::NotWritable(error.render(false)))?;
     let outcome = judge.fails(&read, seed).ok_or(DiagnoseError::NotDeterministic)?;
-    judge.needs_quirks = !read.quirks.is_empty() && judge.passes_without_quirks(&read, seed);
+    judge.choose_safeguards(&read, &outcome);
     let parts = document.parts();
     let mut search = Search {
         judge,
@@ -125,8 +127,10 @@ struct Judge<'a> {
     symptom: Symptom,
     /// A candidate is cut off here: removing a key may bring back a default that costs much more.
     most_events: u64,
-    /// The original passes without its quirks, so a candidate must too. Otherwise it has slid to another cause.
-    needs_quirks: bool,
+    scope: Scope,
+    control: Option<Control>,
+    /// The original settles. A candidate that does not would still fail once the bug is fixed.
+    must_settle: bool,
 }
 
 impl Judge<'_> {
@@ -142,14 +146,24 @@ impl Judge<'_> {
         self.symptom.is_shown_by(&outcome).then_some(outcome)
     }
 
-    fn passes_without_quirks(&self, scenario: &Scenario, seed: u64) -> bool {
-        let sound = Scenario {
-            quirks: Vec::new(),
-            quirk_set: Quirks::default(),
-            ..scenario.clone()
-        };
+    fn choose_safeguards(&mut self, scenario: &Scenario, outcome: &Outcome) {
+        if self.passes(Control::WithoutQuirks, scenario, outcome.seed) {
+            self.control = Some(Control::WithoutQuirks);
+            return;
+        }
+        self.scope = Scope::of(&self.symptom, scenario, outcome);
+        self.must_settle = has_settled(scenario, outcome);
+        if self.scope != Scope::Everything && self.passes(Control::WithoutFaults, scenario, outcome.seed) {
+            self.control = Some(Control::WithoutFaults);
+        }
+    }
+
+    fn passes(&self, control: Control, scenario: &Scenario, seed: u64) -> bool {
         let is_good = |outcome: Outcome| outcome.judgement.word.is_as_expected() && !self.symptom.is_shown_by(&outcome);
-        self.run(sound, seed).is_some_and(is_good)
+        control
+            .apply(scenario)
+            .and_then(|changed| self.run(changed, seed))
+            .is_some_and(is_good)
     }
 
     /// The first of these seeds with which the candidate fails in at most `most_events`, and how many trials that took.
@@ -159,7 +173,8 @@ impl Judge<'_> {
         };
         for (count, &seed) in (1..).zip(seeds) {
             let outcome = self.fails(&scenario, seed).filter(|of| of.events <= most_events);
-            if outcome.is_some() && (!self.needs_quirks || self.passes_without_quirks(&scenario, seed)) {
+            let outcome = outcome.filter(|outcome| !self.must_settle || has_settled(&scenario, outcome));
+            if outcome.is_some() && self.control.is_none_or(|control| self.passes(control, &scenario, seed)) {
                 return (outcome, count);
             }
         }
@@ -181,18 +196,24 @@ struct Search<'a> {
 
 impl Search<'_> {
     fn run(&mut self) {
-        // A trial that passes without its quirks shows that any shorter settle period is still long enough.
-        let settle: Pass = match self.judge.needs_quirks {
-            true => edits::settle,
-            false => edits::settle_after_failure,
+        let (mut coarse, fine): (Vec<Pass>, &[Pass]) = match self.judge.scope {
+            Scope::Everything => (COARSE.to_vec(), &FINE),
+            Scope::Timeline => (vec![edits::endings, edits::faults, edits::gaps], &[]),
+            Scope::Removals => (vec![edits::faults], &[]),
         };
+        // Only the control shows that the remaining clients can do the work.
+        if self.judge.control == Some(Control::WithoutFaults) {
+            coarse.push(edits::named);
+        }
         for seeds in SEEDS {
-            let coarse = COARSE.into_iter().chain([settle]).map(|pass| (pass, seeds));
-            let fine = FINE.map(|pass| (pass, seeds.min(FINE_SEEDS)));
+            let coarse = coarse.iter().map(|pass| (*pass, seeds));
+            let fine = fine.iter().map(|pass| (*pass, seeds.min(FINE_SEEDS)));
             self.repeat(&coarse.chain(fine).collect::<Vec<_>>());
         }
         // Rounding comes last because it may add time. It may also make a fault unnecessary.
-        self.repeat(&[(edits::roundings, FINE_SEEDS), (edits::faults, FINE_SEEDS)]);
+        if self.judge.scope == Scope::Everything {
+            self.repeat(&[(edits::roundings, FINE_SEEDS), (edits::faults, FINE_SEEDS)]);
+        }
     }
 
     /// Runs passes, each with its number of seeds, until none of them gets further.
@@ -223,7 +244,10 @@ impl Search<'_> {
             .collect();
         let faults = |document: &Document| document.items("faults").count();
         let try_edit = |index: &usize| {
-            let candidate = edits[*index].apply(document);
+            let mut candidate = edits[*index].apply(document);
+            if judge.scope == Scope::Timeline {
+                edits::keep_total_time(document, &mut candidate);
+            }
             let text = candidate.text();
             let key = digest_of(&text);
             let is_new = |seed: &u64| candidate != *document && !tried.contains(&(key, *seed));

@@ -106,3 +106,61 @@ fn a_trial_that_passes_is_not_diagnosed() {
         Err(DiagnoseError::NoFailure(Word::Pass))
     ));
 }
+
+/// A restarted broker can register once its session has expired. That takes longer than `settle`.
+const RESTART: &str = "duration = '16s'\nsettle = '2s'\n\
+    cluster = { brokers = 2, controllers = 1, config = { 'broker.session.timeout.ms' = 6000 } }\n\
+    topics = [{ name = 'orders', partitions = 1, replication_factor = 2 }]\n\
+    faults = [{ at = '3s', for = '100ms', pause = 'broker 2' }, { at = '4s', for = '1s', kill = 'broker 2' }]";
+
+#[test]
+fn a_shrunk_failure_to_settle_passes_without_its_bug() {
+    // A bug that no quirk names: sessions never expire.
+    let with_bug = |scenario: &Scenario, seed, wanted: Wanted<'_>| {
+        let mut scenario = scenario.clone();
+        scenario.cluster.config.broker_session_timeout_ms = 3_600_000;
+        run(&scenario, seed, wanted)
+    };
+    let trials = Trials {
+        run: &with_bug,
+        ..TRIALS
+    };
+    let original = document::read("restart", RESTART, &[]).unwrap();
+    let Shrinking {
+        signature,
+        shrunk,
+        scenario,
+    } = shrink(trials, &original, 0, &|count| count < 60).unwrap();
+    assert!(
+        shrunk.after.faults == 1 && scenario.duration < original.duration / 2,
+        "{shrunk:?}"
+    );
+    run(&scenario, shrunk.seed, Wanted::default()).assert_pass();
+
+    let hurried = Scenario {
+        settle: original.settle,
+        ..scenario
+    };
+    assert_eq!(
+        run(&hurried, shrunk.seed, Wanted::default()).judgement.signature,
+        Some(signature)
+    );
+}
+
+#[test]
+fn a_missed_measure_keeps_its_load_and_its_fault() {
+    let text = format!(
+        "{RESTART}\nproducers = [{{ name = 'shop', topic = 'orders', rate = 10 }}]\n\
+         measures = [{{ that = 'acked(shop)', above = 4, from = '5s', until = '8s', aggregate = 'mean' }}]"
+    );
+    let original = document::read("measure", &text, &[]).unwrap();
+    let Shrinking {
+        shrunk, mut scenario, ..
+    } = shrink(TRIALS, &original, 0, &|count| count < 20).unwrap();
+    assert_eq!((scenario.faults.len(), &scenario.producers), (1, &original.producers));
+    scenario.faults.clear();
+    assert_eq!(
+        run(&scenario, shrunk.seed, Wanted::default()).judgement.word,
+        Word::Pass
+    );
+}
