@@ -5,7 +5,6 @@ use broker_core::sorted::SortedSet;
 use broker_core::types::{GroupEpoch, NodeId};
 
 use crate::Finish;
-use crate::deadline::{Excuses, Who};
 use crate::history::{At, ConsumerFailure, Decision};
 use crate::model::names::error_text;
 use crate::model::send_counts::Bad;
@@ -96,8 +95,7 @@ impl Rule for FailedSends {
         let nodes = scene.nodes;
         // From the first to the last, the sends timed out in an outage, which may be several crashes in a row.
         let is_outage = |scene: &Scene<'_>, node, bad: Bad| {
-            let was_down =
-                |sent: At, ended: At| scene.is_excused(Who::ServersAnd(node), Excuses::Downtime, sent.time, ended.time);
+            let was_down = |sent: At, ended: At| scene.was_outage(model, node, sent.time, ended.time);
             // A batch for a partition that the recreated topic lacks waits until it expires.
             let has_lost_partition = |topic| model.has_lost_partition(&model.sends.topic_at(topic).0);
             bad.error == ErrorCode::RequestTimedOut

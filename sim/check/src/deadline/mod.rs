@@ -135,6 +135,16 @@ impl Scene<'_> {
         self.nodes.disturbances.excuse(who, excuses, from, until)
     }
 
+    /// Whether a server or `client` was out of service at some moment of an interval. A restarted broker is, until the
+    /// controller accepts its registration: that waits for the session of its last process to expire.
+    pub fn was_outage(&self, model: &Model, client: NodeId, from: SimTime, until: SimTime) -> bool {
+        let was_registering = model.brokers.iter().any(|(broker, registration)| {
+            let started = self.nodes.started_at(*broker).time;
+            self.nodes.life(*broker) > 0 && started <= until && started.max(from) < registration.since.time
+        });
+        was_registering || self.is_excused(Who::ServersAnd(client), Excuses::Downtime, from, until)
+    }
+
     /// Whether a node has no excuse at this tick: it is healthy, and waits for no peer that is slow or gone.
     pub fn is_free(&self, model: &Model, node: NodeId) -> bool {
         self.nodes.is_healthy(node, self.at.time) && model.wire.held_up.get(&node) != Some(&self.at.time)

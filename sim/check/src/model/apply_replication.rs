@@ -11,6 +11,7 @@ use broker_core::trace::{
 use broker_core::types::{LeaderEpoch, Offset};
 
 use super::change::{FollowerFetch, RoleChange, Update, Watermark};
+use super::late_expansion::Dropped;
 use super::{Commit, ControllerState, Election, Fetched, LeaderAck, Leading, Noted, Partition, Proposal, Scene, grown};
 use crate::model::blame;
 use crate::verdict::Clause;
@@ -44,6 +45,8 @@ impl<'a> Partition {
         };
         scene.note(&mut self.notes, noted);
         let before = before?;
+        self.dropped_expansions
+            .committed(epoch, state.isr, state.elr, state.isr.without(before.isr));
         if before.isr.len() < self.effective_min_isr() {
             self.left_small_isr = Some(scene.at);
         }
@@ -222,6 +225,7 @@ impl<'a> Partition {
             return Update::None;
         };
         leading.maximal_isr = maximal_isr;
+        self.dropped_expansions.proposed(isr);
         let (at, partition_epoch) = (scene.at, fact.partition_epoch);
         let proposal = Proposal {
             at,
@@ -242,8 +246,25 @@ impl<'a> Partition {
         Update::IsrSettled(Some((fact.partition_epoch, isr)))
     }
 
-    pub(super) fn withdraw_proposal(&mut self, scene: &Scene<'_>, slot: usize, _: &IsrProposalRejected) -> Update<'a> {
-        if let Some(leading) = &mut self.replicas[slot].leading {
+    pub(super) fn withdraw_proposal(
+        &mut self,
+        scene: &Scene<'_>,
+        slot: usize,
+        fact: &IsrProposalRejected,
+    ) -> Update<'a> {
+        let replica = &mut self.replicas[slot];
+        if let Some(leading) = &mut replica.leading {
+            if let (Some(proposal), Some(state)) = (leading.proposal, &self.state)
+                && proposal.partition_epoch == state.partition_epoch
+                && fact.error == ErrorCode::IneligibleReplica
+            {
+                self.dropped_expansions.add(Dropped {
+                    isr: proposal.isr,
+                    leader_epoch: replica.epoch,
+                    proposed_at: proposal.at,
+                    dropped_at: scene.at,
+                });
+            }
             (leading.maximal_isr, leading.proposal, leading.rejected) = (leading.isr, None, scene.at.time);
         }
         Update::IsrSettled(None)

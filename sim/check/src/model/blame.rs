@@ -23,6 +23,12 @@ pub(crate) fn committed_loss(
     if partition.unclean_pending && partition.promise.may_elect_unclean {
         return Clause::UncleanElection.into();
     }
+    if partition
+        .dropped_expansions
+        .may_lack(leader, batch.epoch, commit.at, commit.isr)
+    {
+        return Clause::LateIsrExpansion.into();
+    }
     let is_in_new_folder = |slot: usize| partition.has_new_folder(slot, nodes);
     let is_damaged = |slot: usize| partition.replicas[slot].mirror.has_lost_to_damage(batch.base);
     let has_lost = |slot: usize| {

@@ -17,6 +17,7 @@ pub(crate) mod external;
 pub(crate) mod format;
 pub(crate) mod groups;
 pub(crate) mod keys;
+mod late_expansion;
 pub(crate) mod ledger;
 pub(crate) mod mirror;
 pub(crate) mod names;
@@ -86,7 +87,7 @@ pub(crate) struct Model {
     pub partitions: Activity<Partition>,
     places: SortedMap<TopicPartition, usize>,
     last: Option<(TopicPartition, usize)>,
-    ids: SortedMap<TopicId, usize>,
+    pub ids: SortedMap<TopicId, usize>,
     /// The new configs of topics that some broker has yet to apply.
     changing: SortedMap<TopicId, TopicConfig>,
     /// The places of the partitions that each node has ever led.

@@ -7,6 +7,7 @@ use broker_core::protocol::{OffsetSpec, RecordBatch};
 use broker_core::sorted::SortedMap;
 use broker_core::types::{LeaderEpoch, NodeId, Offset, PartitionEpoch, TopicName, TopicPartition};
 
+use super::late_expansion::DroppedExpansions;
 use super::{Leading, Ledger, Model, Nodes, Notes, Promise, Replica, ReplicaRef, ReplicaSet, Scene, Topic, uid_at};
 use crate::history::{At, SimTime, Uid};
 use crate::verdict::Check;
@@ -36,6 +37,7 @@ pub(crate) struct Partition {
     pub state: Option<ControllerState>,
     /// Every ISR that the controller committed.
     pub isrs: SortedMap<PartitionEpoch, ReplicaSet>,
+    pub dropped_expansions: DroppedExpansions,
     /// `replica.lag.time.max.ms`.
     pub lag_time_max: Duration,
     /// `producer.id.expiration.ms`.
@@ -180,6 +182,7 @@ impl Partition {
             left_small_isr: None,
             state: None,
             isrs: SortedMap::new(),
+            dropped_expansions: DroppedExpansions::default(),
             leaders: SortedMap::new(),
             unclean_pending: false,
             last_known_pending: false,

@@ -35,6 +35,8 @@ pub(crate) struct Stream {
     incarnation: Option<u32>,
     /// Where the consumer has moved since its last record, oldest first. Records fetched before may still be returned.
     resets: Vec<Offset>,
+    /// The targets of the seeks that the consumer has not traced yet, oldest first.
+    sought: Vec<Offset>,
 }
 
 /// Where a stream is, since its last seek or assignment.
@@ -44,8 +46,6 @@ pub(crate) struct Cursor {
     pub position: Option<Offset>,
     /// The leader epoch of that record.
     pub epoch: Option<LeaderEpoch>,
-    /// The target of a seek that the consumer has not traced yet.
-    pub sought: Option<Offset>,
     /// A seek to the beginning, the end or a timestamp that the consumer has not resolved yet, and its time.
     pub lookup: Option<(OffsetSpec, At)>,
     /// The committed offset from which it resumed, with its leader epoch, until the first record arrives.
@@ -83,19 +83,25 @@ impl Stream {
         self.cursor.lookup.is_some()
     }
 
-    /// Forgets the position: the partition was assigned or revoked, or the application seeks.
+    /// Forgets the position: the partition was assigned or revoked.
     pub fn restart(&mut self) {
         self.cursor = Cursor::default();
+        self.sought.clear();
         self.resets.clear();
     }
 
     pub fn seek(&mut self, to: Offset) {
-        self.restart();
-        (self.cursor.position, self.cursor.sought) = (Some(to), Some(to));
+        self.cursor = Cursor {
+            position: Some(to),
+            ..Cursor::default()
+        };
+        self.resets.clear();
+        self.sought.push(to);
     }
 
     pub fn reset(&mut self, fact: &PositionReset) {
-        if self.cursor.sought.take_if(|sought| *sought == fact.to).is_some() {
+        if let Some(seek) = self.sought.iter().position(|sought| *sought == fact.to) {
+            self.sought.drain(..=seek);
             return self.resets.clear();
         }
         if fact.from.is_none() {
@@ -186,7 +192,7 @@ impl Model {
     /// The partition of a reset and the cursor that it is about to change, unless the reset only confirms a seek.
     pub(crate) fn cursor_before(&self, scene: &Scene<'_>, fact: &PositionReset) -> Option<(&Partition, Cursor)> {
         let stream = self.reads.find(scene.node, self.place_of(fact.partition)?)?;
-        let is_changed = stream.life == scene.nodes.life(scene.node) && stream.cursor.sought != Some(fact.to);
+        let is_changed = stream.life == scene.nodes.life(scene.node) && !stream.sought.contains(&fact.to);
         is_changed.then(|| (&self.partitions[stream.partition], stream.cursor))
     }
 
@@ -215,6 +221,7 @@ impl Model {
                 uncommitted.push(*record);
             }
         }
+        stream.sought.clear();
         stream.cursor = Cursor {
             position: stream.cursor.position,
             epoch: records.last().map(|last| last.leader_epoch),

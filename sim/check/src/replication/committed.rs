@@ -11,7 +11,7 @@ use crate::model::{
     Append, Model, PerReplica, ReplicaRef, Restart, RoleChange, Scene, StateChange, Truncation, Watermark,
 };
 use crate::rule::{Rule, Tier, violation};
-use crate::verdict::{Check, Ruling};
+use crate::verdict::{Check, Clause, Ruling};
 use crate::words;
 
 /// R1, replica-divergence: what a replica has below its high watermark is what was committed.
@@ -150,11 +150,29 @@ impl IsrCompleteness {
         if replace(self.was_incomplete.of(replica), !is_complete) || is_complete {
             return;
         }
-        let missing = partition.ledger.batches[replica.mirror.common(&partition.ledger.batches)].base;
-        if !replica.mirror.has_lost(missing) {
-            violation!(scene, replica, Check::R3 => "a running in-sync replica lacks committed records",
-                "is in the ISR but lacks the committed offset {missing}");
+        let index = replica.mirror.common(&partition.ledger.batches);
+        let (missing, commit) = (partition.ledger.batches[index], &partition.ledger.commits[index]);
+        if replica.mirror.has_lost(missing.base) {
+            return;
         }
+        let ruling = match partition
+            .dropped_expansions
+            .may_lack(replica.slot, missing.epoch, commit.at, commit.isr)
+        {
+            true => Clause::LateIsrExpansion.into(),
+            false => Ruling::Violation,
+        };
+        let (label, name, shape) = (
+            &partition.label,
+            replica.name(scene),
+            "a running in-sync replica lacks committed records",
+        );
+        scene.rule(Check::R3, ruling, shape, &partition.notes, || {
+            format!(
+                "{label}: {name} is in the ISR but lacks the committed offset {}",
+                missing.base
+            )
+        });
     }
 }
 

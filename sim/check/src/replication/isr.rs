@@ -7,7 +7,7 @@ use crate::model::{
     ControllerState, Election, Model, Partition, Proposal, Registration, ReplicaRef, Scene, StateChange, count_below,
 };
 use crate::rule::{Rule, Tier, violation};
-use crate::verdict::Check;
+use crate::verdict::{Check, Clause};
 
 /// R8: the controller commits only valid partition states.
 #[derive(Default)]
@@ -214,7 +214,16 @@ impl Rule for IsrExpansion {
         };
         let is_it =
             |proposal: &Proposal| (proposal.partition_epoch, proposal.isr) == (before.partition_epoch, state.isr);
-        let proposed_at = leading.proposal.filter(is_it).map(|proposal| proposal.at);
+        // The controller accepts what it has rejected before only if the replica was unfenced in between.
+        let late = joined.iter().find_map(|slot| {
+            let dropped = partition.dropped_expansions.of(slot)?;
+            (model.brokers.get(&partition.replicas[slot].node)?.changed > dropped.proposed_at).then_some(dropped)
+        });
+        let proposed_at = leading
+            .proposal
+            .filter(is_it)
+            .map(|proposal| proposal.at)
+            .or(late.map(|late| late.proposed_at));
         let has_restarted = |slot: &usize| {
             let known = leading.fetched_by(*slot).and_then(|fetched| fetched.broker_epoch);
             let registration = model.brokers.get(&partition.replicas[*slot].node);
@@ -230,6 +239,18 @@ impl Rule for IsrExpansion {
             (slot, "an ISR grew without a proposal based on its previous state")
         } else if let Some(slot) = joined.iter().find(has_restarted) {
             (slot, "a broker joined an ISR with a stale broker epoch")
+        } else if let Some(late) = late {
+            let shape = "an ISR grew by a proposal that its leader had dropped";
+            return scene.rule(
+                Check::R7,
+                Clause::LateIsrExpansion.into(),
+                shape,
+                &partition.notes,
+                || {
+                    let (label, isr, dropped) = (&partition.label, partition.names(state.isr), late.dropped_at.time);
+                    format!("{label}: the controller committed ISR [{isr}], which the leader had dropped at {dropped}")
+                },
+            );
         } else if let Some(slot) = joined.iter().find(has_lost) {
             (slot, "a replica joined an ISR without records that it had lost")
         } else {

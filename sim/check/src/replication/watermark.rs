@@ -9,7 +9,7 @@ use crate::deadline::slack;
 use crate::history::SimTime;
 use crate::model::{DiskLoss, Leading, PerReplica, ReplicaRef, Restart, RoleChange, Scene, Watermark, count_below};
 use crate::rule::{Rule, Tier, violation};
-use crate::verdict::Check;
+use crate::verdict::{Check, Clause, Ruling};
 
 /// R2, R6: a leader's high watermark only rises, and only over what its whole ISR has. No other replica's is ahead of it.
 #[derive(Default)]
@@ -75,8 +75,22 @@ fn check_advance(scene: &mut Scene<'_>, leader: ReplicaRef<'_>, leading: &Leadin
     let current = partition.state.as_ref().filter(|state| state.leader_epoch == epoch);
     let ignored = current.map(|state| state.isr.without(leading.maximal_isr));
     if let Some(ignored) = ignored.filter(|ignored| ignored.len() > 0) {
-        violation!(scene, leader, Check::R6 => "a high watermark advanced without a member of the committed ISR",
-            "committed up to offset {to} without waiting for the replicas [{}]", partition.names(ignored));
+        // It has not learned yet that the controller accepted what it had dropped.
+        let is_unknown = |slot| {
+            partition
+                .dropped_expansions
+                .of(slot)
+                .is_some_and(|dropped| dropped.leader_epoch == epoch && leading.isr_since <= dropped.dropped_at.time)
+        };
+        let ruling = match ignored.iter().all(is_unknown) {
+            true => Clause::LateIsrExpansion.into(),
+            false => Ruling::Violation,
+        };
+        let (label, name, ignored) = (&partition.label, leader.name(scene), partition.names(ignored));
+        let shape = "a high watermark advanced without a member of the committed ISR";
+        scene.rule(Check::R6, ruling, shape, &partition.notes, || {
+            format!("{label}: {name} committed up to offset {to} without waiting for the replicas [{ignored}]")
+        });
     }
     let count = count_below(leader.mirror.batches(), to);
     for slot in leading.maximal_isr.iter().filter(|slot| *slot != leader.slot) {

@@ -77,7 +77,7 @@
 //! 1 unloads               coordinates no more
 //! group Stable 3 2        the coordinator states state, epoch and number of members
 //! member w1 3 0,1         it gives w1 partitions 0 and 1 of `orders` in epoch 3 (`releasing 2` after it: once 2 is given up;
-//!                         `as i`: its instance id is i)
+//!                         `as i`: its instance id is i; `by 1`: the deposed coordinator on broker 1 does)
 //! remove w1 Left          it removes the member
 //! expire 0                it gives up the position in partition 0, as too old (`drop 0`: as one of a deleted topic)
 //! w1 owns 0,1             the member takes these (`w1 gives 0`, `w1 loses 0`)

@@ -203,7 +203,7 @@ impl Stage {
                     assigned: partitions(words.get(2).unwrap_or(&"")),
                     revoking: option(words, "releasing").map_or(Vec::new(), partitions),
                 });
-                self.fact(coordinator, changed);
+                self.fact(option(words, "by").map_or(coordinator, node), changed);
             }
             "remove" => {
                 let cause = match words[1] {

@@ -5,6 +5,8 @@ use core::time::Duration;
 use broker_core::client::consumer::Rebalance;
 use broker_core::config::millis;
 use broker_core::protocol::ApiKey;
+use broker_core::sorted::SortedSet;
+use broker_core::types::{NodeId, PartitionIndex};
 
 use crate::deadline::{Deadline, Excuses, Who, slack};
 use crate::history::{Entry, SimTime, What};
@@ -15,15 +17,20 @@ use crate::verdict::Check;
 
 /// A program hears alternately that a partition was assigned and that it was taken away.
 #[derive(Default)]
-pub(crate) struct RebalanceCallbacks;
+pub(crate) struct RebalanceCallbacks {
+    /// By consumer, index of the topic's name, and partition. Kafka's callbacks name no topic id, so a partition may be
+    /// assigned before its topic is recreated, and taken away afterwards.
+    owned: SortedSet<(NodeId, usize, PartitionIndex)>,
+}
 
 impl Rule for RebalanceCallbacks {
     const EVIDENCE: Tier = Tier::Clients;
 
     fn before_entry(&mut self, scene: &mut Scene<'_>, model: &Model, entry: &Entry) {
-        let What::Notified(rebalance) = &entry.what else { return };
-        let Some(consumer) = model.wire.clients.consumer(scene.node) else {
-            return;
+        let rebalance = match &entry.what {
+            What::ConsumerOpened(_) => return self.owned.retain(|(node, ..)| *node != scene.node),
+            What::Notified(rebalance) => rebalance,
+            _ => return,
         };
         let (partitions, was_owned, what) = match rebalance {
             Rebalance::Assigned(partitions) => (partitions, false, "assigned, but it already owned it"),
@@ -31,12 +38,14 @@ impl Rule for RebalanceCallbacks {
                 (partitions, true, "taken away, but it did not own it")
             }
         };
-        let unexpected = partitions.iter().enumerate().filter(|(index, partition)| {
-            consumer.owned.contains(*partition) != was_owned || partitions[..*index].contains(partition)
+        let unexpected = partitions.iter().copied().filter(|id| {
+            let key = model.ids.get(&id.topic).map(|topic| (scene.node, *topic, id.partition));
+            key.is_some_and(|key| match was_owned {
+                true => !self.owned.remove(&key),
+                false => !self.owned.insert(key),
+            })
         });
-        // A partition of a recreated topic is taken away under another id than it was assigned.
-        let unexpected = unexpected.filter(|(_, id)| !model.find(**id).is_some_and(|of| model.was_ever_deleted(of)));
-        if let Some(partition) = unexpected.map(|(_, partition)| *partition).min() {
+        if let Some(partition) = unexpected.min() {
             violation!(scene, scene.name(), Check::OverlappingOwners => "rebalance callbacks contradict each other",
                 "was told that {} was {what}", model.label(partition));
         }

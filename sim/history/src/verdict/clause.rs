@@ -64,6 +64,9 @@ clauses! {
         again although it had lost records (KIP-966)";
     TooManyPowerLosses = "too-many-power-losses", [LostWrite, InconsistentOffset, R3]:
         "too many power losses: at least min.insync.replicas replicas lost the record before a flush";
+    LateIsrExpansion = "late-isr-expansion", [LostWrite, InconsistentOffset, R3, R6, R7]:
+        "late ISR expansion: the controller accepted a delayed AlterPartition request after it had rejected its retry, so a \
+        replica joined the ISR without the records committed in between";
     AfterLoss = "after-allowed-loss", [
         LostWrite, FalseAckOffset, InconsistentOffset, Duplicate, NonmonotonicSend, StaleOwnerCommit, OverlappingOwners,
         Reprocessed, UnexplainedReprocess, TerminalOutcome, RetryKeyOrder, G2, G5, TornTransaction, OutcomeLie,

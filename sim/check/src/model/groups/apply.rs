@@ -122,11 +122,11 @@ impl Model {
                 }
             }
             Event::MemberChanged(fact) => {
-                let assigned = group.members.assigned.entry((fact.member.clone(), fact.epoch));
-                assigned.or_default().extend(fact.assigned.iter().copied());
                 if is_newest {
                     group.members.member_changed(at.time, fact);
                 }
+                let assigned = group.members.assigned.entry((fact.member.clone(), fact.epoch));
+                assigned.or_default().extend(fact.assigned.iter().copied());
             }
             Event::MemberRemoved(fact) => {
                 if is_newest {

@@ -70,9 +70,9 @@ pub(crate) struct Member {
 }
 
 impl Members {
-    /// Whether any coordinator has traced this member.
+    /// Whether any coordinator has traced this member. What a deposed one wrote counts if it is elected again.
     pub fn has_ever_had(&self, member: &MemberId) -> bool {
-        self.all.contains_key(member)
+        self.all.contains_key(member) || self.assigned.keys().any(|(assignee, _)| assignee == member)
     }
 
     /// A member, or a removed one, that the newest coordinator has traced.

@@ -3,11 +3,10 @@
 use core::time::Duration;
 use std::sync::Arc;
 
-use broker_core::client::consumer::Rebalance;
 use broker_core::config::{ConsumerConfig, ProducerConfig, millis};
 use broker_core::protocol::{ApiKey, ErrorCode, Request, Response};
-use broker_core::sorted::{SortedMap, SortedSet};
-use broker_core::types::{GroupEpoch, GroupId, NodeId, TopicPartition};
+use broker_core::sorted::SortedMap;
+use broker_core::types::{GroupEpoch, GroupId, NodeId};
 
 use super::is_routine;
 use crate::history::{At, SimTime, What};
@@ -45,8 +44,6 @@ pub(crate) struct Consumer {
     pub config: Arc<ConsumerConfig>,
     /// When its next heartbeat is due, if nothing has failed since the response to its last.
     pub heartbeat_due: Option<SimTime>,
-    /// What its program owns, according to the rebalance callbacks.
-    pub owned: SortedSet<TopicPartition>,
     /// How many of its commits have not completed.
     pub open_commits: u32,
     /// Since when there have been any.
@@ -259,10 +256,6 @@ impl Library {
 impl Consumer {
     fn apply_entry(&mut self, now: SimTime, what: &What) {
         match what {
-            What::Notified(Rebalance::Assigned(partitions)) => self.owned.extend(partitions.iter().copied()),
-            What::Notified(Rebalance::Revoked(partitions) | Rebalance::Lost(partitions)) => {
-                partitions.iter().for_each(|partition| _ = self.owned.remove(partition));
-            }
             What::CommitInvoked(_) => {
                 if self.open_commits == 0 {
                     self.committing_since = now;

@@ -1,0 +1,78 @@
+//! A hole in Kafka's replication: an ISR expansion that is committed after its leader has dropped it.
+//!
+//! 1. A leader asks to add a replica. The request is delayed, and the leader sends it again.
+//! 2. The replica is fenced, so the retry gets INELIGIBLE_REPLICA. The leader stops waiting for the replica.
+//! 3. The replica is unfenced, and the first request arrives. No epoch has changed, so the controller accepts it.
+//!
+//! The replica is now in the ISR, and may lack what that leader committed from step 2 until it learns of step 3.
+
+use broker_core::types::LeaderEpoch;
+
+use super::replica_set::ReplicaSet;
+use crate::history::At;
+
+/// The expansions that the leaders of a partition dropped on INELIGIBLE_REPLICA.
+#[derive(Default)]
+pub(crate) struct DroppedExpansions {
+    /// Those based on the current partition epoch, which the controller may still accept.
+    pending: Vec<Dropped>,
+    /// Those that it accepted, each with the slot of a replica that joined and has been electable since.
+    accepted: Vec<(usize, Dropped)>,
+}
+
+#[derive(Clone, Copy)]
+pub(crate) struct Dropped {
+    pub isr: ReplicaSet,
+    pub leader_epoch: LeaderEpoch,
+    pub proposed_at: At,
+    pub dropped_at: At,
+}
+
+impl DroppedExpansions {
+    pub(super) fn add(&mut self, dropped: Dropped) {
+        self.pending.push(dropped);
+    }
+
+    /// The leader asks for this ISR again, so its members have caught up again.
+    pub(super) fn proposed(&mut self, isr: ReplicaSet) {
+        self.pending.retain(|dropped| dropped.isr != isr);
+    }
+
+    /// The controller committed a new partition epoch, in which the replicas `joined` entered the ISR.
+    pub(super) fn committed(
+        &mut self,
+        leader_epoch: LeaderEpoch,
+        isr: ReplicaSet,
+        elr: ReplicaSet,
+        joined: ReplicaSet,
+    ) {
+        let stayed = isr.with(elr).without(joined);
+        let late = self
+            .pending
+            .iter()
+            .find(|dropped| (dropped.leader_epoch, dropped.isr) == (leader_epoch, isr));
+        // A replica that is elected from the ELR has not caught up.
+        self.accepted
+            .retain(|(slot, _)| stayed.contains(*slot) || isr.len() == 1 && isr.contains(*slot));
+        if let Some(&dropped) = late {
+            self.accepted.extend(joined.iter().map(|slot| (slot, dropped)));
+        }
+        self.pending.clear();
+    }
+
+    /// The dropped expansion by which a replica joined the ISR.
+    pub fn of(&self, slot: usize) -> Option<Dropped> {
+        self.accepted
+            .iter()
+            .find(|(joined, _)| *joined == slot)
+            .map(|(_, dropped)| *dropped)
+    }
+
+    /// Whether a replica may lack a batch of `epoch`, which was committed at `at` by the replicas `isr`.
+    pub fn may_lack(&self, slot: usize, epoch: LeaderEpoch, at: At, isr: ReplicaSet) -> bool {
+        !isr.contains(slot)
+            && self
+                .of(slot)
+                .is_some_and(|dropped| epoch == dropped.leader_epoch && at >= dropped.dropped_at)
+    }
+}
