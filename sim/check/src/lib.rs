@@ -57,6 +57,7 @@ use sim_scenario::scenario;
 use crate::history::{At, Entry, Environment, Link, Neglect, Observer, Traffic};
 use crate::scenario::Scenario;
 use crate::verdict::Findings;
+use deadline::{Deadline, Excuses, Who, slack};
 use liveness::settling::Settling;
 use model::Model;
 use model::nodes::Nodes;
@@ -173,6 +174,7 @@ impl Checks {
     /// The findings, once nothing more will happen.
     #[must_use]
     pub fn finish(mut self, end: Finish<'_>) -> Judged {
+        self.model.assess_losses(u64::MAX);
         let mut findings = core::mem::take(&mut self.findings);
         // The cluster may have settled although real programs have not caught up.
         let has_cluster_settled = end.settled
@@ -237,11 +239,13 @@ impl Checks {
 impl Observer for Checks {
     fn fact(&mut self, at: At, node: NodeId, event: &Event) {
         self.now = at;
+        self.model.assess_losses(at.step);
         self.route_fact(at, node, event);
     }
 
     fn entry(&mut self, entry: &Entry) {
         self.now = entry.at;
+        self.model.assess_losses(entry.at.step);
         self.route_entry(entry);
     }
 
@@ -255,6 +259,10 @@ impl Observer for Checks {
         let scene = &mut scene!(self, at, NodeId::default());
         self.model.wire.tick(scene, &self.model.config);
         self.model.adopt_configs(scene);
+        self.model.assess_losses(u64::MAX);
+        let delivery = |sent| Deadline::new(Who::Everyone, Excuses::Impairment, sent, slack::TICK);
+        self.model
+            .end_recreations(scene, |sent| scene.is_overdue(delivery(sent)));
         self.rules.tick(scene, &self.model, awaited, hindered);
     }
 

@@ -5,6 +5,7 @@ use broker_core::config::millis;
 use crate::Checks;
 use crate::history::{At, Link, Traffic};
 use crate::model::groups::sessions::GroupExchange;
+use crate::model::transactions::refused_producers;
 
 impl Checks {
     pub(crate) fn route_traffic(&mut self, at: At, link: Link, traffic: Traffic<'_>) {
@@ -33,6 +34,9 @@ impl Checks {
                 };
                 let exchange = &model.wire.connections[link].exchanges[index];
                 model.wire.heartbeats.received(now, link.client, exchange);
+                if let Some(request) = exchange.request() {
+                    model.groups.request_handled(link.client, exchange.sent, request);
+                }
                 rules.request_read(scene, model, exchange);
             }
             Traffic::Answered(id, response) => {
@@ -50,6 +54,8 @@ impl Checks {
                     };
                     rules.group_response_sent(scene, model, exchange, response);
                     model.groups.response_sent(exchange, response);
+                    model.groups.request_handled(link.client, exchange.sent, request);
+                    model.note_refusals(now, link.server, refused_producers(request, response));
                 }
             }
             Traffic::Returned(id, response) => {
@@ -57,6 +63,7 @@ impl Checks {
                     return;
                 };
                 model.wire.clients.returned(scene, link.server, response);
+                model.apply_response(scene, response);
                 model.wire.heartbeats.returned(link.client, exchange.sent, response);
                 rules.response_received(scene, model, &exchange, response);
                 if let Some(request) = exchange.request() {

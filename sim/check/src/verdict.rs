@@ -26,6 +26,19 @@ impl Ruling {
         }
     }
 
+    /// This ruling, or the next if this is a violation.
+    pub fn or_else(self, next: impl FnOnce() -> Ruling) -> Ruling {
+        if self == Ruling::Violation { next() } else { self }
+    }
+
+    /// The first of these rulings that is no violation.
+    pub fn any(rulings: impl IntoIterator<Item = Ruling>) -> Ruling {
+        rulings
+            .into_iter()
+            .find(|ruling| *ruling != Ruling::Violation)
+            .unwrap_or(Ruling::Violation)
+    }
+
     /// The ruling as users see it.
     pub fn worded(&self) -> Worded {
         match self {

@@ -97,7 +97,8 @@ impl Rule for FailedSends {
         let is_outage = |scene: &Scene<'_>, node, bad: Bad| {
             let was_down = |sent: At, ended: At| scene.was_outage(model, node, sent.time, ended.time);
             // A batch for a partition that the recreated topic lacks waits until it expires.
-            let has_lost_partition = |topic| model.has_lost_partition(&model.sends.topic_at(topic).0);
+            let has_lost_partition =
+                |topic| model.has_lost_partition(&model.sends.topic_at(topic).0, node, bad.last_sent.time);
             bad.error == ErrorCode::RequestTimedOut
                 && (bad.topic.is_some_and(has_lost_partition)
                     || was_down(bad.first_sent, bad.first) && was_down(bad.last_sent, bad.last))

@@ -58,8 +58,7 @@ fn offset_listed(scene: &mut Scene<'_>, model: &Model, fact: &OffsetListed) {
     let end = |end| format!("as the end, but the log is committed up to {end}");
     let least = match fact.isolation {
         IsolationLevel::ReadUncommitted => ledger.end(),
-        IsolationLevel::ReadCommitted if ledger.has_missed_marker => log.start,
-        IsolationLevel::ReadCommitted => ledger.transactions.last_stable_offset(ledger.end()),
+        IsolationLevel::ReadCommitted => partition.least_stable_offset(Some(scene.node), ledger.end()),
     };
     let (check, shape, why) = match fact.spec {
         OffsetSpec::Earliest if offset != log.start => {

@@ -11,10 +11,10 @@ use broker_core::types::{NodeId, Sequence, TopicPartition};
 use crate::deadline::{Deadline, Excuses, Who, slack};
 use crate::history::SimTime;
 use crate::model::names::error_text;
-use crate::model::{Model, Notes, Partition, Scene};
+use crate::model::{Harm, Model, Notes, Partition, Scene};
 use crate::rule::{Rule, Tier};
 use crate::units::show_seconds;
-use crate::verdict::{Check, Clause};
+use crate::verdict::{Check, Ruling};
 
 /// A single retry without a back-off may have a cause, such as the same leader in a new epoch. This many in a row have none.
 const HASTY: u32 = 4;
@@ -140,12 +140,9 @@ fn gave_up(scene: &mut Scene<'_>, model: &Model, fact: &BatchCompleted, timeout:
         )
     };
     let client = model.wire.clients.get(producer);
-    let refused = client.and_then(|client| client.out_of_order);
-    if refused.is_some_and(|at| scene.at.time.since(at) <= timeout) {
-        let (ruling, shape) = (
-            Clause::SequenceRefused.into(),
-            "a batch expired while sequence numbers were refused",
-        );
+    let refused = Harm::RefusedSequence.since(scene.ago(timeout)).node(producer);
+    if let Some(ruling @ Ruling::Allowed(..)) = model.find(fact.partition).map(|partition| partition.excuse(refused)) {
+        let shape = "a batch expired while sequence numbers were refused";
         return scene.rule(Check::L5, ruling, shape, &Notes::default(), || {
             text("the leader only refused a sequence number".to_owned())
         });

@@ -4,7 +4,7 @@ use broker_core::config::Partitioner;
 
 use super::{Site, partitioners};
 use crate::model::placement::PlacedBatch;
-use crate::model::{Model, Scene};
+use crate::model::{Model, Partition, Scene};
 use crate::rule::{Rule, Tier};
 use crate::verdict::{Check, Clause, Count, Ruling};
 
@@ -62,14 +62,19 @@ impl Rule for KeyPlacement {
                     format!("the key of {} {why}", sends.record(send))
                 });
             };
+            // A producer may go by any number of partitions that the topic has had.
+            let fits = |home: &Partition| {
+                let counts = model.partition_counts(home, partition.ledger.commits[placed.batch].at.time);
+                let choice = |count: &u32| partitioners::partition(partitioner, sends.keys.get(index), *count) as i32;
+                counts.iter().any(|count| choice(count) == home.id.partition.0)
+            };
             if previous.is_none()
                 && !send.is_probe
                 && sends.is_of_load(send)
                 && let Some(count) = partition.topic.and_then(|topic| model.topics[topic].partitions)
                 && let right = partitioners::partition(partitioner, sends.keys.get(index), count)
                 && right as i32 != partition.id.partition.0
-                && !model.was_raised(partition.id.topic)
-                && !model.was_ever_deleted(partition)
+                && !fits(partition)
             {
                 let kind = (
                     Check::WrongPartition,
@@ -82,10 +87,10 @@ impl Rule for KeyPlacement {
             let own = previous.filter(is_elsewhere);
             if let Some(home) = own.or_else(|| homes.iter().flatten().copied().find(is_elsewhere)) {
                 let ruling = match own {
-                    _ if model.was_raised(partition.id.topic) => Clause::PartitionsAdded.into(),
                     None => Clause::DifferentPartitioners.into(),
-                    Some(_) if model.was_ever_deleted(partition) => Clause::RecreatedTopic.into(),
-                    Some(_) => Ruling::Violation,
+                    Some(_) if !fits(partition) || !fits(&model.partitions[home as usize]) => Ruling::Violation,
+                    Some(_) if model.predecessors(partition).next().is_some() => Clause::RecreatedTopic.into(),
+                    Some(_) => Clause::PartitionsAdded.into(),
                 };
                 let kind = (Check::KeyMoved, ruling, "records of one key are in two partitions");
                 report(

@@ -13,7 +13,7 @@ use crate::model::placement::PlacedBatch;
 use crate::model::sends::{Outcome, Send};
 use crate::model::wire::Exchange;
 use crate::model::witness::{Evidence, Line};
-use crate::model::{Model, Partition, Scene};
+use crate::model::{Harm, Model, Partition, Scene};
 use crate::rule::{Rule, Tier};
 use crate::verdict::{Check, Clause, Ruling};
 
@@ -109,7 +109,10 @@ impl SendOrder {
         let start = since.map_or(send.invoked, |since| since.min(send.invoked));
         let node = site.model.sends.nodes[send.program as usize];
         let mut setbacks = self.setbacks.get(&(node, site.partition.id)).into_iter().flatten();
-        match site.partition.ruling_of_loss_between(start.time, commit.at.time) {
+        // With a producer's batches, a leader loses what it needs to recognise one that comes again or late.
+        let lost = Harm::LostBatches.during(start.time, commit.at.time);
+        let producer = site.partition.ledger.producer_at(site.offset);
+        match Ruling::any(producer.map(|producer| site.partition.excuse(lost.producer(producer)))) {
             Ruling::Violation
                 if since.is_some()
                     && !site.model.sends.transactions.contains_key(&send.uid)
@@ -177,7 +180,9 @@ impl SendOrder {
         let (partition, sends, nodes) = (site.partition, &site.model.sends, scene.nodes);
         let (may_be_retry, retry) = self.retry(scene, site, send, commit.at);
         let may_reorder = sends.promise(send).is_some_and(|promise| {
-            promise.may_reorder && may_be_retry || promise.may_reorder_parts && partition.has_refused_large
+            promise.may_reorder && may_be_retry
+                || promise.may_reorder_parts
+                    && partition.is_damaged(Harm::SplitBatch.during(send.invoked.time, commit.at.time))
         });
         let had_no_ack = matches!(send.outcome, Outcome::Unknown | Outcome::Pending)
             || sends.ack(send).is_some_and(|ack| ack.acks == Acks::None);

@@ -56,7 +56,15 @@ fn check_delivered(scene: &mut Scene<'_>, model: &Model, group: &GroupId, id: To
     let cursor = cursors.map(|(_, cursor)| cursor).max_by_key(reach).unwrap_or_default();
     let furthest = reach(&cursor);
     // Offsets belong to a topic's name in the client, which may not have noticed that the topic was recreated.
-    if offset <= furthest || model.find(id).is_none_or(|partition| model.was_ever_deleted(partition)) {
+    let mut earlier = model
+        .namesakes(id)
+        .skip(1)
+        .flat_map(|other| model.external.reads.cursors(other));
+    if offset <= furthest
+        || model.find(id).is_none()
+        || earlier
+            .any(|(node, cursor)| model.groups.workers.is_one_program(node, scene.node) && offset <= reach(&cursor))
+    {
         return;
     }
     let at = scene.at;

@@ -9,7 +9,7 @@ use broker_core::types::{NodeId, Offset, ProducerEpoch, ProducerId, TopicPartiti
 use crate::history::{At, SimTime, Uid};
 use crate::log::producers::had_expired;
 use crate::model::placement::PlacedBatch;
-use crate::model::{Evidence, Model, Notes, Scene};
+use crate::model::{Evidence, Harm, Model, Notes, Scene};
 use crate::rule::{Rule, Tier};
 use crate::verdict::{Check, Clause, Count, Ruling};
 
@@ -63,7 +63,11 @@ impl Rule for Retried {
                         Clause::ProducerStateDeleted.into()
                     }
                     Some(of) if had_expired(nodes, partition, offset, of.at) => Clause::ProducerStateExpired.into(),
-                    _ => partition.ruling_of_loss_between(send.invoked.time, until.time),
+                    _ => partition.excuse(
+                        Harm::LostBatches
+                            .during(send.invoked.time, until.time)
+                            .producer(partition.ledger.producer_at(offset)),
+                    ),
                 };
                 let how = || format!("is already committed at offset {first}");
                 report(Check::Duplicate, ruling, "one record is at two offsets", &how);

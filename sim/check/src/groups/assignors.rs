@@ -7,7 +7,8 @@ use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::{Event, GroupState};
 use broker_core::types::{GroupEpoch, MemberId, NodeId, PartitionIndex, TopicId, TopicName, TopicPartition};
 
-use crate::history::{At, Effect, SimTime};
+use crate::deadline::slack;
+use crate::history::{At, Effect};
 use crate::model::groups::Group;
 use crate::model::groups::coordinators::Term;
 use crate::model::wire::Exchange;
@@ -285,7 +286,8 @@ impl OfGroup {
             .collect();
         let (had_members, had_topics) = core::mem::replace(&mut self.shared, (members, topics));
         // A classic leader assigns what its metadata has.
-        let mut faults = scene.nodes.disturbances.faults(SimTime(0), scene.at.time);
+        let since = scene.ago(group.longest_session() + slack::RECOVERY);
+        let mut faults = scene.nodes.disturbances.faults(since, scene.at.time);
         let may_not_know = group.members.is_classic && faults.any(|(.., effect)| *effect == Effect::WrongMetadata);
         // After a loss of the group's log, they have all joined a new group.
         let has_started_over = core::mem::replace(&mut self.shared_in, epoch) >= epoch;
@@ -296,7 +298,7 @@ impl OfGroup {
             // A topic's only partition may be moving as well.
             let second = model
                 .find(TopicPartition::new(*topic, 1))
-                .filter(|of| !model.was_ever_deleted(of));
+                .filter(|of| !model.may_be_confused(of.id, since));
             let Some(name) = second.and_then(|second| Some(&model.topics[second.topic?].name)) else {
                 continue;
             };

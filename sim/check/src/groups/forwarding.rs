@@ -12,7 +12,7 @@ use crate::model::groups::copies::Copied;
 use crate::model::groups::work::Flags;
 use crate::model::sends::Outcome;
 use crate::model::witness::{Evidence, Notes};
-use crate::model::{Model, Scene};
+use crate::model::{Harm, Model, Scene};
 use crate::rule::{Rule, Tier};
 use crate::scenario::WorkerProgram;
 use crate::verdict::{Check, Clause, Count, Ruling};
@@ -145,7 +145,7 @@ fn report_duplicate(scene: &mut Scene<'_>, model: &Model, first: &Copied, copy: 
     let group = copy.group.map(|group| &model.groups.list()[group]);
     let attempts = model.transaction_of(first.uid).zip(model.transaction_of(copy.uid));
     let ruling = if let Some((group, (one, other))) = group.zip(attempts) {
-        model.ruling_of_input(group.index, copy.hop.from.0, &[one, other])
+        model.ruling_of_input(group.index, copy.hop.from.0, copy.hop.from.1, &[one, other])
     } else if first.by != copy.by || group.is_none_or(|group| source_flags(group, copy).has(Flags::REPROCESSED)) {
         Clause::Rebalance.into()
     } else if model
@@ -174,7 +174,9 @@ fn flaw(model: &Model, copy: &Copied) -> Option<String> {
         return Some("its origin was never sent".to_owned());
     };
     // After a loss it is unknown which record was read at the source offset.
-    let log = model.find(hop.from.0).filter(|log| log.ledger.versions.is_empty());
+    let log = model
+        .find(hop.from.0)
+        .filter(|log| !log.is_damaged(Harm::LostRecords.at(hop.from.1)));
     let source = log.map(|log| {
         let uid = log.ledger.at(hop.from.1)?.uid?;
         Some(

@@ -75,19 +75,30 @@ impl Rule for KeyOrder {
             *latest = this;
             return;
         }
+        let is_resized = |log| model.partition_counts(log, scene.at.time).len() > 1;
         let ruling = match model
             .groups
             .workers
             .of(scene.node)
             .map(|workers| (&workers.program, workers.commit))
         {
-            _ if latest.partition != partition && !model.was_raised(partition.topic) => return,
+            _ if latest.partition != partition
+                && (latest.partition.topic != partition.topic || !model.find(partition).is_some_and(is_resized)) =>
+            {
+                return;
+            }
             _ if latest.partition != partition => Clause::PartitionsAdded.into(),
             Some((WorkerProgram::RetryTopic { .. }, _)) => Clause::RetryTopic.into(),
             Some((_, CommitMode::AsyncPool { .. })) => Clause::WorkerPool.into(),
             _ if latest.by != scene.node => Clause::Rebalance.into(),
-            _ if latest.stint != stint => Clause::PositionReset.into(),
-            _ => after_record_loss(model, partition, latest.offset),
+            _ if group
+                .work
+                .of(partition)
+                .is_some_and(|progress| progress.went_back(latest.stint, offset)) =>
+            {
+                Clause::PositionReset.into()
+            }
+            _ => after_record_loss(model, partition, latest.offset, Some(sends.sends[latest.send].uid)),
         };
         let (nodes, shape) = (scene.nodes, "records of one key were processed out of order");
         scene.rule_counting(

@@ -35,32 +35,35 @@ pub(crate) mod skipping;
 use broker_core::types::{Offset, TopicPartition};
 
 use crate::deadline::slack;
-use crate::history::{At, SimTime};
-use crate::model::Model;
+use crate::history::{At, SimTime, Uid};
 use crate::model::groups::Group;
+use crate::model::{Harm, Model, Partition};
 use crate::verdict::Ruling;
 
 /// The ruling on something that only a coordinator does that has forgotten what it knew at `since`: it is allowed if the
-/// group's log has lost records since, in a way that the contract allows.
+/// offsets topic has lost records of this group since, in a way that the contract allows.
 fn after_state_loss(model: &Model, group: &Group, since: At, now: At) -> Ruling {
     // What a coordinator decided before a loss may reach a member after it.
     let since = SimTime(since.time.0.saturating_sub(slack::RECOVERY.as_nanos() as u64));
-    group
-        .log(model)
-        .map_or(Ruling::Violation, |log| log.ruling_of_loss_between(since, now.time))
+    group.log(model).map_or(Ruling::Violation, |log| {
+        log.excuse(Harm::LostGroupState.during(since, now.time).group(group.index))
+    })
 }
 
-/// The ruling on something that a loss of the record at this offset explains.
-fn after_record_loss(model: &Model, partition: TopicPartition, offset: Offset) -> Ruling {
-    let ruling = model.find(partition).and_then(|partition| {
-        let lost = partition
-            .ledger
-            .versions
-            .iter()
-            .find(|lost| lost.at(offset).is_some())?;
-        Some(partition.after_loss(lost.ruling(offset)))
-    });
-    ruling.unwrap_or(Ruling::Violation)
+/// The ruling on something that a loss of the record at this offset explains. A record that has taken the offset of a
+/// lost one is not affected.
+fn after_record_loss(model: &Model, partition: TopicPartition, offset: Offset, uid: Option<Uid>) -> Ruling {
+    let was_lost = |log: &&Partition| {
+        log.ledger
+            .ever_at(offset)
+            .any(|(record, lost)| lost.is_some() && record.uid == uid)
+    };
+    Ruling::any(
+        model
+            .find(partition)
+            .filter(was_lost)
+            .map(|log| log.excuse(Harm::LostRecords.at(offset))),
+    )
 }
 
 /// `offset 5` or `no offset`.

@@ -3,16 +3,17 @@
 use core::time::Duration;
 
 use broker_core::protocol::ErrorCode;
+use broker_core::sorted::SortedMap;
 use broker_core::trace::{Event, OffsetsFetched};
-use broker_core::types::{Offset, TopicPartition};
+use broker_core::types::{NodeId, Offset, TopicPartition};
 
 use super::{after_state_loss, fencing, show_offset};
 use crate::deadline::slack;
-use crate::history::CommitEnded;
+use crate::history::{At, CommitEnded};
 use crate::model::groups::coordinators::Term;
 use crate::model::groups::{Group, request_of};
 use crate::model::witness::Evidence;
-use crate::model::{Model, Scene};
+use crate::model::{Model, Partition, Scene};
 use crate::rule::{Rule, Tier};
 use crate::units::{show_duration, show_seconds};
 use crate::verdict::Check;
@@ -133,7 +134,8 @@ impl Rule for CommittedOffsets {
             // A deleted topic does not keep the offsets of other topics from being stored.
             let is_owed = commit.error.is_ok()
                 || commit.error == ErrorCode::UnknownTopicOrPartition
-                    && model.find(partition).is_some_and(|of| !model.was_ever_deleted(of));
+                    && model.find(partition).is_some()
+                    && !model.may_be_confused(partition, scene.ago(slack::RECOVERY));
             if is_owed
                 && !model
                     .namesakes(partition)
@@ -220,6 +222,68 @@ impl Rule for OffsetExpiry {
             scene.violation(Check::G5, shape, &group.notes, || {
                 evidence(partition, "while a member owned the partition")
             });
+        }
+    }
+}
+
+/// A coordinator that is loaded when it learns of a topic's deletion removes the topic's offsets.
+#[derive(Default)]
+pub(crate) struct DeletedTopicOffsets {
+    /// By the index of a group and a partition: when its coordinator learned of the deletion, and which one that is.
+    owed: SortedMap<(usize, TopicPartition), (At, NodeId)>,
+}
+
+impl Rule for DeletedTopicOffsets {
+    const EVIDENCE: Tier = Tier::Brokers;
+
+    #[inline]
+    fn fact(&mut self, scene: &mut Scene<'_>, model: &Model, event: &Event) {
+        let Event::TopicDeleted(fact) = event else { return };
+        let coordinators = &model.groups.coordinators;
+        for group in model.groups.list() {
+            let Some(term) = coordinators.term(scene, coordinators.partition_of(&group.id)) else {
+                continue;
+            };
+            for (partition, commits) in group.offsets.all() {
+                if partition.topic == fact.topic && commits.last().is_some_and(|commit| commit.is_on(model, term.node))
+                {
+                    self.owed.insert((group.index, partition), (scene.at, term.node));
+                }
+            }
+        }
+    }
+
+    fn group_fact(&mut self, scene: &mut Scene<'_>, model: &Model, group: &Group, _: Option<Term>, event: &Event) {
+        match event {
+            Event::OffsetDeleted(fact) => _ = self.owed.remove(&(group.index, fact.partition)),
+            // Handing an offset on to a recreated topic deletes it too.
+            Event::OffsetCommitted(fact) if group.inherited(model, fact).is_some() => self.tick(scene, model, &[], &[]),
+            _ => {}
+        }
+    }
+
+    fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
+        for ((group, partition), (learned, node)) in core::mem::take(&mut self.owed) {
+            let group = &model.groups.list()[group];
+            let could_append = |log: &Partition| {
+                let leader = log.led_by(node, learned.time, scene.nodes);
+                leader.is_some_and(|(_, leading)| {
+                    leading.isr_since < learned.time && leading.isr.len() >= log.effective_min_isr()
+                })
+            };
+            if group.log(model).is_some_and(could_append) {
+                let (node, id, label) = (scene.nodes.named(node), &group.id, model.label(partition));
+                scene.violation(
+                    Check::G5,
+                    "a coordinator kept an offset of a deleted topic",
+                    &group.notes,
+                    || {
+                        Evidence::from(format!("{node} kept the offset of group {id} for the deleted {label}"))
+                            .on(partition)
+                            .because(learned, format!("{node} learned of the deletion"))
+                    },
+                );
+            }
         }
     }
 }

@@ -13,7 +13,7 @@ use crate::model::groups::coordinators::Term;
 use crate::model::groups::{Group, request_of};
 use crate::model::reads::Poll;
 use crate::model::witness::{Evidence, Notes};
-use crate::model::{Model, Scene};
+use crate::model::{Extent, Harm, Model, Scene};
 use crate::rule::{Rule, Tier};
 use crate::verdict::{Check, Clause, Count, Ruling, Unit};
 
@@ -140,10 +140,10 @@ impl Ownership {
             Evidence::from(format!("{node} took ownership of {label} in group {id}{rest}")).on(partition)
         };
         // A member keeps a partition by name when its topic is recreated.
-        let is_by_name = || model.find(partition).is_some_and(|of| model.was_ever_deleted(of));
+        let is_by_name = |node| is_kept_by_name(model, partition, Harm::KeptByName.ongoing().node(node));
         // It finishes taking an assignment even if a later epoch has withdrawn a partition that it had not reported.
         let is_late = self.unreported.contains(&(node, partition));
-        if !members.was_assigned(&fact.member, fact.epoch, partition) && !is_by_name() && !is_late {
+        if !members.was_assigned(&fact.member, fact.epoch, partition) && !is_by_name(node) && !is_late {
             scene.violation(
                 Check::G2,
                 "a member owns a partition that it was not assigned",
@@ -188,7 +188,7 @@ impl Ownership {
                     Clause::UnreportedPartition.into(),
                     "a member took a partition that it had not reported",
                 )
-            } else if !members.is_classic && is_by_name() {
+            } else if !members.is_classic && (is_by_name(node) || is_by_name(other.node)) {
                 (
                     Clause::RecreatedTopic.into(),
                     "a member has kept a partition of a recreated topic",
@@ -218,10 +218,14 @@ impl Ownership {
             && !group.owns(nodes, committer, partition)
             && let Some(owner) = owners.filter(|owner| !group.members.was_removed(&owner.member)).last()
         {
+            let has_kept =
+                |node| is_kept_by_name(model, partition, Harm::KeptByName.since(owner.since.time).node(node));
+            let mut namesakes = model.namesakes(partition).skip(1);
+            let is_by_name = has_kept(committer)
+                || has_kept(owner.node)
+                || namesakes.any(|other| group.owners.has_owned(nodes, committer, other, owner.since));
             let ruling = match self.outlived.get(&(committer, partition)) {
-                _ if model.find(partition).is_some_and(|of| model.was_ever_deleted(of)) => {
-                    Clause::RecreatedTopic.into()
-                }
+                _ if is_by_name => Clause::RecreatedTopic.into(),
                 Some(&clause) => clause.into(),
                 None => after_state_loss(model, group, owner.since, scene.at),
             };
@@ -237,4 +241,11 @@ impl Ownership {
             });
         }
     }
+}
+
+/// Whether the coordinator does not know of this ownership, since it goes by topic ids and members by names.
+fn is_kept_by_name(model: &Model, partition: TopicPartition, extent: Extent) -> bool {
+    model
+        .find(partition)
+        .is_some_and(|partition| partition.deleted.is_some() || partition.is_damaged(extent))
 }

@@ -14,7 +14,7 @@ use crate::model::groups::work::Mark;
 use crate::model::names::{error_text, record_name};
 use crate::model::nodes::Nodes;
 use crate::model::witness::{Evidence, Line, Note, Noted, OfGroup};
-use crate::model::{Model, Scene};
+use crate::model::{Extent, Harm, Model, Scene};
 use crate::rule::{Rule, Tier};
 use crate::scenario::CommitMode;
 use crate::verdict::{Check, Clause, Count, Ruling};
@@ -58,11 +58,25 @@ impl Reprocessing {
         let Some(progress) = group.work.of(partition) else {
             return;
         };
-        let between = Between::new(group, partition, first, node);
-        let cause = between.cause();
+        let damage = |extent: Extent| {
+            Ruling::any(
+                model
+                    .find(partition)
+                    .map(|log| log.excuse(extent.at(offset).group(group.index))),
+            )
+        };
+        let moved =
+            Ruling::any([Harm::Displaced, Harm::Sought].map(|harm| damage(harm.since(first.ended.time)))).clause();
+        let between = Between::new(group, partition, first, node, moved);
+        let is_transactional = model
+            .groups
+            .workers
+            .of(first.node)
+            .is_some_and(|workers| workers.commit == CommitMode::Transaction);
+        let cause = between.cause(is_transactional);
         // A consumer receives a record twice only if its position moved or it was assigned the partition twice.
         let is_explained =
-            (first.node, first.stint) != (node, progress.stint) || progress.was_polled_twice(node, offset);
+            first.node != node || progress.went_back(first.stint, offset) || progress.was_polled_twice(node, offset);
         let needed = now.time.since(first.ended.time) + slack::RECOVERY;
         let is_calm = scene.is_overdue(Deadline::recovery(Who::Everyone, Excuses::AnyFault, needed));
         let mode = model.groups.workers.of(node).map(|workers| workers.commit);
@@ -89,13 +103,17 @@ impl Reprocessing {
             _ => offset < progress.acked.1 && between.had_committed_offset() && (is_calm || !moved_back()),
         };
         // A loss may have removed the record, and its producer may have brought it back to the same offset.
-        let ruling = match after_record_loss(model, partition, offset) {
+        let ruling = match after_record_loss(model, partition, offset, *uid) {
             _ if is_explained && !was_committed => cause.into(),
             // Only a commit before processing can have been lost before processing finished.
-            Ruling::Violation if is_explained => match mode {
-                Some(CommitMode::After) | None => after_state_loss(model, group, first.ended, now),
-                Some(_) => after_state_loss(model, group, At::default(), now),
-            },
+            Ruling::Violation if is_explained => {
+                let since = if matches!(mode, Some(CommitMode::After) | None) {
+                    first.ended
+                } else {
+                    At::default()
+                };
+                damage(Harm::LostCommits.since(since.time)).or_else(|| after_state_loss(model, group, first.ended, now))
+            }
             ruling => ruling,
         };
         let (check, shape) = match is_explained {
@@ -143,10 +161,18 @@ struct Between<'a> {
     /// Who finished the record, and who processes it now.
     first: NodeId,
     second: NodeId,
+    /// What has moved the group back over the record.
+    moved: Option<Clause>,
 }
 
 impl<'a> Between<'a> {
-    fn new(group: &'a Group, partition: TopicPartition, first: &Mark, second: NodeId) -> Between<'a> {
+    fn new(
+        group: &'a Group,
+        partition: TopicPartition,
+        first: &Mark,
+        second: NodeId,
+        moved: Option<Clause>,
+    ) -> Between<'a> {
         let notes = group
             .notes
             .since(first.ended)
@@ -159,6 +185,7 @@ impl<'a> Between<'a> {
             events: events.collect(),
             first: first.node,
             second,
+            moved,
         }
     }
 
@@ -173,24 +200,25 @@ impl<'a> Between<'a> {
     }
 
     /// The most specific reason why the committed offset did not cover the record.
-    fn cause(&self) -> Clause {
-        use OfGroup::{Aborted, Died, Expired, Lost, Owns, Refused, Released, Sought};
-        let causes: [(_, &[OfGroup], _); 6] = [
-            (None, &[Expired], Clause::OffsetExpired),
-            (Some(self.first), &[Aborted], Clause::AbortedTransaction),
-            (None, &[Sought], Clause::Seek),
-            (Some(self.first), &[Refused], Clause::CommitFailed),
-            (Some(self.first), &[Died], Clause::ConsumerCrash),
-            (None, &[Owns, Released, Lost], Clause::Rebalance),
-        ];
-        let cause = causes.into_iter().find(|(node, kinds, _)| self.has(*node, kinds));
-        cause.map_or(Clause::PositionReset, |(.., clause)| clause)
+    fn cause(&self, is_transactional: bool) -> Clause {
+        use OfGroup::{Aborted, Died, Refused};
+        let first = Some(self.first);
+        match self.moved {
+            Some(clause @ (Clause::OffsetExpired | Clause::PositionReset)) => clause,
+            _ if is_transactional || self.has(first, &[Aborted]) => Clause::AbortedTransaction,
+            Some(Clause::Seek) => Clause::Seek,
+            _ if self.has(first, &[Refused]) => Clause::CommitFailed,
+            _ if self.has(first, &[Died]) => Clause::ConsumerCrash,
+            _ if self.first != self.second || self.has(None, &[OfGroup::Owns, OfGroup::Released, OfGroup::Lost]) => {
+                Clause::Rebalance
+            }
+            _ => Clause::PositionReset,
+        }
     }
 
     /// Whether the second consumer started from the committed offset.
     fn had_committed_offset(&self) -> bool {
-        use OfGroup::{Expired, Owns, Reset, Sought};
-        self.has(Some(self.second), &[Owns]) && !self.has(None, &[Expired, Sought, Reset])
+        self.has(Some(self.second), &[OfGroup::Owns]) && self.moved.is_none()
     }
 
     /// Whether every owner revoked the partition gracefully and no commit failed.

@@ -7,12 +7,13 @@ use broker_core::types::{NodeId, Offset, TopicPartition};
 
 use super::offsets::valid_offsets;
 use super::show_offset;
+use crate::deadline::slack;
 use crate::history::PolledRecord;
 use crate::model::groups::Group;
 use crate::model::groups::coordinators::Term;
-use crate::model::reads::Poll;
+use crate::model::reads::{Poll, Stream};
 use crate::model::witness::{Evidence, Notes};
-use crate::model::{Model, Partition, Scene};
+use crate::model::{Harm, Model, Partition, Scene};
 use crate::rule::{Rule, Tier};
 use crate::verdict::{Check, Clause, Count, Unit};
 
@@ -76,22 +77,38 @@ impl Rule for PositionResets {
                 .is_some_and(|commit| commit.inherited.is_some()),
             _ => false,
         };
+        // Until it has read something, a consumer may have a position or a leader epoch of a deleted topic.
+        let is_unread = || {
+            model
+                .place_of(partition)
+                .and_then(|index| model.reads.find(scene.node, index))
+                .is_none_or(Stream::is_unread)
+        };
+        let is_foreign =
+            |from| model.may_be_confused(partition, at.time) || is_unread() && model.may_be_inherited(partition, from);
         if is_inherited {
             self.inherited.insert((scene.node, partition));
         } else if fact.cause != ResetCause::Truncated {
             self.inherited.remove(&(scene.node, partition));
         }
+        let was_returned = |other| {
+            self.fetched
+                .get(&(scene.node, other))
+                .into_iter()
+                .flatten()
+                .any(|(offset, _)| *offset == Some(fact.to))
+        };
         let why = match (fact.cause, group) {
             (ResetCause::OutOfRange | ResetCause::Truncated, _)
                 if model
                     .find(partition)
                     .zip(fact.from)
-                    .is_some_and(|(log, from)| is_in_every_log(log, from) && !model.was_ever_deleted(log)) =>
+                    .is_some_and(|(log, from)| is_in_every_log(scene, log, from) && !is_foreign(from)) =>
             {
                 "as if its position were out of range, although every leader's log has it".to_owned()
             }
             // Offsets go by name, so the coordinator may have named the partition by the id of another topic.
-            (ResetCause::Committed, _) if model.find(partition).is_some_and(|log| model.was_ever_deleted(log)) => {
+            (ResetCause::Committed, _) if model.namesakes(partition).skip(1).any(was_returned) => {
                 return;
             }
             (ResetCause::Committed, Some(_)) if !fetched.iter().any(|(offset, _)| *offset == Some(fact.to)) => {
@@ -125,8 +142,14 @@ impl Rule for PositionResets {
 }
 
 /// Whether no leader's log can have started after a position, ended before it or differed below it.
-fn is_in_every_log(partition: &Partition, position: Offset) -> bool {
-    partition.ledger.versions.is_empty()
+fn is_in_every_log(scene: &Scene<'_>, partition: &Partition, position: Offset) -> bool {
+    // A deposed leader may have responded, whose log differs from where the loss began.
+    !partition.is_damaged(Harm::LostRecords.at(position.plus(-1)))
+        && !partition.is_damaged(
+            Harm::LostRecords
+                .since(scene.ago(slack::RECOVERY))
+                .over(Offset::ZERO..position),
+        )
         && (partition.deleted_below..=partition.ledger.end()).contains(&position)
         && partition
             .leaders

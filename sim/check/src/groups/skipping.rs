@@ -79,9 +79,10 @@ impl Rule for SkippedProcessing {
         let mut workers = model.groups.workers.of_group(&group.id);
         let clause = workers.find_map(|workers| early_commit_clause(Some(workers), is_retry));
         // The offset may be a position in the deleted topic.
-        let mut earlier = model.namesakes(partition).skip(1);
-        let was_reached = |old| model.find(old).is_some_and(|old| old.ledger.end() >= offset);
-        let clause = clause.or_else(|| earlier.any(was_reached).then_some(Clause::RecreatedTopic));
+        let requested = group.offsets.requested_at(partition, offset);
+        let is_inherited = model.may_be_inherited(partition, offset)
+            && requested.is_none_or(|at| model.may_be_confused(partition, at.time));
+        let clause = clause.or(is_inherited.then_some(Clause::RecreatedTopic));
         // What those workers lose is reported as terminal-outcome.
         if clause != Some(Clause::CommitBeforeForwarding) {
             self.early
@@ -89,7 +90,7 @@ impl Rule for SkippedProcessing {
                 .or_default()
                 .push(EarlyCommit {
                     at: scene.at,
-                    requested: group.offsets.requested_at(partition, offset),
+                    requested,
                     coordinator: scene.node,
                     offset,
                     unfinished,
@@ -277,7 +278,7 @@ fn check_outcome(
         _ => return,
     };
     let losses = copies.iter().map(|copy| after_lost_send(model, copy.uid));
-    let mut losses = losses.chain([after_record_loss(model, partition.id, offset)]);
+    let mut losses = losses.chain([after_record_loss(model, partition.id, offset, Some(uid))]);
     let ruling = clause
         .map(Ruling::from)
         .or_else(|| losses.find(|ruling| *ruling != Ruling::Violation));

@@ -134,8 +134,9 @@ fn check_dirty(scene: &mut Scene<'_>, replica: ReplicaRef<'_>, budget: Duration)
     let (ledger, log, since) = (&replica.partition.ledger, &replica.mirror, scene.ago(budget));
     let cleanable = match ledger.transactions.is_empty() {
         true => ledger.end_at(since),
-        false if ledger.is_disputed() => return,
-        false => ledger.transactions.last_stable_offset(replica.high_watermark_at(since)),
+        false => replica
+            .partition
+            .least_stable_offset(Some(replica.node), replica.high_watermark_at(since)),
     };
     let (cleaned, closed) = (log.cleaned_end, log.closed_end(cleanable));
     // Retention may just have deleted all that the cleaner had gone over.

@@ -10,8 +10,10 @@ use codecs::CODECS;
 use super::producers::is_expired;
 use crate::history::fingerprint;
 use crate::model::transactions::Status;
-use crate::model::{Append, Batch, CLOCKS, Partition, PerReplica, ReplicaRef, Restart, Scene, Truncation};
-use crate::model::{count_below, originals, span};
+use crate::model::{
+    Append, Batch, CLOCKS, Harm, NO_END, Partition, PerReplica, ReplicaRef, Restart, Scene, Truncation, count_below,
+    originals, span,
+};
 use crate::rule::{Rule, Tier, violation};
 use crate::verdict::Check;
 
@@ -42,8 +44,10 @@ impl Rule for CompactedRecords {
         if end > high_watermark {
             replica.violation(scene, Check::C2, "the cleaner went beyond the high watermark", did);
         } else if !ledger.transactions.is_empty()
-            && !ledger.is_disputed()
-            && end > ledger.stable_end(replica.mirror.start)
+            && let stable = ledger.stable_end(replica.mirror.start)
+            && end > stable
+            && !replica.has_lost_records()
+            && !replica.partition.is_damaged(Harm::LostMarker.at(stable))
         {
             replica.violation(scene, Check::C2, "the cleaner went beyond the last stable offset", did);
         } else if !replica.mirror.begins_segment(end) {
@@ -96,7 +100,11 @@ fn why_needed(scene: &Scene<'_>, partition: &Partition, offset: Offset) -> Optio
     if lag > 0 && batch.timestamp.0.saturating_add_unsigned(lag) > scene.latest_wall() {
         return Some((Check::C2, "compaction removed a record within min.compaction.lag.ms"));
     }
-    if ledger.at(offset)?.status == Status::ABORTED || ledger.is_disputed() {
+    // A replica may take this record for aborted, or a later aborted one for committed.
+    let is_disputed = [Harm::LostMarker, Harm::MissedMarker]
+        .into_iter()
+        .any(|harm| partition.is_damaged(harm.over(offset..NO_END)));
+    if ledger.at(offset)?.status == Status::ABORTED || is_disputed {
         return None;
     }
     if !keys.is_tombstone_if_latest(offset)? {
@@ -127,7 +135,7 @@ impl Rule for CleanedMarkers {
 
     fn segment_cleaned(&mut self, scene: &mut Scene<'_>, replica: ReplicaRef<'_>, fact: &SegmentCleaned, _: &[Offset]) {
         let (ledger, start) = (&replica.partition.ledger, replica.mirror.start);
-        if ledger.transactions.is_empty() || ledger.is_disputed() {
+        if ledger.transactions.is_empty() || replica.has_lost_records() {
             return;
         }
         let gaps = fact.batches.iter().filter(|batch| batch.count() <= 0);
@@ -136,6 +144,13 @@ impl Rule for CleanedMarkers {
                 continue;
             };
             let span = ledger.transactions.span_at(marker.producer, gone.base);
+            if span.is_some_and(|span| {
+                replica
+                    .partition
+                    .is_damaged(Harm::LostMarker.at(span.first).producer(span.producer))
+            }) {
+                continue;
+            }
             let batches = span
                 .into_iter()
                 .flat_map(|span| &span.batches)
@@ -191,12 +206,7 @@ impl Rule for LastProducerBatch {
     fn segment_cleaned(&mut self, scene: &mut Scene<'_>, replica: ReplicaRef<'_>, fact: &SegmentCleaned, _: &[Offset]) {
         let log = replica.mirror.batches();
         let is_gap = |batch: &&RecordBatch| batch.count() <= 0 && batch.producer_id() == ProducerId::NONE;
-        for gap in fact
-            .batches
-            .iter()
-            .filter(is_gap)
-            .filter(|_| !replica.may_lack_producers())
-        {
+        for gap in fact.batches.iter().filter(is_gap) {
             let is_last = |gone: &&Batch| {
                 let newer = &log[count_below(log, gone.next)..];
                 gone.numbered.filter(|gone| !gone.is_marker()).is_some_and(|gone| {
@@ -206,7 +216,9 @@ impl Rule for LastProducerBatch {
                         && !is_expired(scene.nodes, scene.at.time, replica.partition, log, gone.producer)
                 })
             };
-            if let Some(last) = originals(log, gap).unwrap_or(&[]).iter().find(is_last) {
+            if let Some(last) = originals(log, gap).unwrap_or(&[]).iter().find(is_last)
+                && !replica.may_have_compacted(last.producer(), replica.partition.append_time(last))
+            {
                 violation!(scene, replica, Check::C5 => "compaction removed the newest batch of a producer",
                     "removed the batch at offset {}, which is its producer's last", last.base);
             }

@@ -47,8 +47,12 @@ impl Rule for Sequences {
                 .iter()
                 .rfind(|batch| batch.producer() == Some(numbered.producer));
             let has_forgotten = |slot: &usize| {
-                let was_reset = previous.is_some_and(|batch| partition.began_behind(*slot, batch.base, scene.at));
-                was_reset || leader.peer(*slot).may_lack_producers()
+                previous.is_some_and(|batch| {
+                    partition.began_behind(*slot, batch.base, scene.at)
+                        || leader
+                            .peer(*slot)
+                            .may_have_compacted(batch.producer(), partition.append_time(batch))
+                })
             };
             let base = batches[index].base;
             let append = partition.append_of(base, scene.at);

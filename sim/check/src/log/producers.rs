@@ -5,9 +5,10 @@ use broker_core::sorted::SortedMap;
 use broker_core::trace::{Event, LogState, ProducerState};
 use broker_core::types::{LeaderEpoch, NodeId, Offset, ProducerEpoch, ProducerId, Sequence};
 
+use crate::deadline::slack;
 use crate::history::{At, SimTime};
 use crate::model::mirror::{Batch, Kind};
-use crate::model::{CLOCKS, Model, Nodes, Notes, Partition, ReplicaRef, RoleChange, Scene};
+use crate::model::{CLOCKS, Harm, Model, Nodes, Notes, Partition, ReplicaRef, RoleChange, Scene};
 use crate::rule::{Rule, Tier, violation};
 use crate::verdict::Check;
 
@@ -42,7 +43,7 @@ impl Rule for LogStates {
             return violation!(scene, replica, Check::S3 => "a leader epoch cache does not match its log",
                 "has the leader epoch cache {:?}, but its batches give {epochs:?}", state.epochs);
         }
-        if state.producers == producers || replica.may_lack_producers() {
+        if state.producers == producers {
             return;
         }
         // The producers of deleted segments stay known, in a log that had those segments.
@@ -58,7 +59,17 @@ impl Rule for LogStates {
                 .transactions
                 .markers(id, partition.ledger.end())
                 .is_empty();
+            let recent = log
+                .batches()
+                .iter()
+                .rev()
+                .filter(|batch| batch.is_sent_by(id))
+                .take(REMEMBERED as usize);
             has_markers && (partition.is_cleaned || partition.producers_expire_ms < scene.at.time.0 / 1_000_000)
+                || log.is_cleaned
+                    && recent
+                        .last()
+                        .is_some_and(|oldest| replica.may_have_compacted(Some(id), partition.append_time(oldest)))
         };
         let mut stated = state.producers.clone();
         stated.retain(|state| !is_outlined(state.producer_id));
@@ -213,7 +224,7 @@ impl Rule for ProducerIds {
         if let Some((holder, before)) = other {
             let (first, second) = (scene.nodes.named(holder), scene.name());
             let (ruling, shape) = (
-                model.after_transaction_loss(id, None),
+                model.excuse_at_coordinator(id, Harm::LostTransactionState.since(scene.ago(slack::RECOVERY))),
                 "a producer id and epoch were given twice",
             );
             scene.rule(Check::S4, ruling, shape, &Notes::default(), || {

@@ -74,7 +74,9 @@ fn compare_with_files(scene: &mut Scene<'_>, log: Log<'_>, fact: &LogRecovered) 
     let first = first.map_or(fact.log_start_offset, |file| file.base_offset);
     let on_disk = scene.nodes.disks.intact_end(scene.node, fact.partition, first);
     // Damage that an index covers is only found when it is read.
-    if let Some(intact) = on_disk.filter(|intact| *intact != end && !scene.nodes.had_damage) {
+    if let Some(intact) =
+        on_disk.filter(|intact| *intact != end && log.mirror.damaged.is_empty() && log.mirror.cut_by_damage.is_none())
+    {
         violation!(scene, log, Check::D2 => "a recovered log differs from what its disk holds",
             "recovered up to offset {end}, but the log on its disk is intact up to {intact}");
     }

@@ -1,11 +1,13 @@
 //! Routes each event to the part of the model that it changes. Nothing here reports a finding.
 
+use broker_core::protocol::{ErrorCode, Response};
 use broker_core::trace::{BrokerChanged, Event, TopicCreated};
 use broker_core::types::{NodeId, TopicId, TopicName, TopicPartition};
 
 use super::change::{Change, Update};
-use super::{Listed, Model, Noted, Partition, Promise, Registration, Scene, Topic};
+use super::{Harm, Listed, Model, Noted, Partition, Promise, Registration, Scene, Topic};
 use crate::history::{At, Entry, Environment, What};
+use crate::verdict::Clause;
 
 const METADATA: TopicPartition = TopicPartition::CLUSTER_METADATA;
 
@@ -71,10 +73,16 @@ impl Model {
             Event::BecameLeader(fact) => {
                 let index = self.place(fact.partition);
                 self.ever_led.entry(scene.node).or_default().insert(index);
-                replica!(fact, lead)
+                let change = replica!(fact, lead);
+                self.note_losses(scene, index);
+                change
             }
             Event::BecameFollower(fact) => replica!(fact, follow),
-            Event::HighWatermarkChanged(fact) => replica!(fact, set_high_watermark),
+            Event::HighWatermarkChanged(fact) => {
+                let (index, change) = (self.place(fact.partition), replica!(fact, set_high_watermark));
+                self.note_losses(scene, index);
+                change
+            }
             Event::FollowerFetched(fact) => replica!(fact, record_fetch),
             Event::IsrProposed(fact) => replica!(fact, propose_isr),
             Event::IsrChanged(fact) => replica!(fact, adopt_isr),
@@ -89,6 +97,43 @@ impl Model {
                 Update::None
             }),
             _ => Change::None,
+        }
+    }
+
+    #[inline]
+    fn note_losses(&mut self, scene: &Scene<'_>, index: usize) {
+        if !self.partitions[index].ledger.newly_lost.is_empty() {
+            self.unassessed.push((scene.at, index));
+        }
+    }
+
+    /// Applies a response that the scene's node received.
+    #[inline]
+    pub fn apply_response(&mut self, scene: &Scene<'_>, response: &Response) {
+        let (node, now) = (scene.node, scene.at.time);
+        match response {
+            Response::Produce(body) => {
+                for refused in body
+                    .partitions
+                    .iter()
+                    .filter(|result| result.error == ErrorCode::OutOfOrderSequenceNumber)
+                {
+                    let extent = Harm::RefusedSequence.during(now, now).node(node);
+                    self.partition(refused.partition)
+                        .record_damage(Clause::SequenceRefused, extent);
+                }
+            }
+            Response::Metadata(body) if !self.deleted.is_empty() => {
+                for id in body
+                    .topics
+                    .iter()
+                    .filter(|topic| topic.error.is_ok())
+                    .filter_map(|topic| topic.id)
+                {
+                    self.learned.entry((node, id)).or_insert(now);
+                }
+            }
+            _ => {}
         }
     }
 
@@ -177,6 +222,7 @@ impl Model {
     fn delete_topic(&mut self, at: At, id: TopicId) -> Change<'static> {
         for partition in self.partitions.iter_mut().filter(|partition| partition.id.topic == id) {
             partition.deleted.get_or_insert(at);
+            self.deleted.push(partition.index);
             for replica in &mut partition.replicas {
                 replica.leading = None;
             }

@@ -7,10 +7,11 @@ use broker_core::trace::{
     Appended, Flushed, LogCleaned, LogRecovered, LogStartRaised, LogWentOffline, ReplicaRole, SegmentBegun,
     SegmentCleaned, Truncated, TruncationCause,
 };
-use broker_core::types::{LeaderEpoch, Offset};
+use broker_core::types::{LeaderEpoch, Offset, ProducerId};
 
 use super::change::{Append, Restart, Truncation, Update};
-use super::{Batch, LeaderAppend, Loss, Noted, Partition, Scene, WatermarkHistory, originals, recovery};
+use super::{Batch, Harm, LeaderAppend, Loss, NO_END, Noted, Partition, Scene, WatermarkHistory, originals, recovery};
+use crate::verdict::Clause;
 
 impl<'a> Partition {
     /// A new run of the node opened the log; without a fact it has no files.
@@ -44,6 +45,7 @@ impl<'a> Partition {
             slot,
             from,
         }));
+        self.note_shortened(scene, slot);
         Update::Restarted(Box::new(restart))
     }
 
@@ -67,11 +69,19 @@ impl<'a> Partition {
             segment,
             compacted: None,
         };
+        if !self.damage.is_empty() && batch.end_txn_marker().is_some() {
+            let missed = Harm::MissedMarker
+                .ongoing()
+                .at(batch.base_offset())
+                .node(scene.node)
+                .producer(batch.producer_id());
+            self.damage_mut(missed)
+                .for_each(|extent| extent.offsets.end = batch.next_offset());
+        }
         if is_copy && let Some(originals) = self.originals_of(batch) {
             self.replicas[slot].mirror.append_originals(originals.as_slice());
             self.replicas[slot].mirror.is_cleaned = true;
-            let has_marker = originals.iter().any(|of| of.numbered.is_some_and(|of| of.is_marker()));
-            self.ledger.has_missed_marker |= has_marker && batch.end_txn_marker().is_none();
+            self.note_missed_markers(scene, slot, batch, &originals);
             change.compacted = Some(self.ledger.compact(batch, Offset::ZERO));
             return Update::Appended(change);
         }
@@ -99,6 +109,41 @@ impl<'a> Partition {
         Update::Appended(change)
     }
 
+    /// A follower copied a cleaned batch. A marker that is gone from it matters if the follower has records of its transaction.
+    fn note_missed_markers(&mut self, scene: &Scene<'_>, slot: usize, batch: &RecordBatch, originals: &[Batch]) {
+        if batch.end_txn_marker().is_some() || self.ledger.transactions.is_empty() {
+            return;
+        }
+        if batch.producer_id() == ProducerId::NONE {
+            self.replicas[slot].gaps.push(batch.base_offset()..batch.next_offset());
+        }
+        for marker in originals {
+            let has = |index: &usize| {
+                let base = self.ledger.batches[*index].base;
+                !self.replicas[slot].gaps.iter().rev().any(|gap| gap.contains(&base))
+            };
+            if let Some(numbered) = marker.numbered.filter(|numbered| numbered.is_marker())
+                && let Some(span) = self.ledger.transactions.span_at(numbered.producer, marker.base)
+                && span.batches.iter().any(has)
+            {
+                let extent = Harm::MissedMarker.since(scene.at.time).over(span.first..NO_END);
+                self.record_damage(Clause::MissedMarker, extent.producer(span.producer).node(scene.node));
+            }
+        }
+    }
+
+    /// A log that was cut no longer has the marker that made up for a missed one, or not even the transaction.
+    fn note_shortened(&mut self, scene: &Scene<'_>, slot: usize) {
+        let end = self.replicas[slot].mirror.end();
+        self.replicas[slot].gaps.retain(|gap| gap.end <= end);
+        for extent in self.damage_mut(Harm::MissedMarker.ongoing().node(scene.node).over(end..NO_END)) {
+            match extent.offsets.start < end {
+                true => extent.offsets.end = NO_END,
+                false => extent.until = scene.at.time,
+            }
+        }
+    }
+
     /// The committed batches that the cleaner made this one of, if it did.
     fn originals_of(&self, batch: &RecordBatch) -> Option<Vec<Batch>> {
         let originals = self.is_cleaned.then(|| originals(&self.ledger.batches, batch))??;
@@ -122,6 +167,7 @@ impl<'a> Partition {
         replica.history.truncate(to);
         (replica.active, replica.lowered, replica.cut) = (None, scene.at.time, scene.at.time);
         scene.note(&mut self.notes, Noted::Truncated { from, to, epoch, cause });
+        self.note_shortened(scene, slot);
         Update::Truncated(Truncation {
             fact,
             from,

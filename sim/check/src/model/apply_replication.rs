@@ -12,7 +12,9 @@ use broker_core::types::{LeaderEpoch, Offset};
 
 use super::change::{FollowerFetch, RoleChange, Update, Watermark};
 use super::late_expansion::Dropped;
-use super::{Commit, ControllerState, Election, Fetched, LeaderAck, Leading, Noted, Partition, Proposal, Scene, grown};
+use super::{
+    Commit, ControllerState, Election, Fetched, Harm, LeaderAck, Leading, Noted, Partition, Proposal, Scene, grown,
+};
 use crate::model::blame;
 use crate::verdict::Clause;
 
@@ -110,6 +112,10 @@ impl<'a> Partition {
             }
         } else if self.unclean_pending && self.promise.may_elect_unclean {
             self.ledger.abandon(Clause::UncleanElection.into(), scene.at, epoch);
+        }
+        // An administrator's request permits one election.
+        if self.unclean_pending && self.promise.since <= scene.at.time {
+            self.promise.may_elect_unclean = self.promise.unclean_leader_election_enable;
         }
         (self.unclean_pending, self.last_known_pending) = (false, false);
         self.replicas[slot].has_new_folder = false;
@@ -271,7 +277,10 @@ impl<'a> Partition {
     }
 
     pub(super) fn record_answer(&mut self, scene: &Scene<'_>, slot: usize, fact: &'a ProduceAnswered) -> Update<'a> {
-        self.has_refused_large |= fact.error == ErrorCode::MessageTooLarge;
+        if fact.error == ErrorCode::MessageTooLarge {
+            let now = scene.at.time;
+            self.record_damage(Clause::InFlightWithoutIdempotence, Harm::SplitBatch.during(now, now));
+        }
         if let (Some((first, last)), Acks::Leader, ErrorCode::None) = (fact.offsets, fact.acks, fact.error) {
             self.leader_acks.push(LeaderAck {
                 at: scene.at,

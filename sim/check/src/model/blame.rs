@@ -5,7 +5,7 @@
 use broker_core::protocol::Acks;
 use broker_core::types::{LeaderEpoch, Offset};
 
-use crate::history::{At, SimTime};
+use crate::history::At;
 use crate::model::Partition;
 use crate::model::ledger::Commit;
 use crate::model::mirror::Batch;
@@ -115,19 +115,6 @@ impl Partition {
         let due = commit.at.time.max(self.replicas[slot].cut) + within;
         let had_time = nodes.clocks.elapsed(node, commit.at.time, due) >= within;
         failed_at > due && had_time && nodes.could_write(node, commit.at.time, due)
-    }
-
-    /// What follows from a loss between the two moments, if there was one that the contract allows: with the records
-    /// the leader lost its producer state, so that it does not recognise an attempt that came twice or late.
-    pub fn ruling_of_loss_between(&self, from: SimTime, to: SimTime) -> Ruling {
-        let losses = self
-            .ledger
-            .versions
-            .iter()
-            .filter(|version| from <= version.at.time && version.at.time <= to);
-        let mut rulings = losses.map(|version| &version.rulings[0]);
-        let allowed = rulings.find(|ruling| **ruling != Ruling::Violation);
-        allowed.map_or(Ruling::Violation, |loss| self.after_loss(loss))
     }
 
     /// The ruling on a consequence of a loss in this partition: it is allowed if the loss was.

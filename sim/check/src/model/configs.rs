@@ -47,6 +47,7 @@ impl Model {
             if let Some(config) = self.changing.get(&partition.id.topic) {
                 let new = Promise::of(config, &self.config);
                 partition.promise = partition.promise.after_change_to(&new, scene.at.time);
+                partition.promise.may_elect_unclean &= new.may_elect_unclean || partition.unclean_pending;
             }
         }
         self.changing.clear();

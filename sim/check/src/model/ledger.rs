@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use broker_core::config::IsolationLevel;
 use broker_core::protocol::RecordBatch;
-use broker_core::types::{LeaderEpoch, Offset};
+use broker_core::types::{LeaderEpoch, Offset, ProducerId};
 use codecs::CODECS;
 
 use crate::history::{At, SimTime, Uid, fingerprint};
@@ -18,7 +18,7 @@ use crate::model::mirror::{Batch, Kind, Mirror, count_below};
 use crate::model::replica_set::ReplicaSet;
 use crate::model::transaction_index::{Marker, Status, TransactionIndex};
 use crate::model::witness::Note;
-use crate::verdict::Ruling;
+use crate::verdict::{Clause, Ruling};
 
 /// What is committed, and what was.
 #[derive(Default)]
@@ -36,14 +36,22 @@ pub(crate) struct Ledger {
     /// The keys of its records, if the partition is compacted.
     pub keys: Option<Keys>,
     pub transactions: TransactionIndex,
-    /// A follower has copied the gap that compaction left of a marker.
-    pub has_missed_marker: bool,
+    /// The losses whose damage is not recorded yet.
+    pub(super) newly_lost: Vec<LostBatch>,
     /// If its records carry no uids: that of the first record of each batch that a leader appended.
     pub uids: Option<Uids>,
     /// Leaders of lower epochs do not decide any more: a later one began without what they had committed.
     pub floor: LeaderEpoch,
     /// Takes what those still commit, if a later one lacked nothing: empty versions, each with the ruling on what comes into it.
     abandoned: Vec<(Version, Ruling)>,
+}
+
+pub(super) struct LostBatch {
+    pub batch: Batch,
+    /// `None` if the loss is a violation.
+    pub clause: Option<Clause>,
+    /// Where the log was cut, and when.
+    pub cut: (Offset, SimTime),
 }
 
 /// By leader epoch and base offset.
@@ -219,14 +227,22 @@ impl Ledger {
         firsts.fold(self.end(), Offset::min)
     }
 
-    /// Whether a leader may have seen a transaction end in another way than the ledger has it.
-    pub fn is_disputed(&self) -> bool {
-        !self.transactions.is_empty() && (self.has_missed_marker || !self.versions.is_empty())
+    /// The idempotent producer of the committed record at `offset`.
+    pub fn producer_at(&self, offset: Offset) -> Option<ProducerId> {
+        self.batches.get(self.count_below(offset))?.producer()
     }
 
     /// Takes all batches from index `first` on out of what is committed.
     pub fn lose(&mut self, first: usize, rulings: Vec<Ruling>, at: At, notes: Vec<Note>, epoch: LeaderEpoch) {
         let base = self.batches[first].base;
+        for (&batch, ruling) in self.batches[first..].iter().zip(&rulings) {
+            let cut = (base, at.time);
+            self.newly_lost.push(LostBatch {
+                batch,
+                clause: ruling.clause(),
+                cut,
+            });
+        }
         self.versions.push(Version {
             first,
             base,
@@ -304,6 +320,12 @@ impl Ledger {
         if let Some(keys) = &mut self.keys {
             keys.read(batch.chain, content);
         }
+        let cut = (version.base, at.time);
+        self.newly_lost.push(LostBatch {
+            batch,
+            clause: ruling.clause(),
+            cut,
+        });
         version.batches.push(batch);
         version.rulings.push(ruling);
         self.ever_end = self.ever_end.max(batch.next);

@@ -11,6 +11,7 @@ mod change;
 pub(crate) mod clients;
 pub(crate) mod clocks;
 mod configs;
+mod damage;
 pub(crate) mod disks;
 pub(crate) mod disturbances;
 pub(crate) mod external;
@@ -19,8 +20,10 @@ pub(crate) mod groups;
 pub(crate) mod keys;
 mod late_expansion;
 pub(crate) mod ledger;
+mod losses;
 pub(crate) mod mirror;
 pub(crate) mod names;
+mod namesakes;
 pub(crate) mod nodes;
 mod partition;
 pub(crate) mod placement;
@@ -47,10 +50,11 @@ use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{BrokerEpoch, NodeId, TopicId, TopicPartition};
 
 use crate::contract::Contract;
-use crate::history::At;
+use crate::history::{At, SimTime};
 use activity::Activity;
 pub(crate) use change::*;
 use clients::Clients;
+pub(crate) use damage::{Extent, Harm, NO_END};
 use external::External;
 use groups::Groups;
 pub(crate) use ledger::{Commit, Ledger, uid_at};
@@ -92,6 +96,12 @@ pub(crate) struct Model {
     changing: SortedMap<TopicId, TopicConfig>,
     /// The places of the partitions that each node has ever led.
     ever_led: SortedMap<NodeId, SortedSet<usize>>,
+    /// The indexes of the deleted partitions.
+    deleted: Vec<usize>,
+    /// When each client first received metadata with a topic id, once any topic was deleted.
+    learned: SortedMap<(NodeId, TopicId), SimTime>,
+    /// The indexes of the partitions that have lost batches whose damage is not recorded yet, and when.
+    unassessed: Vec<(At, usize)>,
     /// The newest registration of each broker.
     pub brokers: SortedMap<NodeId, Registration>,
     /// The id of the offsets topic, once it is there.
@@ -147,6 +157,9 @@ impl Model {
             partitions: Activity::new(),
             places: SortedMap::new(),
             last: None,
+            deleted: Vec::new(),
+            learned: SortedMap::new(),
+            unassessed: Vec::new(),
             ids: SortedMap::new(),
             ever_led: SortedMap::new(),
             brokers: SortedMap::new(),
@@ -177,6 +190,7 @@ impl Model {
             let partition = Partition::new(id, self);
             self.places.insert(id, self.partitions.len());
             self.partitions.push(partition);
+            self.note_recreation(self.partitions.len() - 1);
             self.partitions.len() - 1
         });
         self.last = Some((id, place));
@@ -191,19 +205,6 @@ impl Model {
     /// Its place in [`Model::partitions`].
     pub fn place_of(&self, id: TopicPartition) -> Option<usize> {
         self.places.get(&id).copied()
-    }
-
-    /// Whether a topic got more partitions than the scenario gave it.
-    pub fn was_raised(&self, id: TopicId) -> bool {
-        let given = self.ids.get(&id).and_then(|topic| self.topics[*topic].partitions);
-        let more = |given: u32| {
-            let first = TopicPartition::new(id, given as i32);
-            self.places
-                .range(first..)
-                .next()
-                .is_some_and(|(found, _)| found.topic == id)
-        };
-        given.is_some_and(more)
     }
 
     /// The partitions of the topic of this name, and of those that had it before.
@@ -235,43 +236,6 @@ impl Model {
             let replica = partition.replica(partition.slot_of(node)?);
             (replica.leading.is_some() && partition.is_live(replica.slot, nodes)).then_some(replica)
         })
-    }
-
-    /// Whether the partition is one of a present topic. A client that has known a deleted topic may name partitions that the
-    /// recreated one lacks.
-    pub fn exists(&self, partition: &Partition) -> bool {
-        partition.deleted.is_none() && (partition.state.is_some() || !self.was_ever_deleted(partition))
-    }
-
-    /// Whether a deleted topic of this name had a partition that the present one lacks.
-    pub fn has_lost_partition(&self, topic: &str) -> bool {
-        let is_replaced = |old: &Partition| {
-            let mut all = self.partitions_of(topic);
-            all.any(|new| new.id.partition == old.id.partition && self.exists(new))
-        };
-        self.partitions_of(topic)
-            .any(|old| old.deleted.is_some() && !is_replaced(old))
-    }
-
-    /// Whether a topic of the same name was ever deleted: nodes that lag may know of none.
-    pub fn was_ever_deleted(&self, partition: &Partition) -> bool {
-        self.partitions
-            .iter()
-            .any(|other| other.topic == partition.topic && other.deleted.is_some())
-    }
-
-    /// The partitions with the topic name and the index of this one, which is among them. They share committed offsets.
-    pub fn namesakes(&self, id: TopicPartition) -> impl Iterator<Item = TopicPartition> {
-        let topic = self.find(id).and_then(|partition| partition.topic);
-        let others = self.partitions.iter().filter(move |other| {
-            topic.is_some() && other.topic == topic && other.id.partition == id.partition && other.id != id
-        });
-        core::iter::once(id).chain(others.map(|other| other.id))
-    }
-
-    /// Whether another topic of the same name has had this partition.
-    pub fn has_namesake(&self, id: TopicPartition) -> bool {
-        self.namesakes(id).nth(1).is_some()
     }
 
     /// Whether the topic of a partition was deleted.

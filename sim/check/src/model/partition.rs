@@ -7,8 +7,11 @@ use broker_core::protocol::{OffsetSpec, RecordBatch};
 use broker_core::sorted::SortedMap;
 use broker_core::types::{LeaderEpoch, NodeId, Offset, PartitionEpoch, TopicName, TopicPartition};
 
+use super::damage::Damage;
 use super::late_expansion::DroppedExpansions;
-use super::{Leading, Ledger, Model, Nodes, Notes, Promise, Replica, ReplicaRef, ReplicaSet, Scene, Topic, uid_at};
+use super::{
+    Batch, Leading, Ledger, Model, Nodes, Notes, Promise, Replica, ReplicaRef, ReplicaSet, Scene, Topic, uid_at,
+};
 use crate::history::{At, SimTime, Uid};
 use crate::verdict::Check;
 
@@ -71,8 +74,8 @@ pub(crate) struct Partition {
     pub is_cleaned: bool,
     /// The highest high watermark at which one has.
     pub cleaned_by: Offset,
-    /// Some leader has rejected a batch as too large, which its producer may have split.
-    pub has_refused_large: bool,
+    /// Oldest first. See [`Partition::excuse`].
+    pub(super) damage: Vec<Damage>,
     /// Recent events, for witnesses.
     pub notes: Notes,
 }
@@ -197,7 +200,7 @@ impl Partition {
             begun_anew: Vec::new(),
             is_cleaned: false,
             cleaned_by: Offset::ZERO,
-            has_refused_large: false,
+            damage: Vec::new(),
         };
         if let Some(&topic) = model.ids.get(&id.topic) {
             partition.set_topic(topic, &model.topics[topic]);
@@ -285,6 +288,14 @@ impl Partition {
     /// The newest append at `offset` up to `until`, whichever record it was.
     pub fn append_of(&self, offset: Offset, until: At) -> Option<&LeaderAppend> {
         self.appends_at(offset, Some(until)).next()
+    }
+
+    /// When a leader appended a batch, whether or not it was committed.
+    pub fn append_time(&self, batch: &Batch) -> SimTime {
+        let append = self
+            .appends_at(batch.base, None)
+            .find(|append| append.epoch == batch.epoch);
+        append.map_or(SimTime(0), |append| append.at.time)
     }
 
     /// The newest append up to `until` that put the record `uid` at `offset`.

@@ -19,7 +19,7 @@ pub(crate) struct Promise {
     pub flushes_within: Option<Duration>,
     /// Whatever is committed and in a closed segment may be compacted at once.
     pub cleans_at_once: bool,
-    /// A replica outside the ISR may be elected: the config allows it, once did, or an administrator asked for it.
+    /// A replica outside the ISR may be elected: the config allows it, or an administrator asked for it.
     pub may_elect_unclean: bool,
     /// Since when retention has had these limits.
     pub since: SimTime,

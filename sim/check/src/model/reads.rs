@@ -9,7 +9,8 @@ use broker_core::types::{LeaderEpoch, NodeId, Offset, TopicPartition};
 use crate::history::{At, Entry, PolledRecord};
 use crate::model::ledger::{Committed, Ledger};
 use crate::model::transactions::Status;
-use crate::model::{Model, Partition, Scene};
+use crate::model::{Harm, Model, Partition, Scene};
+use crate::verdict::Ruling;
 
 #[derive(Default)]
 pub(crate) struct Reads {
@@ -260,7 +261,11 @@ impl Partition {
     /// The committed records between two offsets that a consumer must receive.
     pub fn due(&self, from: Offset, to: Offset, isolation: IsolationLevel) -> impl Iterator<Item = &Committed> {
         let ledger = &self.ledger;
-        let may_be_aborted = isolation == IsolationLevel::ReadCommitted && ledger.is_disputed();
+        let may_be_aborted = move |offset: Offset| {
+            isolation == IsolationLevel::ReadCommitted
+                && (self.is_damaged(Harm::LostRecords.at(offset))
+                    || self.ruling_of_disagreement(offset, None) != Ruling::Violation)
+        };
         (from.0..to.min(ledger.end()).0).map(Offset).filter_map(move |offset| {
             // A deposed leader serves lost records as it has compacted them, and its markers may be at other offsets.
             let may_be_absent = ledger
@@ -269,8 +274,8 @@ impl Partition {
                 .any(|lost| lost.at(offset).is_some_and(|of| of.is_removed || !of.visible));
             let record = ledger
                 .at(offset)
-                .filter(|record| !may_be_aborted || record.status == Status::Plain);
-            record.filter(|record| record.is_due(isolation) && !may_be_absent)
+                .filter(|record| record.is_due(isolation) && !may_be_absent);
+            record.filter(|record| record.status == Status::Plain || !may_be_aborted(offset))
         })
     }
 
@@ -295,8 +300,10 @@ impl Partition {
         let (ledger, next) = (&self.ledger, position.max(self.deleted_below));
         let end = match isolation {
             IsolationLevel::ReadUncommitted => ledger.end(),
-            IsolationLevel::ReadCommitted if ledger.has_missed_marker => next,
-            IsolationLevel::ReadCommitted => ledger.transactions.last_stable_offset(ledger.end()),
+            IsolationLevel::ReadCommitted => {
+                let leader = self.state.as_ref().and_then(|state| state.leader);
+                self.least_stable_offset(leader.map(|slot| self.replicas[slot].node), ledger.end())
+            }
         };
         ledger.records.get(next.0 as usize..end.0 as usize).unwrap_or(&[])
     }

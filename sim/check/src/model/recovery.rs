@@ -69,6 +69,7 @@ pub(super) fn recover<'a>(
         .min();
     // Damage that came after the files were read is still to be found.
     mirror.damaged.retain(|damaged| *damaged < found_end);
+    mirror.cut_by_damage = mirror.cut_by_damage.filter(|_| mirror.lost.is_some());
     if let Some(damaged) = cut_by {
         mirror.flushed = damaged.min(if may_lose { mirror.flushed } else { mirror.end() });
         (mirror.cut_by_damage, may_lose) = (Some(damaged), true);

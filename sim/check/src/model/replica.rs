@@ -1,12 +1,12 @@
 //! One replica of a partition, and the views through which rules read it.
 
-use core::ops::Deref;
+use core::ops::{Deref, Range};
 use core::time::Duration;
 
 use broker_core::sorted::partition_point_near_end;
-use broker_core::types::{BrokerEpoch, LeaderEpoch, NodeId, Offset, PartitionEpoch, Timestamp};
+use broker_core::types::{BrokerEpoch, LeaderEpoch, NodeId, Offset, PartitionEpoch, ProducerId, Timestamp};
 
-use super::{Mirror, Named, Notes, Partition, ReplicaSet, Scene, count_below, grown};
+use super::{Harm, Mirror, Named, Notes, Partition, ReplicaSet, Scene, count_below, grown};
 use crate::history::{At, SimTime};
 use crate::verdict::Check;
 
@@ -26,6 +26,8 @@ pub(crate) struct Replica {
     pub leading: Option<Leading>,
     /// Its log directory was replaced, for a new disk or for damage, since it was last in sync.
     pub has_new_folder: bool,
+    /// The offsets that it copied only after compaction had removed their producer's batches.
+    pub(super) gaps: Vec<Range<Offset>>,
     /// The size of its active segment and the timestamp of its first batch; unknown after a truncation or restart.
     pub active: Option<(u64, Option<Timestamp>)>,
 }
@@ -274,11 +276,13 @@ impl<'a> ReplicaRef<'a> {
         !ledger.versions.is_empty() && !log.shares(&ledger.batches, count_below(log.batches(), self.high_watermark))
     }
 
-    /// Whether its compacted log may end before a producer's newest batch, on which the cleaner relied.
-    pub fn may_lack_producers(self) -> bool {
+    /// Whether compaction may have removed what was appended at that time, in favour of something that this log lacks: a
+    /// newer batch of the same producer, or without one, any newer record.
+    pub fn may_have_compacted(self, producer: Option<ProducerId>, appended: SimTime) -> bool {
         let (partition, log) = (self.partition, &self.mirror);
-        let was_shortened = log.cut_by_damage.is_some() || !partition.ledger.versions.is_empty();
-        log.is_cleaned && (was_shortened || log.end() < partition.cleaned_by)
+        let harm = producer.map_or(Harm::LostRecords, |_| Harm::LostBatches);
+        log.is_cleaned
+            && (log.end() < partition.cleaned_by || partition.is_damaged(harm.since(appended).producer(producer)))
     }
 }
 

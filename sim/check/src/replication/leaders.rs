@@ -3,8 +3,9 @@
 use broker_core::trace::{BrokerChanged, ReplicaRole};
 use broker_core::types::{LeaderEpoch, PartitionEpoch};
 
-use crate::model::{Append, Model, PerReplica, Registration, ReplicaRef, ReplicaSet};
-use crate::model::{Restart, RoleChange, Scene, StateChange, span};
+use crate::model::{
+    Append, Model, PerReplica, Registration, ReplicaRef, ReplicaSet, Restart, RoleChange, Scene, StateChange, span,
+};
 use crate::rule::{Rule, Tier, violation};
 use crate::verdict::Check;
 

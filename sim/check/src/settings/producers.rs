@@ -8,7 +8,7 @@ use broker_core::types::{NodeId, ProducerId};
 use crate::deadline::{Deadline, Excuses, Who};
 use crate::history::{Entry, SendPromise, What};
 use crate::model::wire::Connection;
-use crate::model::{Model, Scene};
+use crate::model::{Harm, Model, Scene};
 use crate::rule::{Rule, Tier};
 use crate::settings::*;
 use crate::words;
@@ -77,9 +77,9 @@ impl Rule for ProducerRetries {
         if batch.error.is_retriable()
             && let Some(partition) = model.find(batch.partition)
             && partition.deleted.is_none()
-            && !partition.has_refused_large
             && let Some(config) = clients.producer(node).filter(|config| batch.attempts <= config.retries)
             && let Some((_, oldest)) = model.sends.oldest_of_each().find(|(producer, _)| *producer == node)
+            && !partition.is_damaged(Harm::SplitBatch.since(model.sends.sends[oldest].invoked.time))
         {
             let since = model.sends.sends[oldest].invoked.time;
             scene.observe_timer(DELIVERY, (node, since), millis(config.delivery_timeout_ms), node);
@@ -129,7 +129,7 @@ impl Rule for Linger {
             );
             // At acks=0 nothing is in flight while a socket is full.
             if sent.budget > linger
-                && !model.has_lost_partition(&model.sends.topic(send).0)
+                && !model.has_lost_partition(&model.sends.topic(send).0, node, send.invoked.time)
                 && scene.is_overdue(sent.without_slack())
                 && wire.connections.of(node).all(|connection| connection.waits().is_none())
             {

@@ -8,9 +8,8 @@ use broker_core::types::NodeId;
 
 use crate::deadline::{Deadline, Excuses, Who};
 use crate::history::SimTime;
-use crate::model::Voter;
 use crate::model::wire::{Asked, Exchange};
-use crate::model::{Append, Model, Quorum, Scene};
+use crate::model::{Append, Model, Quorum, Scene, Voter};
 use crate::rule::{Rule, Tier};
 use crate::settings::*;
 

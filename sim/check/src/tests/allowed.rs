@@ -6,7 +6,7 @@ use super::{BEGIN, LOOSE, ONE, Story, UNCLEAN, check_stories};
 use crate::verdict::{Check, Clause};
 
 /// Broker 1 acks `b` alone and is replaced by broker 2.
-const LEADER_CHANGE: &str = "
+pub(super) const LEADER_CHANGE: &str = "
     send a b
     commit a
     ok a@0
@@ -19,7 +19,7 @@ const LEADER_CHANGE: &str = "
     3 follows";
 
 /// All replicas lose power before anything is flushed.
-const CORRELATED: &str = "
+pub(super) const CORRELATED: &str = "
     send a b c
     commit a
     commit b
@@ -42,7 +42,7 @@ const CORRELATED: &str = "
     poll c@1";
 
 /// Broker 1 is cut off with an ISR of itself, and broker 2 is elected without it.
-const OUTSIDE: &str = "
+pub(super) const OUTSIDE: &str = "
     send a b c d
     commit a
     ok a@0

@@ -3,10 +3,10 @@
 use super::BEGIN;
 use super::script::{Contract, PLAIN, found, judge};
 
-const ELR: Contract = Contract { elr: true, ..PLAIN };
+pub(super) const ELR: Contract = Contract { elr: true, ..PLAIN };
 
 /// Only the leader is left in the ISR, and it loses `b`, which it had committed with broker 2.
-const LAST_REPLICA: &str = "
+pub(super) const LAST_REPLICA: &str = "
     send a b
     commit a
     kill 3

@@ -3,6 +3,7 @@
 mod allowed;
 mod altered;
 mod broken;
+mod clauses;
 mod cluster;
 mod compaction;
 mod delays;
@@ -25,6 +26,7 @@ mod stage_groups;
 mod stage_quorum;
 mod stage_reader;
 mod stage_retention;
+mod stage_wire;
 mod transactions;
 mod witness;
 

@@ -64,6 +64,9 @@
 //! meta 2 copies 1 / meta 1 hw 2 / meta 2 cuts 1 / meta 1 flushes / meta 1 recovers 1
 //! meta 1 leader 3 / meta 2 follower 3 1 / meta 2 stands 3 / meta 2 asks 3 / meta 2 stores 3 1 / meta 2 votes 3 1 / meta 1 applied 2 77
 //! congested               a network card is full
+//! producer 8 1            the next batches are of producer id 8 in epoch 1
+//! recreate                the controller creates `orders` again; groups call its partition `n`
+//! tick / instantly        the periodic checks run / the next line happens in the same step as the previous one
 //! wait 60                 seconds pass
 //! ```
 //!
@@ -112,7 +115,8 @@ use broker_core::config::{
     AcksSetting, AutoOffsetReset, BrokerConfig, CleanupPolicy, ConsumerConfig, GroupProtocol, Limit, NEVER,
     ProducerConfig, Quirks, TopicCompression, TopicConfig,
 };
-use broker_core::protocol::ApiKey;
+use broker_core::machine::RequestId;
+use broker_core::protocol::{ApiKey, Request, Response};
 use broker_core::sorted::SortedMap;
 use broker_core::trace::Event;
 use broker_core::types::{NodeId, Offset, TopicPartition};
@@ -121,7 +125,7 @@ use super::stage::{ORDERS, Stage, node, number};
 use crate::Checks;
 use crate::Finish;
 use crate::Judged;
-use crate::history::{At, Entry, Neglect, Observer, SimTime, What};
+use crate::history::{At, Entry, Link, Neglect, Observer, SimTime, Traffic, What};
 use crate::scenario::{
     Bounds, Cluster, CommitMode, ConsumerGroup, Expectation, Hardware, Keys, Limits, Network, ProducerGroup, Scenario,
     Topic, WorkerGroup, WorkerProgram,
@@ -245,6 +249,12 @@ pub enum Step {
     Wait(u64),
     /// The periodic checks run.
     Tick,
+    /// The next one happens in the same step as the previous one.
+    AtOnce,
+    /// A request is sent on a new connection, read, or responded to.
+    Sent(Link, Box<Request>),
+    Read(Link),
+    Replied(Link, Box<Response>),
 }
 
 impl Step {
@@ -286,8 +296,9 @@ fn feed(mut checks: Checks, steps: &[Step], contract: Contract) -> Checks {
 
 /// Shows the checks one step each millisecond.
 pub fn feed_steps(mut checks: Checks, steps: &[Step]) -> Checks {
-    let mut waited = 0;
-    for (number, step) in (1..).zip(steps) {
+    let (mut waited, mut number) = (0, 0);
+    for step in steps {
+        number += 1;
         let at = At {
             step: number,
             time: SimTime(number * 1_000_000 + waited),
@@ -306,6 +317,16 @@ pub fn feed_steps(mut checks: Checks, steps: &[Step]) -> Checks {
             Step::Neglected(node, client, how) => checks.neglected(at, *node, *client, *how),
             Step::Congested => checks.congested(at),
             Step::Wait(nanos) => waited += nanos,
+            Step::AtOnce => number -= 2,
+            Step::Sent(link, request) => {
+                checks.traffic(at, *link, Traffic::Opened);
+                checks.traffic(at, *link, Traffic::Asked(RequestId(0), request));
+            }
+            Step::Read(link) => checks.traffic(at, *link, Traffic::Received(RequestId(0))),
+            Step::Replied(link, response) => {
+                checks.traffic(at, *link, Traffic::Answered(RequestId(0), response));
+                checks.traffic(at, *link, Traffic::Returned(RequestId(0), response));
+            }
             Step::Tick => checks.look(at, &[], &[]),
         }
     }

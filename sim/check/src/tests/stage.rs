@@ -49,6 +49,7 @@ pub struct Stage {
     forgets: bool,
     /// How the next batch is numbered, if not as its producer would.
     number: Option<Sequence>,
+    producer: (ProducerId, ProducerEpoch),
     /// Where each broker's log starts.
     pub(super) starts: SortedMap<NodeId, Offset>,
     /// That of the next records.
@@ -81,6 +82,7 @@ impl Stage {
             down: SortedSet::new(),
             forgets: false,
             number: None,
+            producer: (ProducerId(7), ProducerEpoch(0)),
             starts: SortedMap::new(),
             timestamp: Timestamp(0),
             proposed: Vec::new(),
@@ -130,6 +132,20 @@ impl Stage {
                 }
                 self.isr = isr;
                 self.commit_state(rest);
+            }
+            "open" | "request" | "read" | "reply" => self.wire(first, rest),
+            "tick" => self.steps.push(Step::Tick),
+            "instantly" => self.steps.push(Step::AtOnce),
+            "producer" => self.producer = (ProducerId(number(rest[0])), ProducerEpoch(number(rest[1]) as i16)),
+            "recreate" => {
+                self.metadata += 1;
+                let created = trace::TopicCreated {
+                    offset: Offset(self.metadata),
+                    name: "orders".into(),
+                    topic: super::stage_groups::partition("n").topic,
+                    config: Box::default(),
+                };
+                self.fact(NodeId(9), Event::TopicCreated(created));
             }
             "delete" => self.delete(),
             "send" => rest.iter().for_each(|name| self.send(name)),
@@ -732,7 +748,7 @@ impl Stage {
         if self.contract.idempotent {
             // The leader takes what continues its log.
             let next = self.number.take().unwrap_or(Sequence(self.end(node).0 as i32));
-            batch = batch.with_producer(ProducerId(7), ProducerEpoch(0), next);
+            batch = batch.with_producer(self.producer.0, self.producer.1, next);
         }
         batch.stamped(self.end(node), epoch)
     }

@@ -23,12 +23,13 @@ const BROKERS: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 pub(super) fn partition(index: &str) -> TopicPartition {
     match index {
         "r" => TopicPartition::new(TopicId(101), 0),
+        "n" => TopicPartition::new(TopicId(103), 0),
         "d" => TopicPartition::new(TopicId(102), 0),
         index => TopicPartition::new(ORDERS.topic, number(index) as i32),
     }
 }
 
-fn partitions(indexes: &str) -> Vec<TopicPartition> {
+pub(super) fn partitions(indexes: &str) -> Vec<TopicPartition> {
     indexes
         .split(',')
         .filter(|index| !index.is_empty() && *index != "-")
@@ -36,7 +37,7 @@ fn partitions(indexes: &str) -> Vec<TopicPartition> {
         .collect()
 }
 
-fn epoch(word: &str) -> GroupEpoch {
+pub(super) fn epoch(word: &str) -> GroupEpoch {
     GroupEpoch(number(word) as i32)
 }
 
@@ -321,6 +322,7 @@ impl Stage {
                     match words[0] {
                         "FencedInstanceId" => ErrorCode::FencedInstanceId,
                         "UnreleasedInstanceId" => ErrorCode::UnreleasedInstanceId,
+                        "GroupIdNotFound" => ErrorCode::GroupIdNotFound,
                         "GroupMaxSizeReached" => ErrorCode::GroupMaxSizeReached,
                         other => panic!("{other} throws nobody out"),
                     },

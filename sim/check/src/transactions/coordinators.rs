@@ -71,19 +71,21 @@ fn check_loaded(scene: &mut Scene<'_>, model: &Model, fact: &TransactionsLoaded)
     }
     // Partitions are stored by name, and this node may not know a topic that is new or deleted.
     let has_all_topics = !model.wire.applied.is_behind(scene, scene.node);
-    let outline = |entry: &TransactionEntry| {
-        let is_lasting = |id: &TopicPartition| model.find(*id).is_none_or(|of| !model.was_ever_deleted(of));
+    let outline = |entry: &TransactionEntry, written| {
+        let is_lasting = |id: &TopicPartition| !model.may_be_confused(*id, written);
         let mut entry = model.resolved(entry);
         entry.partitions.retain(|id| has_all_topics && is_lasting(id));
         entry.partitions.sort();
         entry
     };
     let ids = model.transactions.ids.values();
-    for id in ids.filter(|id| id.log == replica.partition.index && !replica.may_lack_producers()) {
+    for id in ids.filter(|id| id.log == replica.partition.index) {
         let stored = id.writes.iter().rfind(|write| write.is_in(&replica.mirror));
+        let written = stored.map_or(scene.at, |write| write.at).time;
+        let outline = |entry| outline(entry, written);
         let stored = stored.and_then(Write::entry);
         let loaded = fact.entries.iter().find(|entry| entry.transactional_id == id.name);
-        if loaded.map(outline) != stored.map(outline) {
+        if loaded.map(outline) != stored.map(outline) && !replica.may_have_compacted(None, written) {
             violation!(scene, replica, Check::X2 => shape,
                 "loaded {} for {}, but its log has {}", show(loaded), words::transactional_id(&id.name), show(stored));
         }

@@ -1,17 +1,16 @@
 //! failed-sends: a transactional producer fails only for a cause.
 
-use broker_core::protocol::{ErrorCode, Response};
+use broker_core::protocol::ErrorCode;
 use broker_core::sorted::SortedMap;
 use broker_core::types::{NodeId, ProducerEpoch, ProducerId, TransactionalId};
 
 use super::report_transaction;
 use crate::Finish;
 use crate::deadline::slack;
-use crate::history::{At, Entry, SimTime, TransactionStep, Transactional, What};
-use crate::model::groups::sessions::GroupExchange;
+use crate::history::{At, Decision, Entry, TransactionStep, Transactional, What};
 use crate::model::names::error_text;
-use crate::model::transactions::ids::Id;
-use crate::model::{Evidence, Model, Notes, Scene};
+use crate::model::transactions::ids::{Id, is_fencing};
+use crate::model::{Evidence, Harm, Model, NO_END, Notes, Partition, Scene};
 use crate::rule::{Rule, Tier};
 use crate::verdict::{Check, Clause, Ruling, way_out_of, with_way_out};
 use crate::words;
@@ -20,8 +19,6 @@ use crate::words;
 #[derive(Default)]
 pub(crate) struct FatalErrors {
     producers: SortedMap<NodeId, Producer>,
-    /// When a deposed transaction coordinator last refused a request.
-    stale_refusal: Option<SimTime>,
     /// They are reported at the end, when the markers that may explain them are committed.
     failures: Vec<Failure>,
 }
@@ -46,23 +43,6 @@ struct Producer {
 impl Rule for FatalErrors {
     const EVIDENCE: Tier = Tier::Clients;
 
-    fn group_response_sent(
-        &mut self,
-        scene: &mut Scene<'_>,
-        model: &Model,
-        exchange: GroupExchange<'_>,
-        response: &Response,
-    ) {
-        let is_deposed = |id: &Id| {
-            let log = &model.partitions[id.log];
-            let replica = log.slot_of(exchange.server).map(|slot| &log.replicas[slot]);
-            replica.is_some_and(|replica| replica.leading.is_some() && replica.epoch < log.newest_epoch())
-        };
-        if model.transactions.ids.values().any(is_deposed) && response.errors().into_iter().any(is_fencing) {
-            self.stale_refusal = Some(scene.at.time);
-        }
-    }
-
     #[inline]
     fn entry(&mut self, scene: &mut Scene<'_>, model: &Model, entry: &Entry) {
         match &entry.what {
@@ -75,7 +55,7 @@ impl Rule for FatalErrors {
                     producer.identity = Some((id, epoch));
                 }
                 (TransactionStep::Failed(error), Some(producer)) => {
-                    let failure = producer.failed(scene, model, (call, *error), self.stale_refusal);
+                    let failure = producer.failed(scene, model, (call, *error));
                     self.failures.extend(failure);
                 }
                 _ => {}
@@ -99,13 +79,7 @@ impl Rule for FatalErrors {
 }
 
 impl Producer {
-    fn failed(
-        &self,
-        scene: &Scene<'_>,
-        model: &Model,
-        (call, error): (&Transactional, ErrorCode),
-        stale_refusal: Option<SimTime>,
-    ) -> Option<Failure> {
+    fn failed(&self, scene: &Scene<'_>, model: &Model, (call, error): (&Transactional, ErrorCode)) -> Option<Failure> {
         use ErrorCode as E;
         let (id, at) = (model.transactions.ids.get(&call.transactional_id), scene.at);
         let is_fenced = |id| {
@@ -113,9 +87,20 @@ impl Producer {
             identity.is_none_or(|identity| model.may_be_fenced(id, identity, self.opened))
                 || model.may_have_failed_to_fence(scene.nodes, id)
         };
+        let own = || {
+            model
+                .transactions
+                .begun
+                .values()
+                .rev()
+                .filter(|transaction| transaction.node == scene.node)
+        };
+        // Until its last commit, its coordinator agreed with it.
+        let committed = own().find(|transaction| matches!(transaction.ended, Some((_, Decision::Commit))));
+        let since = committed.map_or(self.opened, |transaction| transaction.begun.max(self.opened));
         let has_cause = match error {
             _ if is_fencing(error) => id.is_some_and(is_fenced),
-            E::UnknownServerError => model.has_reached_last_epoch(),
+            E::UnknownServerError => id.is_some_and(|id| model.has_reached_last_epoch(id, since.time)),
             // Its group has said so.
             E::FencedInstanceId => true,
             _ => false,
@@ -124,23 +109,40 @@ impl Producer {
             return None;
         }
         let has_dropped_state = |id: &Id| {
-            id.since(self.opened)
+            id.since(since)
                 .iter()
                 .any(|write| write.was_dropped(&model.partitions[id.log]))
         };
-        let mut transactions = model.transactions.begun.values().rev();
-        let last = transactions.find(|transaction| transaction.node == scene.node);
+        // A leader refuses a new transaction while it takes an old one for open.
+        let left_open = |log: &Partition, producer| {
+            let end = log.ledger.end_at(since.time);
+            let spans = log
+                .ledger
+                .transactions
+                .unstable(end)
+                .filter(|span| span.producer == producer);
+            log.excuse(
+                Harm::MissedMarker
+                    .since(since.time)
+                    .over(end..NO_END)
+                    .producer(producer),
+            )
+            .or_else(|| {
+                Ruling::any(spans.map(|span| model.after_producer_loss(producer, log, log.appended_at(span.first))))
+            })
+        };
+        let last = own().next();
         let ruling = match (last.and_then(|last| model.delayed_end(last)), self.identity) {
             (Some(_), _) => Clause::DelayedEndTxn.into(),
-            _ if is_fencing(error) && stale_refusal > Some(scene.ago(slack::RECOVERY)) => {
-                Clause::DeposedCoordinator.into()
-            }
             _ if is_fencing(error) && id.is_some_and(has_dropped_state) => Clause::UnreplicatedState.into(),
-            _ if error == E::InvalidTxnState && model.partitions.iter().any(|of| of.ledger.has_missed_marker) => {
-                Clause::MissedMarker.into()
+            (None, Some((producer, _))) if is_fencing(error) => {
+                let logs = model.partitions.iter().filter(|_| error == E::InvalidTxnState);
+                model
+                    .excuse_at_coordinator(producer, Harm::StaleRefusal.since(scene.ago(slack::RECOVERY)))
+                    .or_else(|| model.excuse_at_coordinator(producer, Harm::LostTransactionState.since(since.time)))
+                    .or_else(|| Ruling::any(logs.map(|log| left_open(log, producer))))
             }
-            (None, Some((producer, _))) => model.after_transaction_loss(producer, None),
-            (None, None) => Ruling::Violation,
+            (None, _) => Ruling::Violation,
         };
         Some(Failure {
             at,
@@ -178,12 +180,4 @@ impl Failure {
                 Evidence::from(with_way_out(text, way_out_of(error))).and(lines)
             });
     }
-}
-
-fn is_fencing(error: ErrorCode) -> bool {
-    use ErrorCode::{InvalidProducerEpoch, InvalidProducerIdMapping, InvalidTxnState, ProducerFenced};
-    matches!(
-        error,
-        ProducerFenced | InvalidProducerEpoch | InvalidProducerIdMapping | InvalidTxnState
-    )
 }

@@ -1,16 +1,16 @@
 //! The partitions carry out what the coordinator has decided, and have no transaction that it does not know: X3, X4 and X5.
 
 use broker_core::protocol::{EndTxnMarker, RecordBatch, Request};
-use broker_core::sorted::SortedSet;
+use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::{Event, TransactionCause};
-use broker_core::types::ProducerId;
+use broker_core::types::{LeaderEpoch, Offset, ProducerId};
 
 use super::report_producer;
-use crate::history::Decision;
+use crate::history::{At, Decision};
 use crate::model::mirror::{Kind, Numbered};
 use crate::model::transactions::Span;
 use crate::model::transactions::ids::{Id, Write};
-use crate::model::{Batch, Evidence, Model, Partition, ReplicaRef, Scene};
+use crate::model::{Batch, CLOCKS, Evidence, Harm, Model, Partition, ReplicaRef, Scene, count_below};
 use crate::rule::{Rule, Tier};
 use crate::verdict::{Check, Clause, Ruling};
 use crate::words;
@@ -43,13 +43,15 @@ impl Rule for MarkerDecisions {
         let (partition, producer) = (leader.partition, (batch.producer_id(), batch.producer_epoch()));
         let decision = Decision::of(marker);
         let is_decided = model.transactions.owner(producer.0).is_some_and(|id| {
-            let mut decisions = id.decisions((producer, decision), partition.id, scene.at);
+            let mut decisions = model
+                .namesakes(partition.id)
+                .flat_map(|named| id.decisions((producer, decision), named, scene.at));
             decisions.any(|write| match write.coordinator_epoch == marker.coordinator_epoch {
                 true => write.was_committed(&model.partitions[id.log]),
                 false => write.coordinator_epoch < marker.coordinator_epoch && write.was_loaded,
             })
         });
-        if is_decided || self.forced.contains(&producer.0) || model.was_ever_deleted(partition) {
+        if is_decided || self.forced.contains(&producer.0) || model.may_be_confused(partition.id, scene.at.time) {
             return;
         }
         let (node, shape) = (scene.name(), "a marker was written without a replicated decision");
@@ -63,6 +65,72 @@ impl Rule for MarkerDecisions {
                 marker.coordinator_epoch
             )
         });
+    }
+}
+
+/// X7: a leader refuses the marker of a coordinator that is older than that of the producer's previous marker.
+#[derive(Default)]
+pub(crate) struct CoordinatorFencing {
+    /// By the index of a partition and a producer id, oldest first.
+    markers: SortedMap<(usize, ProducerId), Vec<AppendedMarker>>,
+}
+
+struct AppendedMarker {
+    at: At,
+    offset: Offset,
+    leader_epoch: LeaderEpoch,
+    coordinator_epoch: LeaderEpoch,
+}
+
+impl Rule for CoordinatorFencing {
+    const EVIDENCE: Tier = Tier::Brokers;
+
+    fn marker_appended(
+        &mut self,
+        scene: &mut Scene<'_>,
+        model: &Model,
+        leader: ReplicaRef<'_>,
+        batch: &RecordBatch,
+        marker: EndTxnMarker,
+    ) {
+        let (partition, producer, log) = (leader.partition, batch.producer_id(), leader.mirror.kept());
+        let (offset, epoch) = (batch.base_offset(), marker.coordinator_epoch);
+        let markers = self.markers.entry((partition.index, producer)).or_default();
+        let previous = markers.iter().rfind(|previous| {
+            let stored = log.get(count_below(log, previous.offset));
+            stored.is_some_and(|stored| (stored.base, stored.epoch) == (previous.offset, previous.leader_epoch))
+        });
+        if let Some(previous) = previous
+            .filter(|previous| previous.coordinator_epoch > epoch && !previous.may_be_forgotten(scene, partition))
+        {
+            let (node, shape) = (scene.name(), "a partition accepted the marker of a deposed coordinator");
+            let (label, newer) = (&partition.label, previous.coordinator_epoch);
+            report_producer(scene, model, producer, (Check::X7, Ruling::Violation, shape), || {
+                let text =
+                    format!("{node} appended a marker of coordinator epoch {epoch} at offset {offset} of {label}");
+                Evidence::from(format!("{text}, after one of epoch {newer} for the same producer")).because(
+                    previous.at,
+                    format!("coordinator epoch {newer} wrote a marker to {label}"),
+                )
+            });
+        }
+        markers.push(AppendedMarker {
+            at: scene.at,
+            offset,
+            leader_epoch: batch.leader_epoch(),
+            coordinator_epoch: epoch,
+        });
+    }
+}
+
+impl AppendedMarker {
+    /// Whether its producer's state may have expired, or compaction may have removed it.
+    fn may_be_forgotten(&self, scene: &Scene<'_>, partition: &Partition) -> bool {
+        let (now, replicas) = (scene.at.time, partition.replicas.iter().map(|replica| replica.node));
+        let error = scene.nodes.clocks.error(replicas, self.at.time, now).spread() + CLOCKS;
+        let age = now.since(self.at.time).as_millis() as u64 + error.unsigned_abs();
+        age >= partition.producers_expire_ms
+            || self.offset < partition.cleaned_by && age >= partition.promise.delete_retention_ms
     }
 }
 
@@ -91,7 +159,7 @@ impl Rule for MarkerEffects {
         };
         let ruling = match model.is_ended_by_late_marker(partition, span) {
             true => Clause::LateMarker.into(),
-            false => model.after_transaction_loss(span.producer, Some(partition)),
+            false => model.after_producer_loss(span.producer, partition, stray.at),
         };
         let shape = "the marker of an earlier transaction ended a later one";
         report_producer(scene, model, span.producer, (Check::X4, ruling, shape), || {
@@ -124,8 +192,8 @@ fn check_complete(scene: &mut Scene<'_>, model: &Model, id: &Id) -> Option<()> {
             .rev();
         let mut markers = markers.take_while(|marker| partition.appended_at(marker.offset) >= prepare.at);
         if !markers.any(|marker| (marker.epoch, marker.decision) == (entry.producer_epoch, decision))
-            && ledger.versions.is_empty()
-            && !model.was_ever_deleted(partition)
+            && !partition.is_damaged(Harm::LostBatches.since(prepare.at.time).producer(entry.producer_id))
+            && !model.may_be_confused(partition.id, prepare.at.time)
         {
             let (node, shape) = (scene.name(), "a transaction was completed without one of its markers");
             report_producer(
@@ -156,7 +224,7 @@ impl Rule for HangingTransactions {
             return;
         };
         let (shape, why) = match (model.admission(partition, span), model.decided_before(partition, span)) {
-            (None, _) if !model.was_ever_deleted(partition) => (
+            (None, _) if !model.may_be_confused(partition.id, partition.appended_at(span.first).time) => (
                 "a transactional batch was appended outside of a transaction",
                 "its coordinator had not added that partition to a transaction",
             ),

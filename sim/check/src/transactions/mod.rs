@@ -4,7 +4,7 @@
 //! |---|---|
 //! | [`states`] | X1, zombie-effect |
 //! | [`coordinators`] | X2, X7 |
-//! | [`markers`] | X3, X4, X5 |
+//! | [`markers`] | X3, X4, X5, X7 |
 //! | [`stability`] | X6, R2, R14 |
 //! | [`offsets`] | X8, unstable-offset |
 //! | [`progress`] | L6 |

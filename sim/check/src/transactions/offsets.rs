@@ -10,7 +10,7 @@ use crate::history::{At, Decision};
 use crate::model::groups::{commit_of, group_of};
 use crate::model::mirror::Kind;
 use crate::model::transactions::OffsetWrite;
-use crate::model::{Batch, Evidence, Model, Partition, Scene, count_below};
+use crate::model::{Batch, Evidence, Harm, Model, Partition, Scene, count_below};
 use crate::rule::{Rule, Tier};
 use crate::verdict::{Check, Ruling};
 use crate::words;
@@ -48,9 +48,12 @@ impl Rule for StableOffsets {
             return;
         };
         let (node, client) = (scene.name(), scene.nodes.named(fact.client));
+        // Compaction may have removed the offset on account of a marker that is lost.
+        let is_removed = log.ledger.at(write.stored_at).is_some_and(|record| record.is_removed);
+        let reopened = Harm::LostMarker.at(write.stored_at).producer(write.producer.0);
         let kind = (
             Check::UnstableOffset,
-            log.ruling_of_disagreement(),
+            Ruling::any(is_removed.then(|| log.excuse(reopened))),
             "a coordinator returned an offset while another was pending",
         );
         report_producer(scene, model, write.producer.0, kind, || {
@@ -69,8 +72,8 @@ impl Rule for StableOffsets {
 
 /// Whether a pending offset may have been removed, with the committed one or with its topic.
 fn was_deleted(model: &Model, write: &OffsetWrite) -> bool {
-    model.transactions.was_offset_removed(write.partition, write.at)
-        || model.find(write.partition).is_none_or(|of| model.was_ever_deleted(of))
+    let removed = model.groups.list()[write.group].offsets.removals.get(&write.partition);
+    removed.is_some_and(|removed| *removed >= write.at) || model.may_be_confused(write.partition, write.at.time)
 }
 
 /// X8: a COMMIT marker commits the last pending offset of each partition, unless a later commit has replaced it.
@@ -143,7 +146,9 @@ impl Rule for AtomicOffsets {
         for (at, log, marker) in self.markers.drain(..) {
             let log = &model.partitions[log];
             let applied = self.applied.remove(&(log.id, marker.base, marker.epoch));
-            if log.ledger.versions.is_empty() {
+            // A marker that was lost has taken effect in another log than the ledger's.
+            let index = log.ledger.count_below(marker.base);
+            if log.ledger.batches.get(index) == Some(&marker) && !log.ledger.was_committed(index, &marker) {
                 check_marker(
                     &mut scene.earlier(at),
                     model,
@@ -180,10 +185,9 @@ fn check_marker(
         !later.any(|at| *at < appended) && !was_deleted(model, write)
     };
     let is_pending = |&(group, partition, offset): &Applied| {
-        pending
-            .get(&(group, partition))
-            .is_some_and(|write| write.offset == offset)
-            || model.has_namesake(partition)
+        model
+            .namesakes(partition)
+            .any(|named| pending.get(&(group, named)).is_some_and(|write| write.offset == offset))
     };
     let missing = pending.values().filter(|write| is_owed(write));
     let missing = missing.map(|write| (write.group, write.partition, write.offset));
@@ -208,7 +212,7 @@ fn check_marker(
             scene,
             model,
             producer,
-            (Check::X8, log.ruling_of_disagreement(), shape),
+            (Check::X8, log.ruling_of_disagreement(marker.base, None), shape),
             || {
                 let (id, label) = (&model.groups.list()[group].id, model.label(partition));
                 format!(

@@ -12,7 +12,7 @@ use crate::history::TransactionNumber;
 use crate::model::placement::PlacedBatch;
 use crate::model::transactions::Status;
 use crate::model::transactions::calls::Transaction;
-use crate::model::{Evidence, Model, Scene};
+use crate::model::{Evidence, Harm, Model, Scene};
 use crate::rule::{Rule, Tier};
 use crate::verdict::Check;
 
@@ -119,7 +119,7 @@ impl DependencyCycles {
             };
             let log = model
                 .find(partition)
-                .filter(|log| is_read_committed && log.ledger.versions.is_empty());
+                .filter(|log| is_read_committed && !log.is_damaged(Harm::LostRecords.at(offset)));
             if let Some(writer) = log.and_then(|log| model.transaction_at(log, offset)) {
                 readers.entry(writer.number).or_default().insert(reader.number);
             }

@@ -90,7 +90,9 @@ fn check(scene: &mut Scene<'_>, model: &Model, transaction: &Transaction) {
 fn is_missing(model: &Model, part: &Part<'_>) -> bool {
     let is_unacked = match part.content {
         Content::Record(send) => !matches!(model.sends.sends[send].outcome, Outcome::Ok(..)),
-        Content::Offset(sent) => model.find(sent.partition).is_some_and(|of| !model.was_ever_deleted(of)),
+        Content::Offset(sent) => {
+            model.find(sent.partition).is_some() && !model.may_be_confused(sent.partition, sent.at.time)
+        }
     };
     part.stored.is_none() && is_unacked && !model.contract.is_from_wire
 }

@@ -147,7 +147,7 @@ fn report(
     {
         Some(mut attempts) => {
             attempts.sort_by_key(|transaction| transaction.number);
-            model.ruling_of_input(group.index, step.partition, &attempts)
+            model.ruling_of_input(group.index, step.partition, step.offset, &attempts)
         }
         None => Clause::AtLeastOncePipeline.into(),
     };

@@ -9,7 +9,7 @@ use crate::Finish;
 use crate::deadline::{Deadline, Excuses, Obligations, Who, slack};
 use crate::history::{At, SimTime};
 use crate::model::transactions::ids::{Id, is_unfinished};
-use crate::model::{Evidence, Model, Scene};
+use crate::model::{Evidence, Harm, Model, Scene};
 use crate::rule::{Rule, Tier};
 use crate::units::show_seconds;
 use crate::verdict::{Check, Clause};
@@ -35,7 +35,7 @@ impl Rule for OpenTransactions {
                 _ => "a decided transaction is not completed",
             };
             // A partition refuses the markers of a coordinator that has lost its newest epochs.
-            let ruling = model.after_transaction_loss(entry.producer_id, None);
+            let ruling = model.excuse_at_coordinator(entry.producer_id, Harm::LostTransactionState.ongoing());
             let waited = show_seconds(scene.at.time.since(since.time));
             report_producer(scene, model, entry.producer_id, (Check::L6, ruling, shape), || {
                 let (id, phase) = (words::transactional_id(&name), words::transaction_phase(entry.phase));
@@ -50,7 +50,9 @@ impl Rule for OpenTransactions {
                 let id = model.transactions.owner(span.producer);
                 let ruling = if id.is_some_and(|id| model.is_exhausted(scene.nodes, id)) {
                     Clause::LastEpoch.into()
-                } else if model.is_hanging(scene.nodes, partition, span) && !model.was_ever_deleted(partition) {
+                } else if model.is_hanging(scene.nodes, partition, span)
+                    && !model.may_be_confused(partition.id, partition.appended_at(span.first).time)
+                {
                     model.ruling_of_hanging(partition, span)
                 } else {
                     continue;

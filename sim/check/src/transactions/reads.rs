@@ -8,9 +8,9 @@ use crate::history::{At, Decision, PolledRecord};
 use crate::model::names::record_name;
 use crate::model::reads::Poll;
 use crate::model::transactions::Status;
-use crate::model::{Evidence, Model, Scene};
+use crate::model::{Evidence, Harm, Model, Scene};
 use crate::rule::{Rule, Tier};
-use crate::verdict::{Check, Count};
+use crate::verdict::{Check, Count, Ruling};
 
 /// Collects the reads that came too early. What they amount to shows once their transactions have ended.
 #[derive(Default)]
@@ -24,6 +24,8 @@ struct Read {
     record: PolledRecord,
     /// The brokers had committed the record's transaction, although its application had not asked for that.
     was_stable: bool,
+    /// What allowed a leader to serve it otherwise.
+    excuse: Ruling,
 }
 
 impl Rule for CommittedReads {
@@ -57,6 +59,15 @@ impl Rule for CommittedReads {
                     partition: poll.partition,
                     record: *record,
                     was_stable,
+                    excuse: partition
+                        .ruling_of_disagreement(record.offset.min(stable_end), None)
+                        .or_else(|| {
+                            partition.excuse(
+                                Harm::LostRecords
+                                    .since(partition.appended_at(record.offset).time)
+                                    .at(record.offset),
+                            )
+                        }),
                 });
             }
         }
@@ -106,7 +117,7 @@ impl Read {
         };
         let ruling = match transaction.filter(|_| self.was_stable) {
             Some(transaction) => model.ruling_of(transaction),
-            None => partition.ruling_of_disagreement(),
+            None => self.excuse.clone(),
         };
         let nodes = scene.nodes;
         scene.rule_counting(check, ruling, shape, &partition.notes, Count::record(uid), || {

@@ -6,9 +6,9 @@ use broker_core::types::{Offset, TopicPartition};
 
 use crate::history::Decision;
 use crate::model::transactions::{Span, Status};
-use crate::model::{Model, ReplicaRef, Scene};
+use crate::model::{Harm, Model, ReplicaRef, Scene};
 use crate::rule::{Rule, Tier, violation};
-use crate::verdict::Check;
+use crate::verdict::{Check, Ruling};
 
 /// X6, R2: the last stable offset is the first offset of the earliest open transaction, or else the high watermark.
 #[derive(Default)]
@@ -79,18 +79,30 @@ fn check_offset(scene: &mut Scene<'_>, leader: ReplicaRef<'_>, stable: Offset, h
     } else {
         return;
     };
-    report(scene, leader, Check::X6, shape, || {
+    let ruling = match stable > most {
+        true => disagreement(leader, most),
+        false => partition.excuse(Harm::MissedMarker.ongoing().node(leader.node).at(stable)),
+    };
+    report(scene, leader, (Check::X6, ruling, shape), || {
         format!("has last stable offset {stable} in {}, but {why}", partition.label)
     });
 }
 
 /// A cleaned log that has lost its end may lack a marker, or the records before one.
-fn report(scene: &mut Scene<'_>, leader: ReplicaRef<'_>, check: Check, shape: &str, did: impl FnOnce() -> String) {
+fn disagreement(leader: ReplicaRef<'_>, offset: Offset) -> Ruling {
+    match leader.mirror.is_cleaned {
+        true => leader.partition.ruling_of_disagreement(offset, Some(leader.node)),
+        false => Ruling::Violation,
+    }
+}
+
+fn report(
+    scene: &mut Scene<'_>,
+    leader: ReplicaRef<'_>,
+    (check, ruling, shape): (Check, Ruling, &str),
+    did: impl FnOnce() -> String,
+) {
     let (partition, node) = (leader.partition, scene.name());
-    let ruling = match partition.is_cleaned {
-        true => partition.ruling_of_disagreement(),
-        false => crate::verdict::Ruling::Violation,
-    };
     scene.rule(check, ruling, shape, &partition.notes, || format!("{node} {}", did()));
 }
 
@@ -105,9 +117,9 @@ impl Rule for StableReads {
     fn fetch_served(&mut self, scene: &mut Scene<'_>, model: &Model, fact: &FetchServed) {
         if let Some(read) = &fact.stable
             && let Some(leader) = replica_of(scene, model, fact.partition)
-            && let Some((shape, why)) = flaw(leader, fact, read)
+            && let Some((ruling, shape, why)) = flaw(leader, fact, read)
         {
-            report(scene, leader, Check::R14, shape, || {
+            report(scene, leader, (Check::R14, ruling, shape), || {
                 let (from, last, label) = (fact.from, fact.to.plus(-1), &leader.partition.label);
                 format!("served {} of {label}, but {why}", crate::words::offsets(from, last))
             });
@@ -115,14 +127,18 @@ impl Rule for StableReads {
     }
 }
 
-fn flaw(leader: ReplicaRef<'_>, fact: &FetchServed, read: &StableRead) -> Option<(&'static str, String)> {
+fn flaw(leader: ReplicaRef<'_>, fact: &FetchServed, read: &StableRead) -> Option<(Ruling, &'static str, String)> {
     let ledger = &leader.partition.ledger;
     let batches = ledger
         .batches
         .get(ledger.count_below(fact.from)..ledger.count_below(fact.to))?;
     if fact.to > read.last_stable_offset {
         let why = format!("its last stable offset is {}", read.last_stable_offset);
-        return Some(("a leader served records at or above the last stable offset", why));
+        return Some((
+            Ruling::Violation,
+            "a leader served records at or above the last stable offset",
+            why,
+        ));
     }
     let mut listed = read.aborted.clone();
     listed.sort_unstable();
@@ -139,7 +155,11 @@ fn flaw(leader: ReplicaRef<'_>, fact: &FetchServed, read: &StableRead) -> Option
         let entry = listed.get(listed.partition_point(|entry| *entry < (producer, first)));
         if entry.is_none_or(|entry| *entry > (producer, batch.base)) {
             let why = format!("did not list the aborted transaction of producer id {producer} at offset {first}");
-            return Some(("a Fetch response omits an aborted transaction", why));
+            return Some((
+                disagreement(leader, first),
+                "a Fetch response omits an aborted transaction",
+                why,
+            ));
         }
     }
     // A consumer drops a listed producer's records until it sees the marker.
@@ -150,5 +170,9 @@ fn flaw(leader: ReplicaRef<'_>, fact: &FetchServed, read: &StableRead) -> Option
         listed.find(|&(producer, first)| !ledger.transactions.span_at(producer, first).is_some_and(ends_here))?;
     let why =
         format!("listed an aborted transaction of producer id {producer} at offset {first}, which does not reach them");
-    Some(("a Fetch response lists a transaction that was not aborted there", why))
+    Some((
+        disagreement(leader, first),
+        "a Fetch response lists a transaction that was not aborted there",
+        why,
+    ))
 }

@@ -55,9 +55,10 @@ fn check(scene: &mut Scene<'_>, model: &Model, id: &Id) {
         };
         step.flaw(*before, write)
     });
+    let written = states.iter().flatten().last().map_or(write.at, |oldest| oldest.at).time;
     let Some(flaws) = flaws
         .collect::<Option<Vec<_>>>()
-        .filter(|_| !replica.may_lack_producers())
+        .filter(|_| !replica.may_have_compacted(None, written))
     else {
         return;
     };
@@ -107,7 +108,7 @@ impl Step<'_> {
         }
         let shape = if !self.is_epoch_right(old, new, *cause) {
             "a transaction has the wrong producer id or epoch"
-        } else if !self.are_partitions_right(old, new) {
+        } else if !self.are_partitions_right(old, new, before?) {
             "a transaction's partitions changed without a request"
         } else if *cause == Cause::Timeout && self.start().is_some_and(|start| self.is_within(start, old.timeout_ms)) {
             "a transaction was aborted before its timeout"
@@ -133,11 +134,11 @@ impl Step<'_> {
         }
     }
 
-    fn are_partitions_right(&self, old: &TransactionEntry, new: &TransactionEntry) -> bool {
+    fn are_partitions_right(&self, old: &TransactionEntry, new: &TransactionEntry, before: &Write) -> bool {
         // The log names partitions by their topics' names.
         let is_within = |some: &TransactionEntry, all: &TransactionEntry| {
             let mut missing = some.partitions.iter().filter(|of| !all.partitions.contains(of));
-            missing.all(|id| self.model.find(*id).is_some_and(|of| self.model.was_ever_deleted(of)))
+            missing.all(|id| self.model.may_be_confused(*id, before.at.time))
         };
         match new.phase {
             Phase::Ongoing => is_within(old, new),

@@ -6,6 +6,7 @@ use broker_core::protocol::{ErrorCode, IsolationLevel, OffsetSpec, Request, Resp
 use broker_core::types::{EpochEndOffset, LeaderEpoch, Timestamp, TopicPartition};
 
 use crate::deadline::{Deadline, Excuses, Who, slack};
+use crate::model::transactions::ids::Id;
 use crate::model::wire::{Asked, Exchange, is_routine};
 use crate::model::{Leading, Model, Partition, Replica, Scene};
 use crate::rule::{Rule, Tier, violation};
@@ -25,11 +26,16 @@ impl Rule for UnexpectedErrors {
         if is_routine(response) {
             return;
         }
+        let is_exhausted = |id: &Id| model.has_reached_last_epoch(id, exchange.sent.min(scene.ago(slack::RECOVERY)));
         let is_unexpected = |error: &ErrorCode| match error {
-            ErrorCode::UnknownServerError if model.has_reached_last_epoch() => false,
+            ErrorCode::UnknownServerError if model.transactions.ids.values().any(is_exhausted) => false,
             // A voter with a new disk is no voter any more, and the others do not know that.
             ErrorCode::InvalidRequest | ErrorCode::UnknownServerError => {
-                !scene.nodes.has_new_disk_since(exchange.link.server, 0)
+                let is_for_voter = matches!(
+                    response,
+                    Response::Vote(_) | Response::BeginQuorumEpoch(_) | Response::EndQuorumEpoch(_)
+                );
+                !is_for_voter || !scene.nodes.has_new_disk_since(exchange.link.server, 0)
             }
             ErrorCode::InvalidFetchSessionEpoch => {
                 let peers = Who::ServersAnd(exchange.link.client);

@@ -9,7 +9,7 @@ use broker_core::types::{LeaderEpoch, NodeId, Offset, TopicPartition};
 
 use crate::history::{ConsumerFailure, Entry, What};
 use crate::model::wire::{Connection, Exchange};
-use crate::model::{Model, Scene};
+use crate::model::{Harm, Model, Scene};
 use crate::rule::{Rule, Tier, violation};
 use crate::verdict::Check;
 use crate::words;
@@ -104,10 +104,15 @@ impl Rule for Positions {
                 };
                 for (partition, _, spec) in &request.partitions {
                     // A seek outlasts the id of a recreated topic.
+                    let mut earlier = model.namesakes(*partition).skip(1);
                     if self
                         .stage(scene, *partition)
                         .is_some_and(|stage| !is_wanted(scene, stage, policy, *spec))
-                        && !model.find(*partition).is_some_and(|of| model.was_ever_deleted(of))
+                        && !earlier.any(|other| {
+                            self.0
+                                .get(&(scene.node, other))
+                                .is_some_and(|position| position.stage == Stage::Seeking(*spec))
+                        })
                     {
                         violation!(scene, scene.name(), Check::UnexplainedReset => "a consumer asked for an offset that neither its program nor auto.offset.reset chose",
                             "asked for {} of {}", words::edge(*spec), model.label(*partition));
@@ -137,7 +142,9 @@ impl Rule for Positions {
                         && position
                             .read
                             .is_some_and(|(next, epoch)| next == stored.offset && stored.leader_epoch != Some(epoch))
-                        && model.find(*partition).is_some_and(|of| of.ledger.versions.is_empty())
+                        && model
+                            .find(*partition)
+                            .is_some_and(|of| !of.is_damaged(Harm::LostRecords.at(stored.offset.plus(-1))))
                     {
                         violation!(scene, scene.name(), Check::UndetectedTruncation => "an offset was committed without the leader epoch of its record",
                             "committed offset {} of {} without that epoch", stored.offset, model.label(*partition));

@@ -140,7 +140,7 @@ checks! {
     X6 = "X6" "wrong-last-stable-offset", Times: "a leader's last stable offset is not the lower of its high watermark and the first offset \
         of its earliest open transaction";
     X7 = "X7" "incomplete-fencing", Times: "a producer was initialised before the previous transaction of its id was complete, or a \
-        partition accepted a batch of a lower epoch than its last marker";
+        partition accepted a batch of a lower producer or coordinator epoch than its last marker";
     X8 = "X8" "partial-offset-commit", Times: "a marker did not commit exactly the pending offsets of its transaction";
     Q1 = "Q1" "quorum-election-unsafe", Times: "a quorum epoch had two leaders or a leader without a majority, or a voter voted twice in an epoch or before persisting its vote";
     Q2 = "Q2" "quorum-log-written-by-others", Times: "a node appended to the metadata log without being the quorum leader, or replicated entries while it was";
@@ -167,7 +167,7 @@ checks! {
     G3 = "G3" "wrong-commit-fencing", Times: "a commit or heartbeat was accepted from a non-member or rejected from a current \
         member, or a commit for a deleted topic was accepted";
     G4 = "G4" "assigned-before-revoked", Times: "a partition was assigned before its previous owner had revoked it";
-    G5 = "G5" "early-offset-expiration", Times: "a committed offset expired too early";
+    G5 = "G5" "early-offset-expiration", Times: "a committed offset expired too early, or its coordinator kept it when its topic was deleted";
     G6 = "G6" "wrong-member-removal", Times: "a live member was removed from its group, or a silent or late one was kept";
     G7 = "G7" "unfair-assignment", Times: "an assignment breaks its assignor's guarantees: subscribed topics only, complete, balanced and, where promised, sticky";
     L1 = "L1" "no-single-controller", Times: "the cluster has no single active controller after the faults ended, or a replaced controller does not resign";

@@ -204,7 +204,7 @@ clauses! {
     DeposedCoordinator = "deposed-coordinator", [FailedSends]:
         "deposed coordinator: it refuses requests by its stale state until it learns that it was replaced";
     MissedMarker = "missed-marker", [
-        AbortedRead, IntermediateRead, PrecommittedRead, EarlyRead, UnstableOffset, FailedSends, R14, X5, X6, X8, L6
+        AbortedRead, IntermediateRead, PrecommittedRead, EarlyRead, FailedSends, R14, X5, X6, X8, L6
     ]:
         "missed marker: compaction removed a marker before a follower had copied it";
     LastEpoch = "last-epoch", [L6]:

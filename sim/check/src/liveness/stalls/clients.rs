@@ -12,9 +12,9 @@ use crate::deadline::{Deadline, Obligations, Who, slack};
 use crate::history::SimTime;
 use crate::model::groups::Group;
 use crate::model::reads::Stream;
+use crate::model::{Harm, Model, Partition, Scene};
 
 use crate::model::witness::{Evidence, Notes};
-use crate::model::{Model, Scene};
 use crate::rule::{Rule, Tier};
 use crate::settings;
 use crate::verdict::Check;
@@ -185,18 +185,20 @@ impl Survey<'_, '_, Owed> {
         }
         // A batch for a partition that the recreated topic lacks waits until it expires.
         let topic = &model.sends.topic(send).0;
-        if model.has_lost_partition(topic) {
+        if model.has_lost_partition(topic, node, send.invoked.time) {
             return;
         }
         let mut partitions = model.partitions_of(topic).filter(|of| model.exists(of)).peekable();
         // A batch that is too large, or whose sequence numbers are refused, may be retried until it expires.
-        if client
-            .out_of_order
-            .is_some_and(|at| self.scene.at.time.since(at) < client.timing.backoffs)
-        {
-            return;
-        }
-        let can_complete = partitions.peek().is_some() && partitions.all(|of| self.works(of) && !of.has_refused_large);
+        let is_refused = |partition: &Partition| {
+            partition.is_damaged(Harm::SplitBatch.since(send.invoked.time))
+                || partition.is_damaged(
+                    Harm::RefusedSequence
+                        .since(self.scene.ago(client.timing.backoffs))
+                        .node(node),
+                )
+        };
+        let can_complete = partitions.peek().is_some() && partitions.all(|of| self.works(of) && !is_refused(of));
         // A transaction also needs its coordinator, and the previous one all of its partitions.
         let mut all = model.partitions.iter().filter(|of| model.exists(of));
         if config.transactional_id.is_some()

@@ -6,7 +6,9 @@
 use core::time::Duration;
 
 use broker_core::config::{ConsumerConfig, IsolationLevel};
-use broker_core::trace::{Event, OffsetCommitted, OffsetDeleted, OffsetExpired, ResetCause};
+use broker_core::trace::{
+    Event, OffsetCommitted, OffsetDeleted, OffsetExpired, PartitionsLost, PartitionsRevoked, ResetCause,
+};
 use broker_core::types::{GroupEpoch, GroupId, LeaderEpoch, NodeId, Offset, TopicPartition};
 
 use super::Groups;
@@ -15,7 +17,8 @@ use super::offsets::OffsetCommit;
 use crate::history::{At, CommitEnded, PolledRecord, ProcessEnded, ProcessOutcome, Processing, SimTime, Sought};
 use crate::model::names::error_text;
 use crate::model::witness::{Noted, OfGroup};
-use crate::model::{Model, Scene};
+use crate::model::{Harm, Model, Scene};
+use crate::verdict::Clause;
 
 /// The group that a fact names.
 pub(crate) fn group_of(event: &Event) -> Option<&GroupId> {
@@ -63,10 +66,92 @@ impl Model {
         if let Some((what, partitions, words)) = self.describe(scene, &self.groups.list[index], event) {
             self.note(scene, index, what, partitions, words);
         }
+        self.note_group_damage(scene, index, event);
         let group = &mut self.groups.list[index];
         let term = self.groups.coordinators.term(scene, group.log)?;
         let is_newest = group.members.enter(term);
         Some(Term { is_newest, ..term })
+    }
+
+    fn note_group_damage(&mut self, scene: &Scene<'_>, index: usize, event: &Event) {
+        let (node, now) = (scene.node, scene.at.time);
+        match event {
+            Event::PositionReset(fact)
+                if matches!(
+                    fact.cause,
+                    ResetCause::OutOfRange | ResetCause::Truncated | ResetCause::Recreated
+                ) =>
+            {
+                self.move_back(
+                    scene,
+                    index,
+                    (fact.partition, fact.to),
+                    (Clause::PositionReset, Harm::Displaced),
+                );
+            }
+            Event::PartitionsAssigned(fact) if !self.deleted.is_empty() => {
+                for &id in &fact.partitions {
+                    let group = &self.groups.list[index];
+                    let is_kept = self.namesakes(id).skip(1).any(|other| {
+                        group.owners.has_owned(scene.nodes, node, other, scene.at)
+                            || group.members.was_assigned(&fact.member, fact.epoch, other)
+                    });
+                    let extent = Harm::KeptByName.since(now).node(node);
+                    match is_kept {
+                        true => self.partition(id).record_damage(Clause::RecreatedTopic, extent),
+                        false => self.partition(id).end_damage(extent, now),
+                    }
+                }
+            }
+            Event::PartitionsRevoked(PartitionsRevoked { partitions, .. })
+            | Event::PartitionsLost(PartitionsLost { partitions, .. })
+                if !self.deleted.is_empty() =>
+            {
+                for &id in partitions {
+                    self.partition(id)
+                        .end_damage(Harm::KeptByName.ongoing().node(node), now);
+                }
+            }
+            Event::GroupChanged(_)
+            | Event::MemberChanged(_)
+            | Event::MemberRemoved(_)
+            | Event::OffsetCommitted(_)
+            | Event::TxnOffsetCommitted(_)
+            | Event::TxnOffsetApplied(_) => self.groups.list[index].changed = now,
+            _ => {}
+        }
+    }
+
+    /// A committed offset expired or was deleted, so the group may start over.
+    pub(crate) fn offset_removed(&mut self, scene: &Scene<'_>, group: &GroupId, partition: TopicPartition) {
+        let index = self.groups.index(group);
+        self.groups.list[index].offsets.removals.insert(partition, scene.at);
+        self.move_back(
+            scene,
+            index,
+            (partition, Offset::ZERO),
+            (Clause::OffsetExpired, Harm::Displaced),
+        );
+    }
+
+    /// Records that a group may again get the records from `to` on that it has had.
+    fn move_back(
+        &mut self,
+        scene: &Scene<'_>,
+        index: usize,
+        (id, to): (TopicPartition, Offset),
+        (clause, harm): (Clause, Harm),
+    ) {
+        let work = &self.groups.list[index].work;
+        let reach = work
+            .of(id)
+            .filter(|_| work.is_reported)
+            .map(|progress| progress.reach());
+        let Some(partition) = self.place_of(id).map(|partition| &mut self.partitions[partition]) else {
+            return;
+        };
+        let (now, end) = (scene.at.time, reach.unwrap_or(partition.ledger.ever_end));
+        partition.record_damage(clause, harm.during(now, now).group(index).over(to..end));
     }
 
     pub(crate) fn apply_group_fact(&mut self, scene: &Scene<'_>, index: usize, term: Option<Term>, event: &Event) {
@@ -90,13 +175,16 @@ impl Model {
             return group.work.committed(log, partition, offset);
         }
         // A member takes over a recreated partition by its name, also in a generation that has no assignment yet.
-        let is_by_name = matches!(event, Event::PartitionsAssigned(fact)
-            if fact.partitions.iter().all(|partition| self.has_namesake(*partition)));
+        let is_kept = |id: &TopicPartition| {
+            self.find(*id)
+                .is_some_and(|partition| partition.is_damaged(Harm::KeptByName.ongoing().node(scene.node)))
+        };
+        let is_by_name = matches!(event, Event::PartitionsAssigned(fact) if fact.partitions.iter().all(is_kept));
         let group = &mut self.groups.list[index];
         let mut release = |partitions: &[TopicPartition]| {
             for partition in partitions {
                 group.work.owner_changed(*partition);
-                group.owners.released(scene.node, *partition);
+                group.owners.released(at, scene.node, *partition);
             }
         };
         match event {
@@ -215,6 +303,7 @@ impl Model {
         let Some(&index) = self.groups.of_node.get(&scene.node) else {
             return;
         };
+        self.move_back(scene, index, (partition, to), (Clause::Seek, Harm::Sought));
         self.groups.list[index].work.moved(partition, to, true);
         let words = format!(
             "{} called seek to offset {to} of {}",

@@ -21,7 +21,7 @@ use broker_core::types::{GroupEpoch, GroupId, NodeId, Offset, PartitionIndex, To
 use reports::record::GroupTotals;
 
 use crate::contract::Contract;
-use crate::history::At;
+use crate::history::{At, SimTime};
 use crate::model::nodes::Nodes;
 use crate::model::witness::Notes;
 use crate::model::{Model, Partition};
@@ -49,8 +49,8 @@ pub(crate) struct Groups {
     last: usize,
     /// The group in which each node was last assigned partitions.
     of_node: SortedMap<NodeId, usize>,
-    /// How many JoinGroup requests without a member id each node has sent without getting a response.
-    open_joins: SortedMap<NodeId, u32>,
+    /// When each node last sent a JoinGroup request without a member id, and whether an earlier one was handled after that.
+    new_joins: SortedMap<NodeId, (SimTime, bool)>,
     /// The nodes that have joined under a new member id, and have not received an assignment since.
     unstored_ids: SortedSet<NodeId>,
     totals: GroupTotals,
@@ -63,6 +63,8 @@ pub(crate) struct Group {
     pub index: usize,
     /// Its partition of the offsets topic.
     log: PartitionIndex,
+    /// When a coordinator last changed it or its offsets.
+    pub changed: SimTime,
     pub members: Members,
     pub sessions: Sessions,
     pub offsets: Offsets,
@@ -83,7 +85,7 @@ impl Groups {
             indexes: SortedMap::new(),
             last: 0,
             of_node: SortedMap::new(),
-            open_joins: SortedMap::new(),
+            new_joins: SortedMap::new(),
             unstored_ids: SortedSet::new(),
             totals: GroupTotals::default(),
         }
@@ -115,6 +117,7 @@ impl Groups {
                 id: id.clone(),
                 index,
                 log: self.coordinators.partition_of(id),
+                changed: SimTime(0),
                 members: Members::default(),
                 sessions: Sessions::default(),
                 offsets: Offsets::default(),
@@ -136,8 +139,8 @@ impl Groups {
 
     /// Why Kafka may fence this node as a static member although no other process has its instance id (KIP-345).
     pub fn reason_to_fence(&self, node: NodeId) -> Option<Clause> {
-        match self.open_joins.get(&node) {
-            Some(open) if *open > 0 => Some(Clause::FencedByEarlierJoin),
+        match self.new_joins.get(&node) {
+            Some((_, true)) => Some(Clause::FencedByEarlierJoin),
             _ => self.unstored_ids.contains(&node).then_some(Clause::FencedAfterFailover),
         }
     }

@@ -18,6 +18,8 @@ const KEPT: usize = 512;
 pub(crate) struct Offsets {
     commits: SortedMap<TopicPartition, Vec<OffsetCommit>>,
     requests: SortedMap<TopicPartition, Requests>,
+    /// When the offset of each partition last expired or was deleted.
+    pub removals: SortedMap<TopicPartition, At>,
     /// The step in which a commit last failed.
     pub(super) failed_in: Option<u64>,
 }
@@ -55,13 +57,15 @@ impl OffsetCommit {
         replica.is_some_and(|replica| self.is_among(replica.mirror.batches()))
     }
 
-    /// Whether it is below the high watermark of the offsets topic, or may have been before a loss.
+    /// Whether it is below the high watermark of the offsets topic, or was before a loss.
     pub fn is_replicated(&self, model: &Model) -> bool {
         let log = self.stored_at.and_then(|(log, _)| model.find(log));
-        log.is_some_and(|log| self.is_among(&log.ledger.batches) || !log.ledger.versions.is_empty())
+        log.is_some_and(|log| {
+            self.is_among(&log.ledger.batches) || log.ledger.versions.iter().any(|lost| self.is_among(&lost.batches))
+        })
     }
 
-    fn is_among(&self, batches: &[Batch]) -> bool {
+    pub fn is_among(&self, batches: &[Batch]) -> bool {
         self.stored_at.is_some_and(|(_, offset)| {
             let batch = batches.get(count_below(batches, offset));
             batch.is_some_and(|batch| batch.base <= offset && batch.epoch == self.epoch)
@@ -73,6 +77,12 @@ impl Offsets {
     /// The commits of a partition, oldest first.
     pub fn of(&self, partition: TopicPartition) -> &[OffsetCommit] {
         self.commits.get(&partition).map_or(&[], |commits| commits)
+    }
+
+    pub fn all(&self) -> impl Iterator<Item = (TopicPartition, &[OffsetCommit])> {
+        self.commits
+            .iter()
+            .map(|(partition, commits)| (*partition, &commits[..]))
     }
 
     /// Whether old commits of a partition may have been dropped.

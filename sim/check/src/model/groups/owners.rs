@@ -13,6 +13,10 @@ pub(crate) struct Owners {
     owners: SortedMap<TopicPartition, Vec<Owner>>,
     /// The node behind each member id, and the run of its process unless it has given up the id.
     nodes: SortedMap<MemberId, (NodeId, Option<usize>)>,
+    /// The node that last took each partition.
+    newest: SortedMap<TopicPartition, NodeId>,
+    /// When each node last gave up each partition.
+    released: SortedMap<(NodeId, TopicPartition), At>,
     /// When the first partition was assigned.
     pub began: Option<At>,
 }
@@ -34,6 +38,18 @@ impl Owners {
     /// The node of the newest of them.
     pub fn owner(&self, nodes: &Nodes, partition: TopicPartition) -> Option<NodeId> {
         self.live(nodes, partition).last().map(|owner| owner.node)
+    }
+
+    /// The owner of a partition, unless another node has taken it since.
+    pub fn undisputed<'a>(&'a self, nodes: &'a Nodes, partition: TopicPartition) -> Option<&'a Owner> {
+        self.live(nodes, partition)
+            .find(|owner| self.newest.get(&partition) == Some(&owner.node))
+    }
+
+    /// Whether a node owns a partition, or has at some time since then.
+    pub fn has_owned(&self, nodes: &Nodes, node: NodeId, partition: TopicPartition, since: At) -> bool {
+        self.live(nodes, partition).any(|owner| owner.node == node)
+            || self.released.get(&(node, partition)) >= Some(&since)
     }
 
     /// Each owned partition with its newest owner.
@@ -66,6 +82,7 @@ impl Owners {
         self.nodes.insert(fact.member.clone(), (node, Some(life)));
         self.began.get_or_insert(scene.at);
         for partition in &fact.partitions {
+            self.newest.insert(*partition, node);
             let owners = self.owners.entry(*partition).or_default();
             owners.retain(|owner| owner.node != node && scene.nodes.is_in_run(owner.node, owner.life));
             let (member, since) = (fact.member.clone(), scene.at);
@@ -78,7 +95,8 @@ impl Owners {
         }
     }
 
-    pub(super) fn released(&mut self, node: NodeId, partition: TopicPartition) {
+    pub(super) fn released(&mut self, at: At, node: NodeId, partition: TopicPartition) {
+        self.released.insert((node, partition), at);
         if let Some(owners) = self.owners.get_mut(&partition) {
             owners.retain(|owner| owner.node != node);
         }

@@ -62,7 +62,7 @@ impl Groups {
         let Some(member) = member else {
             if let Request::JoinGroup(_) = request {
                 group.owners.forget_member_ids(client);
-                *self.open_joins.entry(client).or_default() += 1;
+                self.new_joins.insert(client, (now, false));
             }
             return;
         };
@@ -133,10 +133,14 @@ impl Groups {
             }
             _ => {}
         }
+    }
+
+    /// A server read a request, or responded to it.
+    pub fn request_handled(&mut self, client: NodeId, sent: SimTime, request: &Request) {
         if let Request::JoinGroup(join) = request
-            && let Some(open) = self.open_joins.get_mut(&client).filter(|_| join.member.is_none())
+            && let Some((newest, is_overtaken)) = self.new_joins.get_mut(&client).filter(|_| join.member.is_none())
         {
-            *open = open.saturating_sub(1);
+            *is_overtaken |= sent < *newest;
         }
     }
 }

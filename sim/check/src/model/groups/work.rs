@@ -32,6 +32,8 @@ pub(crate) struct Progress {
     frontier: Offset,
     /// Counts changes of owner and position. Between two of them a consumer receives each record once.
     pub stint: u32,
+    /// The stint that each change of position began, and where.
+    moves: Vec<(u32, Offset)>,
     /// The runs of records that each consumer received within one stint.
     polled: Vec<(NodeId, u32, Range<Offset>)>,
     /// The probes among them. A deposed leader may have served some that no committed log has.
@@ -107,6 +109,15 @@ impl Progress {
     /// The mark at an offset, whichever record it is of.
     pub fn mark(&self, offset: Offset) -> Option<&Mark> {
         self.marks.get(usize::try_from(offset.0 - self.base.0).ok()?)
+    }
+
+    /// Whether an owner has moved to `offset` or below it after that stint.
+    pub fn went_back(&self, stint: u32, offset: Offset) -> bool {
+        self.moves
+            .iter()
+            .rev()
+            .take_while(|(began, _)| *began > stint)
+            .any(|(_, to)| *to <= offset)
     }
 
     /// Whether a consumer received an offset in more than one stint.
@@ -216,6 +227,7 @@ impl Work {
         let is_first = !self.partitions.contains_key(&partition);
         let progress = self.progress(partition, Offset::ZERO);
         progress.stint += 1;
+        progress.moves.push((progress.stint, to));
         if (is_first || is_jump) && to >= progress.frontier {
             progress.jumps.push(progress.frontier..to);
             progress.frontier = to;

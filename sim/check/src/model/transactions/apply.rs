@@ -1,47 +1,83 @@
 //! How facts and history entries change the transactions.
 
-use broker_core::trace::{Event, ResetCause, TransactionCause, TransactionEntry, TxnOffsetCommitted};
-use broker_core::types::{LeaderEpoch, Offset, TopicId, TopicName, TopicPartition, TransactionalId};
+use broker_core::protocol::{Request, Response};
+use broker_core::trace::{
+    Event, OffsetDeleted, OffsetExpired, TransactionCause, TransactionChanged, TransactionEntry, TxnOffsetCommitted,
+};
+use broker_core::types::{
+    LeaderEpoch, NodeId, Offset, ProducerId, TopicId, TopicName, TopicPartition, TransactionalId,
+};
 
 use super::OffsetWrite;
 use super::calls::{SentOffset, Transaction};
-use super::ids::{Id, Write};
-use crate::history::{Decision, SentRecord, TransactionNumber, TransactionStep, Transactional};
-use crate::model::{Model, Scene};
+use super::ids::{Id, Write, is_fencing};
+use crate::history::{Decision, SentRecord, SimTime, TransactionNumber, TransactionStep, Transactional};
+use crate::model::{Harm, Model, Scene};
 use crate::verdict::Clause;
 
 impl Model {
     /// Applies a fact that is not about a single batch.
     #[inline]
     pub(crate) fn apply_transaction_fact(&mut self, scene: &Scene<'_>, event: &Event) {
-        let (partition, clause) = match event {
+        match event {
             Event::TransactionChanged(fact) => {
                 let (id, change) = (&fact.entry.transactional_id, (self.resolved(&fact.entry), fact.cause));
                 self.transactions
                     .owners
                     .entry(fact.entry.producer_id)
                     .or_insert_with(|| id.clone());
-                return self.add_write(scene, id, (fact.coordinator_epoch, fact.at), Some(change));
+                self.end_lost_state(scene, fact);
+                self.add_write(scene, id, (fact.coordinator_epoch, fact.at), Some(change));
             }
             Event::TransactionalIdExpired(fact) => {
-                return self.add_write(scene, &fact.transactional_id, (fact.coordinator_epoch, fact.at), None);
+                self.add_write(scene, &fact.transactional_id, (fact.coordinator_epoch, fact.at), None);
             }
             Event::TopicCreated(fact) if &*fact.name.0 == TopicName::CONSUMER_OFFSETS => {
                 let writes = self.transactions.ids.values_mut().flat_map(|id| &mut id.writes);
                 let changes = writes.filter_map(|write| write.change.as_mut());
-                return changes.for_each(|(entry, _)| resolve(entry, fact.topic));
+                changes.for_each(|(entry, _)| resolve(entry, fact.topic));
             }
-            Event::TransactionsLoaded(fact) => return self.load_transactions(scene, fact.partition),
-            Event::TxnOffsetCommitted(fact) => return self.add_offset_write(scene, fact),
-            Event::OffsetExpired(fact) => (fact.partition, Clause::OffsetExpired),
-            Event::OffsetDeleted(fact) => (fact.partition, Clause::OffsetExpired),
-            Event::PositionReset(fact) if matches!(fact.cause, ResetCause::OutOfRange | ResetCause::Truncated) => {
-                (fact.partition, Clause::PositionReset)
+            Event::TransactionsLoaded(fact) => self.load_transactions(scene, fact.partition),
+            Event::TxnOffsetCommitted(fact) => self.add_offset_write(scene, fact),
+            Event::TxnOffsetApplied(fact) => self.apply_offset(scene, fact),
+            Event::OffsetExpired(OffsetExpired { group, partition })
+            | Event::OffsetDeleted(OffsetDeleted { group, partition, .. }) => {
+                self.offset_removed(scene, group, *partition)
             }
-            _ => return,
-        };
-        if !self.transactions.ids.is_empty() {
-            self.transactions.rewinds.push((scene.at, partition, clause));
+            _ => {}
+        }
+    }
+
+    /// Coordinator, producer and partitions agree again once a transaction is complete in an epoch that was not lost.
+    fn end_lost_state(&mut self, scene: &Scene<'_>, fact: &TransactionChanged) {
+        let (producer, epoch) = (fact.entry.producer_id, fact.entry.producer_epoch);
+        if fact.cause == TransactionCause::MarkersWritten
+            && self
+                .transactions
+                .sound_epochs
+                .get(&producer)
+                .is_some_and(|sound| i32::from(epoch.0) >= *sound)
+            && let log = self.partition(fact.at.0)
+            && fact.coordinator_epoch >= log.newest_epoch()
+        {
+            log.end_damage(Harm::LostTransactionState.ongoing().producer(producer), scene.at.time);
+        }
+    }
+
+    /// A server refused these producers, which is damage if it is their deposed coordinator.
+    pub(crate) fn note_refusals(&mut self, now: SimTime, server: NodeId, refused: Vec<ProducerId>) {
+        for producer in refused {
+            if let Some(id) = self.transactions.owner(producer)
+                && let log = &mut self.partitions[id.log]
+                && let Some(replica) = log.slot_of(server).map(|slot| &log.replicas[slot])
+                && replica.leading.is_some()
+                && replica.epoch < log.newest_epoch()
+            {
+                log.record_damage(
+                    Clause::DeposedCoordinator,
+                    Harm::StaleRefusal.during(now, now).producer(producer),
+                );
+            }
         }
     }
 
@@ -102,12 +138,13 @@ impl Model {
             partition: commit.partition,
             offset: commit.offset,
             producer: (fact.producer_id, fact.producer_epoch),
-            has_member: commit.member.is_some(),
+            stray: None,
             log: log.index,
             stored_at: commit.at.1,
             leader_epoch: replica.map_or(LeaderEpoch::NONE, |replica| replica.epoch),
         };
-        self.transactions.offset_writes.push(write);
+        let stray = self.stray(scene, &write, commit.member.is_some());
+        self.transactions.offset_writes.push(OffsetWrite { stray, ..write });
     }
 
     /// A record was sent in a transaction.
@@ -163,6 +200,9 @@ impl Model {
             TransactionStep::Ended(number, decision, error) => {
                 if let Some(transaction) = all.begun.get_mut(&number).filter(|_| error.is_ok()) {
                     transaction.ended.get_or_insert((at, decision));
+                    if decision == Decision::Commit {
+                        all.fenced.remove(&node);
+                    }
                 }
             }
             TransactionStep::Failed(_) => {
@@ -179,4 +219,31 @@ fn resolve(entry: &mut TransactionEntry, offsets_topic: TopicId) {
     entry
         .partitions
         .extend(indexes.map(|index| TopicPartition::new(offsets_topic, index.0)));
+}
+
+/// The producers that a response tells that they are fenced, also through a leader that verifies for them.
+pub(crate) fn refused_producers(request: &Request, response: &Response) -> Vec<ProducerId> {
+    match (request, response) {
+        (Request::EndTxn(request), Response::EndTxn(body)) if is_fencing(body.error) => vec![request.producer_id],
+        (Request::AddOffsetsToTxn(request), Response::AddOffsetsToTxn(body)) if is_fencing(body.error) => {
+            vec![request.producer_id]
+        }
+        (Request::InitProducerId(request), Response::InitProducerId(body)) if is_fencing(body.error) => {
+            request.current.iter().map(|(producer, _)| *producer).collect()
+        }
+        (Request::AddPartitionsToTxn(request), Response::AddPartitionsToTxn(body)) => {
+            let fenced = body
+                .transactions
+                .iter()
+                .filter(|(_, errors)| errors.iter().any(|(_, error)| is_fencing(*error)));
+            let asked = fenced.flat_map(|(id, _)| {
+                request
+                    .transactions
+                    .iter()
+                    .filter(move |asked| asked.transactional_id == *id)
+            });
+            asked.map(|asked| asked.producer_id).collect()
+        }
+        _ => Vec::new(),
+    }
 }

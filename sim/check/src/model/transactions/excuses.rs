@@ -3,35 +3,33 @@
 use core::ops::RangeInclusive;
 
 use broker_core::trace::TransactionCause;
-use broker_core::types::{ProducerEpoch, ProducerId, TopicPartition};
+use broker_core::types::{NodeId, Offset, ProducerEpoch, ProducerId, TopicPartition};
 
-use super::calls::{Part, SentOffset, Transaction};
+use super::calls::{Part, Transaction};
 use super::ids::{Id, Write};
-use super::{Span, Status};
+use super::{OffsetWrite, Span};
 use crate::history::{At, Decision, SimTime};
-use crate::model::{Model, Partition};
+use crate::model::{Extent, Harm, Model, Partition};
 use crate::verdict::{Clause, Ruling};
 
-/// The first of these rulings that is no violation.
-fn first_excuse(rulings: impl IntoIterator<Item = Ruling>) -> Ruling {
-    let mut rulings = rulings.into_iter();
-    rulings
-        .find(|ruling| *ruling != Ruling::Violation)
-        .unwrap_or(Ruling::Violation)
-}
-
 impl Partition {
-    /// The ruling on a consequence of anything that this log has lost since `since`.
-    pub fn ruling_of_loss_since(&self, since: At) -> Ruling {
-        self.ruling_of_loss_between(since.time, SimTime(u64::MAX))
+    /// The ruling on a node, or on a client of any, that disagrees with the ledger about the transaction at `offset`.
+    pub fn ruling_of_disagreement(&self, offset: Offset, node: Option<NodeId>) -> Ruling {
+        let producer = self.ledger.producer_at(offset);
+        let span = producer.and_then(|producer| self.ledger.transactions.span_at(producer, offset));
+        let first = span.map_or(offset, |span| span.first);
+        let missed = node.map_or(Harm::MissedMarker.at(offset), |node| {
+            Harm::MissedMarker.ongoing().at(offset).node(node)
+        });
+        self.excuse(missed.producer(producer))
+            .or_else(|| self.excuse(Harm::LostMarker.at(first).producer(producer)))
     }
 
-    /// The ruling on a replica or a consumer that disagrees with the ledger about a transaction.
-    pub fn ruling_of_disagreement(&self) -> Ruling {
-        match self.ledger.has_missed_marker {
-            true => Clause::MissedMarker.into(),
-            false => self.ruling_of_loss_since(At::default()),
-        }
+    /// The lowest last stable offset that a node may have at this high watermark.
+    pub fn least_stable_offset(&self, node: Option<NodeId>, high_watermark: Offset) -> Offset {
+        let missed = self.damage_in(Harm::MissedMarker.ongoing().at(high_watermark).node(node));
+        let starts = missed.map(|damage| damage.extent.offsets.start);
+        starts.fold(self.ledger.transactions.last_stable_offset(high_watermark), Offset::min)
     }
 }
 
@@ -41,11 +39,16 @@ impl Model {
         self.config.transaction_version < 2 || !self.contract.real_clients.is_empty()
     }
 
-    /// The ruling on a consequence of what the coordinator of a producer id, or this partition, has lost.
-    pub fn after_transaction_loss(&self, producer: ProducerId, partition: Option<&Partition>) -> Ruling {
+    /// The ruling on a finding that this damage to a producer id in its coordinator's log explains.
+    pub fn excuse_at_coordinator(&self, producer: ProducerId, extent: Extent) -> Ruling {
         let log = self.transactions.owner(producer).map(|id| &self.partitions[id.log]);
-        let logs = log.into_iter().chain(partition);
-        first_excuse(logs.map(|log| log.ruling_of_loss_since(At::default())))
+        log.map_or(Ruling::Violation, |log| log.excuse(extent.producer(producer)))
+    }
+
+    /// The ruling on a consequence of what a partition or the coordinator has lost of a producer id since then.
+    pub fn after_producer_loss(&self, producer: ProducerId, partition: &Partition, since: At) -> Ruling {
+        let lost = partition.excuse(Harm::LostBatches.since(since.time).producer(producer));
+        lost.or_else(|| self.excuse_at_coordinator(producer, Harm::LostTransactionState.since(since.time)))
     }
 
     /// The ruling on a span that its coordinator does not know.
@@ -56,8 +59,14 @@ impl Model {
             true => Clause::UnverifiedProduce.into(),
             false if self.rests_on_unreplicated_state(partition, span) => Clause::UnreplicatedState.into(),
             // A leader does not verify a batch of a transaction that it takes for open.
-            false if partition.ledger.has_missed_marker => Clause::MissedMarker.into(),
-            false => self.after_transaction_loss(span.producer, Some(partition)),
+            false => partition.ruling_of_disagreement(span.first, None).or_else(|| {
+                let admitted = self.admission(partition, span).map(|write| write.at);
+                self.after_producer_loss(
+                    span.producer,
+                    partition,
+                    admitted.unwrap_or_else(|| partition.appended_at(span.first)),
+                )
+            }),
         }
     }
 
@@ -111,19 +120,51 @@ impl Model {
         } else if spans().any(|(partition, span)| self.rests_on_unreplicated_state(partition, span)) {
             Clause::UnreplicatedState.into()
         } else {
-            let losses = stored().map(|(log, ..)| self.partitions[log].ruling_of_loss_since(transaction.begun));
-            let groups = transaction
-                .offsets
-                .iter()
-                .filter_map(|sent| self.groups.list()[sent.group].log(self));
-            let lost = transaction
-                .sends
-                .iter()
-                .filter_map(|send| self.sends.lost.get(&self.sends.sends[*send].uid));
-            let others = groups.chain(lost.map(|(log, ..)| &self.partitions[*log]));
-            let losses = losses.chain(others.map(|log| log.ruling_of_loss_since(transaction.begun)));
-            first_excuse(losses.chain([self.after_transaction_loss(transaction.producer.0, None)]))
+            self.ruling_of_losses(transaction, &spans().collect::<Vec<_>>())
         }
+    }
+
+    /// The ruling on a transaction that has lost a part or a marker, or whose producer lost state while it lasted.
+    fn ruling_of_losses(&self, transaction: &Transaction, spans: &[(&Partition, &Span)]) -> Ruling {
+        let producer = transaction.producer.0;
+        // Its records may have joined a span that an earlier transaction left open.
+        let from = spans
+            .iter()
+            .map(|(log, span)| log.appended_at(span.first))
+            .fold(transaction.begun, At::min)
+            .time;
+        let ends = spans.iter().map(|(log, span)| {
+            span.end
+                .map_or(SimTime(u64::MAX), |marker| log.appended_at(marker.offset).time)
+        });
+        let until = ends
+            .chain(transaction.ended.map(|(at, _)| at.time))
+            .max()
+            .unwrap_or(SimTime(u64::MAX));
+
+        let sends = transaction
+            .sends
+            .iter()
+            .filter_map(|send| self.sends.lost.get(&self.sends.sends[*send].uid));
+        let offsets = self
+            .offset_writes_by(transaction)
+            .filter(|write| !write.is_committed(self));
+        let parts = sends
+            .map(|&(log, _, offset)| (log, offset))
+            .chain(offsets.map(|write| (write.log, write.stored_at)));
+        let parts = parts.map(|(log, offset)| self.partitions[log].excuse(Harm::LostRecords.since(from).at(offset)));
+        let markers = spans
+            .iter()
+            .map(|(log, _)| log.excuse(Harm::LostBatches.during(from, until).producer(producer)));
+        Ruling::any(parts.chain(markers))
+            .or_else(|| self.excuse_at_coordinator(producer, Harm::LostTransactionState.during(from, until)))
+    }
+
+    /// The pending offsets that were appended for a transaction before it ended.
+    fn offset_writes_by<'a>(&'a self, transaction: &'a Transaction) -> impl Iterator<Item = &'a OffsetWrite> {
+        let writes = self.transactions.offset_writes_since(transaction.begun).iter();
+        let writes = writes.take_while(|write| transaction.ended.is_none_or(|(ended, _)| write.at <= ended));
+        writes.filter(|write| transaction.offsets.iter().any(|sent| write.is_of(transaction, sent)))
     }
 
     /// The decision for a transaction that cannot have come from its own EndTxn request, but from that of an earlier one
@@ -186,80 +227,44 @@ impl Model {
         writes.any(|write| write.was_dropped(log)) || decision.is_some_and(|decision| id.was_overruled(log, decision))
     }
 
-    /// Whether a TxnOffsetCommit request of a transaction arrived after its end, and was committed with a later one.
-    fn has_delayed_offset(&self, transaction: &Transaction) -> bool {
-        let Some((ended, _)) = transaction.ended.filter(|_| self.has_old_protocol()) else {
-            return false;
-        };
-        self.transactions.offset_writes_since(ended).iter().any(|write| {
-            let is_own = |of: &Transaction| of.offsets.iter().any(|sent| write.is_of(of, sent));
-            let record = || self.partitions[write.log].ledger.at(write.stored_at);
-            let mut later = self.transactions.begun.range(transaction.number..).skip(1);
-            is_own(transaction)
-                && record().is_some_and(|record| record.status == Status::COMMITTED)
-                && !later.any(|(_, of)| is_own(of) && of.has_effect(self))
-        })
-    }
-
-    /// Whether an offset of an aborted transaction was committed with a later one of its producer, which had none of its own
-    /// for that partition.
-    fn has_carried_offset(&self, transaction: &Transaction) -> bool {
-        let Some((ended, Decision::Abort)) = transaction.ended else {
-            return false;
-        };
-        self.transactions.offset_writes_since(ended).iter().any(|write| {
-            let is_about = |sent: &&SentOffset| (sent.group, sent.partition) == (write.group, write.partition);
-            let later = self.transactions.begun.range(transaction.number..).map(|(_, of)| of);
-            let carrier = later
-                .rev()
-                .find(|of| of.node == transaction.node && of.begun <= write.at);
-            let record = || self.partitions[write.log].ledger.at(write.stored_at);
-            transaction
-                .offsets
-                .iter()
-                .filter(is_about)
-                .any(|sent| sent.offset == write.offset)
-                && carrier
-                    .is_some_and(|of| of.producer == write.producer && !of.offsets.iter().any(|sent| is_about(&sent)))
-                && record().is_some_and(|record| record.status == Status::COMMITTED)
-        })
-    }
-
-    /// The ruling on an input of a partition that does not have exactly one effect, which these transactions tried to make.
-    pub fn ruling_of_input(&self, group: usize, partition: TopicPartition, attempts: &[&Transaction]) -> Ruling {
-        let (Some(first), Some(last)) = (attempts.first(), attempts.last()) else {
+    /// The ruling on the input at `offset` if it does not have exactly one effect, which these transactions tried to make.
+    pub fn ruling_of_input(
+        &self,
+        group: usize,
+        partition: TopicPartition,
+        offset: Offset,
+        attempts: &[&Transaction],
+    ) -> Ruling {
+        let (Some(first), Some(log)) = (attempts.first(), self.find(partition)) else {
             return Ruling::Violation;
         };
-        let is_anonymous = |transaction: &&Transaction| {
-            let mut writes = self.transactions.offset_writes_since(transaction.begun).iter();
-            let write = writes.find(|write| write.producer == transaction.producer && write.partition == partition);
-            write.is_some_and(|write| !write.has_member)
-        };
-        let mut rewinds = self.transactions.rewinds.iter();
-        if attempts.iter().any(|other| other.id != first.id) && attempts.iter().any(is_anonymous) {
+        let effective: Vec<_> = attempts.iter().filter(|attempt| attempt.has_effect(self)).collect();
+        let mut writes = effective.iter().flat_map(|attempt| self.offset_writes_by(attempt));
+        if effective.iter().any(|attempt| attempt.id != effective[0].id)
+            && writes
+                .any(|write| write.partition == partition && matches!(write.stray, Some((Clause::UnfencedZombie, _))))
+        {
             return Clause::UnfencedZombie.into();
-        } else if let Some((.., clause)) = rewinds.find(|(at, of, _)| *of == partition && *at >= first.begun) {
-            return (*clause).into();
         }
-        // Any transaction in between may have moved the group's offset.
-        let moves = |of: &&Transaction| {
-            of.offsets
-                .iter()
-                .any(|sent| (sent.group, sent.partition) == (group, partition))
-        };
-        let all = self.transactions.begun.range(..=last.number).map(|(_, of)| of);
-        if all.clone().filter(moves).any(|of| self.has_carried_offset(of)) {
-            return Clause::CarriedOffset.into();
-        } else if all.clone().filter(moves).any(|of| self.has_delayed_offset(of)) {
-            return Clause::DelayedProduce.into();
-        }
-        let between = all.filter(|of| of.number >= first.number).filter(moves);
-        let rulings = attempts.iter().copied().chain(between).map(|of| self.ruling_of(of));
-        let logs = self
-            .find(partition)
-            .into_iter()
-            .chain(self.groups.list()[group].log(self));
-        first_excuse(rulings.chain(logs.map(|log| log.ruling_of_loss_since(first.begun))))
+        // What happens after a second effect cannot be its cause.
+        let ended = effective
+            .iter()
+            .map(|attempt| attempt.ended.map_or(SimTime(u64::MAX), |(at, _)| at.time))
+            .max();
+        let (from, until) = (
+            first.begun.time,
+            ended.filter(|_| effective.len() > 1).unwrap_or(SimTime(u64::MAX)),
+        );
+        let damage = |harm: Harm| log.excuse(harm.during(from, until).at(offset).group(group));
+        // A coordinator that has forgotten a group gives its partitions to a second member.
+        let has_two_owners = effective.iter().any(|attempt| attempt.node != effective[0].node);
+        let offsets_log = self.groups.list()[group].log(self).filter(|_| has_two_owners);
+        damage(Harm::Displaced)
+            .or_else(|| Ruling::any(attempts.iter().map(|attempt| self.ruling_of(attempt))))
+            .or_else(|| Ruling::any([Harm::LostCommits, Harm::LostRecords, Harm::LostMarker].map(damage)))
+            .or_else(|| {
+                Ruling::any(offsets_log.map(|log| log.excuse(Harm::LostGroupState.during(from, until).group(group))))
+            })
     }
 
     /// Whether this epoch of a producer id may have ended for a reason other than its own producer's requests: a successor,

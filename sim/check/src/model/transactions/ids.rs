@@ -1,6 +1,7 @@
 //! What coordinators wrote to `__transaction_state` for each transactional id.
 
 use broker_core::config::millis;
+use broker_core::protocol::ErrorCode;
 use broker_core::sorted::partition_point_near_end;
 use broker_core::trace::{TransactionCause, TransactionEntry, TransactionPhase};
 use broker_core::types::{LeaderEpoch, NodeId, Offset, ProducerEpoch, ProducerId, TopicPartition, TransactionalId};
@@ -194,4 +195,13 @@ impl Id {
 
 fn concerns(entry: &TransactionEntry, producer: (ProducerId, ProducerEpoch), partition: TopicPartition) -> bool {
     (entry.producer_id, entry.producer_epoch) == producer && entry.partitions.contains(&partition)
+}
+
+/// Whether an error tells a producer that it can no longer use its transactional id.
+pub(crate) fn is_fencing(error: ErrorCode) -> bool {
+    use ErrorCode::{InvalidProducerEpoch, InvalidProducerIdMapping, InvalidTxnState, ProducerFenced};
+    matches!(
+        error,
+        ProducerFenced | InvalidProducerEpoch | InvalidProducerIdMapping | InvalidTxnState
+    )
 }

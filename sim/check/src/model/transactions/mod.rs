@@ -6,6 +6,7 @@ pub(crate) mod calls;
 mod excuses;
 pub(crate) mod ids;
 mod producers;
+mod strays;
 
 use broker_core::sorted::{SortedMap, SortedSet, partition_point_near_end};
 use broker_core::types::{LeaderEpoch, NodeId, Offset, ProducerEpoch, ProducerId, TopicPartition, TransactionalId};
@@ -14,6 +15,7 @@ pub(crate) use super::transaction_index::{Marker, Span, Status};
 use super::{Model, Nodes, Partition};
 use crate::history::{At, TransactionNumber, Transformed, Uid};
 use crate::verdict::Clause;
+pub(crate) use apply::refused_producers;
 use calls::{SentOffset, Transaction};
 use ids::{Id, Write};
 
@@ -26,11 +28,11 @@ pub(crate) struct Transactions {
     pub begun: SortedMap<TransactionNumber, Transaction>,
     /// When an application completed an initialisation, by the producer id and epoch that it got.
     initialized: SortedMap<(ProducerId, ProducerEpoch), (At, NodeId)>,
-    /// The nodes whose transactional producers have had a fatal error. Some have a new producer since.
+    /// The nodes whose transactional producers have had a fatal error, and have committed nothing since.
     pub fenced: SortedSet<NodeId>,
     pub outputs: Vec<(At, Transformed)>,
-    /// When a group's position in a partition may have moved back for a cause outside of any transaction.
-    rewinds: Vec<(At, TopicPartition, Clause)>,
+    /// The lowest epoch of each producer id that no loss has affected.
+    pub(super) sound_epochs: SortedMap<ProducerId, i32>,
 }
 
 /// A pending offset that a group coordinator appended.
@@ -41,8 +43,8 @@ pub(crate) struct OffsetWrite {
     pub partition: TopicPartition,
     pub offset: Offset,
     pub producer: (ProducerId, ProducerEpoch),
-    /// The request named a member, so the group could fence it (KIP-447).
-    pub has_member: bool,
+    /// Why it may move the group's offset wrongly, and when the transaction began that sent it.
+    pub stray: Option<(Clause, At)>,
     /// The index of the partition of the offsets topic, the offset of the record, and the coordinator's leader epoch.
     pub log: usize,
     pub stored_at: Offset,
@@ -70,12 +72,6 @@ impl Transactions {
 
     pub fn offset_writes_since(&self, since: At) -> &[OffsetWrite] {
         &self.offset_writes[partition_point_near_end(&self.offset_writes, |write| write.at < since)..]
-    }
-
-    /// Whether some group's offset of a partition has expired or was deleted since then.
-    pub fn was_offset_removed(&self, partition: TopicPartition, since: At) -> bool {
-        let mut later = self.rewinds.iter().rev().take_while(|(at, ..)| *at >= since);
-        later.any(|(_, of, clause)| (*of, *clause) == (partition, Clause::OffsetExpired))
     }
 
     /// The first completed initialisation that fenced this producer: when, by which node, and with which epoch.
@@ -120,7 +116,8 @@ impl Model {
     pub fn admission(&self, partition: &Partition, span: &Span) -> Option<&Write> {
         let id = self.transactions.owner(span.producer)?;
         let (log, appended) = (&self.partitions[id.log], partition.appended_at(span.first));
-        id.admission(log, (span.producer, span.epoch), partition.id, appended)
+        let admission = |partition| id.admission(log, (span.producer, span.epoch), partition, appended);
+        admission(partition.id).or_else(|| self.namesakes(partition.id).skip(1).find_map(admission))
     }
 
     /// The decision that a committed marker carries out.

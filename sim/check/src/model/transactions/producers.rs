@@ -6,15 +6,16 @@ use broker_core::trace::{TransactionCause, TransactionPhase};
 
 use super::calls::Transaction;
 use super::ids::{Id, Write};
-use crate::history::At;
+use crate::history::SimTime;
 use crate::model::sends::{Outcome, Send};
-use crate::model::{Model, Nodes};
+use crate::model::{Harm, Model, Nodes};
 use crate::verdict::{Clause, Ruling};
 
 impl Model {
-    /// Whether some id has reached its last epochs, in which a coordinator may fail a request with UNKNOWN_SERVER_ERROR.
-    pub fn has_reached_last_epoch(&self) -> bool {
-        let mut writes = self.transactions.ids.values().flat_map(|id| id.writes.iter().rev());
+    /// Whether an id has been in its last epochs since then, in which a request may fail with UNKNOWN_SERVER_ERROR.
+    pub fn has_reached_last_epoch(&self, id: &Id, since: SimTime) -> bool {
+        let before = id.writes.partition_point(|write| write.at.time < since);
+        let mut writes = id.writes[before.saturating_sub(1)..].iter();
         writes.any(|write| {
             write
                 .entry()
@@ -66,10 +67,19 @@ impl Model {
         let there = self.partitions[ack.partition].ledger.at(ack.offset?)?.uid;
         let earlier = self.transaction_of(there.filter(|uid| *uid < send.uid)?)?;
         (earlier.producer == transaction.producer).then(|| {
-            match self.has_unknown_send(transaction) || self.may_reuse_sequences(transaction) {
+            let mut between = self
+                .transactions
+                .begun
+                .range(earlier.number.min(transaction.number)..=transaction.number);
+            let has_failed =
+                between.any(|(_, other)| other.producer == transaction.producer && self.has_unknown_send(other));
+            match self.has_unknown_send(transaction) || has_failed && self.may_reuse_sequences(transaction) {
                 true => Clause::ReusedSequence.into(),
                 // A coordinator that has lost records gives out an epoch again.
-                false => self.after_transaction_loss(transaction.producer.0, None),
+                false => self.excuse_at_coordinator(
+                    transaction.producer.0,
+                    Harm::LostTransactionState.during(earlier.begun.time, ack.at.time),
+                ),
             }
         })
     }
@@ -89,8 +99,12 @@ impl Model {
         // A partition refuses the markers of a coordinator that has lost its newest epochs.
         let is_refused = |id: &Id| {
             let log = &self.partitions[id.log];
-            id.current(log).is_some_and(|write| write.decision().is_some())
-                && log.ruling_of_loss_since(At::default()) != Ruling::Violation
+            let decided = id
+                .current(log)
+                .filter(|write| write.decision().is_some())
+                .and_then(Write::entry);
+            decided
+                .is_some_and(|entry| log.is_damaged(Harm::LostTransactionState.ongoing().producer(entry.producer_id)))
         };
         let mut ids = self.transactions.ids.values();
         ids.any(|id| self.is_exhausted(nodes, id) || is_refused(id)) || self.refused_transactions().next().is_some()

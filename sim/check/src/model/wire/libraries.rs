@@ -26,8 +26,6 @@ pub(crate) struct Library {
     pub denied_id_by: Option<NodeId>,
     /// When it last did anything but exchange records without an error.
     pub interrupted: SimTime,
-    /// When a broker last refused its sequence numbers.
-    pub out_of_order: Option<SimTime>,
     /// When a leader last had no offset for its timestamp. It asks again after `request.timeout.ms`.
     pub found_no_offset: Option<SimTime>,
     /// The last error that it received: when, from whom, and to which request.
@@ -168,7 +166,6 @@ impl Libraries {
             refreshed: None,
             denied_id_by: None,
             interrupted: scene.at.time,
-            out_of_order: None,
             found_no_offset: None,
             last_error: None,
         };
@@ -211,9 +208,6 @@ impl Libraries {
             library.last_error = Some((scene.at, server, response.api_key(), *error));
         }
         match response {
-            Response::Produce(_) if errors.contains(&ErrorCode::OutOfOrderSequenceNumber) => {
-                library.out_of_order = Some(scene.at.time);
-            }
             Response::ListOffsets(body) if body.partitions.iter().any(|of| of.error.is_ok() && of.offset.is_none()) => {
                 library.found_no_offset = Some(scene.at.time);
             }

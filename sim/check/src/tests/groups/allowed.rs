@@ -167,7 +167,7 @@ fn what_the_contract_allows_is_no_violation() {
         (
             "a topic gets more partitions",
             AFTER,
-            "send e=k f=k
+            "send e=d f=d
              commit e
              keep 1 f",
             "(key-moved)",
@@ -177,7 +177,7 @@ fn what_the_contract_allows_is_no_violation() {
 }
 
 /// Everybody loses power, and the offsets topic all that it had.
-const FORGOTTEN: &str = "
+pub(in crate::tests) const FORGOTTEN: &str = "
     w1 does a@0 b@1
     w1 commits 0 2 1
     power 1 2 3

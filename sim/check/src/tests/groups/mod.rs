@@ -10,7 +10,7 @@ use broker_core::config::{AutoOffsetReset, GroupProtocol};
 use super::script::{Contract, PLAIN, Program, WORK, Work, steps, watch};
 use super::{BEGIN, Story, check_stories};
 use crate::scenario::CommitMode;
-pub(super) use allowed::OVERLOAD;
+pub(super) use allowed::{FORGOTTEN, OVERLOAD};
 pub(super) use broken::BROKEN;
 
 /// Workers that process at least once.
@@ -19,7 +19,7 @@ pub(super) const AFTER: Contract = Contract {
     ..PLAIN
 };
 /// Workers that process at most once.
-const BEFORE: Contract = Contract {
+pub(super) const BEFORE: Contract = Contract {
     work: Some(Work {
         commit: CommitMode::Before,
         ..WORK
@@ -27,7 +27,7 @@ const BEFORE: Contract = Contract {
     ..PLAIN
 };
 /// Workers with pools.
-const POOL: Contract = Contract {
+pub(super) const POOL: Contract = Contract {
     work: Some(Work {
         commit: CommitMode::AsyncPool { tasks: 4 },
         ..WORK
@@ -42,9 +42,9 @@ const fn working(program: Program) -> Contract {
 }
 
 /// Workers with a retry topic.
-const RETRY: Contract = working(Program::Retry { copy_first: true });
+pub(super) const RETRY: Contract = working(Program::Retry { copy_first: true });
 /// Workers that commit before they hand a record on.
-const LATE: Contract = working(Program::Retry { copy_first: false });
+pub(super) const LATE: Contract = working(Program::Retry { copy_first: false });
 /// Two groups of workers with a retry topic.
 const RIVALS: Contract = Contract { rival: true, ..RETRY };
 /// Two groups of workers that commit before they hand a record on.
@@ -58,7 +58,7 @@ const NOWHERE: Contract = Contract {
     ..PLAIN
 };
 /// Workers that try again before they go on.
-const BLOCKING: Contract = working(Program::Blocking);
+pub(super) const BLOCKING: Contract = working(Program::Blocking);
 /// Workers of the classic protocol.
 const CLASSIC: Contract = Contract {
     work: Some(Work {

@@ -492,7 +492,7 @@ fn mutants(step: &Step) -> Vec<(String, Step)> {
             .into_iter()
             .map(|(change, what)| (change, Step::Line(*process, what)))
             .collect(),
-        Step::NotDurable(..) | Step::Neglected(..) | Step::Congested | Step::Wait(_) | Step::Tick => Vec::new(),
+        _ => Vec::new(),
     }
 }
 

@@ -11,8 +11,8 @@ pub(super) const V2: Cluster = Cluster {
     version: 2,
     verifies: true,
 };
-const V1: Cluster = Cluster { version: 1, ..V2 };
-const UNVERIFIED: Cluster = Cluster { verifies: false, ..V1 };
+pub(super) const V1: Cluster = Cluster { version: 1, ..V2 };
+pub(super) const UNVERIFIED: Cluster = Cluster { verifies: false, ..V1 };
 
 /// A name, a cluster, a history, and what is found in it.
 type Case = (&'static str, Cluster, &'static str, &'static str);
@@ -66,17 +66,17 @@ const GOOD: &[Case] = &[
     ),
 ];
 
-const DELAYED_ABORT: &str = "
+pub(super) const DELAYED_ABORT: &str = "
     begin 0; state Ongoing 0 0; abort; state PrepareAbort 0 0; aborted; marker 0 abort 0; state CompleteAbort 0
     begin 0; state Ongoing 0 0; send b; write b 0 0
     state PrepareAbort 0 0; marker 0 abort 0; state CompleteAbort 0
     send c; state Ongoing 0 1; write c 1 0; commit; state PrepareCommit 0 1; committed; marker 1 commit 0; state CompleteCommit 0";
 
-const LATE_PRODUCE: &str = "
+pub(super) const LATE_PRODUCE: &str = "
     begin 0; state Ongoing 0 0; send a; abort; state PrepareAbort 0 0; aborted; marker 0 abort 0; state CompleteAbort 0
     write a 0 0";
 
-const ABSORBED: &str = "
+pub(super) const ABSORBED: &str = "
     begin 0; state Ongoing 0 0; send a; abort; state PrepareAbort 0 0; aborted; marker 0 abort 0; state CompleteAbort 0
     begin 0; state Ongoing 0 0; write a 0 0; commit; state PrepareCommit 0 0; committed; marker 0 commit 0; state CompleteCommit 0
     poll a";

@@ -23,6 +23,11 @@
 //! poll a b                a read_committed consumer receives these
 //! run 1 commit a:0 b:1    a whole transaction of epoch 1 with these records in these logs (`5:g`: with that offset)
 //! other                   the next steps are those of another transactional id and producer, or of the first again
+//! power t 3               the broker loses power, and what log `t` (`__transaction_state`) has from offset 3 on
+//! marker 0 abort 2 from 0 the marker is one of coordinator epoch 0
+//! unknown a / acked b 0 3 the outcome of a send is unknown / it is acknowledged at offset 3 of log 0, without a write
+//! owns / reset 2 1        the consumer of the producer's program takes `orders/0` / is reset from offset 2 to 1
+//! expired g               the offset of this group expires
 //! wait 60                 seconds pass
 //! ```
 
@@ -94,6 +99,8 @@ struct Script {
     logs: SortedMap<TopicPartition, Vec<RecordBatch>>,
     high_watermarks: SortedMap<TopicPartition, Offset>,
     coordinator_epoch: i32,
+    /// That of the other logs.
+    leader_epoch: i32,
     metadata: i64,
     /// Which of the two transactional ids acts.
     is_other: bool,
@@ -135,7 +142,7 @@ impl Script {
         LeaderEpoch(if partition == log("t") {
             self.coordinator_epoch
         } else {
-            0
+            self.leader_epoch
         })
     }
 
@@ -207,6 +214,34 @@ impl Script {
             isr: vec![BROKER],
             log: Box::new(crate::log::producers::replay(&batches, Some(leader_epoch))),
         }));
+    }
+
+    fn consumer_fact(&mut self, event: Event) {
+        self.steps
+            .push(Step::Fact(NodeId(if self.is_other { 302 } else { 301 }), event));
+    }
+
+    fn lose_power(&mut self, damaged: TopicPartition, end: Offset) {
+        for event in [Environment::PowerLost { lost_bytes: 100 }, Environment::Started] {
+            self.steps.push(Step::Line(BROKER, What::Environment(event)));
+        }
+        self.logs
+            .entry(damaged)
+            .or_default()
+            .retain(|batch| batch.base_offset() < end);
+        self.high_watermarks.insert(damaged, end);
+        (self.coordinator_epoch, self.leader_epoch) = (self.coordinator_epoch + 1, self.leader_epoch + 1);
+        for partition in ["0", "1", "g", "t"].map(log) {
+            self.fact(Event::LogRecovered(trace::LogRecovered {
+                partition,
+                log_start_offset: Offset::ZERO,
+                log_end_offset: self.end(partition),
+                cut_bytes: 0,
+                batches: self.logs.get(&partition).cloned().unwrap_or_default(),
+                files: Vec::new(),
+            }));
+            self.lead(partition);
+        }
     }
 
     fn loaded(&mut self, entries: Vec<TransactionEntry>) {
@@ -424,6 +459,35 @@ impl Script {
                 self.send(words[0], None);
                 self.write(words[0], log(words[1]), None);
             }
+            "power" => self.lose_power(log(words[0]), offset(words[1])),
+            "unknown" => self.entry(What::SendUnknown(SendUnknown {
+                uid: uid(words[0]),
+                partition: None,
+                error: ErrorCode::RequestTimedOut,
+            })),
+            "acked" => self.entry(What::SendsOk(SendsOk {
+                uids: vec![uid(words[0])],
+                partition: log(words[1]),
+                base_offset: Some(offset(words[2])),
+                acks: Acks::All,
+            })),
+            "owns" => self.consumer_fact(Event::PartitionsAssigned(trace::PartitionsAssigned {
+                group: "g".into(),
+                member: (&*self.id().0.0).into(),
+                epoch: GroupEpoch(1),
+                partitions: vec![log("0")],
+            })),
+            "reset" => self.consumer_fact(Event::PositionReset(trace::PositionReset {
+                partition: log("0"),
+                from: Some(offset(words[0])),
+                to: offset(words[1]),
+                cause: trace::ResetCause::Truncated,
+                leader_epoch: None,
+            })),
+            "expired" => self.fact(Event::OffsetExpired(trace::OffsetExpired {
+                group: words[0].into(),
+                partition: log("0"),
+            })),
             "run" => self.run(words),
             "other" => self.is_other = !self.is_other,
             "wait" => self
@@ -503,7 +567,8 @@ impl Script {
             "marker" => {
                 let marker = EndTxnMarker {
                     committed: decision(words[1]) == Decision::Commit,
-                    coordinator_epoch: self.epoch(log("t")),
+                    coordinator_epoch: option(words, "from")
+                        .map_or(self.epoch(log("t")), |epoch| LeaderEpoch(number(epoch) as i32)),
                 };
                 self.append(
                     partition,

@@ -1,0 +1,149 @@
+//! The [damage](super::damage) that a loss of committed batches does to producers, transactions and groups.
+
+use core::mem::take;
+use core::ops::Range;
+
+use broker_core::types::{LeaderEpoch, Offset};
+
+use super::groups::offsets::OffsetCommit;
+use super::{Batch, Harm, Model, count_below};
+use crate::history::{At, SimTime};
+use crate::verdict::Ruling;
+
+/// Consecutive batches of a log that were lost for one reason.
+struct Lost {
+    /// The log's index in the model.
+    log: usize,
+    batches: Vec<Batch>,
+    cause: Ruling,
+    /// Where the log was cut, and when.
+    cut: (Offset, SimTime),
+    /// Later than the cut if a deposed leader went on committing.
+    until: SimTime,
+}
+
+impl Lost {
+    fn offsets(&self) -> Range<Offset> {
+        self.batches[0].base..self.batches[self.batches.len() - 1].next
+    }
+
+    fn has(&self, offset: Offset, epoch: LeaderEpoch) -> bool {
+        let batch = self.batches.get(count_below(&self.batches, offset));
+        batch.is_some_and(|batch| batch.base <= offset && batch.epoch == epoch)
+    }
+}
+
+impl Model {
+    /// Records the damage of what was lost before `step`. Within a step, a coordinator may trace a record after its commit.
+    #[inline]
+    pub fn assess_losses(&mut self, step: u64) {
+        if self.unassessed.first().is_some_and(|(at, _)| at.step < step) {
+            for (at, log) in take(&mut self.unassessed) {
+                self.assess_log(at, log);
+            }
+        }
+    }
+
+    #[cold]
+    fn assess_log(&mut self, at: At, log: usize) {
+        let batches = take(&mut self.partitions[log].ledger.newly_lost);
+        for run in batches.chunk_by(|one, next| (one.cut, one.clause) == (next.cut, next.clause)) {
+            let lost = Lost {
+                log,
+                batches: run.iter().map(|lost| lost.batch).collect(),
+                cause: self.partitions[log].after_loss(&run[0].clause.map_or(Ruling::Violation, Ruling::from)),
+                cut: run[0].cut,
+                until: at.time,
+            };
+            self.damage_producers(&lost);
+            self.damage_transactional_ids(&lost);
+            if self.partitions[log].is_offsets_log() {
+                self.damage_groups(&lost);
+            }
+        }
+    }
+
+    fn damage_producers(&mut self, lost: &Lost) {
+        let (log, (end, since)) = (&mut self.partitions[lost.log], lost.cut);
+        log.record_damage(
+            lost.cause.clone(),
+            Harm::LostRecords.during(since, lost.until).over(lost.offsets()),
+        );
+        for numbered in lost.batches.iter().filter_map(|batch| batch.numbered) {
+            let producer = numbered.producer;
+            log.record_damage(
+                lost.cause.clone(),
+                Harm::LostBatches.during(since, lost.until).producer(producer),
+            );
+            if numbered.is_marker()
+                && let Some(span) = log.ledger.transactions.span_at(producer, end.plus(-1))
+                && span.end.is_none_or(|marker| marker.offset >= end)
+            {
+                let reopened = Harm::LostMarker.over(span.first..end).producer(producer);
+                log.record_damage(lost.cause.clone(), reopened);
+            }
+        }
+    }
+
+    fn damage_transactional_ids(&mut self, lost: &Lost) {
+        let (log, transactions) = (&mut self.partitions[lost.log], &mut self.transactions);
+        for id in transactions.ids.values().filter(|id| id.log == lost.log) {
+            let left = id
+                .writes
+                .iter()
+                .rfind(|write| write.offset < lost.cut.0 && write.commit(log).is_some());
+            let left = left
+                .and_then(|write| write.entry())
+                .map(|entry| (entry.producer_id, entry.producer_epoch));
+            let writes = id
+                .writes
+                .iter()
+                .filter(|write| lost.has(write.offset, write.coordinator_epoch));
+            for entry in writes.filter_map(|write| write.entry()) {
+                let (producer, epoch) = (entry.producer_id, entry.producer_epoch);
+                // The coordinator gives out a lost epoch again.
+                let sound = transactions.sound_epochs.entry(producer).or_default();
+                *sound = (i32::from(epoch.0) + i32::from(left != Some((producer, epoch)))).max(*sound);
+                log.record_damage(
+                    lost.cause.clone(),
+                    Harm::LostTransactionState.since(lost.cut.1).producer(producer),
+                );
+            }
+        }
+    }
+
+    fn damage_groups(&mut self, lost: &Lost) {
+        let (log, (end, since)) = (&self.partitions[lost.log], lost.cut);
+        // A coordinator collects records before it appends them, so the lost ones are the changes since the last batch left.
+        let left = log.ledger.batches[..log.ledger.count_below(end)].last();
+        let (written, mut damage) = (left.map_or(SimTime(0), |batch| log.append_time(batch)), Vec::new());
+        for index in self.groups.stored_in(log.id.partition) {
+            let group = &self.groups.list()[index];
+            if group.changed >= written {
+                damage.push((log.id, Harm::LostGroupState.during(since, lost.until).group(index)));
+            }
+            for (partition, commits) in group.offsets.all() {
+                let is_lost =
+                    |commit: &&OffsetCommit| commit.stored_at.is_some_and(|(_, at)| lost.has(at, commit.epoch));
+                let Some(highest) = commits.iter().filter(is_lost).filter_map(|commit| commit.offset).max() else {
+                    continue;
+                };
+                let left = commits.iter().rfind(|commit| {
+                    commit
+                        .stored_at
+                        .is_none_or(|(_, at)| at < end && commit.is_among(&log.ledger.batches))
+                });
+                // Compaction may have removed the commit that is left, in favour of a lost one.
+                let left = left.filter(|_| log.cleaned_by <= end).and_then(|commit| commit.offset);
+                let offsets = left.unwrap_or_default()..highest;
+                damage.push((
+                    partition,
+                    Harm::LostCommits.during(since, lost.until).group(index).over(offsets),
+                ));
+            }
+        }
+        for (partition, extent) in damage {
+            self.partition(partition).record_damage(lost.cause.clone(), extent);
+        }
+    }
+}

@@ -1,0 +1,109 @@
+//! Topics that are deleted and created again. Clients, committed offsets and transactions know partitions by name, so the
+//! partitions of the old and the new topic are *namesakes*.
+
+use broker_core::sorted::SortedSet;
+use broker_core::types::{NodeId, Offset, TopicPartition};
+
+use super::{Harm, Model, Partition, Scene};
+use crate::history::SimTime;
+use crate::verdict::Clause;
+
+impl Model {
+    /// The partitions with the topic name and the index of this one, which comes first.
+    pub fn namesakes(&self, id: TopicPartition) -> impl Iterator<Item = TopicPartition> {
+        let topic = self.find(id).and_then(|partition| partition.topic);
+        let others = self.partitions.iter().filter(move |other| {
+            topic.is_some() && other.topic == topic && other.id.partition == id.partition && other.id != id
+        });
+        core::iter::once(id).chain(others.map(|other| other.id))
+    }
+
+    /// Whether the partition is deleted, or a node may have confused it with a deleted one at some time since then.
+    pub fn may_be_confused(&self, id: TopicPartition, since: SimTime) -> bool {
+        self.find(id)
+            .is_some_and(|partition| partition.deleted.is_some() || partition.is_damaged(Harm::Recreated.since(since)))
+    }
+
+    /// Whether this may have been a position in a namesake.
+    pub fn may_be_inherited(&self, id: TopicPartition, offset: Offset) -> bool {
+        let mut others = self.namesakes(id).skip(1).filter_map(|other| self.find(other));
+        others.any(|other| other.ledger.ever_end >= offset)
+    }
+
+    /// Whether the partition is one of a present topic. A client that has known a deleted topic may name partitions that the
+    /// recreated one lacks.
+    pub fn exists(&self, partition: &Partition) -> bool {
+        partition.deleted.is_none() && (partition.state.is_some() || self.predecessors(partition).next().is_none())
+    }
+
+    /// Whether a record that `node` sent at that time may be for a partition that only a deleted topic of this name had.
+    pub fn has_lost_partition(&self, topic: &str, node: NodeId, sent: SimTime) -> bool {
+        let present = || self.partitions_of(topic).filter(|partition| self.exists(partition));
+        let is_replaced = |old: &Partition| present().any(|new| new.id.partition == old.id.partition);
+        let was_known = |new: &Partition| {
+            self.learned.get(&(node, new.id.topic)).is_some_and(|at| *at < sent) && !self.may_be_confused(new.id, sent)
+        };
+        self.partitions_of(topic)
+            .any(|old| old.deleted.is_some() && !is_replaced(old))
+            && !present().any(was_known)
+    }
+
+    /// Every number of partitions that a topic of this partition's name has had until then.
+    pub fn partition_counts(&self, partition: &Partition, until: SimTime) -> SortedSet<u32> {
+        let is_last = |other: &&Partition| {
+            let next = self.find(TopicPartition::new(other.id.topic, other.id.partition.0 + 1));
+            other.created.is_some_and(|created| created <= until)
+                && next.is_none_or(|next| next.created != other.created)
+        };
+        let all = self.partitions.iter().filter(|other| other.topic == partition.topic);
+        let declared = partition.topic.and_then(|topic| self.topics[topic].partitions);
+        all.filter(is_last)
+            .map(|last| last.id.partition.0 as u32 + 1)
+            .chain(declared)
+            .collect()
+    }
+
+    /// The partitions of the deleted topics of the same name.
+    pub fn predecessors<'a>(&'a self, partition: &'a Partition) -> impl Iterator<Item = &'a Partition> {
+        let deleted = self.deleted.iter().map(|index| &self.partitions[*index]);
+        deleted.filter(|other| other.topic == partition.topic)
+    }
+
+    /// Records the damage to a new partition, if its topic is a recreated one.
+    pub(super) fn note_recreation(&mut self, index: usize) {
+        if let Some(deleted) = self
+            .predecessors(&self.partitions[index])
+            .filter_map(|old| old.deleted)
+            .max()
+        {
+            self.partitions[index].record_damage(Clause::RecreatedTopic, Harm::Recreated.since(deleted.time));
+        }
+    }
+
+    /// Ends that damage once no broker and no group member goes by the deleted topic. `is_delivered` says whether all that
+    /// was sent at a time has arrived.
+    pub fn end_recreations(&mut self, scene: &Scene<'_>, is_delivered: impl Fn(SimTime) -> bool) {
+        if self.deleted.is_empty() {
+            return;
+        }
+        let lags = |broker: &NodeId| scene.nodes.is_up(*broker) && self.wire.applied.is_behind(scene, *broker);
+        let is_owned = |old: &Partition| {
+            self.groups
+                .list()
+                .iter()
+                .any(|group| group.owners.owner(scene.nodes, old.id).is_some())
+        };
+        let is_over = |new: &&Partition| {
+            new.is_damaged(Harm::Recreated.ongoing())
+                && new.created.is_some_and(&is_delivered)
+                && !self.brokers.keys().any(lags)
+                && !self
+                    .predecessors(new)
+                    .any(|old| old.id.partition == new.id.partition && is_owned(old))
+        };
+        let over: Vec<usize> = self.partitions.iter().filter(is_over).map(|new| new.index).collect();
+        for index in over {
+            self.partitions[index].end_damage(Harm::Recreated.ongoing(), scene.at.time);
+        }
+    }
+}

@@ -1,0 +1,184 @@
+//! The clauses about consumer groups. At first w1 owns the partition, and has polled records a and b.
+
+use super::logs::script;
+use super::{History, Kind, Pair};
+use crate::scenario::CommitMode;
+use crate::tests::groups::{AFTER, BEFORE, BLOCKING, FORGOTTEN, LATE, ONE, OVERLOAD, POOL, RETRY};
+use crate::tests::script::{Contract, WORK, Work};
+use crate::verdict::{Check, Clause};
+
+const AUTO: Contract = committing(CommitMode::Auto);
+const TRANSACTIONAL: Contract = committing(CommitMode::Transaction);
+
+const DONE: &str = "w1 does a@0 b@1; w1 commits 0 2 1";
+const AGAIN: &str = "member w2 2 0; w2 joins 0 -; w2 does a@0";
+
+const fn committing(commit: CommitMode) -> Contract {
+    Contract {
+        work: Some(Work { commit, ..WORK }),
+        ..AFTER
+    }
+}
+
+fn group(contract: Contract, text: &str) -> History {
+    script(contract, &format!("{ONE};{text}"))
+}
+
+pub(super) fn processing() -> Vec<Pair> {
+    vec![
+        group(
+            AFTER,
+            "w1 gives 0; send e; commit e; w1 owns 0; w1 fetched 0 -; w1 begins 0 5",
+        )
+        .allows(Clause::ResetToLatest, Check::PollSkip)
+        .unless("w1 gives 0", "w1 commits 0 0 1; wait 20; w1 gives 0")
+        .violating(Check::UnexplainedReset),
+        group(AFTER, OVERLOAD.2)
+            .allows(Clause::Overload, Check::Overload)
+            .unless("wait 10", "")
+            .violating(Check::L8),
+        group(BEFORE, "w1 commits 0 2 1; w1 does a@0; kill 301")
+            .allows(Clause::CommitBeforeProcessing, Check::SkippedProcessing)
+            .unless_under(Kind::Script(AFTER)),
+        group(POOL, "w1 works a@0; w1 does b@1; w1 commits 0 2 1; kill 301")
+            .allows(Clause::WorkerPool, Check::SkippedProcessing)
+            .unless_under(Kind::Script(AFTER)),
+        group(LATE, "w1 works a@0; w1 commits 0 1 1; kill 301")
+            .allows(Clause::CommitBeforeForwarding, Check::TerminalOutcome)
+            .unless_under(Kind::Script(RETRY)),
+        group(
+            AUTO,
+            "w1 asks 0 0; w1 answered 0 0 NotCoordinator; instantly; w1 commits 0 2 1; kill 301",
+        )
+        .allows(Clause::AutoCommitRetry, Check::SkippedProcessing)
+        .unless("instantly", "instantly; w1 commits 0 0 1"),
+        group(AFTER, &format!("w1 does a@0; kill 301; {AGAIN}"))
+            .allows(Clause::ConsumerCrash, Check::Reprocessed)
+            .unless("kill", "w1 commits 0 1 1; kill"),
+        group(AFTER, &format!("wait 20; w1 does a@0; w1 loses 0; {AGAIN}"))
+            .allows(Clause::Rebalance, Check::Reprocessed)
+            .unless("loses", "gives"),
+        group(
+            AFTER,
+            &format!("w1 does a@0; w1 asks 0 1; w1 answered 0 1 NotCoordinator; w1 gives 0; {AGAIN}"),
+        )
+        .allows(Clause::CommitFailed, Check::Reprocessed)
+        .unless("w1 gives", "w1 commits 0 1 1; w1 gives"),
+        group(TRANSACTIONAL, "w1 does a@0 b@1; w1 seeks 0 0; w1 does a@0")
+            .allows(Clause::AbortedTransaction, Check::Reprocessed)
+            .unless("seeks 0 0", "seeks 0 1")
+            .violating(Check::UnexplainedReprocess),
+        group(AFTER, &format!("{DONE}; w1 thrown 0 2 0; w1 gives 0; {AGAIN}"))
+            .allows(Clause::PositionReset, Check::Reprocessed)
+            .unless("thrown 0 2 0", "thrown 0 2 1"),
+        group(AFTER, &format!("{DONE}; w1 seeks 0 0; w1 gives 0; {AGAIN}"))
+            .allows(Clause::Seek, Check::Reprocessed)
+            .unless("seeks 0 0", "seeks 0 1"),
+        group(AFTER, &format!("{DONE}; w1 gives 0; wait 70; expire 0; {AGAIN}"))
+            .allows(Clause::OffsetExpired, Check::Reprocessed)
+            .unless("expire 0", "expire 1"),
+        // The record's commit came after the loss.
+        group(
+            BEFORE,
+            &format!("{FORGOTTEN}; wait 60; w2 commits 0 4 1; w2 does c@2; w2 gives 0; w2 joins 0 2"),
+        )
+        .allows(Clause::AfterLoss, Check::Reprocessed)
+        .unless("joins 0 2", "joins 0 2; w2 does c@2"),
+        group(
+            RETRY,
+            "send e=k f=k; commit e f; w1 works e@4; w1 copies x e@4 1; w1 copied x@0; w1 retried e@4 x
+            w1 does f@5; w1 works x@r0 2; w1 done x@r0 2",
+        )
+        .allows(Clause::RetryTopic, Check::RetryKeyOrder)
+        .unless_under(Kind::Script(BLOCKING)),
+        group(
+            RETRY,
+            "w1 works a@0; w1 copies x a@0 1; keep r x; w1 copies y a@0 1; w1 copied y@1",
+        )
+        .allows(Clause::ForwardUnacknowledged, Check::DuplicateHop)
+        .unless("keep r x", "w1 copied x@0"),
+    ]
+}
+
+pub(super) fn membership() -> Vec<Pair> {
+    let joins = "request 301 heartbeat 0;".repeat(200);
+    let refusal = |number| format!("read {number}; reply {number} FencedMemberEpoch;");
+    let refusals: String = (0..200).map(refusal).collect();
+    vec![
+        group(AFTER, "remove w1 SessionTimeout; member w2 2 0; w2 owns 0")
+            .allows(Clause::RemovedMember, Check::OverlappingOwners)
+            .unless("member w2", "member w1 2 0; member w2"),
+        group(
+            AFTER,
+            "request 301 join as w1; read 0; reply 0 None generation 1; member w2 2 0; w2 owns 0",
+        )
+        .allows(Clause::StaticMemberMissedRebalance, Check::OverlappingOwners)
+        .unless("generation 1", "generation 2"),
+        group(
+            AFTER,
+            "request 301 heartbeat 1; read 0; reply 0 None assigning 0,1; request 301 heartbeat 1 1
+            member w2 2 0; w2 owns 0",
+        )
+        .allows(Clause::UnreportedPartition, Check::OverlappingOwners)
+        .unless("heartbeat 1 1", "heartbeat 1 0"),
+        group(
+            AFTER,
+            "group PreparingRebalance 1 2; group Assigning 2 2; member w1 1 -; member w2 2 0; w2 owns 0",
+        )
+        .allows(Clause::UpgradedWhileRevoking, Check::OverlappingOwners)
+        .unless("w1 1 -", "w1 1 - releasing 0"),
+        // The member was assigned the new partition after it had given up the old one.
+        group(AFTER, "delete; recreate; w1 owns n; member w2 2 n; w2 owns n")
+            .allows(Clause::RecreatedTopic, Check::OverlappingOwners)
+            .unless("w1 owns n", "w1 gives 0; member w1 2 n; w1 owns n"),
+        // The coordinator was loaded when the topic was deleted.
+        group(
+            AFTER,
+            &format!("{DONE}; 1 unloads; delete; 2 coordinates; recreate; w1 joins n -; w1 taken n 2 -1"),
+        )
+        .allows(Clause::RecreatedTopic, Check::SkippedProcessing)
+        .unless("1 unloads", "")
+        .unless("2 coordinates", "")
+        .violating(Check::G5),
+        group(
+            AFTER,
+            "request 301 heartbeat 1; read 0; reply 0 GroupIdNotFound; w1 unseated GroupIdNotFound",
+        )
+        .allows(Clause::GroupNotFound, Check::DeadWorker)
+        .unless("heartbeat 1", "heartbeat 0"),
+        // The earlier request never arrived.
+        group(
+            AFTER,
+            "open 301; request 301 join; request 301 join; read 1; read 0; w1 unseated FencedInstanceId",
+        )
+        .allows(Clause::FencedByEarlierJoin, Check::DeadWorker)
+        .unless("read 0", ""),
+        group(
+            AFTER,
+            "open 301; request 301 join; read 0; reply 0 None; 2 coordinates
+            w1 unseated FencedInstanceId",
+        )
+        .allows(Clause::FencedAfterFailover, Check::DeadWorker)
+        .unless("301 join", "301 join as w1"),
+        group(
+            AFTER,
+            &format!(
+                "meta 1 leader 1; {DONE}; w1 gives 0; group PreparingRebalance 1 2
+            group CompletingRebalance 2 2; member w1 2 -; group Stable 2 2; remove w1 Replaced; heal
+            wait 60; tick; unsettled"
+            ),
+        )
+        .allows(Clause::SecondRebalanceMissed, Check::L7)
+        .unless("w1 2 -", "w1 2 0"),
+        group(AFTER, &format!("{joins}; tick; open 301; {refusals}; tick"))
+            .allows(Clause::FencedJoin, Check::L11)
+            .unless("heartbeat 0", "heartbeat 1"),
+        group(
+            AFTER,
+            "meta 1 leader 1; 2 coordinates; request 301 join as w1; read 0; request 301 join as w1 again; read 1
+            reply 1 None; wait 600; tick",
+        )
+        .allows(Clause::ReplacedRequest, Check::Unanswered)
+        .unless("as w1 again", "as w2"),
+    ]
+}

@@ -1,0 +1,144 @@
+//! The clauses about lost, repeated and misplaced records.
+
+use super::{History, Kind, Pair};
+use crate::tests::allowed::{CORRELATED, LEADER_CHANGE, OUTSIDE};
+use crate::tests::eligible::{ELR, LAST_REPLICA};
+use crate::tests::script::{Contract, PLAIN};
+use crate::tests::{LOOSE, ONE, UNCLEAN, late_expansion};
+use crate::verdict::{Check, Clause};
+
+const ONE_IN_FLIGHT: Contract = Contract { in_flight: 1, ..LOOSE };
+
+const ACKED_BY_LEADER: &str = "send a; 1 appends a; 1 answers 1 0-0; ok acks=1 a@0";
+const COMMITTED: &str = "send a b; commit a; commit b; ok a@0 b@1";
+/// All replicas lose what follows the first record.
+const BLACKOUT: &str = "power 1 2 3; start 1 2 3; 1 recovers 1; 2 recovers 1; 3 recovers 1
+    elect 1 isr 1,2,3; 1 leads; 2 follows; 3 follows";
+
+pub(super) fn script(contract: Contract, text: &str) -> History {
+    History::new(Kind::Script(contract), text)
+}
+
+pub(super) fn losses() -> Vec<Pair> {
+    vec![
+        script(PLAIN, "send a; ok acks=0 a@?")
+            .allows(Clause::AcksZero, Check::LostWrite)
+            .unless("acks=0", "acks=1"),
+        script(PLAIN, LEADER_CHANGE)
+            .allows(Clause::AcksOneLeaderChange, Check::LostWrite)
+            .unless("acks=1", "acks=all"),
+        script(
+            PLAIN,
+            &format!("elect 1 isr 1,2,3; 1 leads; {ACKED_BY_LEADER}; elect 2 isr 2,3"),
+        )
+        .allows(Clause::AcksOneLeaderChange, Check::LostWrite)
+        .unless("; elect 2 isr 2,3", ""),
+        script(
+            ONE,
+            &format!("{ACKED_BY_LEADER}; power 1; start 1; 1 recovers 0; 1 leads"),
+        )
+        .allows(Clause::AcksOnePowerLoss, Check::LostWrite)
+        .unless("power", "kill"),
+        script(PLAIN, &format!("{ACKED_BY_LEADER}; delete"))
+            .allows(Clause::AcksOneTopicDeleted, Check::LostWrite)
+            .unless("acks=1", "acks=all"),
+        script(UNCLEAN, OUTSIDE)
+            .allows(Clause::UncleanElection, Check::LostWrite)
+            .unless_under(Kind::Script(ONE)),
+        script(PLAIN, CORRELATED)
+            .allows(Clause::IsrPowerLoss, Check::LostWrite)
+            .unless("power 1 2 3", "1 flushes; power 1 2 3"),
+        script(
+            PLAIN,
+            &format!("{COMMITTED}; wipe 1 2 3; start 1 2 3; elect 1 isr 1; 1 leads"),
+        )
+        .allows(Clause::IsrDiskLoss, Check::LostWrite)
+        .unless("wipe 1 2 3", "wipe 1 2; kill 3"),
+        script(
+            ELR,
+            &format!("{COMMITTED}; damage 1 1; kill 1; start 1; 1 recovers 1; elect 1 isr 1; 1 leads"),
+        )
+        .allows(Clause::LastReplicaCorrupt, Check::LostWrite)
+        .unless("isr 1", "isr 1,2"),
+        script(
+            PLAIN,
+            &format!("{COMMITTED}; isr 1; power 1; start 1; 1 recovers 1; elect 1 isr 1; 1 leads"),
+        )
+        .allows(Clause::LastReplicaPowerLoss, Check::LostWrite)
+        .unless_under(Kind::Script(ELR)),
+        script(ELR, &format!("{LAST_REPLICA}; isr - elr 2; elect 1 isr 1; 1 leads"))
+            .allows(Clause::LastKnownLeader, Check::LostWrite)
+            .unless("isr - elr 2", "isr - elr 1"),
+        script(
+            PLAIN,
+            &format!("{COMMITTED}; power 1 2; start 1 2; 1 recovers 1; elect 1 isr 1,2,3; 1 leads"),
+        )
+        .allows(Clause::TooManyPowerLosses, Check::LostWrite)
+        .unless("power 1 2", "power 1; kill 2"),
+        script(PLAIN, late_expansion::ALLOWED[0].script)
+            .allows(Clause::LateIsrExpansion, Check::LostWrite)
+            .unless("isr 1,2,3 unasked", "isr 1,3; isr 1,2,3 unasked"),
+        // The loss took batches of another producer, or came before the sends.
+        script(PLAIN, &format!("{COMMITTED}; send c d; {BLACKOUT}; commit d; commit c"))
+            .allows(Clause::AfterLoss, Check::NonmonotonicSend)
+            .unless("commit b", "producer 8 0; commit b; producer 7 0"),
+        script(PLAIN, &format!("{COMMITTED}; send c d; {BLACKOUT}; commit d; commit c"))
+            .allows(Clause::AfterLoss, Check::NonmonotonicSend)
+            .unless("send c d", "")
+            .unless("commit d", "send c d; commit d"),
+        script(PLAIN, &format!("{COMMITTED}; 1 deletes 1 by request; gone 0 1"))
+            .allows(Clause::DeletionIgnoresConsumers, Check::DeletedUnread)
+            .unless("gone 0 1", "gone 1 2")
+            .violating(Check::UnexplainedReset),
+        script(
+            PLAIN,
+            "send a b; commit a; 1 appends b; 2 copies; 3 copies; 2 fetches; 3 fetches; 1 hw 2; 3 hw 2
+            elect 1 isr 1,2,3; 1 leads; 2 follows; 3 follows; wait 30; ok a@0 b@1",
+        )
+        .allows(Clause::DiscardedFetchResponse, Check::StalledHighWatermark)
+        .unless("elect 1", "elect 3")
+        .unless("1 leads", "3 leads")
+        .unless("3 follows", "1 follows"),
+    ]
+}
+
+pub(super) fn producers() -> Vec<Pair> {
+    vec![
+        script(LOOSE, "send a; tries 0 1; commit a; tries 0 2; commit a")
+            .allows(Clause::RetryWithoutIdempotence, Check::Duplicate)
+            .unless("tries 0 2", ""),
+        script(
+            PLAIN,
+            &format!(
+                "isr 1,2; 1 adopts 1,2; {COMMITTED}; 1 deletes 2; 3 cuts 2 by start; isr 1,2,3
+            elect 3 isr 1,2,3; 3 leads; 1 follows; 2 follows; commit b"
+            ),
+        )
+        .allows(Clause::ProducerStateDeleted, Check::Duplicate)
+        .unless("3 cuts 2 by start", "3 cuts 1 by start; 3 copies"),
+        script(PLAIN, "send a; commit a; wait 86401; commit a")
+            .allows(Clause::ProducerStateExpired, Check::Duplicate)
+            .unless("86401", "86000"),
+        script(PLAIN, "send a; commit a; gives up 1; producer 7 1; number 0; commit a")
+            .allows(Clause::RenumberedBatch, Check::Duplicate)
+            .unless("gives up 1", "")
+            .unless("send a", "gives up 1; send a"),
+        script(
+            PLAIN,
+            "wait 100; request 101 produce 0; read 0; reply 0 OutOfOrderSequenceNumber; gives up 2",
+        )
+        .allows(Clause::SequenceRefused, Check::L5)
+        .unless("produce 0", "produce 1"),
+        script(LOOSE, "send a b; commit b; commit a; ok b@0 a@1")
+            .allows(Clause::InFlightWithoutIdempotence, Check::NonmonotonicSend)
+            .unless_under(Kind::Script(ONE_IN_FLIGHT)),
+        script(ONE_IN_FLIGHT, "send a b; unknown a; commit b; commit a; ok b@0")
+            .allows(Clause::LateRequest, Check::NonmonotonicSend)
+            .unless("unknown a", "")
+            .unless("ok b@0", "ok b@0 a@1"),
+        // Of two partitions, key `d` belongs to the second and key `k` to the first.
+        script(PLAIN, "send a=d b=d; commit a; keep 1 b")
+            .allows(Clause::PartitionsAdded, Check::KeyMoved)
+            .unless("=d", "=k"),
+    ]
+}

@@ -1,0 +1,78 @@
+//! The clauses that need a whole trial. Their near misses alter what the checks see of it.
+
+use broker_core::protocol::Request;
+use broker_core::trace::Event;
+use broker_core::types::Offset;
+
+use super::{History, Kind, Pair};
+use crate::history::What;
+use crate::tests::altered::Altered;
+use crate::verdict::{Check, Clause};
+
+const MISSED_MARKER: &str = include_str!("../../../../../scenarios/transactions/missed-marker.toml");
+const DEPOSED: &str = include_str!("../../../../../scenarios/transactions/deposed-coordinator.toml");
+
+const PARTITIONERS: &str = r#"duration = "4s"
+    topics = [{ name = "orders", partitions = 4 }]
+    producers = [
+        { name = "a", topic = "orders", rate = 20, keys = { distribution = "uniform", count = 9 } },
+        { name = "b", topic = "orders", rate = 20, keys = { distribution = "uniform", count = 9 }, config = { "partitioner.class" = "crc32" } },
+    ]"#;
+
+const BIT_ROT: &str = r#"duration = "7s"
+    settle = "1s"
+    cluster = { brokers = 1, config = { "log.tail.cache.bytes" = 500, "trial.verify.reads" = false } }
+    topics = [{ name = "orders", replication_factor = 1, config = { "flush.messages" = 1 } }]
+    producers = [{ name = "shop", topic = "orders", rate = 20 }]
+    consumers = [{ name = "audit", topic = "orders", start = "6s" }]
+    faults = [{ at = "4s", bit_rot = "leader of orders/0" }]"#;
+
+const OUTAGE: &str = r#"duration = "35s"
+    settle = "20s"
+    cluster = { brokers = 2, dedicated_controllers = 1 }
+    topics = [{ name = "orders", replication_factor = 1 }]
+    producers = [{ name = "shop", topic = "orders", rate = 2 }]
+    faults = [{ at = "5s", for = "25s", kill = "the leader of orders/0" }]"#;
+
+fn trial(scenario: &str) -> History {
+    History::new(Kind::Trial(Altered::Nothing), scenario)
+}
+
+pub(super) fn pairs() -> Vec<Pair> {
+    let of_another_producer = Altered::Requests(|request| {
+        if let Request::EndTxn(request) = request {
+            request.producer_id.0 += 1;
+        }
+    });
+    // The first leader, which has the marker, stops at that transaction once its follower has missed it.
+    let on_another_node = Altered::Facts(|event| {
+        if let Event::FetchServed(fact) = event
+            && let Some(read) = fact
+                .stable
+                .as_mut()
+                .filter(|_| fact.leader_epoch.0 == 0 && fact.to > Offset(310))
+        {
+            read.last_stable_offset = Offset(30);
+        }
+    });
+    let without_acks = Altered::Missing(|what| matches!(what, What::SendsOk(_)));
+    vec![
+        trial(MISSED_MARKER)
+            .allows(Clause::MissedMarker, Check::X6)
+            .unless_under(Kind::Trial(on_another_node)),
+        trial(DEPOSED)
+            .allows(Clause::DeposedCoordinator, Check::FailedSends)
+            .unless_under(Kind::Trial(of_another_producer)),
+        trial(PARTITIONERS)
+            .allows(Clause::DifferentPartitioners, Check::KeyMoved)
+            .unless_under(Kind::Trial(Altered::Scenario("crc32", "murmur2"))),
+        trial(BIT_ROT)
+            .allows(Clause::UnverifiedRead, Check::D3)
+            .unless_under(Kind::Trial(Altered::Scenario("false", "true"))),
+        // The producer still waits when the partition is back.
+        trial(OUTAGE)
+            .allows(Clause::PartitionUnavailable, Check::UnavailablePartition)
+            .unless_under(Kind::Trial(without_acks))
+            .violating(Check::L5),
+    ]
+}
