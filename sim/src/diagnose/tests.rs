@@ -108,7 +108,7 @@ fn a_trial_that_passes_is_not_diagnosed() {
 }
 
 /// A restarted broker can register once its session has expired. That takes longer than `settle`.
-const RESTART: &str = "duration = '16s'\nsettle = '2s'\n\
+const RESTART: &str = "duration = '16s'\nsettle = '3s'\n\
     cluster = { brokers = 2, controllers = 1, config = { 'broker.session.timeout.ms' = 6000 } }\n\
     topics = [{ name = 'orders', partitions = 1, replication_factor = 2 }]\n\
     faults = [{ at = '3s', for = '100ms', pause = 'broker 2' }, { at = '4s', for = '1s', kill = 'broker 2' }]";
