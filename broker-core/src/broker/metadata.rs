@@ -102,6 +102,7 @@ pub(super) fn trace(ctx: &mut Context<'_>, image: &ClusterImage, offset: Offset,
                 offset,
                 topic: *id,
                 config: Box::new(settings.config.clone()),
+                min_isr_override: settings.min_isr_override().map(Box::from),
             }))
         }
         MetadataRecord::RemoveTopic { id } => {

@@ -66,6 +66,8 @@ pub enum ConfigChange {
 }
 
 impl TopicSettings {
+    pub(crate) const MIN_ISR: &str = "min.insync.replicas";
+
     /// A topic without overrides.
     #[must_use]
     pub fn new(config: TopicConfig) -> TopicSettings {
@@ -73,6 +75,12 @@ impl TopicSettings {
             config,
             overrides: Vec::new(),
         }
+    }
+
+    /// The text of `min.insync.replicas`, if an administrator has set it.
+    pub(crate) fn min_isr_override(&self) -> Option<&str> {
+        let found = self.overrides.iter().find(|(key, _)| key == Self::MIN_ISR);
+        found.map(|(_, text)| text.as_str())
     }
 
     /// These settings after `changes`.

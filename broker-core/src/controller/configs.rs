@@ -39,9 +39,16 @@ fn records(
         name if !name.is_legal() => return Err((ErrorCode::InvalidTopic, None)),
         _ => {}
     }
-    let settings = before.changed(&request.changes, defaults).map_err(invalid)?;
+    let mut settings = before.changed(&request.changes, defaults).map_err(invalid)?;
     let id = id.ok_or((ErrorCode::UnknownTopicOrPartition, None))?;
-    if settings == view.image.topics[&id].settings() {
+    let current = view.image.topics[&id].settings();
+    // A topic that was created with a minimum of its own has that override in Kafka, so repeating it changes nothing.
+    let min_isr = current.config.min_insync_replicas;
+    let has_implied_override = current.min_isr_override().is_none() && min_isr != defaults.min_insync_replicas;
+    if has_implied_override && settings.config.min_insync_replicas == min_isr {
+        settings.overrides.retain(|(key, _)| key != TopicSettings::MIN_ISR);
+    }
+    if settings == current {
         return Ok(Vec::new());
     }
     let settings = Box::new(settings);

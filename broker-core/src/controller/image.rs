@@ -220,7 +220,10 @@ impl ClusterImage {
             MetadataRecord::TopicSettings { id, settings } => {
                 let topic = self.topics.get_mut(id).ok_or("an unknown topic")?;
                 // Under another minimum, records may be committed without the eligible replicas (`ClearElrRecord`).
-                if topic.config.min_insync_replicas != settings.config.min_insync_replicas {
+                // Kafka goes by the override, even if the value in effect stays the same.
+                if topic.config.min_insync_replicas != settings.config.min_insync_replicas
+                    || topic.settings().min_isr_override() != settings.min_isr_override()
+                {
                     for partition in &mut topic.partitions {
                         (partition.elr, partition.last_known_leader) = (Vec::new(), None);
                     }

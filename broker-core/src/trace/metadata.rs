@@ -28,6 +28,8 @@ pub struct TopicConfigured {
     pub topic: TopicId,
     /// All of its configs from now on.
     pub config: Box<TopicConfig>,
+    /// The text of its `min.insync.replicas`, if an administrator has set that. Any change of it clears the ELR.
+    pub min_isr_override: Option<Box<str>>,
 }
 
 /// A topic was deleted, with its partitions. Its id never names another one.

@@ -34,9 +34,13 @@ fn restart(cell: &mut Cell, broker: u32, previous: Option<BrokerEpoch>, director
 }
 
 fn set(cell: &mut Cell, partition: TopicPartition, key: &str, value: &str) {
+    alter(cell, partition, key, ConfigChange::Set(value.into()));
+}
+
+fn alter(cell: &mut Cell, partition: TopicPartition, key: &str, change: ConfigChange) {
     let request = IncrementalAlterConfigsRequest {
         topic: cell.committed.topics[&partition.topic].name.clone(),
-        changes: [(key.into(), ConfigChange::Set(value.into()))].into(),
+        changes: [(key.into(), change)].into(),
         replaces_all: false,
         validate_only: false,
     };
@@ -83,6 +87,34 @@ fn another_minimum_clears_the_elr() {
     set(&mut cell, partition, "min.insync.replicas", "1");
     cell.only_alive(&[1, 2, 3]);
     assert_eq!(cell.state(partition).0, None);
+}
+
+#[test]
+fn adding_or_removing_the_override_clears_the_elr_although_the_minimum_stays() {
+    const KEY: &str = "min.insync.replicas";
+    let pin = || ConfigChange::Set("1".into());
+    for (before, change, leader) in [
+        (ConfigChange::Delete, pin(), None),
+        (pin(), ConfigChange::Delete, None),
+        (pin(), pin(), Some(1)),
+        (ConfigChange::Delete, ConfigChange::Delete, Some(1)),
+    ] {
+        let mut cell = Cell::active();
+        cell.join(&[1]);
+        let partition = cell.create_configured(&[1], &TopicConfig::default());
+        alter(&mut cell, partition, KEY, before.clone());
+        cell.only_alive(&[]);
+        alter(&mut cell, partition, KEY, change.clone());
+        cell.only_alive(&[1]);
+        assert_eq!(cell.state(partition).0, leader, "{before:?}, then {change:?}");
+    }
+}
+
+#[test]
+fn repeating_the_minimum_that_a_topic_was_created_with_keeps_the_elr() {
+    let (mut cell, partition) = offline();
+    set(&mut cell, partition, "min.insync.replicas", "2");
+    assert_eq!(cell.partition(partition).elr, nodes(&[1, 2]));
 }
 
 #[test]

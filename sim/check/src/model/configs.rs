@@ -10,6 +10,8 @@ use super::{Change, Model, Promise, ReplicaSet, Scene};
 impl Model {
     pub(super) fn configure(&mut self, fact: &TopicConfigured) -> Change<'static> {
         let new = Promise::of(&fact.config, &self.config);
+        let old_override = self.min_isr_overrides.insert(fact.topic, fact.min_isr_override.clone());
+        let is_override_changed = old_override.flatten() != fact.min_isr_override;
         let mut is_changing = false;
         let partitions = self.partitions.iter_mut();
         for partition in partitions.filter(|partition| partition.id.topic == fact.topic && !partition.is_internal) {
@@ -18,7 +20,8 @@ impl Model {
                 .get(&fact.topic)
                 .unwrap_or(&partition.promise)
                 .min_insync_replicas;
-            if let Some(state) = partition.state.as_mut().filter(|_| min != new.min_insync_replicas) {
+            let clears_elr = is_override_changed || min != new.min_insync_replicas;
+            if let Some(state) = partition.state.as_mut().filter(|_| clears_elr) {
                 (state.elr, state.last_known_leader) = (ReplicaSet::default(), None);
             }
             partition.promise = partition.promise.during_change_to(&new);

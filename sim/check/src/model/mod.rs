@@ -94,6 +94,8 @@ pub(crate) struct Model {
     pub ids: SortedMap<TopicId, usize>,
     /// The new configs of topics that some broker has yet to apply.
     changing: SortedMap<TopicId, TopicConfig>,
+    /// The text of `min.insync.replicas` of each topic that an administrator has configured.
+    min_isr_overrides: SortedMap<TopicId, Option<Box<str>>>,
     /// The places of the partitions that each node has ever led.
     ever_led: SortedMap<NodeId, SortedSet<usize>>,
     /// The indexes of the deleted partitions.
@@ -175,6 +177,7 @@ impl Model {
             transactions: Transactions::default(),
             external: External::new(contract),
             changing: SortedMap::new(),
+            min_isr_overrides: SortedMap::new(),
             contract: contract.clone(),
         }
     }
