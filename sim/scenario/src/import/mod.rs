@@ -52,10 +52,13 @@ pub struct Import {
 /// # Errors
 /// What cannot be read, and what the real broker or client would not start with.
 pub fn import(sources: &[Source], client: Option<Client>) -> Result<Import, Vec<Message>> {
-    let (mut files, mut errors) = (Vec::new(), Vec::new());
+    let (mut files, mut misread, mut errors) = (Vec::new(), Vec::new(), Vec::new());
     for source in sources {
         match read(source, client) {
-            Ok(read) => files.extend(read),
+            Ok((read, warning)) => {
+                files.extend(read);
+                misread.extend(warning);
+            }
             Err(error) => errors.push(error),
         }
     }
@@ -72,6 +75,7 @@ pub fn import(sources: &[Source], client: Option<Client>) -> Result<Import, Vec<
     ));
     let mut warnings = collect(&files, |file| &file.left_out);
     let text = Text::of(&cluster, &mut files, &warnings);
+    warnings.extend(misread);
 
     let message = |problem: Problem| {
         let hint = problem.hint.unwrap_or_default();
@@ -94,8 +98,8 @@ pub fn import(sources: &[Source], client: Option<Client>) -> Result<Import, Vec<
     })
 }
 
-/// The file as the settings of each kind that it is for.
-fn read(source: &Source, client: Option<Client>) -> Result<Vec<File>, Message> {
+/// The file as the settings of each kind that it is for, and the warning about its encoding.
+fn read(source: &Source, client: Option<Client>) -> Result<(Vec<File>, Option<Message>), Message> {
     let path = source.path.as_str();
     let stem = Path::new(path).file_stem().unwrap_or_default().to_string_lossy();
     let properties = properties::parse(path, &source.bytes)?;
@@ -110,7 +114,8 @@ fn read(source: &Source, client: Option<Client>) -> Result<Vec<File>, Message> {
         };
         File::new((path, &stem), &properties, (*kind, &kinds), client)
     };
-    Ok(kinds.iter().map(file).collect())
+    let warning = properties::encoding_warning(path, &source.bytes, &properties);
+    Ok((kinds.iter().map(file).collect(), warning))
 }
 
 /// Some messages of all files. A file that is for two kinds has each once.

@@ -14,6 +14,7 @@ pub(super) struct Property {
 }
 
 const BLANKS: [char; 3] = [' ', '\t', '\x0c'];
+const UTF8_MARK: &[u8] = b"\xef\xbb\xbf";
 
 pub(super) fn parse(path: &str, bytes: &[u8]) -> Result<Vec<Property>, Message> {
     let hint = "give a file with lines such as `acks=all`";
@@ -51,6 +52,18 @@ pub(super) fn parse(path: &str, bytes: &[u8]) -> Result<Vec<Property>, Message> 
     Ok(properties)
 }
 
+/// The warning about a file in which Kafka's `Utils.loadProps`, which reads Latin-1, misses settings that Trial finds.
+pub(super) fn encoding_warning(path: &str, bytes: &[u8], properties: &[Property]) -> Option<Message> {
+    let hint = "save it as UTF-8 without a byte order mark, or remove from the scenario what your cluster lacks";
+    if bytes.contains(&0) {
+        let text = "the file is in UTF-16, so Kafka finds none of its settings; Trial has read them";
+        return Some(Message::new(path, text, hint));
+    }
+    let is_first_lost = bytes.starts_with(UTF8_MARK) && properties.first()?.line == 1;
+    let text = "Kafka ignores this setting, because a byte order mark precedes its name; Trial has read it";
+    is_first_lost.then(|| Message::new(format!("{path}:1"), text, hint))
+}
+
 /// UTF-16 by its byte order mark or its zero bytes, UTF-8 if it is valid, and otherwise Latin-1, which is Java's default.
 fn decode(bytes: &[u8]) -> Option<String> {
     let utf16 = |unit: fn([u8; 2]) -> u16| {
@@ -61,7 +74,7 @@ fn decode(bytes: &[u8]) -> Option<String> {
         [0xff, 0xfe, ..] | [1..=255, 0, ..] => utf16(u16::from_le_bytes)?,
         [0xfe, 0xff, ..] | [0, 1..=255, ..] => utf16(u16::from_be_bytes)?,
         _ => {
-            let bytes = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
+            let bytes = bytes.strip_prefix(UTF8_MARK).unwrap_or(bytes);
             String::from_utf8(bytes.to_vec()).unwrap_or_else(|_| bytes.iter().copied().map(char::from).collect())
         }
     };

@@ -242,3 +242,22 @@ proptest! {
         prop_assert_eq!(scenario.workers[0].consumer.client_id.as_ref(), Some(&text));
     }
 }
+
+#[test]
+fn an_encoding_that_hides_settings_from_kafka_is_warned_about() {
+    let warnings = |bytes: Vec<u8>| {
+        let source = Source {
+            path: "f".to_owned(),
+            kind: Some(Kind::Producer),
+            bytes,
+        };
+        lines(&import(&[source], None).unwrap().warnings).join("\n")
+    };
+    assert!(warnings("\u{feff}linger.ms=9".into()).starts_with("f:1: Kafka ignores this setting"));
+    for text in ["\u{feff}# note\nlinger.ms=9", "linger.ms=9"] {
+        assert_eq!(warnings(text.into()), "");
+        for unit in [u16::to_le_bytes, u16::to_be_bytes] {
+            assert!(warnings(text.encode_utf16().flat_map(unit).collect()).starts_with("f: the file is in UTF-16"));
+        }
+    }
+}
