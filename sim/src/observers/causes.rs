@@ -20,6 +20,8 @@ pub(crate) struct Causes {
     probes: SortedSet<Uid>,
     failed_sends: BTreeMap<ErrorCode, u64>,
     unknown_sends: BTreeMap<ErrorCode, u64>,
+    /// The sends that were open when their producer's process ended.
+    abandoned_sends: u64,
     failed_commits: BTreeMap<ErrorCode, u64>,
     topics: SortedMap<TopicId, TopicName>,
     sent: SortedMap<TopicName, Volume>,
@@ -73,8 +75,11 @@ impl Observer for Causes {
             What::SendFailed(SendFailed { uid, error, .. }) if !self.probes.contains(uid) => {
                 *self.failed_sends.entry(*error).or_default() += 1;
             }
-            What::SendUnknown(SendUnknown { uid, error, .. }) if !self.probes.contains(uid) => {
-                *self.unknown_sends.entry(*error).or_default() += 1;
+            What::SendUnknown(SendUnknown { uid, partition, error }) if !self.probes.contains(uid) => {
+                match (partition, error) {
+                    (None, ErrorCode::UnknownServerError) => self.abandoned_sends += 1,
+                    _ => *self.unknown_sends.entry(*error).or_default() += 1,
+                }
             }
             What::CommitEnded(commit) if !commit.error.is_ok() => {
                 *self.failed_commits.entry(commit.error).or_default() += 1;
@@ -92,7 +97,14 @@ impl Causes {
     /// Errors and compression.
     pub(crate) fn details(&self) -> Details {
         let mut unknown_sends = errors(&self.unknown_sends);
-        // The history has this code for the open sends of a process that ends; no broker returned it.
+        if self.abandoned_sends > 0 {
+            let (count, cause) = (
+                self.abandoned_sends,
+                Some("its process ended before a response arrived".to_owned()),
+            );
+            unknown_sends.insert("producer stopped".to_owned(), ErrorCount { count, cause });
+        }
+        // On the wire such sends have a partition, like those for which a broker returned this code.
         if let Some(error) = unknown_sends.get_mut(&error_name(ErrorCode::UnknownServerError)) {
             error.cause = Some("usually the producer's process ended before the response arrived".to_owned());
         }
