@@ -1,4 +1,5 @@
 # Runs the shards of a sweep or a hunt as a Kubernetes Indexed Job. Set the image, the claim and the arguments.
+# It needs Kubernetes 1.29 or later, for backoffLimitPerIndex.
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -35,7 +36,10 @@ spec:
               out=$RESULTS/shard-$shard
               # If this pod does not finish, the summary of an earlier one must not count in its place.
               rm -f -- "$out/summary.json"
-              trial "$@" --shard "$shard/$SHARDS" --jobs "$CPUS" --out "$out"
+              # An eviction signals only this shell, which as process 1 would ignore it until it is killed.
+              trap 'kill -TERM $!; wait; exit 143' TERM
+              trial "$@" --shard "$shard/$SHARDS" --jobs "$CPUS" --out "$out" &
+              wait $!
               code=$?
               # These are verdicts. A retry would only repeat them, and `trial merge` reports them.
               case $code in 1 | 2 | 3) exit 0 ;; *) exit $code ;; esac

@@ -8,9 +8,9 @@ on:
 permissions:
   contents: read
 env:
-  # Where Trial comes from, and which of its commits.
+  # Set both. The commit id is also the key of the cache, so a branch name would keep its first binary for good.
   TRIAL_REPOSITORY: https://example.org/trial.git
-  TRIAL_COMMIT: main
+  TRIAL_COMMIT: REPLACE_WITH_A_FULL_COMMIT_ID
 jobs:
   pull-request:
     if: github.event_name == 'pull_request'
@@ -63,7 +63,8 @@ jobs:
         with:
           path: ~/.cargo/bin/trial
           key: trial-${{ runner.os }}-${{ env.TRIAL_COMMIT }}
+      - run: command -v trial || RUSTFLAGS="--cfg madsim" cargo install --locked --git "$TRIAL_REPOSITORY" --rev "$TRIAL_COMMIT" sim
       - uses: actions/download-artifact@v4
         with:
           pattern: trial-*
-      - run: trial merge trial-* --out whole --junit whole/junit.xml --markdown "$GITHUB_STEP_SUMMARY"
+      - run: trial merge trial-* --shards 8 --out whole --junit whole/junit.xml --markdown "$GITHUB_STEP_SUMMARY"

@@ -1,7 +1,10 @@
 """Validates the Kubernetes manifests of docs/sharding, and runs their commands as a kubelet would."""
 
 import os
+import signal
 import subprocess
+import time
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -25,8 +28,7 @@ def container(name: str) -> dict[str, Any]:
     return containers[0]
 
 
-def run_pod(name: str, results: Path, index: int = 0, args: list[str] | None = None) -> tuple[int, str]:
-    """Returns the exit code and the log."""
+def start_pod(name: str, results: Path, index: int = 0, args: list[str] | None = None) -> subprocess.Popen[str]:
     spec = container(name)
     env = {variable["name"]: variable["value"] for variable in spec["env"] if "value" in variable}
     (results / "bin").mkdir(exist_ok=True)
@@ -35,8 +37,16 @@ def run_pod(name: str, results: Path, index: int = 0, args: list[str] | None = N
     env |= {"PATH": f"{results}/bin:/usr/bin:/bin", "RESULTS": str(results), "CPUS": "1"}
     env["JOB_COMPLETION_INDEX"] = str(index)
     command = spec["command"] + (args or spec["args"])
-    ended = subprocess.run(command, env=env, cwd=results, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
-    return ended.returncode, ended.stdout
+    return subprocess.Popen(
+        command, env=env, cwd=results, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, process_group=0
+    )
+
+
+def run_pod(name: str, results: Path, index: int = 0, args: list[str] | None = None) -> tuple[int, str]:
+    """Returns the exit code and the log."""
+    pod = start_pod(name, results, index, args)
+    log, _ = pod.communicate()
+    return pod.returncode, log
 
 
 @pytest.mark.parametrize("version", VERSIONS)
@@ -77,3 +87,17 @@ def test_a_usage_error_fails_the_job(tmp_path: Path) -> None:
     code, log = run_pod("job.yaml", tmp_path, args=["run", SCENARIO, "--quirk", "none-such"])
     rule = load("job.yaml")["spec"]["podFailurePolicy"]["rules"][0]
     assert rule["action"] == "FailJob" and code in rule["onExitCodes"]["values"], log
+
+
+def test_an_eviction_ends_the_shard(tmp_path: Path) -> None:
+    pod = start_pod("job.yaml", tmp_path, args=["run", SCENARIO, "--seeds", "0..10000000"])
+    try:
+        while pod.poll() is None and not (tmp_path / "shard-1").exists():
+            time.sleep(0.05)
+        pod.terminate()
+        # The log ends only when `trial` has ended too.
+        log, _ = pod.communicate(timeout=60)
+        assert pod.returncode == 128 + signal.SIGTERM, log
+    finally:
+        with suppress(ProcessLookupError):
+            os.killpg(pod.pid, signal.SIGKILL)

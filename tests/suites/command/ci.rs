@@ -294,6 +294,7 @@ fn the_workflow_does_what_it_says(place: &Place) {
             job["runs-on"].is_string() && job["timeout-minutes"].is_number(),
             "{name:?}"
         );
+        let mut is_installed = false;
         for step in job["steps"].as_sequence().expect("steps") {
             if let Some(action) = step["uses"].as_str() {
                 let (_, version) = action.split_once('@').expect("a version");
@@ -301,9 +302,11 @@ fn the_workflow_does_what_it_says(place: &Place) {
                 continue;
             }
             let line = step["run"].as_str().expect("a step uses or runs something");
+            is_installed |= line.contains("cargo install");
             let Some(arguments) = line.strip_prefix("trial ") else {
                 continue;
             };
+            assert!(is_installed, "{name:?} fails if the cache lacks trial");
             let arguments = arguments
                 .replace("45s", "50ms")
                 .replace("\"$SEEDS\"", "0..8")
@@ -311,7 +314,8 @@ fn the_workflow_does_what_it_says(place: &Place) {
                 .replace("trial-*", "trial-runs/ci")
                 .replace("\"$GITHUB_STEP_SUMMARY\"", "page.md");
             let mut command: Command = place.command(&arguments);
-            Said::by(&mut command).ended(0);
+            // Only the first of the eight shards has run, which must fail the summary.
+            Said::by(&mut command).ended(if arguments.starts_with("merge") { 2 } else { 0 });
             ran.push(arguments);
         }
     }
