@@ -116,10 +116,6 @@ async fn fence_and_read(env: &Env) {
     let record = |payload| ProducerRecord::to("invoices").payload(payload);
     let (zombie, successor) = (env.producer(config.clone()), env.producer(config));
     zombie.init_transactions().await.unwrap();
-    assert!(matches!(
-        zombie.send(record("outside")).await,
-        Err(SendError::Refused(_))
-    ));
     zombie.begin_transaction().unwrap();
     let partition = zombie.send(record("aborted")).await.unwrap().partition;
 
@@ -151,6 +147,47 @@ async fn fence_and_read(env: &Env) {
     assert_eq!(
         Vec::from_iter(records.iter().map(ConsumerRecord::payload)),
         [b"committed"]
+    );
+}
+
+/// Sends a record before its transaction has begun, and again after. An abort in between drops the first copy.
+async fn retry_refused_send(env: Env, aborts: bool) {
+    env.clock.topics_exist().await;
+    let producer = env.producer(ProducerConfig {
+        transactional_id: Some("job".to_owned()),
+        ..ProducerConfig::default()
+    });
+    let record = || ProducerRecord::to("invoices").payload("invoice 1");
+    producer.init_transactions().await.unwrap();
+    assert!(matches!(producer.send(record()).await, Err(SendError::Refused(_))));
+    if aborts {
+        producer.begin_transaction().unwrap();
+        producer.abort_transaction().await.unwrap();
+    }
+    producer.begin_transaction().unwrap();
+    let offset = producer.send(record()).await.unwrap().offset.unwrap();
+    assert_eq!(offset.0, if aborts { 0 } else { 1 });
+    producer.commit_transaction().await.unwrap();
+}
+
+#[test]
+fn a_refused_send_that_is_retried_is_written_twice() {
+    let run = |aborts| {
+        Trial::from_toml(CLUSTER)
+            .program("job", move |env| retry_refused_send(env, aborts))
+            .run(0)
+    };
+    run(true).assert_pass();
+    let run = run(false);
+    let finding = run.findings.worst().expect("a finding");
+    assert_eq!(
+        (finding.check, finding.ruling.clause()),
+        (Check::FailedWriteVisible, None)
+    );
+    assert!(
+        finding.evidence.contains("no transaction was open"),
+        "{}",
+        finding.evidence
     );
 }
 

@@ -14,12 +14,13 @@ impl Checks {
         match traffic {
             Traffic::Opened => {
                 model.wire.connections.add(scene, link);
-                model.wire.clients.interrupted(scene);
+                model.wire.clients.connecting(scene);
                 rules.connecting(scene, model, &model.wire.connections[link]);
             }
             Traffic::Asked(id, request) => {
                 model.wire.connections[link].asked(now, id, request);
-                model.wire.clients.asked(scene.node, request);
+                model.wire.clients.asked(scene, request);
+                model.transactions.note_protocol(request);
                 model.wire.heartbeats.asked(now, request);
                 if !traffic.is_routine() {
                     let timeout = millis(model.config.group_consumer_session_timeout_ms);

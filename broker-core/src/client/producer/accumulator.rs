@@ -233,6 +233,13 @@ impl Accumulator {
         self.update(now, index);
     }
 
+    /// Keeps the partition's batches from being sent, or lets them go.
+    pub fn set_withheld(&mut self, now: Instant, index: usize, is_withheld: bool) {
+        if core::mem::replace(&mut self.partitions[index].is_withheld, is_withheld) != is_withheld {
+            self.update(now, index);
+        }
+    }
+
     /// The producer's identity changed; `None` stops all sending.
     pub fn set_identity(&mut self, now: Instant, identity: Option<ProducerIdentity>) {
         self.identity = identity;
@@ -362,13 +369,16 @@ impl Accumulator {
         self.timers.first().map(|(at, _)| *at)
     }
 
-    /// Takes the batches out that have not ended within `delivery.timeout.ms`.
+    /// Whether a batch of the partition has not ended within `delivery.timeout.ms`.
+    pub fn is_overdue(&self, now: Instant, index: usize) -> bool {
+        let oldest = self.partitions[index].oldest();
+        oldest.is_some_and(|oldest| oldest + self.rules.delivery_timeout <= now)
+    }
+
+    /// Takes those batches out.
     pub fn take_expired(&mut self, now: Instant, index: usize) -> Vec<Batch> {
         let timeout = self.rules.delivery_timeout;
         let partition = &mut self.partitions[index];
-        if partition.oldest().is_none_or(|oldest| oldest + timeout > now) {
-            return Vec::new();
-        }
         if partition
             .open
             .as_ref()
@@ -454,7 +464,7 @@ impl Accumulator {
             (None, Some(open)) => open.created + self.rules.linger,
             (None, None) => return None,
         };
-        let is_muted = self.rules.one_in_flight && partition.on_wire > 0;
+        let is_muted = partition.is_withheld || self.rules.one_in_flight && partition.on_wire > 0;
         let may_send =
             partition.leader.is_some() && !is_muted && (!self.rules.idempotent || self.is_in_sequence(partition));
         may_send.then_some(at)

@@ -12,7 +12,7 @@ use super::batch::Batch;
 use super::outcome::{Outcome, excludes_append, outcome};
 use super::sequence::ProducerIdentity;
 use super::topics::Parked;
-use super::{Producer, SendCompletion, SendFailed, SendOk};
+use super::{Producer, SendCompletion, SendFailed, SendId, SendOk};
 
 /// What became of one attempt to send a batch.
 pub(super) struct Attempt {
@@ -105,6 +105,9 @@ impl Producer {
                     matches!(outcome, Outcome::Reorder | Outcome::Renumber) || batch.attempts <= self.config.retries;
                 if batch.sequence.is_some() && leaves_gap && !self.quirks.sequence_burned_for_unsent {
                     match self.transactions {
+                        Some(_) if error == ErrorCode::UnknownProducerId => {
+                            self.accumulator.partition_mut(index).sequence.restart()
+                        }
                         Some(_) => self.accumulator.partition_mut(index).close_gap(&batch),
                         None => self.accumulator.request_new_epoch(index),
                     }
@@ -182,8 +185,7 @@ impl Producer {
         if batch.is_reported {
             return;
         }
-        self.pending -= batch.sends.len();
-        self.completions.push_back(SendCompletion {
+        self.report(SendCompletion {
             ids: batch.sends,
             partition: Some(partition),
             result,
@@ -193,8 +195,7 @@ impl Producer {
     /// Ends the send of a record that never got a partition.
     pub(super) fn fail_parked(&mut self, parked: &Parked, error: ErrorCode) {
         self.buffered -= parked.charged;
-        self.pending -= 1;
-        self.completions.push_back(SendCompletion {
+        self.report(SendCompletion {
             ids: Vec::from([parked.id]),
             partition: None,
             result: Err(SendFailed {
@@ -204,11 +205,11 @@ impl Producer {
         });
     }
 
-    /// Ends the sends that wait for the metadata of a topic. False if there are none.
+    /// Ends the sends that wait for the metadata of a topic. False if no accepted send is among them.
     pub(super) fn fail_topic(&mut self, topic: usize, error: ErrorCode) -> bool {
         let (parked, _) = self.topics.take_parked(topic);
         parked.iter().for_each(|parked| self.fail_parked(parked, error));
-        !parked.is_empty()
+        parked.iter().any(|parked| parked.id != SendId::REFUSED)
     }
 
     /// A fatal error: everything fails.

@@ -25,6 +25,7 @@ mod outcome;
 mod partition;
 mod partitioner;
 mod quirks;
+mod refused;
 mod sender;
 mod sequence;
 mod topics;
@@ -77,7 +78,8 @@ pub enum SendRefused {
     /// The producer met a fatal error or was closed.
     #[error("the producer is closed")]
     Closed,
-    /// The producer is transactional, and has no open transaction or one that has failed.
+    /// The producer is transactional, and has no open transaction or one that has failed. Like Java's, it keeps a record that it
+    /// refuses with `IllegalState` or `MustRetry`, and sends it with the next transaction that writes to its partition.
     #[error(transparent)]
     Transaction(TransactionError),
 }
@@ -145,7 +147,10 @@ pub struct Producer {
     retry_backoff: Backoff,
     completions: VecDeque<SendCompletion>,
     next_send: u64,
+    /// How many records have not ended, including the `refused` ones.
     pending: usize,
+    /// How many records are kept although their sends were refused.
+    refused: usize,
     /// Bytes of `buffer.memory` in use.
     buffered: u64,
     /// A send was refused for want of memory: what waits is sent without lingering.
@@ -219,6 +224,7 @@ impl Producer {
             completions: VecDeque::new(),
             next_send: 0,
             pending: 0,
+            refused: 0,
             buffered: 0,
             exhausted_at: None,
             wall: Timestamp::NONE,
@@ -246,15 +252,20 @@ impl Producer {
     /// Takes a record. Its end comes from [`Producer::next_completion`]. Drain [`Machine::poll`] afterwards.
     ///
     /// # Errors
-    /// When the record cannot be taken. A full buffer sends what lingers in it: drain [`Machine::poll`] then, too.
+    /// When the record cannot be taken. Drain [`Machine::poll`] then, too: a full buffer sends what lingers in it.
     pub fn send(&mut self, now: Now, record: &ProducerRecord) -> Result<SendId, SendRefused> {
         let now = self.note(now);
-        if let Some(transactions) = &self.transactions {
-            transactions
-                .manager
-                .check_in_transaction()
-                .map_err(SendRefused::Transaction)?;
-        }
+        let out_of_order = match self
+            .transactions
+            .as_ref()
+            .map(|transactions| transactions.manager.check_send())
+        {
+            None | Some(Ok(())) => None,
+            Some(Err(error @ (TransactionError::IllegalState | TransactionError::MustRetry(_)))) => {
+                Some(SendRefused::Transaction(error))
+            }
+            Some(Err(error)) => return Err(SendRefused::Transaction(error)),
+        };
         if self.fatal.is_some() {
             return Err(SendRefused::Closed);
         }
@@ -262,7 +273,7 @@ impl Producer {
         let batch = bound.max(u64::from(self.config.batch_size));
         if bound > u64::from(self.config.max_request_size) || batch > self.config.buffer_memory {
             self.fail_open_transaction(now, ErrorCode::MessageTooLarge);
-            return Err(SendRefused::RecordTooLarge);
+            return Err(out_of_order.unwrap_or(SendRefused::RecordTooLarge));
         }
         let topic = self.topics.index(&record.topic);
         let partition = self.choose_partition(now, topic, record);
@@ -277,8 +288,13 @@ impl Producer {
             return Err(SendRefused::BufferFull);
         }
 
-        let id = SendId(self.next_send);
-        self.next_send += 1;
+        let id = if out_of_order.is_some() {
+            self.refused += 1;
+            SendId::REFUSED
+        } else {
+            self.next_send += 1;
+            SendId(self.next_send - 1)
+        };
         self.pending += 1;
         let is_due = match partition {
             Some(partition) => self.append(now, topic, partition, record, id, needed),
@@ -302,7 +318,7 @@ impl Producer {
         if is_due {
             self.pump(now);
         }
-        Ok(id)
+        out_of_order.map_or(Ok(id), Err)
     }
 
     /// Sends everything that waits, without lingering.
@@ -326,7 +342,7 @@ impl Producer {
         self.fatal
     }
 
-    /// How many sends have not ended.
+    /// How many sends have not ended, including refused ones whose records are kept.
     #[must_use]
     pub fn pending(&self) -> usize {
         self.pending
@@ -368,8 +384,12 @@ impl Producer {
             let batch_size = u64::from(self.config.batch_size);
             self.topics.sticky(topic).0.produced(bytes, batch_size, is_full);
         }
-        let transactions = self.transactions.as_mut();
-        transactions.is_some_and(|transactions| transactions.manager.add_partition(partition)) || is_due
+        let transactions = self.transactions.as_mut().filter(|_| id != SendId::REFUSED);
+        let is_added = transactions.is_some_and(|transactions| transactions.manager.add_partition(partition));
+        if is_added {
+            self.accumulator.set_withheld(now, partition, false);
+        }
+        is_added || is_due
     }
 }
 
@@ -405,8 +425,7 @@ impl Machine for Producer {
             // A client serves nobody and has no disk.
             Input::Opened { .. } | Input::Request { .. } | Input::Disk { .. } | Input::Wake | Input::Stop => {}
         }
-        self.keep_time(now);
-        self.pump(now);
+        self.run_once(now);
     }
 
     fn poll(&mut self) -> Option<Output> {

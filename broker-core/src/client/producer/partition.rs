@@ -30,6 +30,8 @@ pub(super) struct Partition {
     pub closed_records: u64,
     /// How many records, and bytes, the last closed batch had.
     pub last_size: (usize, u64),
+    /// It is not part of the producer's transaction, so its batches wait.
+    pub is_withheld: bool,
     /// Under which node it is listed.
     pub listed_at: Option<NodeId>,
     pub timer: Option<Instant>,
@@ -49,6 +51,7 @@ impl Partition {
             on_wire: 0,
             closed_records: 0,
             last_size: (0, 0),
+            is_withheld: false,
             listed_at: None,
             timer: None,
         }

@@ -105,8 +105,7 @@ impl Producer {
             return;
         }
         batch.is_reported = true;
-        self.pending -= batch.sends.len();
-        self.completions.push_back(SendCompletion {
+        self.report(SendCompletion {
             ids: batch.sends.clone(),
             partition: Some(self.accumulator.partition(index).id),
             result: Ok(SendOk { base_offset: None }),

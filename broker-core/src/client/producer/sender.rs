@@ -13,7 +13,7 @@ use super::completion::Attempt;
 use super::partition::Partition;
 use super::partitioner::Queue;
 use super::sequence::ProducerIdentity;
-use super::{Producer, ProducerRecord};
+use super::{Producer, ProducerRecord, SendId};
 
 /// What a producer remembers of an unanswered request.
 pub(super) enum Asked {
@@ -28,10 +28,29 @@ pub(super) enum Asked {
 }
 
 impl Producer {
+    /// Does all that is due after an input. Batches expire only while they may be sent (`Sender.runOnce`).
+    pub(super) fn run_once(&mut self, now: Instant) {
+        self.keep_time(now);
+        while self.send_other_requests(now) {
+            let overdue = self.fire_batch_timers(now);
+            if overdue.is_empty() {
+                return self.send_batches(now);
+            }
+            self.expire_batches(now, &overdue);
+        }
+    }
+
     /// Sends whatever may be sent now.
     pub(super) fn pump(&mut self, now: Instant) {
+        if self.send_other_requests(now) {
+            self.send_batches(now);
+        }
+    }
+
+    /// Sends the requests that go before batches. True if batches may follow.
+    fn send_other_requests(&mut self, now: Instant) -> bool {
         if self.fatal.is_some() {
-            return;
+            return false;
         }
         if self.pending > 0
             && let Some(identity) = &mut self.identity
@@ -43,26 +62,26 @@ impl Producer {
         self.ask_identity(now);
         if self.transactions.is_some() {
             self.pump_transaction(now);
-            if self.fatal.is_some() || self.is_held_by_transaction() {
-                return;
-            }
+            self.withhold_refused(now);
         }
+        self.fatal.is_none() && !self.is_held_by_transaction()
+    }
+
+    fn send_batches(&mut self, now: Instant) {
         // A node that is not connected is connected to, and not ready until it is.
         while let Some(node) = self
             .accumulator
             .next_due_node(|node| self.network.is_ready(now, (node, Channel::Client)))
         {
-            if self.network.ready(&mut context!(self, now), (node, Channel::Client)) {
-                self.send_to(now, node);
-            }
+            self.send_to(now, node);
         }
         if self.config.partitioner_availability_timeout_ms > 0 {
             self.accumulator.note_waiting(now);
         }
     }
 
-    /// Ends what has run out of time.
-    pub(super) fn keep_time(&mut self, now: Instant) {
+    /// Ends the requests, and the waits for metadata, that have run out of time.
+    fn keep_time(&mut self, now: Instant) {
         loop {
             let mut cx = context!(self, now);
             let Some(lost) = self.network.expire(&mut cx) else {
@@ -72,9 +91,37 @@ impl Producer {
         }
         while let Some(parked) = self.topics.take_expired(now) {
             self.fail_parked(&parked, ErrorCode::RequestTimedOut);
-            self.fail_transaction(ErrorCode::RequestTimedOut);
+            if parked.id != SendId::REFUSED {
+                self.fail_transaction(ErrorCode::RequestTimedOut);
+            }
         }
+        if self.exhausted_at.take().is_some() {
+            self.accumulator.close_all(now);
+        }
+    }
+
+    /// Ends lingering and back-offs. Returns the partitions that have an overdue batch.
+    fn fire_batch_timers(&mut self, now: Instant) -> Vec<usize> {
+        let mut overdue = Vec::new();
         while let Some(index) = self.accumulator.next_timer(now) {
+            match self.accumulator.is_overdue(now, index) {
+                true => overdue.push(index),
+                false => self.accumulator.update(now, index),
+            }
+        }
+        // Their timers are due again at once, so the loop would not have ended.
+        for index in &overdue {
+            self.accumulator.update(now, *index);
+        }
+        overdue
+    }
+
+    /// Each node gets one request first, so an overdue batch can be both written and failed (`Sender.sendProducerData`).
+    fn expire_batches(&mut self, now: Instant, overdue: &[usize]) {
+        for node in Vec::from_iter(self.accumulator.due_nodes()) {
+            self.send_to(now, node);
+        }
+        for &index in overdue {
             for batch in self.accumulator.take_expired(now, index) {
                 if self.quirks.buffer_reused_in_flight {
                     self.free_buffer_early(index, &batch);
@@ -82,9 +129,6 @@ impl Producer {
                 self.expire(index, batch);
             }
             self.accumulator.update(now, index);
-        }
-        if self.exhausted_at.take().is_some() {
-            self.accumulator.close_all(now);
         }
     }
 
@@ -96,14 +140,13 @@ impl Producer {
         let due_nodes = self.accumulator.due_nodes();
         let reconnect = due_nodes
             .filter_map(|node| self.network.ready_at((node, Channel::Client)))
-            .min()
-            .filter(|_| !self.is_held_by_transaction());
+            .min();
+        let batches = earliest([reconnect, self.accumulator.deadline()]).filter(|_| !self.is_held_by_transaction());
         let own = earliest([
             self.exhausted_at,
             self.transaction_deadline(),
-            reconnect,
+            batches,
             self.topics.deadline(),
-            self.accumulator.deadline(),
             self.network.deadline(),
             self.out.deadline(),
         ]);
@@ -236,8 +279,11 @@ impl Producer {
         }
     }
 
-    /// Sends one request with a batch of each partition that the node leads.
+    /// Sends one request with a batch of each partition that the node leads, or connects to it.
     fn send_to(&mut self, now: Instant, node: NodeId) {
+        if !self.network.ready(&mut context!(self, now), (node, Channel::Client)) {
+            return;
+        }
         let drained = self.accumulator.drain(now, node);
         if drained.is_empty() {
             return;

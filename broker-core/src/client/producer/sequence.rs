@@ -47,6 +47,13 @@ impl PartitionSequence {
         };
     }
 
+    /// Begins at 0 again in the same epoch (`TransactionManager.resetSequenceForPartition`).
+    pub fn restart(&mut self) {
+        if let Some(identity) = self.identity {
+            self.begin(identity);
+        }
+    }
+
     /// Numbers for the next `count` records.
     ///
     /// # Panics

@@ -91,11 +91,8 @@ impl Retries {
                 },
             );
         }
-        if scene.is_overdue(Deadline::timer(
-            scene.node,
-            batch.first_retry,
-            promise.within + slack::PROGRESS,
-        )) {
+        let expiry = Deadline::timer(scene.node, batch.first_retry, promise.within + slack::PROGRESS);
+        if scene.is_overdue(expiry) && !model.wire.clients.may_be_held(scene.node, now) {
             scene.finds(Check::L5, "a producer does not expire a batch in time", || {
                 let (age, timeout) = (show_seconds(age), promise.within.as_millis());
                 format!("{node} sent attempt {attempt} of a batch after {age}, but delivery.timeout.ms is {timeout}")

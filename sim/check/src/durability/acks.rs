@@ -1,7 +1,7 @@
 //! What a producer was told about a send is true, and an offset holds one record for everyone who observes it.
 
 use broker_core::digest::digest_of;
-use broker_core::protocol::Acks;
+use broker_core::protocol::{Acks, ErrorCode};
 use broker_core::types::Offset;
 
 use super::{Site, loss};
@@ -53,9 +53,15 @@ impl Rule for SendOutcomes {
                         "a failed write is committed",
                     ),
                     || {
+                        let record = model.sends.record(send);
+                        if error == ErrorCode::InvalidTxnState && model.transaction_of(send.uid).is_none() {
+                            return format!(
+                                "{record} was written although its send was refused because no transaction was open: \
+                                 like Java's, the producer keeps such a record and sends it with a later one"
+                            );
+                        }
                         format!(
-                            "{} was committed although its send failed with {}",
-                            model.sends.record(send),
+                            "{record} was committed although its send failed with {}",
                             error_text(error)
                         )
                     },

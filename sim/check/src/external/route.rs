@@ -18,6 +18,7 @@ impl Checks {
             Traffic::Opened => {}
             Traffic::Asked(id, request) => {
                 rules.client_asked(scene, model, request);
+                model.transactions.note_protocol(request);
                 model.wire_asked(scene, link, id, request);
             }
             Traffic::Received(id) => model.wire_received(link, id),

@@ -128,7 +128,10 @@ impl Step<'_> {
             Cause::InitProducerId if new.phase == Phase::Empty => matches!(raised, 0 | 1),
             Cause::InitProducerId | Cause::Timeout => raised == 1,
             Cause::EndTxn(_) => {
-                raised == 1 || raised == 0 && old.phase == Phase::Ongoing && self.model.has_old_protocol()
+                raised == 1
+                    || raised == 0
+                        && old.phase == Phase::Ongoing
+                        && self.model.has_old_protocol((old.producer_id, old.producer_epoch))
             }
             Cause::AddPartitions | Cause::MarkersWritten => raised == 0,
         }

@@ -174,6 +174,8 @@ fn fit_producer(table: &mut Table, is_given: impl Fn(&str) -> bool) {
         lower(table, IN_FLIGHT, 5);
     }
     table.insert("partitioner.adaptive.partitioning.enable".to_owned(), false.into());
+    // librdkafka does not implement KIP-890.
+    table.insert("trial.transaction.version".to_owned(), 1.into());
 }
 
 fn fit_consumer(table: &mut Table, is_given: impl Fn(&str) -> bool) {

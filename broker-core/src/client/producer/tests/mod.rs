@@ -72,6 +72,8 @@ pub(super) struct Bench {
     unseen: Vec<Sent>,
     /// Brokers that refuse connections.
     pub refusing: Vec<NodeId>,
+    /// Brokers that neither accept nor refuse them.
+    pub silent: Vec<NodeId>,
     /// What brokers say of `transaction.version`.
     pub version: TransactionVersion,
 }
@@ -111,6 +113,7 @@ impl Bench {
             identity: (ProducerId(6), ProducerEpoch(0)),
             unseen: Vec::new(),
             refusing: Vec::new(),
+            silent: Vec::new(),
             version: TransactionVersion::V2,
         }
     }
@@ -182,7 +185,8 @@ impl Bench {
     /// Takes what the producer has put out. Its connections are established at once.
     fn drain(&mut self) {
         while let Some(output) = self.producer.poll() {
-            let set_up = Peers::set_up_but(&output, &self.refusing);
+            let is_ignored = matches!(&output, Output::Open { to, .. } if self.silent.contains(to));
+            let set_up = Peers::set_up_but(&output, &self.refusing).filter(|_| !is_ignored);
             match self.peers.follow(output) {
                 None => {}
                 Some(Output::Request { connection, id, body }) => self.unseen.push(Sent {

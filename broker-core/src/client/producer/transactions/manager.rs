@@ -20,13 +20,15 @@ use super::state::{State, TransactionCall, TransactionError};
 /// survives the recreation of a topic as a name does in Kafka.
 pub(in super::super) struct TransactionManager {
     pub(super) requester: Requester,
+    /// The newest protocol that the client supports.
+    pub(super) newest_version: TransactionVersion,
     pub(super) retry_backoff: Duration,
     pub(super) state: State,
     /// Sorted by priority, and then by age.
     queue: VecDeque<Queued>,
     pub(super) transaction_coordinator: Option<NodeId>,
     pub(super) group_coordinator: Option<NodeId>,
-    /// The partitions that the transaction has sent to, including `new_partitions`. Only the older protocol tracks them.
+    /// The partitions that the transaction has sent to, including `new_partitions`.
     partitions: SortedSet<usize>,
     /// Those for which no AddPartitionsToTxn is queued yet.
     new_partitions: Vec<usize>,
@@ -70,6 +72,10 @@ impl TransactionManager {
                 version: TransactionVersion::V1,
                 identity: None,
             },
+            newest_version: match config.trial_transaction_version {
+                ..2 => TransactionVersion::V1,
+                2.. => TransactionVersion::V2,
+            },
             retry_backoff: millis(config.retry_backoff_ms),
             state: State::Uninitialized,
             queue: VecDeque::new(),
@@ -105,7 +111,13 @@ impl TransactionManager {
         self.enter(State::InTransaction)
     }
 
-    /// Whether records and offsets may be sent.
+    /// Whether a record may be sent. Unlike the other calls, a send reports a failure before a call that has timed out.
+    pub fn check_send(&self) -> Result<(), TransactionError> {
+        self.state.check()?;
+        self.check_in_transaction()
+    }
+
+    /// Whether a transaction is open and has not failed.
     pub fn check_in_transaction(&self) -> Result<(), TransactionError> {
         self.check_no_retry_owed()?;
         self.state.check()?;
@@ -252,17 +264,19 @@ impl TransactionManager {
 
     // ---- batches
 
-    /// A record for this partition was accepted. True if a request has become due.
+    /// A record for this partition was accepted. True if it is the transaction's first there.
     pub fn add_partition(&mut self, index: usize) -> bool {
-        if self.requester.version == TransactionVersion::V2 {
-            self.is_started = true;
-            return false;
-        }
         let is_new = self.partitions.insert(index);
-        if is_new {
-            self.new_partitions.push(index);
+        match self.requester.version {
+            TransactionVersion::V1 => self.new_partitions.extend(is_new.then_some(index)),
+            TransactionVersion::V2 => self.is_started = true,
         }
         is_new
+    }
+
+    /// Whether the transaction has accepted a record for this partition.
+    pub fn includes(&self, index: usize) -> bool {
+        self.partitions.contains(&index)
     }
 
     /// A send has failed, and with it the transaction (`maybeTransitionToErrorState`).
@@ -298,7 +312,9 @@ impl TransactionManager {
 
     /// Adds the transaction's partitions once more, as if it had just begun.
     pub(super) fn add_partitions_again(&mut self) {
-        self.new_partitions = self.partitions.iter().copied().collect();
+        if self.requester.version == TransactionVersion::V1 {
+            self.new_partitions = self.partitions.iter().copied().collect();
+        }
     }
 
     // ---- transitions that the cluster causes

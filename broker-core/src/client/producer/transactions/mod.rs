@@ -1,7 +1,7 @@
 //! Transactions (KIP-98, KIP-447, KIP-890): the application's calls, and the part of Kafka's `Sender` that serves them.
 //!
 //! One transactional request is under way at a time, over the connections that batches use. From when it leaves the queue
-//! until its response, no batch is sent, because Kafka's sender thread does nothing else meanwhile.
+//! until its response, no batch is sent or expires, because Kafka's sender thread does nothing else meanwhile.
 
 use alloc::vec::Vec;
 
@@ -33,8 +33,9 @@ pub(super) struct Transactions {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Phase {
-    /// It waits until this coordinator, or any broker, can take a request.
-    Connecting(Option<NodeId>),
+    /// It waits until this coordinator, or any broker, can take a request. A coordinator that cannot by then is looked up
+    /// again (`Sender.awaitNodeReady`).
+    Connecting(Option<NodeId>, Instant),
     /// It is a retry, and waits until then although it could be sent.
     BackingOff(Option<NodeId>, Instant),
     InFlight,
@@ -59,10 +60,20 @@ impl Transactions {
     /// A coordinator whose connection is lost is looked up again.
     pub fn connection_lost(&mut self, (node, _): Peer) {
         let waits = |(_, phase): &mut (Queued, Phase)| match *phase {
-            Phase::Connecting(to) | Phase::BackingOff(to, _) => to == Some(node),
+            Phase::Connecting(to, _) | Phase::BackingOff(to, _) => to == Some(node),
             Phase::InFlight => false,
         };
         if let Some((queued, _)) = self.active.take_if(waits) {
+            self.manager.retry_after_lookup(queued);
+        }
+    }
+
+    /// Ends the waits that have lasted too long: the application's, and that for a coordinator's connection.
+    fn keep_time(&mut self, now: Instant) {
+        self.manager.expire_call(now);
+        let is_over =
+            |(_, phase): &mut (Queued, Phase)| matches!(*phase, Phase::Connecting(Some(_), until) if until <= now);
+        if let Some((queued, _)) = self.active.take_if(is_over) {
             self.manager.retry_after_lookup(queued);
         }
     }
@@ -107,7 +118,10 @@ impl Producer {
     /// Unless a transaction is open and has not failed, or its commit has timed out.
     pub fn commit_transaction(&mut self, now: Now) -> Result<(), TransactionError> {
         self.call(now, |manager, expires| manager.end(expires, TransactionResult::Commit))?;
-        self.flush(now);
+        // A repeated call may find the commit done.
+        if (self.transactions.as_ref()).is_some_and(|transactions| transactions.manager.state.is_completing()) {
+            self.flush(now);
+        }
         Ok(())
     }
 
@@ -168,7 +182,7 @@ impl Producer {
 
     // ---- the sender
 
-    /// Whether a transactional request keeps batches from being sent.
+    /// Whether a transactional request keeps batches from being sent, and from expiring.
     pub(super) fn is_held_by_transaction(&self) -> bool {
         let transactions = self.transactions.as_ref();
         transactions.is_some_and(|transactions| transactions.active.is_some())
@@ -176,8 +190,10 @@ impl Producer {
 
     /// Does what is due about the transaction.
     pub(super) fn pump_transaction(&mut self, now: Instant) {
+        if let Some(transactions) = &mut self.transactions {
+            transactions.keep_time(now);
+        }
         while let Some(transactions) = self.transactions.as_deref_mut() {
-            transactions.manager.expire_call(now);
             if self.accumulator.take_epoch_need() {
                 transactions.manager.require_abort_and_bump(ErrorCode::RequestTimedOut);
             }
@@ -190,14 +206,14 @@ impl Producer {
             if let Some(error) = transactions.manager.unsent_error() {
                 self.fail_unsent(now, error);
             }
-            if !self.activate_next() {
+            if !self.activate_next(now) {
                 return;
             }
         }
     }
 
     /// Takes the next request from the queue. False if there is nothing more to do.
-    fn activate_next(&mut self) -> bool {
+    fn activate_next(&mut self, now: Instant) -> bool {
         let Some(Transactions { manager, active }) = self.transactions.as_deref_mut() else {
             return false;
         };
@@ -205,9 +221,10 @@ impl Producer {
             return false;
         };
         let lookup = next.ask.lookup(&manager.requester.id);
+        let until = now + millis(self.config.request_timeout_ms);
         match lookup.map(|lookup| *manager.coordinator(lookup.key_type)) {
             Some(None) => manager.retry_after_lookup(next),
-            to => *active = Some((next, Phase::Connecting(to.flatten()))),
+            to => *active = Some((next, Phase::Connecting(to.flatten(), until))),
         }
         true
     }
@@ -223,9 +240,12 @@ impl Producer {
         let to = match *phase {
             Phase::InFlight => return,
             Phase::BackingOff(_, until) if until > now => return,
-            Phase::Connecting(to) | Phase::BackingOff(to, _) => to,
+            Phase::BackingOff(to, _) => {
+                *phase = Phase::Connecting(to, now + millis(self.config.request_timeout_ms));
+                to
+            }
+            Phase::Connecting(to, _) => to,
         };
-        *phase = Phase::Connecting(to);
         let mut cx = context!(self, now);
         let ready = match to {
             Some(node) => self.network.ready(&mut cx, (node, Channel::Client)).then_some(node),
@@ -280,8 +300,10 @@ impl Producer {
     pub(super) fn transaction_deadline(&self) -> Option<Instant> {
         let transactions = self.transactions.as_ref()?;
         let sends_at = transactions.active.as_ref().and_then(|(_, phase)| match *phase {
-            Phase::Connecting(Some(node)) => self.network.ready_at((node, Channel::Client)),
-            Phase::Connecting(None) => self.metadata.asks_at(&self.network, Some(Instant(0)), None),
+            Phase::Connecting(Some(node), until) => {
+                earliest([self.network.ready_at((node, Channel::Client)), Some(until)])
+            }
+            Phase::Connecting(None, _) => self.metadata.asks_at(&self.network, Some(Instant(0)), None),
             Phase::BackingOff(_, until) => Some(until),
             Phase::InFlight => None,
         });

@@ -69,7 +69,7 @@ impl TransactionManager {
                     id: given.producer_id,
                     epoch: given.producer_epoch,
                 });
-                self.requester.version = version;
+                self.requester.version = version.min(self.newest_version);
                 match reason {
                     InitReason::First | InitReason::EpochBump => self.transition(State::Ready),
                     InitReason::MidTransaction => self.add_partitions_again(),

@@ -16,7 +16,7 @@ use super::super::sequence::ProducerIdentity;
 pub(super) struct Requester {
     pub id: TransactionalId,
     pub timeout: Duration,
-    /// The cluster's, once the producer is initialized.
+    /// The newest that both the cluster and the client support, once the producer is initialized.
     pub version: TransactionVersion,
     pub identity: Option<ProducerIdentity>,
 }

@@ -48,7 +48,8 @@ pub enum TransactionError {
     /// This earlier call timed out, and has not been repeated.
     #[error("{0} timed out: call it again first")]
     MustRetry(TransactionCall),
-    /// The call is out of order (Java's `IllegalStateException`), and changed nothing.
+    /// The call is out of order (Java's `IllegalStateException`), and changed nothing, unless it is a send: see
+    /// [`SendRefused::Transaction`](crate::client::producer::SendRefused::Transaction).
     #[error(
         "the call is out of order: init_transactions comes first, then begin_transaction, sends, and a commit or abort"
     )]

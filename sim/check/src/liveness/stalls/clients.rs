@@ -32,7 +32,9 @@ impl Rule for SendsExpire {
                 continue;
             };
             let budget = millis(config.max_block_ms) + millis(config.delivery_timeout_ms) + slack::PROGRESS;
-            if scene.is_overdue(Deadline::timer(node, send.invoked.time, budget)) {
+            if scene.is_overdue(Deadline::timer(node, send.invoked.time, budget))
+                && !model.wire.clients.may_be_held(node, scene.at.time)
+            {
                 let (at, nodes) = (scene.at, scene.nodes);
                 scene.violation(
                     Check::L5,

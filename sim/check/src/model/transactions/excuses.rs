@@ -34,11 +34,6 @@ impl Partition {
 }
 
 impl Model {
-    /// Whether producers may use the protocol of transaction version 1. Real clients may do so on any cluster.
-    pub fn has_old_protocol(&self) -> bool {
-        self.config.transaction_version < 2 || !self.contract.real_clients.is_empty()
-    }
-
     /// The ruling on a finding that this damage to a producer id in its coordinator's log explains.
     pub fn excuse_at_coordinator(&self, producer: ProducerId, extent: Extent) -> Ruling {
         let log = self.transactions.owner(producer).map(|id| &self.partitions[id.log]);
@@ -53,7 +48,8 @@ impl Model {
 
     /// The ruling on a span that its coordinator does not know.
     pub fn ruling_of_hanging(&self, partition: &Partition, span: &Span) -> Ruling {
-        let is_unverified = self.has_old_protocol() && !self.config.transaction_partition_verification_enable;
+        let is_unverified = self.has_old_protocol((span.producer, span.epoch))
+            && !self.config.transaction_partition_verification_enable;
         let keeps_epoch = |decision: &Write| decision.entry().is_some_and(|entry| entry.producer_epoch == span.epoch);
         match is_unverified && self.decided_before(partition, span).is_some_and(keeps_epoch) {
             true => Clause::UnverifiedProduce.into(),
@@ -174,7 +170,7 @@ impl Model {
             .transactions
             .ids
             .get(&transaction.id)
-            .filter(|_| self.has_old_protocol())?;
+            .filter(|_| self.has_old_protocol(transaction.producer))?;
         let writes = id.since(transaction.begun).iter();
         let mut writes = writes.take_while(|write| transaction.ended.is_none_or(|(ended, _)| write.at <= ended));
         writes.find(|write| {
@@ -201,7 +197,10 @@ impl Model {
     /// Whether a part of an aborted transaction was appended after the marker of that abort, which had the same epoch.
     fn has_delayed_write(&self, transaction: &Transaction, parts: &[Part<'_>]) -> bool {
         let (producer, epoch) = transaction.producer;
-        let Some(aborted) = transaction.abort_invoked.filter(|_| self.has_old_protocol()) else {
+        let Some(aborted) = transaction
+            .abort_invoked
+            .filter(|_| self.has_old_protocol(transaction.producer))
+        else {
             return false;
         };
         parts.iter().filter_map(|part| part.stored).any(|(log, offset, _)| {

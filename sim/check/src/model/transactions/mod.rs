@@ -6,6 +6,7 @@ pub(crate) mod calls;
 mod excuses;
 pub(crate) mod ids;
 mod producers;
+mod protocols;
 mod strays;
 
 use broker_core::sorted::{SortedMap, SortedSet, partition_point_near_end};
@@ -23,6 +24,8 @@ use ids::{Id, Write};
 pub(crate) struct Transactions {
     pub ids: SortedMap<TransactionalId, Id>,
     owners: SortedMap<ProducerId, TransactionalId>,
+    /// The producers that have sent a request of transaction version 1.
+    old_protocol: SortedSet<(ProducerId, ProducerEpoch)>,
     /// In the order of their appends.
     offset_writes: Vec<OffsetWrite>,
     pub begun: SortedMap<TransactionNumber, Transaction>,

@@ -57,7 +57,7 @@ impl Model {
     /// while its transaction is being ended.
     fn may_reuse_sequences(&self, transaction: &Transaction) -> bool {
         let mut earlier = self.transactions.begun.range(..transaction.number);
-        self.has_old_protocol()
+        self.has_old_protocol(transaction.producer)
             && earlier.any(|(_, of)| of.producer == transaction.producer && self.has_unknown_send(of))
     }
 

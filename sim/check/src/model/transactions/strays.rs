@@ -41,7 +41,7 @@ impl Model {
         if origin.ended?.1 == Decision::Abort && !current.offsets.iter().any(is_about) {
             return Some((Clause::CarriedOffset, origin.begun));
         }
-        let is_delayed = origin.producer == write.producer && self.has_old_protocol();
+        let is_delayed = origin.producer == write.producer && self.has_old_protocol(write.producer);
         is_delayed.then_some((Clause::DelayedProduce, origin.begun))
     }
 

@@ -26,6 +26,8 @@ pub(crate) struct Library {
     pub denied_id_by: Option<NodeId>,
     /// When it last did anything but exchange records without an error.
     pub interrupted: SimTime,
+    /// When it last sent a request of a transaction, or began a connection that may be for one.
+    transacted: SimTime,
     /// When a leader last had no offset for its timestamp. It asks again after `request.timeout.ms`.
     pub found_no_offset: Option<SimTime>,
     /// The last error that it received: when, from whom, and to which request.
@@ -101,6 +103,17 @@ impl Libraries {
             .is_some_and(|config| config.transactional_id.is_some())
     }
 
+    /// Whether a request to a coordinator may be keeping a transactional producer from expiring its batches. While one does,
+    /// the producer keeps sending it or connecting for it.
+    pub fn may_be_held(&self, node: NodeId, now: SimTime) -> bool {
+        self.get(node)
+            .filter(|_| self.is_transactional(node))
+            .is_some_and(|Library { timing, transacted, .. }| {
+                // The timeout of a connection has jitter.
+                now.since(*transacted) <= timing.request_timeout + timing.setup_timeout * 2 + timing.backoffs
+            })
+    }
+
     pub fn consumer(&self, node: NodeId) -> Option<&Consumer> {
         self.get(node)?.consumer()
     }
@@ -166,6 +179,7 @@ impl Libraries {
             refreshed: None,
             denied_id_by: None,
             interrupted: scene.at.time,
+            transacted: scene.at.time,
             found_no_offset: None,
             last_error: None,
         };
@@ -184,9 +198,25 @@ impl Libraries {
         Some(library)
     }
 
+    pub fn connecting(&mut self, scene: &Scene<'_>) {
+        if let Some(library) = self.interrupted(scene) {
+            library.transacted = scene.at.time;
+        }
+    }
+
     #[inline]
-    pub fn asked(&mut self, node: NodeId, request: &Request) {
+    pub fn asked(&mut self, scene: &Scene<'_>, request: &Request) {
+        let node = scene.node;
         let is_leaving = match request {
+            Request::FindCoordinator(_)
+            | Request::AddPartitionsToTxn(_)
+            | Request::AddOffsetsToTxn(_)
+            | Request::TxnOffsetCommit(_) => {
+                if let Some(library) = self.0.get_mut(&node) {
+                    library.transacted = scene.at.time;
+                }
+                return;
+            }
             Request::Heartbeat(_) => false,
             Request::ConsumerGroupHeartbeat(heartbeat) => heartbeat.member_epoch < GroupEpoch::ZERO,
             Request::JoinGroup(_) | Request::LeaveGroup(_) => true,

@@ -1,5 +1,6 @@
 //! Histories of transactions: good ones, those that Kafka allows with a witness, and a broken one for each check.
 
+mod protocols;
 pub(super) mod script;
 
 use super::script::found;

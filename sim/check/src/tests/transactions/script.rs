@@ -628,6 +628,11 @@ pub fn steps(text: &str, cluster: Cluster) -> Vec<Step> {
 }
 
 pub fn judge(steps: &[Step], cluster: Cluster) -> Judged {
+    judge_after(|_| {}, steps, cluster)
+}
+
+/// The same with checks that `prepare` has shown something first.
+pub fn judge_after(prepare: impl FnOnce(&mut Checks), steps: &[Step], cluster: Cluster) -> Judged {
     let contract = Contract {
         config: BrokerConfig {
             transaction_version: cluster.version,
@@ -646,7 +651,9 @@ pub fn judge(steps: &[Step], cluster: Cluster) -> Judged {
         names: names(),
         ..Contract::default()
     };
-    feed_steps(Checks::of(&contract), steps).finish(Finish {
+    let mut checks = Checks::of(&contract);
+    prepare(&mut checks);
+    feed_steps(checks, steps).finish(Finish {
         settled: true,
         cut_off: None,
         logs: &SortedSet::new(),

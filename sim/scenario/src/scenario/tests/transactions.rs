@@ -35,6 +35,25 @@ fn librdkafka_is_idempotent_when_it_is_transactional() {
 }
 
 #[test]
+fn librdkafka_has_the_older_protocol() {
+    for (settings, version) in [
+        ("'trial.client' = 'java'", 2),
+        ("'trial.client' = 'librdkafka'", 1),
+        ("'message.timeout.ms' = 9000", 1),
+        ("'trial.transaction.version' = 1", 1),
+    ] {
+        let scenario = read(&producers(&format!(
+            "config = {{ 'transactional.id' = 'pay', {settings} }}"
+        )));
+        reads_back(&scenario);
+        assert_eq!(
+            scenario.producers[0].config.trial_transaction_version, version,
+            "{settings}"
+        );
+    }
+}
+
+#[test]
 fn transactional_workers_have_an_id_and_read_committed_records() {
     let scenario = read(&workers("commit = 'transaction'"));
     reads_back(&scenario);

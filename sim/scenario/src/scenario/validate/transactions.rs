@@ -89,6 +89,13 @@ impl Judge<'_> {
             let hint = idempotence_conflict(config).map_or("remove `enable.idempotence`", |(_, reason)| reason);
             self.add(&at_id, "Kafka refuses a `transactional.id` without idempotence", hint);
         }
+        if !(1..=2).contains(&config.trial_transaction_version) {
+            self.add(
+                &format!("{path}.trial.transaction.version"),
+                "there is no such `trial.transaction.version`",
+                "1 or 2",
+            );
+        }
         let most = self.scenario.cluster.config.transaction_max_timeout_ms;
         if !(1..=most).contains(&config.transaction_timeout_ms) {
             self.add(

@@ -431,9 +431,10 @@ impl Station {
                     && let Some(completion) = producer.next_completion()
                 {
                     ended = true;
-                    let held = producer.buffered_bytes();
+                    // The record of a refused send may still be pending.
+                    let (held, is_idle) = (producer.buffered_bytes(), producer.pending() == 0);
                     self.end_sends(index, completion);
-                    if held > 0 && self.clients[index].open_sends() == 0 {
+                    if held > 0 && is_idle && self.clients[index].open_sends() == 0 {
                         self.write(index, What::BufferHeld(held));
                     }
                 }

@@ -29,6 +29,20 @@ fn each_protocol_has_its_requests_and_only_the_newer_bumps_the_epoch() {
 }
 
 #[test]
+fn an_older_client_keeps_its_protocol_on_a_newer_cluster() {
+    let config = ProducerConfig {
+        trial_transaction_version: 1,
+        ..transactional()
+    };
+    let mut bench = Bench::begun(config, V2);
+    bench.send("a");
+    bench.commit().unwrap();
+    assert_eq!(bench.accept_all(), [A::AddPartitionsToTxn, A::Produce, A::EndTxn]);
+    assert_eq!(bench.outcome(), Some((Call::Commit, Ok(()))));
+    assert_eq!(bench.next_transaction(), (0, 1));
+}
+
+#[test]
 fn requests_name_the_transaction_and_the_member() {
     for version in [V1, V2] {
         let mut bench = Bench::begun(transactional(), version);
@@ -111,7 +125,7 @@ fn no_batch_is_sent_while_a_transactional_request_is_under_way() {
 }
 
 #[test]
-fn calls_out_of_order_are_refused_and_change_nothing() {
+fn calls_out_of_order_are_refused() {
     const ILLEGAL: Result<(), TransactionError> = Err(TransactionError::IllegalState);
     let refused = Err(SendRefused::Transaction(TransactionError::IllegalState));
     let mut bench = Bench::uninitialized(transactional(), V2);

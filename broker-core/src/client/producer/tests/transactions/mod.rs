@@ -7,6 +7,8 @@ use crate::types::{GroupEpoch, Listener, TransactionResult};
 
 mod calls;
 mod errors;
+mod refused;
+mod timeouts;
 
 use ApiKey as A;
 use ErrorCode as E;
