@@ -40,7 +40,19 @@ LIGHT_JVM = ("-Xmx300m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-Us
 """Options for a JVM that starts quickly and carries little load."""
 CLUSTER_ID = "q1Sh-9_ISia_zwGINzRvyQ"
 TRIAL_FIRST_CONTROLLER = 101
-API_KEYS = {"Produce": 0, "Fetch": 1, "OffsetCommit": 8, "AlterPartition": 56, "BrokerHeartbeat": 63}
+API_KEYS = {
+    "Produce": 0,
+    "Fetch": 1,
+    "OffsetCommit": 8,
+    "InitProducerId": 22,
+    "AddPartitionsToTxn": 24,
+    "AddOffsetsToTxn": 25,
+    "EndTxn": 26,
+    "WriteTxnMarkers": 27,
+    "TxnOffsetCommit": 28,
+    "AlterPartition": 56,
+    "BrokerHeartbeat": 63,
+}
 ENVELOPE = 58
 """The API in which a broker forwards a client's request to the controller."""
 

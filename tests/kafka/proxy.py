@@ -10,7 +10,9 @@ from dataclasses import dataclass
 CLIENTS = 0
 """Stands for all clients where a node id is expected."""
 
-NODE_CLIENT_ID = re.compile(rb"(?:broker-|raft-client-)?(\d+)(?:-fetcher-\d+)?")
+NODE_CLIENT_ID = re.compile(
+    rb"(?:broker-|raft-client-|AddPartitionsManager-client-)?(\d+)(?:-fetcher-\d+|-txn-marker-sender)?"
+)
 """The client ids with which one node connects to another."""
 
 

@@ -7,14 +7,18 @@ import java.util.Collection;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.atomic.AtomicBoolean;
 import org.apache.kafka.clients.consumer.CloseOptions;
+import org.apache.kafka.clients.consumer.ConsumerGroupMetadata;
 import org.apache.kafka.clients.consumer.ConsumerRebalanceListener;
 import org.apache.kafka.clients.consumer.CooperativeStickyAssignor;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.consumer.LogTruncationException;
 import org.apache.kafka.clients.consumer.NoOffsetForPartitionException;
+import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.kafka.clients.consumer.OffsetOutOfRangeException;
 import org.apache.kafka.clients.consumer.RangeAssignor;
 import org.apache.kafka.clients.consumer.RoundRobinAssignor;
@@ -23,6 +27,9 @@ import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.KafkaException;
 import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.errors.ProducerFencedException;
+import org.apache.kafka.common.errors.TimeoutException;
+import org.apache.kafka.common.errors.TransactionAbortedException;
 import org.apache.kafka.common.protocol.Errors;
 import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
@@ -100,7 +107,17 @@ public final class Application implements ConsumerRebalanceListener {
             case "poll" -> polling = true;
             case "work" -> polling = false;
             case "seek" -> consumer.seek(FIRST, Long.parseLong(args.get(0)));
-            case "commit" -> commit();
+            case "init" -> call("init_transactions", producer::initTransactions);
+            case "begin" -> call("begin_transaction", producer::beginTransaction);
+            case "offset" -> call("send_offsets_to_transaction", () -> sendOffset(args.get(0), args.get(1)));
+            case "abort" -> call("abort_transaction", producer::abortTransaction);
+            case "commit" -> {
+                if (producer != null) {
+                    call("commit_transaction", producer::commitTransaction);
+                } else {
+                    commit();
+                }
+            }
             case "commit-async" -> {
                 String name = "asynchronous commit " + ++asyncCommits;
                 consumer.commitAsync((offsets, error) -> say(name + (error == null ? " succeeded" : " failed")));
@@ -130,13 +147,47 @@ public final class Application implements ConsumerRebalanceListener {
         String[] parts = value.split("\\*");
         String letter = parts[0];
         String text = letter.repeat(parts.length > 1 ? Integer.parseInt(parts[1]) : 1);
+        // The callback still runs after `send` has thrown. Trial's client has only the future, which is lost then.
+        var refused = new AtomicBoolean();
         try {
-            producer.send(new ProducerRecord<>(FIRST.topic(), partition, null, text), (metadata, error) -> say(error == null
-                    ? letter + " is at offset " + metadata.offset()
-                    : letter + " failed with error code " + Errors.forException(error).code()));
-        } catch (KafkaException e) {
+            producer.send(new ProducerRecord<>(FIRST.topic(), partition, null, text), (metadata, error) -> {
+                if (!refused.get()) {
+                    say(letter + (error == null ? " is at offset " + metadata.offset() : " failed with error code " + code(error)));
+                }
+            });
+        } catch (KafkaException | IllegalStateException e) {
+            refused.set(true);
             say(letter + " was refused");
         }
+    }
+
+    /** The exception for a record that an abort has dropped has no code of its own. */
+    private static short code(Exception e) {
+        return (e instanceof TransactionAbortedException ? Errors.TRANSACTION_ABORTABLE : Errors.forException(e)).code();
+    }
+
+    private void sendOffset(String partition, String offset) {
+        var id = new TopicPartition(FIRST.topic(), Integer.parseInt(partition));
+        var member = new ConsumerGroupMetadata("g", 1, "me", Optional.empty());
+        producer.sendOffsetsToTransaction(Map.of(id, new OffsetAndMetadata(Long.parseLong(offset))), member);
+    }
+
+    /** Whether a failure is fatal shows in the abort that follows it. */
+    private void call(String name, Runnable call) {
+        String outcome = "succeeded";
+        try {
+            call.run();
+        } catch (TimeoutException e) {
+            outcome = "timed out";
+        } catch (ProducerFencedException e) {
+            outcome = "was fenced";
+        } catch (IllegalStateException e) {
+            // With a cause, it reports an earlier fatal error.
+            outcome = e.getCause() == null ? "is out of order" : "failed";
+        } catch (KafkaException e) {
+            outcome = "failed";
+        }
+        say("call " + name + " " + outcome);
     }
 
     /** After an exception the application stops polling until it is told to go on. */

@@ -2,7 +2,7 @@
 
 use broker_core::protocol::ErrorCode::{self, *};
 
-const ERRORS: [ErrorCode; 51] = [
+const ERRORS: [ErrorCode; 56] = [
     UnknownServerError,
     OffsetOutOfRange,
     CorruptMessage,
@@ -35,6 +35,10 @@ const ERRORS: [ErrorCode; 51] = [
     DuplicateSequenceNumber,
     InvalidProducerEpoch,
     InvalidTxnState,
+    InvalidProducerIdMapping,
+    InvalidTransactionTimeout,
+    ConcurrentTransactions,
+    OperationNotAttempted,
     KafkaStorageError,
     UnknownProducerId,
     GroupIdNotFound,
@@ -53,6 +57,7 @@ const ERRORS: [ErrorCode; 51] = [
     UnreleasedInstanceId,
     UnsupportedAssignor,
     StaleMemberEpoch,
+    TransactionAbortable,
     InvalidRegularExpression,
 ];
 

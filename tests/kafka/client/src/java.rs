@@ -69,7 +69,10 @@ impl Jvm {
 
     /// A step lasts as long as for Trial's client. If Java's lines are not `expected` by then, it gets more time.
     pub fn run(&self, situation: &Situation, expected: &Transcript) -> io::Result<Transcript> {
-        let (mut server, number) = (Server::new()?, self.applications.fetch_add(1, Ordering::Relaxed));
+        let (mut server, number) = (
+            Server::new(situation.version)?,
+            self.applications.fetch_add(1, Ordering::Relaxed),
+        );
         let addresses = server
             .ports
             .iter()
@@ -144,7 +147,7 @@ struct Connection {
 }
 
 impl Server {
-    fn new() -> io::Result<Server> {
+    fn new(transaction_version: u16) -> io::Result<Server> {
         let (mut listeners, mut ports) = (Vec::new(), Vec::new());
         for _ in BROKERS {
             let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
@@ -153,11 +156,14 @@ impl Server {
             listeners.push(listener);
         }
         let mut server = Server {
-            cluster: Cluster::default(),
+            cluster: Cluster::new(transaction_version),
             listeners,
             ports,
             catalog: Catalog::default(),
-            config: BrokerConfig::default(),
+            config: BrokerConfig {
+                transaction_version,
+                ..BrokerConfig::default()
+            },
             connections: BTreeMap::new(),
             count: 0,
         };

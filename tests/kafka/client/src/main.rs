@@ -25,7 +25,7 @@ const ATTEMPTS: usize = 3;
 /// Prints each difference as a line of JSON.
 #[derive(Parser)]
 struct Flags {
-    /// Run only the first situation of each entry.
+    /// Run only the situations of the short form.
     #[arg(long)]
     short: bool,
     /// Store Java's transcripts.

@@ -36,7 +36,9 @@ pub struct Situation {
     pub config: Table,
     pub steps: Vec<Step>,
     pub known: Option<Known>,
-    /// Whether the short form has it: it is the first of its entry.
+    /// The cluster's `transaction.version`.
+    pub version: u16,
+    /// Whether the short form has it. It has at most the first of each entry.
     pub is_short: bool,
 }
 
@@ -58,6 +60,8 @@ struct File {
     client: Client,
     #[serde(default)]
     config: Table,
+    /// The names of the entries in the short form, if not all are.
+    short: Option<Vec<String>>,
     situations: Vec<Entry>,
 }
 
@@ -69,6 +73,8 @@ struct Entry {
     config: Table,
     /// Words, each of which makes one situation by taking the place of `$` in the steps and the settings.
     each: Option<String>,
+    /// Levels of `transaction.version`. Each word makes one situation for each of them.
+    versions: Option<Vec<u16>>,
     steps: Vec<String>,
     known: Option<Known>,
 }
@@ -131,7 +137,13 @@ fn read(path: &Path) -> Suite {
             .each
             .as_ref()
             .map_or(vec![""], |each| each.split_whitespace().collect());
-        for (index, word) in words.into_iter().enumerate() {
+        let versions = entry.versions.as_deref().unwrap_or(&[2]);
+        let cases = words
+            .iter()
+            .flat_map(|word| versions.iter().map(move |version| (*word, *version)));
+        for (index, (word, version)) in cases.enumerate() {
+            let mut name = format!("{} {word}", entry.name).trim_end().to_owned();
+            name.extend(entry.versions.is_some().then(|| format!(", version {version}")));
             let mut config: Table = COMMON
                 .into_iter()
                 .map(|(key, value)| (key.to_owned(), value.into()))
@@ -139,12 +151,13 @@ fn read(path: &Path) -> Suite {
             let settings = file.config.iter().chain(&entry.config);
             config.extend(settings.map(|(key, value)| (key.clone(), substitute(value, word))));
             situations.push(Situation {
-                name: format!("{} {word}", entry.name).trim_end().to_owned(),
+                name,
                 client: file.client,
                 config,
                 steps: entry.steps.iter().map(|step| Step(step.replace('$', word))).collect(),
                 known: entry.known.clone(),
-                is_short: index == 0,
+                version,
+                is_short: index == 0 && file.short.as_ref().is_none_or(|names| names.contains(&entry.name)),
             });
         }
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use broker_core::protocol::{
     ApiKey, ApiVersionsResponse, ErrorCode, FindCoordinatorResponse, InitProducerIdResponse, Request, Response,
 };
-use broker_core::types::{Endpoint, Host, Listener, NodeId, ProducerEpoch, ProducerId};
+use broker_core::types::{Endpoint, Host, Listener, NodeId, ProducerEpoch, ProducerId, TransactionVersion};
 
 use crate::errors;
 use crate::situation::number;
@@ -15,6 +15,7 @@ use crate::transcript::Lanes;
 
 mod group;
 mod topic;
+mod transaction;
 
 use group::Group;
 pub use topic::{TOPIC, Topic};
@@ -34,10 +35,12 @@ pub struct Cluster {
     pub topic: Topic,
     group: Group,
     producer_ids: i64,
+    transaction_version: TransactionVersion,
     /// The requests of each connection, which are served one at a time.
     connections: BTreeMap<u64, VecDeque<Arrival>>,
     faults: Vec<Fault>,
-    held: Option<String>,
+    /// The APIs whose requests wait.
+    held: Vec<String>,
     /// The application was told to stop polling.
     is_working: bool,
     log: Log,
@@ -98,6 +101,16 @@ impl Line {
 }
 
 impl Cluster {
+    pub fn new(transaction_version: u16) -> Cluster {
+        Cluster {
+            transaction_version: match transaction_version {
+                ..2 => TransactionVersion::V1,
+                2.. => TransactionVersion::V2,
+            },
+            ..Cluster::default()
+        }
+    }
+
     /// Carries out a command; false if it is one for the application.
     pub fn command(&mut self, command: &[&str]) -> bool {
         match *command {
@@ -111,8 +124,9 @@ impl Cluster {
                 lasts: verb == "refuse",
             }),
             ["mend"] => self.faults.clear(),
-            ["hold", api] => self.held = Some(api.to_owned()),
-            ["release"] => self.held = None,
+            ["hold", api] => self.held.push(api.to_owned()),
+            ["release"] => self.held.clear(),
+            ["release", api] => self.held.retain(|held| held != api),
             ["stored", partition, offset] => self.group.store(number(partition), number(offset)),
             ["wait", _] => {}
             [verb @ ("work" | "poll")] => {
@@ -127,7 +141,11 @@ impl Cluster {
     /// The application has seen this.
     pub fn observe(&mut self, line: String) {
         self.is_working |= line.starts_with("poll failed");
-        self.log.lanes.add("application", line);
+        // Calls return on the application's thread, and sends end on the client's.
+        match line.strip_prefix("call ") {
+            Some(call) => self.log.lanes.add("calls", call.to_owned()),
+            None => self.log.lanes.add("application", line),
+        }
     }
 
     pub fn receive(&mut self, connection: u64, broker: NodeId, id: u64, request: Request, now: Duration) {
@@ -196,7 +214,7 @@ impl Cluster {
     }
 
     fn is_held(&self, request: &Request) -> bool {
-        self.held.as_deref() == Some(&api(request))
+        self.held.contains(&api(request))
     }
 
     fn waits(&self, arrival: &Arrival, now: Duration) -> bool {
@@ -234,8 +252,18 @@ impl Cluster {
 
     fn process(&mut self, broker: NodeId, request: &Request) -> Response {
         let error = ErrorCode::None;
+        // One broker coordinates both the group and the transaction.
+        match transaction::process(request) {
+            Some(response) if broker == self.group.coordinator() => return response,
+            Some(_) => return request.error_response(ErrorCode::NotCoordinator),
+            None => {}
+        }
         match request {
-            Request::ApiVersions(_) => ApiVersionsResponse::of(Listener::Broker).into(),
+            Request::ApiVersions(_) => ApiVersionsResponse {
+                transaction_version: self.transaction_version,
+                ..ApiVersionsResponse::of(Listener::Broker)
+            }
+            .into(),
             Request::InitProducerId(_) => {
                 self.producer_ids += 1;
                 let (producer_id, producer_epoch) = (ProducerId(self.producer_ids), ProducerEpoch(0));
@@ -257,6 +285,9 @@ impl Cluster {
 
     /// One line for each partition of a request to a leader, else at most one. Any broker may be asked the first two.
     fn describe(&self, broker: NodeId, request: &Request) -> Vec<Line> {
+        if let Some(line) = transaction::describe(broker, request) {
+            return vec![line];
+        }
         match request {
             Request::InitProducerId(_) => vec![Line::new("producer id", "InitProducerId".to_owned())],
             Request::FindCoordinator(_) => vec![Line::new("group", "FindCoordinator".to_owned())],

@@ -33,7 +33,7 @@ pub fn run(situation: &Situation) -> Transcript {
         Client::Producer => Box::new(producer::Producing::new(&situation.config)),
         Client::Consumer => Box::new(consumer::Consuming::new(&situation.config)),
     };
-    let (mut cluster, mut peers, mut commands) = (Cluster::default(), BTreeMap::new(), VecDeque::new());
+    let (mut cluster, mut peers, mut commands) = (Cluster::new(situation.version), BTreeMap::new(), VecDeque::new());
     let (mut elapsed, mut transcript) = (Duration::ZERO, Transcript::new());
     for step in &situation.steps {
         cluster.begin_step();

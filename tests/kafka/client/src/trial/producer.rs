@@ -2,15 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use broker_core::client::producer::{Producer, ProducerRecord, SendId, SendRefused};
+use broker_core::client::consumer::ConsumerGroupMetadata;
+use broker_core::client::producer::{Producer, ProducerRecord, SendId, SendRefused, TransactionCall, TransactionError};
 use broker_core::config::ProducerConfig;
 use broker_core::machine::{Machine, Now};
-use broker_core::protocol::ErrorCode;
+use broker_core::protocol::{ErrorCode, OffsetAndMetadata};
 use broker_core::random::Random;
-use broker_core::types::PartitionIndex;
+use broker_core::types::{GroupEpoch, Offset, PartitionIndex, TopicPartition};
 
 use super::Application;
-use crate::cluster::{BROKERS, TOPIC, endpoint};
+use crate::cluster::{BROKERS, TOPIC, Topic, endpoint};
 use crate::situation::number;
 
 pub struct Producing {
@@ -18,6 +19,8 @@ pub struct Producing {
     /// The letter of each record that was sent.
     letters: BTreeMap<SendId, String>,
     seen: Vec<String>,
+    /// It waits for the result of a transactional call.
+    is_calling: bool,
 }
 
 impl Producing {
@@ -30,6 +33,7 @@ impl Producing {
             producer: Producer::new(config, BROKERS.map(endpoint).into(), Random::new(0, "producer")),
             letters: BTreeMap::new(),
             seen: Vec::new(),
+            is_calling: false,
         }
     }
 
@@ -50,6 +54,25 @@ impl Producing {
             Err(_) => self.seen.push(format!("{letter} was refused")),
         }
     }
+
+    fn call(&mut self, call: TransactionCall, start: impl FnOnce(&mut Producer) -> Result<(), TransactionError>) {
+        match start(&mut self.producer) {
+            Ok(()) if call != TransactionCall::Begin => self.is_calling = true,
+            result => self.returned(call, result),
+        }
+    }
+
+    fn returned(&mut self, call: TransactionCall, result: Result<(), TransactionError>) {
+        let outcome = match result {
+            Ok(()) => "succeeded",
+            Err(TransactionError::TimedOut) => "timed out",
+            Err(TransactionError::Fatal(ErrorCode::ProducerFenced)) => "was fenced",
+            Err(TransactionError::Abortable(_) | TransactionError::Fatal(_)) => "failed",
+            Err(_) => "is out of order",
+        };
+        self.seen.push(format!("call {call} {outcome}"));
+        self.is_calling = false;
+    }
 }
 
 fn failure(letter: &str, error: ErrorCode) -> String {
@@ -62,13 +85,29 @@ impl Application for Producing {
     }
 
     fn is_blocked(&self) -> bool {
-        false
+        self.is_calling
     }
 
     fn command(&mut self, now: Now, command: &[&str]) {
         match *command {
             ["send", ref values @ ..] => values.iter().for_each(|value| self.send(now, 0, value)),
             ["send-to", partition, value] => self.send(now, number(partition), value),
+            ["init"] => self.call(TransactionCall::Init, |producer| producer.init_transactions(now)),
+            ["begin"] => self.call(TransactionCall::Begin, Producer::begin_transaction),
+            ["commit"] => self.call(TransactionCall::Commit, |producer| producer.commit_transaction(now)),
+            ["abort"] => self.call(TransactionCall::Abort, |producer| producer.abort_transaction(now)),
+            ["offset", partition, offset] => {
+                let partition = TopicPartition::new(Topic::default().id, number(partition));
+                let offsets = vec![(partition, OffsetAndMetadata::at(Offset(number(offset))))];
+                let member = ConsumerGroupMetadata {
+                    member: Some("me".into()),
+                    generation: GroupEpoch(1),
+                    ..ConsumerGroupMetadata::of_group("g".into())
+                };
+                self.call(TransactionCall::SendOffsets, |producer| {
+                    producer.send_offsets_to_transaction(now, offsets, member)
+                });
+            }
             _ => panic!("a producer has no command {command:?}"),
         }
     }
@@ -85,6 +124,9 @@ impl Application for Producing {
                     Err(failed) => failure(letter, failed.error),
                 });
             }
+        }
+        if let Some((call, result)) = self.producer.next_transaction_result() {
+            self.returned(call, result);
         }
         std::mem::take(&mut self.seen)
     }
