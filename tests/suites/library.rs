@@ -16,6 +16,7 @@ mod past_duration;
 mod record_format;
 mod records;
 mod schema;
+mod services;
 mod timers;
 mod tokio;
 mod traces;

@@ -20,6 +20,8 @@ pub struct Contract {
     pub round_trips: Duration,
     /// How long load and faults last.
     pub duration: Duration,
+    /// How long the cluster and its clients then have to catch up.
+    pub settle: Duration,
     /// The declared topics. Others get the brokers' defaults.
     pub topics: Vec<TopicContract>,
     /// Trial's own producers.
@@ -34,9 +36,9 @@ pub struct Contract {
     pub has_user_programs: bool,
     /// Clients are judged by their requests and responses alone. There are no `producers`, `consumers` or `workers` then.
     pub is_from_wire: bool,
-    /// The nodes of real processes.
+    /// The nodes of real processes: first that of the command or the clients of `serve`, then those of the programs.
     pub real_clients: Vec<NodeId>,
-    /// What real processes promise to do with their inputs.
+    /// What programs promise to do with their inputs.
     pub pipelines: Vec<Pipeline>,
     /// What wall clocks show at time 0, in epoch milliseconds, unless it is the default.
     pub wall_clock: Option<u64>,
@@ -58,9 +60,6 @@ impl Contract {
     #[must_use]
     pub fn of(scenario: &Scenario, names: &SortedMap<NodeId, String>) -> Contract {
         let (cluster, is_from_wire) = (&scenario.cluster, scenario.is_judged_from_wire());
-        // The instances of the programs follow it.
-        let real = names.iter().skip_while(|(_, name)| *name != "external");
-        let real_clients: Vec<NodeId> = real.map(|(node, _)| *node).collect();
         let topics = scenario.topics.iter().map(|topic| TopicContract {
             name: topic.name.clone(),
             partitions: topic.partitions,
@@ -75,6 +74,7 @@ impl Contract {
             // A commit takes several round trips and syncs, and the slowest of many messages takes a multiple of the mean.
             round_trips: cluster.network.latency_mean * 40 + cluster.hardware.fsync * 10,
             duration: scenario.duration,
+            settle: scenario.settle,
             topics: topics.collect(),
             producers: if is_from_wire {
                 Vec::new()
@@ -92,15 +92,21 @@ impl Contract {
                 scenario.workers.clone()
             },
             is_from_wire,
-            pipelines: if real_clients.is_empty() {
-                Vec::new()
-            } else {
-                scenario.pipelines.clone()
-            },
-            real_clients,
+            pipelines: scenario.pipelines.clone(),
+            real_clients: Vec::new(),
             wall_clock: scenario.wall_clock,
             names: names.clone(),
             has_user_programs: false,
         }
+    }
+
+    /// Whether a client is one of those that the trial is about: the real ones, or all if there are none.
+    pub(crate) fn is_under_test(&self, node: NodeId) -> bool {
+        self.real_clients.is_empty() || self.real_clients.contains(&node)
+    }
+
+    /// The same without the command, which may stop consuming whenever it likes.
+    pub(crate) fn is_service(&self, node: NodeId) -> bool {
+        self.is_under_test(node) && self.real_clients.first() != Some(&node)
     }
 }

@@ -31,6 +31,7 @@ mod groups;
 mod liveness;
 mod log;
 mod model;
+mod outputs;
 mod quorum;
 mod replication;
 mod route;
@@ -128,7 +129,7 @@ impl Checks {
         let (mut nodes, mut rules) = (Nodes::new(&contract.names, contract.round_trips), Rules::new(contract));
         nodes.wall_clock = contract.wall_clock;
         if contract.is_from_wire {
-            rules.retain(|rule| external::applies(rule.name, rule.evidence));
+            rules.retain(|rule| rule.evidence <= Tier::Brokers);
         }
         Checks {
             model: Model::new(contract),
@@ -160,8 +161,12 @@ impl Checks {
     /// # Errors
     /// What is still waited for, one line each.
     pub fn settled(&self) -> Result<(), Vec<String>> {
+        self.settled_at(self.now)
+    }
+
+    fn settled_at(&self, now: At) -> Result<(), Vec<String>> {
         let mut waits: Vec<String> = self.settling().waits().into_iter().map(|wait| wait.text).collect();
-        waits.extend(external::progress::waits(&self.model, &self.nodes));
+        waits.extend(external::backlog::waits(&self.model, &self.nodes, now));
         if waits.is_empty() { Ok(()) } else { Err(waits) }
     }
 
@@ -188,16 +193,11 @@ impl Checks {
         let (totals, promised) = self.model.totals();
         let scene = &mut scene!(self, self.now, NodeId::default());
         self.rules.finish(scene, &self.model, &end);
-        let pipelines = self.rules.pipelines.take().unwrap_or_default();
+        let outputs = self.rules.outputs.take().unwrap_or_default();
         let programs = self.rules.programs.take().unwrap_or_default();
-        let timing = programs
-            .lag()
-            .map(|lag| format!("the timing of clients, because {lag}"));
-        let unseen = self.model.contract.is_from_wire.then(|| external::UNSEEN.to_owned());
-
         Judged {
-            unchecked: pipelines.unchecked.into_iter().chain(timing).chain(unseen).collect(),
-            undecided: programs.undecided.or(pipelines.undecided),
+            unchecked: [outputs.unchecked, programs.unchecked].concat(),
+            undecided: programs.undecided.or(outputs.undecided),
             groups: self.model.groups.totals(),
             findings: self.findings,
             totals,
@@ -294,11 +294,11 @@ impl Observer for Checks {
         self.rules.neglected(scene, &self.model, client, how);
     }
 
-    fn settled(&self, _now: At) -> Result<(), Vec<String>> {
-        Checks::settled(self)
+    fn settled(&self, now: At) -> Result<(), Vec<String>> {
+        self.settled_at(now)
     }
 
-    fn is_settled(&self, _now: At) -> bool {
-        !self.model.groups.is_any_behind(&self.nodes, &self.model) && Checks::settled(self).is_ok()
+    fn is_settled(&self, now: At) -> bool {
+        !self.model.groups.is_any_behind(&self.nodes, &self.model) && self.settled_at(now).is_ok()
     }
 }

@@ -35,7 +35,9 @@ impl Checks {
         self.model.wire.apply(scene, event);
         self.model.apply_transaction_fact(scene, event);
         self.apply_fact(at, node, event);
-        if !self.model.contract.is_from_wire {
+        if self.model.contract.is_from_wire {
+            self.model.external.claims.apply(&scene!(self, at, node), event);
+        } else {
             self.route_client_fact(at, node, event);
         }
         self.rules.fact(&mut scene!(self, at, node), &self.model, event);
@@ -215,6 +217,7 @@ impl Checks {
             What::Environment(Environment::Started) => drop(model.clients.failed.remove(&node)),
             What::Environment(Environment::Healed) => {
                 model.sends.healed(at);
+                model.external.healed = Some(at);
                 model.groups.healed(at.time);
                 model.clients.healed(at.time);
             }

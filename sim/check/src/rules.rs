@@ -1,7 +1,9 @@
 //! The list of rules. To add one, implement [`Rule`] and add a line at the end of this file.
 
 use crate::rule::*;
-use crate::{client, durability, external, groups, liveness, log, quorum, replication, settings, transactions, wire};
+use crate::{
+    client, durability, external, groups, liveness, log, outputs, quorum, replication, settings, transactions, wire,
+};
 
 /// What callers select a rule by.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -154,7 +156,8 @@ rules! {
     transaction_order: transactions::order::TransactionOrder,
     dependency_cycles: transactions::order::DependencyCycles,
     committed_reads: transactions::reads::CommittedReads,
-    outputs: transactions::outputs::Outputs,
+    slow_transactions: transactions::timeouts::SlowTransactions,
+    outputs: outputs::Outputs,
 
     admin_results: wire::admin::AdminResults,
     unexpected_errors: wire::answers::UnexpectedErrors,
@@ -198,6 +201,5 @@ rules! {
     owners: external::consumers::Owners,
     skips: external::consumers::Skips,
     resets: external::consumers::Resets,
-    pipelines: external::pipelines::Pipelines,
     programs: external::progress::Programs,
 }

@@ -14,6 +14,7 @@ mod pacing;
 mod process;
 mod reactor;
 mod recording;
+mod tail;
 
 pub use pacing::Paced;
 pub use process::{Command, Echo};

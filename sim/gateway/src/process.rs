@@ -15,6 +15,8 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 
+use crate::tail::Tail;
+
 /// The keeper. A daemon leaves the group, so where there is `/proc` it is found by the variable that it inherited.
 const KEEPER: &str = r#"trap '' HUP INT TERM; echo; read _
 for file in $(grep -lszx "$1=1" /proc/[0-9]*/environ); do pid=${file#/proc/}; kill -9 "${pid%/*}"; done
@@ -53,6 +55,8 @@ pub enum Echo {
 /// One run of a command. Dropping it kills whatever is left of it.
 pub(crate) struct Process {
     pub run: u32,
+    /// Of standard output and standard error.
+    pub tails: [Tail; 2],
     child: Child,
     keeper: Child,
     copiers: Vec<JoinHandle<()>>,
@@ -107,14 +111,18 @@ impl Process {
         let stderr = child.stderr.take().map(|pipe| Box::new(pipe) as Box<dyn Read + Send>);
         let mut process = Process {
             run,
+            tails: Default::default(),
             child,
             keeper,
             copiers: Vec::new(),
             stop_by: None,
         };
-        for ((pipe, log), echo) in stdout.into_iter().chain(stderr).zip(logs).zip(echoes) {
+        let pipes = stdout.into_iter().chain(stderr).zip(process.tails.clone());
+        for ((pipe, tail), (log, echo)) in pipes.zip(logs.into_iter().zip(echoes)) {
             let copier = thread::Builder::new().stack_size(128 << 10);
-            process.copiers.push(copier.spawn(move || copy(pipe, log, echo))?);
+            process
+                .copiers
+                .push(copier.spawn(move || copy(pipe, log, echo, &tail))?);
         }
         Ok(process)
     }
@@ -175,7 +183,7 @@ fn failure(status: ExitStatus) -> Option<String> {
 }
 
 /// Neither a full disk nor a closed terminal may block the command.
-fn copy(mut pipe: impl Read, mut log: File, mut echo: impl Write) {
+fn copy(mut pipe: impl Read, mut log: File, mut echo: impl Write, tail: &Tail) {
     let mut buffer = [0; 16 << 10];
     loop {
         let output = match pipe.read(&mut buffer) {
@@ -183,6 +191,7 @@ fn copy(mut pipe: impl Read, mut log: File, mut echo: impl Write) {
             Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
             _ => return,
         };
+        tail.push(output);
         if log.metadata().is_ok_and(|file| file.len() < MAX_LOG) {
             let _ = log.write_all(output);
         }

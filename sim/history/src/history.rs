@@ -521,7 +521,7 @@ pub enum Environment {
     ClockChanged(ClockChange),
     /// A trial with real clients has fallen this far behind real time.
     HostLagged(Duration),
-    /// A real process has failed, as in "exited with code 1".
+    /// A real process has failed, as in "exited with code 1". Any further lines are the last that it printed.
     Failed(String),
 }
 

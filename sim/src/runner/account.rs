@@ -627,7 +627,7 @@ impl fmt::Display for Happened {
                 Environment::FaultBegan(fault, _) => write!(f, "fault begins: {fault}"),
                 Environment::FaultEnded(fault) => write!(f, "fault ends: {fault}"),
                 Environment::FaultTargets(_) | Environment::ClockChanged(_) => write!(f, "is affected by a fault"),
-                Environment::Failed(how) => write!(f, "{how}"),
+                Environment::Failed(how) => f.write_str(how.lines().next().unwrap_or_default()),
                 Environment::HostLagged(_) => write!(f, "the host falls behind real time"),
                 Environment::Healed => write!(f, "all faults are over"),
             },

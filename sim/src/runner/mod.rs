@@ -8,8 +8,9 @@ use broker_core::types::NodeId;
 use guard::Guard;
 use reports::details::NO_CONTRACT;
 
-use crate::check::{Checks, Finish};
+use crate::check::{Checks, Contract, Finish};
 use crate::faults::FaultPlan;
+use crate::faults::target::EXTERNAL;
 use crate::follow::with_logged;
 use crate::gauge::Gauge;
 use crate::history::SimTime;
@@ -170,7 +171,12 @@ pub(crate) fn run_real(
     wanted: Wanted<'_>,
 ) -> Outcome {
     let (mut plan, names) = (nemesis::plan(scenario, seed), external::names(scenario));
-    let observers = FromWire::new(observers(scenario, Own::NONE, names.clone(), wanted));
+    let mut contract = Contract::of(scenario, &names);
+    contract.real_clients = external::real_clients(scenario);
+    let observers = FromWire::new(FanOut {
+        checks: Checks::of(&contract),
+        ..observers(scenario, Own::NONE, names.clone(), wanted)
+    });
     let (report, injected, observers) = external::run(setup(scenario, seed, &plan, wanted), site, gateway, observers);
     plan.extend(injected);
     conclude(scenario, &names, (seed, plan), wanted, (report, observers.finish()))
@@ -336,7 +342,7 @@ fn clients(names: &SortedMap<NodeId, String>) -> SortedMap<NodeId, String> {
     // A program is called `<group>/<number>`, and so are its clients; servers belong to no group.
     let group = |name: &String| match name.split_once('/') {
         Some((group, _)) => Some(group.to_owned()),
-        None => (name == "external").then(|| name.clone()),
+        None => (name == EXTERNAL).then(|| name.clone()),
     };
     let groups = names.iter().filter_map(|(id, name)| Some((*id, group(name)?)));
     groups.collect()

@@ -21,7 +21,7 @@ use crate::verdict::{Check, Count, Ruling};
 pub(crate) struct SendOutcomes;
 
 impl Rule for SendOutcomes {
-    const EVIDENCE: Tier = Tier::Clients;
+    const EVIDENCE: Tier = Tier::Brokers;
 
     fn sends_placed(&mut self, scene: &mut Scene<'_>, model: &Model, is_drained: bool) {
         for send in &model.sends.sends {
@@ -156,7 +156,7 @@ pub(crate) struct ObservedOffsets {
 }
 
 impl Rule for ObservedOffsets {
-    const EVIDENCE: Tier = Tier::Clients;
+    const EVIDENCE: Tier = Tier::Brokers;
 
     fn polled(&mut self, scene: &mut Scene<'_>, _: &Model, _: &[PolledRecord], poll: &Poll) {
         self.uncommitted.extend(

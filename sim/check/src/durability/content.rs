@@ -20,7 +20,7 @@ pub(crate) struct Content {
 }
 
 impl Rule for Content {
-    const EVIDENCE: Tier = Tier::Clients;
+    const EVIDENCE: Tier = Tier::Brokers;
 
     fn polled(&mut self, scene: &mut Scene<'_>, _: &Model, _: &[PolledRecord], poll: &Poll) {
         self.uncommitted.extend(

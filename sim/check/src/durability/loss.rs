@@ -19,19 +19,29 @@ pub(super) fn ruling_of_uncommitted(model: &Model, send: &Send, ack: Ack) -> Rul
     model.ruling_of_false_duplicate(send).unwrap_or_else(of_partition)
 }
 
+/// The ruling on an acknowledged send that is not in the committed log.
+pub(crate) fn ruling_of_lost(model: &Model, send: &Send, ack: Ack) -> Ruling {
+    match model.sends.lost.get(&send.uid) {
+        Some(_) if ack.acks == Acks::None => Clause::AcksZero.into(),
+        Some(&(log, version, offset)) => model.partitions[log].ledger.versions[version].ruling(offset).clone(),
+        None => ruling_of_uncommitted(model, send, ack),
+    }
+}
+
 /// Reports an acknowledged send that is not in the committed log.
 pub(super) fn report(scene: &mut Scene<'_>, model: &Model, send: &Send, ack: Ack, is_drained: bool) {
     let lost = model.sends.lost.get(&send.uid);
     let partition = &model.partitions[lost.map_or(ack.partition, |lost| lost.0)];
     let lost = lost.map(|&(_, version, offset)| (&partition.ledger.versions[version], offset));
+    let reuse = model.reused_sequence(scene.nodes, send, ack).filter(|_| lost.is_none());
     let (ruling, shape) = match lost {
-        Some((version, offset)) => (
-            if ack.acks == Acks::None {
-                Clause::AcksZero.into()
-            } else {
-                version.ruling(offset).clone()
-            },
+        Some(_) => (
+            ruling_of_lost(model, send, ack),
             "an acked write was committed and is gone after a leader change",
+        ),
+        None if reuse.is_some() => (
+            ruling_of_uncommitted(model, send, ack),
+            "a client reused a sequence number",
         ),
         None if ack.acks == Acks::Leader && !is_drained => (
             Ruling::Unknown("the cluster had not settled: the record may still be committed".to_owned()),
@@ -65,6 +75,7 @@ pub(super) fn report(scene: &mut Scene<'_>, model: &Model, send: &Send, ack: Ack
                 text: format!("{sender} received the ack for uid {} (acks={acks})", send.uid.0),
             };
             let mut lines = vec![send_line(model, send, nodes), acked];
+            lines.extend(reuse.clone());
             lines.extend(causes.into_iter().filter(|line| line.at <= at));
             let faults = nodes.disturbances.faults(send.invoked.time, at.time);
             let fault = faults
@@ -78,8 +89,9 @@ pub(super) fn report(scene: &mut Scene<'_>, model: &Model, send: &Send, ack: Ack
                 .offset
                 .map_or_else(|| "for".to_owned(), |offset| format!("at offset {offset} of"));
             let (record, label) = (model.sends.record(send), &partition.label);
-            let text =
+            let mut text =
                 format!("{record} was acknowledged with acks={acks} {place} {label} and is not in the committed log");
+            text.extend(reuse.map(|reuse| format!(": {}", reuse.text)));
             Finding {
                 check,
                 evidence: with_reason(text, &ruling),

@@ -13,7 +13,7 @@ pub(crate) mod acks;
 pub(crate) mod budget;
 pub(crate) mod content;
 pub(crate) mod keys;
-mod loss;
+pub(crate) mod loss;
 pub(crate) mod order;
 mod partitioners;
 

@@ -4,19 +4,13 @@
 //! out is *suspected*: it is allowed, and a scenario can forbid it. Lost writes, phantoms and sequence gaps are found by
 //! the usual rules, from the derived history.
 
+pub(crate) mod backlog;
+mod causes;
 pub(crate) mod consumers;
-pub(crate) mod pipelines;
 pub(crate) mod producers;
 pub(crate) mod progress;
 mod route;
 
-use crate::rule::Tier;
-
-/// Whether a rule holds in a trial that is judged from the wire.
-pub(crate) fn applies(name: &str, evidence: Tier) -> bool {
-    evidence <= Tier::Brokers || ["send_outcomes", "observed_offsets", "content"].contains(&name)
-}
-
 /// What no such trial checks.
-pub(crate) const UNSEEN: &str = "what clients did with delivered records, whether they were told of failed sends, their \
+const UNSEEN: &str = "what clients did with delivered records, whether they were told of failed sends, their \
     timeouts and buffers, and commits without a group member: only requests and responses are visible";

@@ -12,7 +12,7 @@
 //! | [`outcomes`] | torn-txn, outcome-lie, zombie-effect |
 //! | [`order`] | txn-order, wr-cycle |
 //! | [`reads`] | aborted-read, intermediate-read, precommitted-read, early-read |
-//! | [`outputs`] | exactly-once-count, exactly-once-order, duplicate-output |
+//! | [`timeouts`] | timed-out-txn |
 //!
 //! The rules of [`outcomes`] and [`order`] read only those steps of a producer that its requests and responses show, so
 //! they judge real clients too.
@@ -23,11 +23,11 @@ pub(crate) mod markers;
 pub(crate) mod offsets;
 pub(crate) mod order;
 pub(crate) mod outcomes;
-pub(crate) mod outputs;
 pub(crate) mod progress;
 pub(crate) mod reads;
 pub(crate) mod stability;
 pub(crate) mod states;
+pub(crate) mod timeouts;
 
 use broker_core::types::ProducerId;
 

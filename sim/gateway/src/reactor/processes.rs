@@ -8,8 +8,9 @@ use sim_world::world::external::{Arrival, Order};
 
 use super::Addresses;
 use crate::process::{Command, Process};
+use crate::tail::{Tail, last_lines};
 
-/// An exit is reported once the process's connections have been read to their ends, or after this long.
+/// An exit is reported once the process's connections and output have been read to their ends, or after this long.
 const LINGER: Duration = Duration::from_secs(1);
 
 pub(super) struct Processes {
@@ -27,6 +28,7 @@ struct Exit {
     client: usize,
     run: u32,
     failure: Option<String>,
+    tails: [Tail; 2],
     at: Instant,
 }
 
@@ -58,6 +60,7 @@ impl Processes {
             client,
             run,
             failure,
+            tails: Default::default(),
             at,
         });
     }
@@ -102,6 +105,7 @@ impl Processes {
             client,
             run,
             failure,
+            tails: Default::default(),
             at,
         });
     }
@@ -113,19 +117,27 @@ impl Processes {
                 client,
                 run,
                 failure,
+                tails: std::mem::take(&mut process.tails),
                 at,
             });
             exit.map(|exit| self.exits.push(exit)).is_some()
         });
         self.dying.extend(exited.map(|(_, process)| process));
         self.dying.retain_mut(|process| !process.is_gone());
+        let is_read = |exit: &Exit| {
+            !is_connected(exit.client) && (exit.failure.is_none() || exit.tails.iter().all(Tail::is_complete))
+        };
         let due = self
             .exits
-            .extract_if(.., |exit| !is_connected(exit.client) || exit.at + LINGER < now);
-        arrivals.extend(due.map(
-            |Exit {
-                 client, run, failure, ..
-             }| Arrival::Exited { client, run, failure },
-        ));
+            .extract_if(.., |exit| is_read(exit) || exit.at + LINGER < now);
+        arrivals.extend(due.map(|exit| {
+            Arrival::Exited {
+                client: exit.client,
+                run: exit.run,
+                failure: exit
+                    .failure
+                    .map(|how| [vec![how], last_lines(&exit.tails)].concat().join("\n")),
+            }
+        }));
     }
 }

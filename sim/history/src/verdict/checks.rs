@@ -193,10 +193,12 @@ checks! {
         after it had everything that the request waits for";
     StalledProducer = "stalled-producer", Times: "a send waited longer than linger.ms and all back-offs although every partition of its topic was available";
     StalledConsumer = "stalled-consumer", Times: "a consumer received nothing for longer than its back-offs explain although its leader was available and had records";
-    MissingOutput = "missing-output", Records: "a pipeline consumed an input and has no output for it";
+    MissingOutput = "missing-output", Records: "a pipeline or a worker moved past an input and has no output for it";
     DuplicateOutput = "duplicate-output", Records: "a pipeline has more outputs than inputs with one id";
     UndeliveredCommit = "undelivered-commit", Commits: "a group member committed an offset beyond anything that its process had received or sought";
     CommandFailed = "command-failed", Times: "the command or a program of `trial exec` exited with an error";
+    TimedOutTransaction = "timed-out-txn", Transactions: "a producer that no fault held up left a transaction open for longer \
+        than transaction.timeout.ms, and its coordinator aborted it";
 }
 
 impl Check {

@@ -71,7 +71,8 @@ clauses! {
         LostWrite, FalseAckOffset, InconsistentOffset, Duplicate, NonmonotonicSend, StaleOwnerCommit, OverlappingOwners,
         Reprocessed, UnexplainedReprocess, TerminalOutcome, RetryKeyOrder, G2, G5, TornTransaction, OutcomeLie,
         ZombieEffect, AbortedRead, IntermediateRead, PrecommittedRead, EarlyRead, WriteReadCycle, ExactlyOnceCount,
-        UnstableOffset, ExactlyOnceOrder, TransactionOrder, DuplicateHop, FailedSends, R14, S4, X4, X5, X6, X8, L6
+        UnstableOffset, ExactlyOnceOrder, TransactionOrder, DuplicateHop, FailedSends, R14, S4, X4, X5, X6, X8, L6,
+        MissingOutput, DuplicateOutput
     ]:
         "after an allowed loss: a log lost records, and with them producer state, group state, committed offsets or markers";
 
@@ -96,11 +97,11 @@ clauses! {
     DifferentPartitioners = "different-partitioners", [KeyMoved]:
         "different partitioners: the topic's producers do not share one partitioner.class";
 
-    ResetToLatest = "reset-to-latest", [PollSkip]:
+    ResetToLatest = "reset-to-latest", [PollSkip, MissingOutput]:
         "auto.offset.reset=latest: a group without a committed offset starts at the end of the log";
     RecreatedTopic = "recreated-topic", [PollSkip, KeyMoved, OverlappingOwners, StaleOwnerCommit, SkippedProcessing]:
         "recreated topic: clients know partitions by name, and keep their positions and assignments";
-    DeletionIgnoresConsumers = "deletion-ignores-consumers", [DeletedUnread]:
+    DeletionIgnoresConsumers = "deletion-ignores-consumers", [DeletedUnread, MissingOutput]:
         "deleted before read: neither retention nor DeleteRecords waits for consumers";
     PartitionUnavailable = "partition-unavailable", [UnavailablePartition]:
         "a partition needs a leader to be served, and min.insync.replicas replicas in sync to commit";
@@ -122,11 +123,15 @@ clauses! {
         "at least once: the partition was reassigned before the offset was committed";
     CommitFailed = "commit-failed", [Reprocessed]:
         "at least once: the offset commit failed";
-    PositionReset = "position-reset", [Reprocessed, RetryKeyOrder, ExactlyOnceCount, ExactlyOnceOrder, DuplicateHop]:
+    PositionReset = "position-reset", [
+        Reprocessed, RetryKeyOrder, ExactlyOnceCount, ExactlyOnceOrder, DuplicateHop, MissingOutput, DuplicateOutput
+    ]:
         "at least once: the consumer's position was reset to an earlier offset";
     Seek = "seek", [Reprocessed]:
         "seek: the application moved its position back";
-    OffsetExpired = "offset-expired", [Reprocessed, ExactlyOnceCount, ExactlyOnceOrder, DuplicateHop]:
+    OffsetExpired = "offset-expired", [
+        Reprocessed, ExactlyOnceCount, ExactlyOnceOrder, DuplicateHop, MissingOutput, DuplicateOutput
+    ]:
         "offset expired: a committed offset is kept for offsets.retention.minutes after the group becomes empty";
     RetryTopic = "retry-topic", [RetryKeyOrder]:
         "retry topic: later records of a key overtake one that waits for its retry";
@@ -174,16 +179,18 @@ clauses! {
 
     AbortedTransaction = "aborted-transaction", [Reprocessed, TerminalOutcome]:
         "aborted transaction: its inputs are processed again, and only its records and offsets are undone";
-    UnfencedZombie = "unfenced-zombie", [ExactlyOnceCount, ExactlyOnceOrder, DuplicateHop]:
+    UnfencedZombie = "unfenced-zombie", [
+        ExactlyOnceCount, ExactlyOnceOrder, DuplicateHop, MissingOutput, DuplicateOutput
+    ]:
         "unfenced zombie: the producers have different transactional ids, and send offsets without a member id (before KIP-447)";
     DelayedEndTxn = "delayed-end-txn", [
         TornTransaction, OutcomeLie, AbortedRead, IntermediateRead, PrecommittedRead, WriteReadCycle, ExactlyOnceCount,
-        ExactlyOnceOrder, TransactionOrder, DuplicateHop, FailedSends
+        ExactlyOnceOrder, TransactionOrder, DuplicateHop, FailedSends, MissingOutput, DuplicateOutput
     ]:
         "delayed EndTxn: transaction version 1 keeps the epoch, so the request of an earlier transaction ended this one (KIP-890)";
     DelayedProduce = "delayed-produce", [
         TornTransaction, OutcomeLie, AbortedRead, IntermediateRead, PrecommittedRead, WriteReadCycle, ExactlyOnceCount,
-        ExactlyOnceOrder, TransactionOrder, DuplicateHop
+        ExactlyOnceOrder, TransactionOrder, DuplicateHop, MissingOutput, DuplicateOutput
     ]:
         "delayed write: transaction version 1 keeps the epoch, so a Produce or TxnOffsetCommit request that arrived after its \
         transaction had ended became part of the next one (KIP-890)";
@@ -192,7 +199,7 @@ clauses! {
         opens a transaction that no coordinator knows (KIP-890)";
     LateMarker = "late-marker", [
         TornTransaction, OutcomeLie, AbortedRead, IntermediateRead, PrecommittedRead, WriteReadCycle, ExactlyOnceCount,
-        ExactlyOnceOrder, TransactionOrder, DuplicateHop, FailedSends, X4
+        ExactlyOnceOrder, TransactionOrder, DuplicateHop, FailedSends, X4, MissingOutput, DuplicateOutput
     ]:
         "late marker: a WriteTxnMarkers request that had been sent again arrived during the next transaction, whose epoch is \
         the same (KAFKA-19446)";
@@ -210,12 +217,18 @@ clauses! {
     LastEpoch = "last-epoch", [L6]:
         "last epoch: nothing can end a transaction in epoch 32767, which its producer began there (KAFKA-20090) or a failed \
         abort left there";
-    CarriedOffset = "carried-offset", [ExactlyOnceCount, ExactlyOnceOrder, DuplicateHop]:
+    CarriedOffset = "carried-offset", [
+        ExactlyOnceCount, ExactlyOnceOrder, DuplicateHop, MissingOutput, DuplicateOutput
+    ]:
         "carried offset: Java's producer keeps the offsets of a TxnOffsetCommit request that it gave up, and commits them with \
         its next transaction unless that has its own for the partition";
-    ReusedSequence = "reused-sequence", [LostWrite, FalseAckOffset, InconsistentOffset, ExactlyOnceCount, FailedSends]:
+    ReusedSequence = "reused-sequence", [
+        LostWrite, FalseAckOffset, InconsistentOffset, ExactlyOnceCount, FailedSends, MissingOutput, DuplicateOutput
+    ]:
         "reused sequence: a batch failed with an unknown outcome, and a later one got its sequence numbers in the same epoch. \
         Only under transaction version 1 can that one be committed";
+    TransactionTimeout = "transaction-timeout", [TimedOutTransaction]:
+        "transaction timeout: a transaction may time out now and then, but not two of one producer without a commit in between";
 }
 
 impl Clause {

@@ -16,6 +16,7 @@ impl Check {
             Check::MissingOutput => {
                 "commit an input only after its output has been acknowledged, and produce with acks=all"
             }
+            Check::TimedOutTransaction => "commit more often, or raise transaction.timeout.ms",
             Check::UndeliveredCommit => "commit the offset after the last record that was processed",
             Check::CommandFailed => "its output is in the trial's folder",
             Check::ThrownOut => {

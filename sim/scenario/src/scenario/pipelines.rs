@@ -34,6 +34,9 @@ section! {
             "how many results each input record must have");
     group: Option<String>,
         key("group", String, Words("none"), "the service's consumer group, if several groups read the input");
+    merges: Option<bool>,
+        key("merges", Boolean, Words("false"),
+            "one result may stand for all input records with the same id, as in an aggregation or a deduplication");
 }
 
 fn read_outputs(value: &Value<'_>) -> Option<Vec<String>> {

@@ -50,7 +50,7 @@ pub enum Arrival {
     Frame { connection: u64, frame: Bytes },
     /// The client closed it, or the gateway did.
     Disconnected { connection: u64 },
-    /// A `run` of a process ended, and how if that is a `failure`.
+    /// A `run` of a process ended, and how if that is a `failure`: one line, followed by the last that it printed.
     Exited {
         client: usize,
         run: u32,

@@ -16,6 +16,10 @@ pub fn run(mode: &str) -> ! {
                 ("hangs", 3) => loop {
                     std::thread::park();
                 },
+                ("crashes", 3) => {
+                    eprintln!("cannot parse it");
+                    std::process::exit(1)
+                }
                 _ => 1,
             };
             for _ in 0..copies {

@@ -14,6 +14,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_correct_pipeline_passes_across_a_kill_and_a_pause,
     a_pipeline_is_held_to_its_guarantee,
     a_program_that_hangs_is_a_stall,
+    a_crash_shows_the_last_lines_and_the_record,
     a_pipeline_that_nobody_runs_does_not_pass,
     only_exec_runs_the_commands_of_a_file,
     no_child_outlives_a_kill_9,
@@ -52,7 +53,8 @@ fn the_run_ends_with_its_command_and_keeps_its_output(place: &Place) {
     let log = fs::read_to_string(place.0.join("out/long/0/command.log")).unwrap();
     assert!(log.contains("to 127.0.0.1:") && log.contains("oops"), "{log}");
 
-    let said = exec("exit 3").ended(1);
+    let said = exec("echo no such order >&2; exit 3").ended(1);
+    assert!(said.out.contains("the command printed: no such order"), "{}", said.out);
     assert!(said.out.contains("the command exited with code 3"), "{}", said.out);
     let said = place.real("exec long.toml --out out -- ./missing").ended(1);
     assert!(said.out.contains("could not start"), "{}", said.out);
@@ -102,6 +104,16 @@ fn a_program_that_hangs_is_a_stall(place: &Place) {
     billing(place, "hangs", "at-least-once", "");
     let said = place.real("exec billing.toml --out out --json").ended(1);
     assert!(signature(&said).starts_with("stalled-consumer"), "{}", said.err);
+}
+
+fn a_crash_shows_the_last_lines_and_the_record(place: &Place) {
+    billing(place, "crashes", "at-least-once", "");
+    for line in ["exec billing.toml --out out --json", "replay out/billing/0 --json"] {
+        let said = place.real(line).ended(1);
+        for cause in ["after printing `cannot parse it`", "the record at offset 3 of orders/0"] {
+            assert!(said.out.contains(cause), "{}", said.out);
+        }
+    }
 }
 
 fn a_pipeline_that_nobody_runs_does_not_pass(place: &Place) {

@@ -16,6 +16,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_dead_broker_refuses_and_returns_with_its_port_and_data,
     a_request_is_applied_and_its_response_lost,
     a_retry_at_the_offset_of_a_lost_append_is_one_input,
+    a_reused_sequence_is_blamed_on_its_client,
     a_web_page_cannot_call_the_control_endpoint,
     a_served_trial_replays_without_its_clients,
     a_recording_of_format_1_opens,
@@ -173,6 +174,22 @@ fn idempotent(client: &mut Client, batch: &RecordBatch) -> RecordBatch {
     batch
         .clone()
         .with_producer(ProducerId(id.producer_id.0), ProducerEpoch(0), Sequence(0))
+}
+
+fn a_reused_sequence_is_blamed_on_its_client(place: &Place) {
+    let server = Server::start(place, Some(CLUSTER));
+    let mut client = Client::connect(&server.brokers[server.leader("orders")]);
+    let first = idempotent(&mut client, &batch(&["a"]));
+    let second = batch(&["b"]).with_producer(first.producer_id(), ProducerEpoch(0), Sequence(0));
+    for batch in [first, second] {
+        assert_eq!(client.produce("orders", -1, &batch), Ok(0));
+    }
+    let said = server.stop().ended(1);
+    assert_eq!(
+        said.json()[0]["signature"],
+        "lost-write: a client reused a sequence number"
+    );
+    assert!(said.out.contains("external used sequence 0"), "{}", said.out);
 }
 
 fn a_retry_at_the_offset_of_a_lost_append_is_one_input(place: &Place) {

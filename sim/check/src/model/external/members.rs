@@ -17,8 +17,8 @@ pub(crate) struct Members {
     members: BTreeMap<GroupId, BTreeMap<MemberId, Member>>,
     /// The members that a coordinator has removed: when, their node, and their partitions.
     removed: BTreeMap<(GroupId, MemberId), (At, NodeId, Vec<TopicPartition>)>,
-    /// The groups that each node has joined and not left, also in an earlier run of its process.
-    pub joined: BTreeSet<(NodeId, GroupId)>,
+    /// The groups that each node has joined and not left, each with the run of its process that last joined.
+    pub joined: BTreeMap<(NodeId, GroupId), usize>,
     /// The classic groups whose members are not consumers, and whose assignments cannot be read.
     pub foreign: BTreeSet<GroupId>,
     /// The longest session timeout of a classic member.
@@ -49,7 +49,7 @@ impl Members {
             Request::JoinGroup(join) if join.protocol_type != "consumer" => _ = self.foreign.insert(join.group.clone()),
             Request::JoinGroup(join) => {
                 self.longest_session = self.longest_session.max(join.session_timeout);
-                self.joined.insert((scene.node, join.group.clone()));
+                self.join(scene, &join.group);
                 let Some((id, member)) = join
                     .member
                     .as_ref()
@@ -68,8 +68,17 @@ impl Members {
             Request::ConsumerGroupHeartbeat(heartbeat) if heartbeat.member_epoch < GroupEpoch::ZERO => {
                 self.leave(scene, &heartbeat.group, Some(&heartbeat.member), out);
             }
-            Request::ConsumerGroupHeartbeat(heartbeat) => _ = self.joined.insert((scene.node, heartbeat.group.clone())),
+            Request::ConsumerGroupHeartbeat(heartbeat) => self.join(scene, &heartbeat.group),
             _ => {}
+        }
+    }
+
+    /// A restarted process is expected back in its groups, unless it makes up a new group id at each start.
+    fn join(&mut self, scene: &Scene<'_>, group: &GroupId) {
+        let run = scene.nodes.life(scene.node);
+        if self.joined.insert((scene.node, group.clone()), run).is_none() {
+            self.joined
+                .retain(|(node, _), joined_in| *node != scene.node || *joined_in == run);
         }
     }
 

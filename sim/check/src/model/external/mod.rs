@@ -3,9 +3,12 @@
 //! It derives the history that Trial's own clients would write. A Produce request invokes sends, and only a response that
 //! reached the client acknowledges them. A fetched record is delivered, which is not to say processed.
 
+mod claims;
+pub(crate) mod ids;
 mod members;
 mod pipelines;
 pub(crate) mod reads;
+mod resets;
 mod sends;
 mod transactions;
 
@@ -19,9 +22,11 @@ use broker_core::types::{NodeId, Offset, TopicPartition};
 use super::{Model, Scene};
 use crate::contract::Contract;
 use crate::history::{At, Entry, Link, What};
+pub(crate) use claims::{Claim, Claims};
 pub(crate) use members::Members;
-pub(crate) use pipelines::{Pipelined, Traced};
+pub(crate) use pipelines::{Pipelined, Records, Traced};
 pub(crate) use reads::Reads;
+use resets::Resets;
 pub(crate) use sends::Sends;
 use transactions::Transactions;
 
@@ -40,6 +45,9 @@ pub(crate) struct External {
     pub reads: Reads,
     pub members: Members,
     pub pipelines: Vec<Pipelined>,
+    pub claims: Claims,
+    pub healed: Option<At>,
+    resets: Resets,
     transactions: Transactions,
     /// By their numbers.
     connections: BTreeMap<usize, Connection>,
@@ -90,25 +98,26 @@ impl External {
 /// In all of these but `wire_fact`, the scene's node is the client.
 impl Model {
     pub fn wire_asked(&mut self, scene: &Scene<'_>, link: Link, id: RequestId, request: &Request) {
+        self.external.claims.asked(scene, &self.external.reads, request);
         if let Request::Produce(body) = request {
             return self.produce_sent(scene, link, id, body);
         }
         let external = &mut self.external;
         let connection = external.connections.entry(link.number).or_default();
         connection.open.insert(id, (scene.at, request.clone()));
-        let is_real = self.contract.real_clients.contains(&scene.node);
         external.transactions.asked(scene, request, &mut external.derived);
         match request {
             Request::Fetch(body) => {
                 for wanted in &body.partitions {
                     connection.positions.insert(wanted.partition, wanted.fetch_offset);
                     external
+                        .resets
+                        .fetches(scene.node, wanted.partition, wanted.fetch_offset);
+                    external
                         .reads
                         .fetches(scene.node, wanted.partition, wanted.fetch_offset, body.isolation);
                 }
             }
-            Request::OffsetCommit(body) if is_real => _ = external.reads.real_groups.insert(body.group.clone()),
-            Request::TxnOffsetCommit(body) if is_real => _ = external.reads.real_groups.insert(body.group.clone()),
             Request::ElectLeaders(body) if body.is_unclean => {
                 let is_meant = |id| body.partitions.as_ref().is_none_or(|named| named.contains(&id));
                 for partition in self.partitions.iter_mut().filter(|partition| is_meant(partition.id)) {
@@ -148,6 +157,7 @@ impl Model {
         };
         let out = &mut external.derived;
         external.transactions.returned(scene, (sent, &request), response, out);
+        external.resets.returned(scene, &external.reads, &request, response);
         self.consumer_got(scene, link, &request, response);
         let (ids, topics, external) = (&self.ids, &self.topics, &mut self.external);
         let current = |name: &str| {
@@ -196,6 +206,7 @@ impl Model {
     pub fn wire_process_ended(&mut self, scene: &Scene<'_>) {
         let external = &mut self.external;
         external.members.process_ended(scene, &mut external.derived);
+        external.resets.process_ended(scene.node);
         external.reads.process_ended(scene.node);
         external.sends.process_ended(scene, &mut external.derived);
     }

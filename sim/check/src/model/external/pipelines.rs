@@ -3,33 +3,32 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::protocol::Record;
-use broker_core::types::{GroupId, Offset, ProducerId};
-use serde_json::Value;
+use broker_core::types::{GroupId, Offset, ProducerId, TopicId};
 
+use super::ids::{Id, id_of};
 use crate::history::{At, Uid};
 use crate::model::transactions::Status;
 use crate::model::{Model, Partition};
-use crate::scenario::{Match, Pipeline};
-
-type Id = Box<[u8]>;
+use crate::scenario::Pipeline;
 
 pub(crate) struct Pipelined {
     pub spec: Pipeline,
     /// Everything that leaders appended, whether or not it was committed.
-    pub by_id: BTreeMap<Id, Matched>,
-    /// How many inputs and outputs have no id.
-    pub unmatchable: (u64, u64),
-    /// How many ids have an input and no output.
-    pub open: usize,
-    /// The ids in each open transaction, by partition and producer, each with its effect on [`Matched::owed`].
+    pub by_id: BTreeMap<Id, Records>,
+    pub without_id: Records,
+    /// The ids that have fewer outputs than they need.
+    pub open: BTreeSet<Id>,
+    /// The ids in each open transaction, by partition and producer, each with its effect on [`Records::owed`].
     undecided: BTreeMap<(usize, ProducerId), Vec<(Id, i64)>>,
-    pub last_output: At,
+    pub last_output: Option<At>,
 }
 
 #[derive(Default)]
-pub(crate) struct Matched {
+pub(crate) struct Records {
     pub inputs: Vec<Traced>,
     pub outputs: Vec<Traced>,
+    /// Every output that was sent, whether or not it was appended.
+    pub sent: Vec<Uid>,
     /// Inputs minus outputs. Those of a transaction count from its COMMIT marker on.
     owed: i64,
 }
@@ -62,15 +61,35 @@ impl Pipelined {
         Pipelined {
             spec: spec.clone(),
             by_id: BTreeMap::new(),
-            unmatchable: (0, 0),
-            open: 0,
+            without_id: Records::default(),
+            open: BTreeSet::new(),
             undecided: BTreeMap::new(),
-            last_output: At::default(),
+            last_output: None,
         }
     }
 
+    pub fn merges(&self) -> bool {
+        self.spec.merges == Some(true)
+    }
+
     pub(super) fn has(&self, topic: &str) -> bool {
-        self.spec.input == topic || self.spec.outputs.iter().any(|output| output == topic)
+        self.spec.input == topic || self.writes(topic)
+    }
+
+    pub(super) fn writes(&self, topic: &str) -> bool {
+        self.spec.outputs.iter().any(|output| output == topic)
+    }
+
+    pub(super) fn reads(&self, model: &Model, partition: &Partition) -> bool {
+        partition
+            .topic
+            .is_some_and(|topic| model.topics[topic].name == self.spec.input)
+    }
+
+    pub(super) fn output_sent(&mut self, uid: Uid, record: &Record) {
+        if let Some(id) = id_of(&self.spec.matches, record) {
+            self.by_id.entry(id).or_default().sent.push(uid);
+        }
     }
 
     /// `producer` is that of the record's transaction.
@@ -83,14 +102,11 @@ impl Pipelined {
         record: &Record,
     ) {
         let is_input = self.spec.input == topic;
-        let Some(id) = id_of(&self.spec.matches, record) else {
-            return *if is_input {
-                &mut self.unmatchable.0
-            } else {
-                &mut self.unmatchable.1
-            } += 1;
+        let (id, offset) = (id_of(&self.spec.matches, record), record.offset);
+        let matched = match &id {
+            Some(id) => self.by_id.entry(id.clone()).or_default(),
+            None => &mut self.without_id,
         };
-        let (matched, offset) = (self.by_id.entry(id.clone()).or_default(), record.offset);
         let traced = Traced {
             uid,
             partition,
@@ -101,8 +117,9 @@ impl Pipelined {
             matched.inputs.push(traced);
         } else {
             matched.outputs.push(traced);
-            self.last_output = at;
+            self.last_output = Some(at);
         }
+        let Some(id) = id else { return };
         let owed = if is_input { 1 } else { -1 };
         match producer {
             Some(producer) => self
@@ -128,10 +145,13 @@ impl Pipelined {
     }
 
     fn count(&mut self, id: Id, owed: i64) {
-        let matched = self.by_id.entry(id).or_default();
-        self.open -= usize::from(matched.owed > 0);
+        let merges = self.merges();
+        let matched = self.by_id.entry(id.clone()).or_default();
         matched.owed += owed;
-        self.open += usize::from(matched.owed > 0);
+        match matched.owed > 0 && (!merges || matched.outputs.is_empty()) {
+            true => self.open.insert(id),
+            false => self.open.remove(&id),
+        };
     }
 
     pub fn input_partitions<'a>(&'a self, model: &'a Model) -> impl Iterator<Item = &'a Partition> {
@@ -140,42 +160,71 @@ impl Pipelined {
             .filter(|partition| partition.deleted.is_none())
     }
 
-    /// The group that the scenario names, or else every group of real clients that has committed in the input topic.
+    /// The group that the scenario names, or else the groups of the programs that have committed in the input topic. One that
+    /// they only used for a while counts only if there is no other.
     pub fn groups<'a>(&self, model: &'a Model) -> BTreeSet<&'a GroupId> {
-        let reads = &model.external.reads;
-        let topics: BTreeSet<_> = self
-            .input_partitions(model)
-            .map(|partition| partition.id.topic)
-            .collect();
-        let committed = reads
+        let is_input = |id| {
+            model
+                .find(id)
+                .is_some_and(|partition| partition.deleted.is_none() && self.reads(model, partition))
+        };
+        let committed = model
+            .external
+            .reads
             .committed
             .keys()
-            .filter(|(_, partition)| topics.contains(&partition.topic));
+            .filter(|(_, partition)| is_input(*partition));
         let groups = committed
             .map(|(group, _)| group)
             .filter(|group| match &self.spec.group {
                 Some(name) => *group.0 == **name,
-                None => reads.real_groups.contains(*group),
+                None => model
+                    .external
+                    .claims
+                    .users(group)
+                    .any(|node| model.contract.is_under_test(node)),
             });
-        groups.collect()
+        let (claims, _) = model.active_and_paused_claims();
+        let (active, former): (BTreeSet<_>, _) =
+            groups.partition(|group| claims.iter().any(|claim| claim.group == **group));
+        if active.is_empty() { former } else { active }
     }
-}
 
-/// A JSON string matches the number or header with the same text.
-fn id_of(matches: &Match, record: &Record) -> Option<Id> {
-    match matches {
-        Match::Key => record.key.as_deref().map(Into::into),
-        Match::Header(name) => {
-            let header = record.headers.iter().rfind(|header| header.key == name.as_bytes())?;
-            header.value.as_deref().map(Into::into)
-        }
-        Match::Json(path) => {
-            let value: Value = serde_json::from_slice(record.value.as_deref()?).ok()?;
-            match path.iter().try_fold(&value, |value, field| value.get(field))? {
-                Value::Null => None,
-                Value::String(text) => Some(text.as_bytes().into()),
-                other => Some(other.to_string().as_bytes().into()),
-            }
-        }
+    /// The other topics that consuming programs write. An input may pass through them: retry and repartition topics.
+    fn relays<'a>(&'a self, model: &'a Model) -> impl Iterator<Item = TopicId> {
+        let consumes = |writer| {
+            let mut readers = model.external.reads.cursors.keys();
+            model.contract.is_under_test(writer)
+                && readers.any(|(reader, _)| model.groups.workers.is_one_program(*reader, writer))
+        };
+        let written = model
+            .external
+            .claims
+            .writers
+            .iter()
+            .filter(move |(_, writers)| writers.iter().copied().any(consumes));
+        let topics = written.map(|(topic, _)| *topic);
+        topics.filter(|topic| {
+            model
+                .ids
+                .get(topic)
+                .is_some_and(|index| !self.has(&model.topics[*index].name))
+        })
+    }
+
+    /// What a group has left to do in one of those topics.
+    pub fn busy_relay(&self, model: &Model) -> Option<String> {
+        let (relays, (claims, _)) = (Vec::from_iter(self.relays(model)), model.active_and_paused_claims());
+        let mut claims = claims
+            .into_iter()
+            .filter(|claim| relays.contains(&claim.partition.topic));
+        claims.find_map(|claim| claim.lag(model).filter(|_| model.contract.is_under_test(claim.node)))
+    }
+
+    /// Whether an input may still be in one of those topics: a group is at work there, or may yet begin.
+    pub fn may_relay(&self, model: &Model) -> bool {
+        let (claims, _) = model.active_and_paused_claims();
+        let is_unclaimed = |topic| !claims.iter().any(|claim| claim.partition.topic == topic);
+        self.relays(model).any(is_unclaimed) || self.busy_relay(model).is_some()
     }
 }

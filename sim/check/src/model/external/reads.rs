@@ -21,8 +21,8 @@ pub(crate) struct Reads {
     pub committed: BTreeMap<(GroupId, TopicPartition), (Offset, At)>,
     /// The commits that led up to each of them, in the order of their offsets.
     rises: BTreeMap<(GroupId, TopicPartition), Vec<(Offset, At)>>,
-    /// The groups for which real clients commit.
-    pub real_groups: BTreeSet<GroupId>,
+    /// The highest offset that each group has ever committed.
+    pub highest: BTreeMap<(GroupId, TopicPartition), Offset>,
     pub deleted: BTreeSet<TopicId>,
 }
 
@@ -35,6 +35,8 @@ pub(crate) struct Cursor {
     pub reached: Option<Offset>,
     /// The highest offset that it has fetched from or looked up.
     pub sought: Offset,
+    /// The highest offset that it has fetched from.
+    pub fetched: Offset,
     /// The highest fetch offset of its current process.
     pub position: Option<Offset>,
     /// Of its last fetch.
@@ -65,6 +67,7 @@ impl Reads {
     ) {
         let cursor = self.cursor_mut(node, partition);
         cursor.isolation = isolation;
+        cursor.fetched = cursor.fetched.max(offset);
         cursor.sought = cursor.sought.max(offset);
         cursor.position = cursor.position.max(Some(offset));
         cursor.reached = cursor.reached.max(Some(offset));
@@ -75,6 +78,8 @@ impl Reads {
         if committed.0 != offset {
             *committed = (offset, at);
         }
+        let highest = self.highest.entry((group.clone(), partition)).or_default();
+        *highest = offset.max(*highest);
         let rises = self.rises.entry((group.clone(), partition)).or_default();
         rises.truncate(rises.partition_point(|(earlier, _)| *earlier <= offset));
         if rises.last().is_none_or(|(last, _)| *last < offset) {

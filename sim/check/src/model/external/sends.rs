@@ -3,7 +3,7 @@
 //! Every Produce request sends new records, unless it repeats an idempotent batch: same producer, epoch, sequence and
 //! content. A leader's append is matched with the request that it is serving, and the ledger keeps the uids by offset.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use broker_core::digest::digest_of;
 use broker_core::machine::RequestId;
@@ -13,8 +13,13 @@ use broker_core::types::{NodeId, Offset, ProducerEpoch, ProducerId, TopicName, T
 use codecs::CODECS;
 
 use super::{Derived, Output};
-use crate::history::{At, Entry, Link, SendUnknown, SendsOk, SentRecord, TransactionNumber, Uid, What, fingerprint};
-use crate::model::{Model, Scene};
+use crate::history::{
+    At, Entry, Link, SendFailed, SendUnknown, SendsOk, SentRecord, TransactionNumber, Uid, What, fingerprint,
+};
+use crate::model::sends::{Ack, Send};
+use crate::model::witness::Line;
+use crate::model::{Model, Nodes, Scene};
+use crate::words;
 
 #[derive(Default)]
 pub(crate) struct Sends {
@@ -22,6 +27,7 @@ pub(crate) struct Sends {
     pub batches: Vec<SentBatch>,
     /// Records that equal an earlier one whose request failed, timestamp included, each with the first of its kind.
     pub repeats: BTreeMap<Uid, Uid>,
+    pub tombstones: BTreeSet<Uid>,
     sequenced: BTreeMap<(TopicPartition, ProducerId, ProducerEpoch, i32, u64), usize>,
     /// The records of failed requests, by their digests.
     in_doubt: BTreeMap<(TopicPartition, u64), Uid>,
@@ -39,6 +45,10 @@ pub(crate) struct SentBatch {
     /// The connection of its first attempt.
     pub link: Link,
     pub producer: Option<ProducerId>,
+    /// Its producer epoch and base sequence.
+    sequence: (ProducerEpoch, i32),
+    /// How many of its attempts no broker has refused.
+    unrefused: u32,
     /// Of its records, without their timestamps, which the leader may set.
     content: u64,
     /// `None` once it has an outcome; until then the last error.
@@ -63,9 +73,27 @@ impl SentBatch {
         let (Some(error), partition) = (self.open.take(), Some(self.partition)) else {
             return;
         };
-        self.uids()
-            .for_each(|uid| write(What::SendUnknown(SendUnknown { uid, partition, error })));
+        for uid in self.uids() {
+            write(match self.unrefused {
+                0 => What::SendFailed(SendFailed { uid, partition, error }),
+                _ => What::SendUnknown(SendUnknown { uid, partition, error }),
+            });
+        }
     }
+}
+
+/// Whether a broker that responds with this error has not stored the batch. The others can follow an append.
+fn is_refusal(error: ErrorCode) -> bool {
+    use ErrorCode as E;
+    !matches!(
+        error,
+        E::RequestTimedOut
+            | E::NetworkException
+            | E::NotLeaderOrFollower
+            | E::NotEnoughReplicasAfterAppend
+            | E::KafkaStorageError
+            | E::UnknownServerError
+    )
 }
 
 /// The records of a batch, each with its fingerprint.
@@ -116,7 +144,15 @@ impl Model {
                 Some(transactions.current(scene, id, (batch.producer_id(), batch.producer_epoch()), out))
             };
             let to = (topic.unwrap_or_default().into(), *partition);
+            let next = sends.batches.len();
             let index = sends.invoke(scene, link, to, batch, transaction, out);
+            sends.batches[index].unrefused += 1;
+            let pipelines = self.external.pipelines.iter_mut();
+            for pipeline in pipelines.filter(|pipeline| index == next && pipeline.writes(topic.unwrap_or_default())) {
+                for ((record, _), uid) in records(batch).iter().zip(sends.batches[index].uids()) {
+                    pipeline.output_sent(uid, record);
+                }
+            }
             attempt.batches.push((index, batch.clone()));
             if request.acks == Acks::None {
                 sends.acknowledge(scene, index, None, Acks::None, out);
@@ -130,6 +166,22 @@ impl Model {
         if request.acks != Acks::None {
             sends.awaited.entry(link.number).or_default().push_back(attempt);
         }
+    }
+
+    /// Says so if a send was acknowledged as the duplicate of another batch with the same sequence number.
+    pub fn reused_sequence(&self, nodes: &Nodes, send: &Send, ack: Ack) -> Option<Line> {
+        let sends = Some(&self.external.sends).filter(|sends| !sends.batches.is_empty())?;
+        let stored = self.partitions[ack.partition].ledger.at(ack.offset?)?.uid?;
+        let (batch, other) = (sends.batch_of(send.uid), sends.batch_of(stored));
+        let (producer, (epoch, sequence)) = (batch.producer?, batch.sequence);
+        (batch.first != other.first && (batch.producer, batch.sequence) == (other.producer, other.sequence)).then(|| {
+            let (name, producer) = (nodes.named(batch.link.client), words::producer(producer, epoch));
+            let text = format!(
+                "{name} used sequence {sequence} ({producer}) for both uid {} and uid {}, so the leader discarded the second as a retry",
+                stored.0, send.uid.0
+            );
+            Line { at: send.invoked, text }
+        })
     }
 
     /// Tells the ledger and the pipelines whose records a leader has appended.
@@ -206,6 +258,8 @@ impl Sends {
             partition,
             link,
             producer,
+            sequence: (batch.producer_epoch(), batch.base_sequence().0),
+            unrefused: 0,
             content,
             open: Some(ErrorCode::RequestTimedOut),
         });
@@ -217,6 +271,7 @@ impl Sends {
                     .insert(uid, self.repeats.get(&earlier).copied().unwrap_or(earlier));
             }
             let (Record { key, value, .. }, fingerprint) = record;
+            self.tombstones.extend(value.is_none().then_some(uid));
             let sent = SentRecord {
                 uid,
                 topic: topic.clone(),
@@ -261,6 +316,7 @@ impl Sends {
         let batch = &mut self.batches[*index];
         let Some(last_error) = &mut batch.open else { return };
         *last_error = error;
+        batch.unrefused -= u32::from(is_refusal(error));
         for (record, uid) in records(sent).iter().zip(batch.uids()) {
             self.in_doubt.insert(digest(batch.partition, record), uid);
         }
@@ -372,7 +428,9 @@ impl Sends {
         self.unserved.retain(|_, (server, _)| *server != scene.node);
         for batch in self.batches.iter_mut().filter(|batch| batch.link.client == scene.node) {
             // The history has this code for the open sends of a process that ends.
-            batch.open = batch.open.map(|_| ErrorCode::UnknownServerError);
+            if batch.unrefused > 0 {
+                batch.open = batch.open.map(|_| ErrorCode::UnknownServerError);
+            }
             batch.give_up(|what| out.write(scene, what));
         }
     }

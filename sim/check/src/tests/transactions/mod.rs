@@ -26,7 +26,7 @@ pub(super) const EVERYTHING: &str = "
     commit; state PrepareCommit 2 1,g; committed; load
     marker 1 commit 2; lso 1 4; marker g commit 2; apply 1; state CompleteCommit 2
     serve 1 2 4 4; poll y; fetched 1
-    begin 2; state Ongoing 2 1; send z; write z 1 2; wait 11
+    begin 2; state Ongoing 2 1; send z; write z 1 2; abort; wait 11
     state PrepareAbort 3 1 by timeout; marker 1 abort 3; state CompleteAbort 3; fails ProducerFenced
     state Empty 4; init 4; wait 101; expire; load nothing";
 
@@ -242,6 +242,15 @@ pub(super) const BROKEN: &[Case] = &[
     ("a commit without a transaction", V2, "state PrepareCommit 1", "X1"),
     ("a decision is reversed", V2, "state Ongoing 0 0; state PrepareCommit 1 0; state PrepareAbort 2 0", "X1"),
     ("a partition is dropped", V2, "state Ongoing 0 0,1; state PrepareCommit 1 0", "X1"),
+    (
+        "two transactions in a row time out",
+        V2,
+        "begin 0; state Ongoing 0 0; send a; write a 0 0; wait 11; state PrepareAbort 1 0 by timeout; marker 0 abort 1
+        state CompleteAbort 1; state Empty 2; init 2
+        begin 2; state Ongoing 2 0; send b; write b 0 2; wait 11; state PrepareAbort 3 0 by timeout; marker 0 abort 3
+        state CompleteAbort 3",
+        "timed-out-txn",
+    ),
     ("an early timeout", V2, "state Ongoing 0 0; wait 9; state PrepareAbort 1 0 by timeout", "X1"),
     ("an early expiry", V2, "wait 99; expire", "X1"),
     ("a coordinator forgets an id", V2, "load nothing", "X2"),

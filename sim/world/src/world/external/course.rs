@@ -17,6 +17,8 @@ use crate::world::node;
 
 /// A cluster that is not up by then is served as it is.
 const LONGEST_BOOT: Duration = Duration::from_secs(30);
+/// How long programs may take to shut down, and the cluster to settle after that, even if `settle` is used up.
+const SHUTDOWN: Duration = Duration::from_secs(20);
 /// The most faults of one trial, planned and injected.
 const MOST_FAULTS: usize = 100_000;
 
@@ -99,6 +101,7 @@ impl World<'_> {
         let live: Vec<usize> = self.live_processes().collect();
         if let Some(external) = self.external.as_mut().filter(|external| !external.is_stopping) {
             external.is_stopping = true;
+            self.settle_by = self.settle_by.max(SimTime(self.now) + SHUTDOWN);
             for node in &live {
                 self.order_process(*node, Order::Stop);
             }

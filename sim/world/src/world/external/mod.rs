@@ -94,6 +94,14 @@ pub fn names(scenario: &Scenario) -> SortedMap<NodeId, String> {
     super::names(scenario).into_iter().chain(clients).collect()
 }
 
+/// The nodes of the real clients, in the order of their numbers.
+#[must_use]
+pub fn real_clients(scenario: &Scenario) -> Vec<NodeId> {
+    let cast = cast(scenario, &[]).with_real_clients(scenario);
+    let real = cast.members.iter().filter(|member| matches!(member.role, Role::Real));
+    real.map(|member| cast.endpoints[member.endpoints.start].id).collect()
+}
+
 impl World<'_> {
     /// Waits for the time of the next event. Returns true if something arrived before it, and has been handled.
     pub(super) fn take_arrival(&mut self) -> bool {

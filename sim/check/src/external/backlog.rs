@@ -1,0 +1,141 @@
+//! What clients have left to do, as far as the wire shows it. A trial does not settle until they have done it.
+
+use broker_core::config::IsolationLevel;
+use broker_core::types::NodeId;
+
+use crate::deadline::slack;
+use crate::history::At;
+use crate::model::external::{Claim, Pipelined};
+use crate::model::{Model, Nodes};
+
+/// Something that a client has yet to do.
+pub(super) struct Task {
+    /// Who has to do it, if that is known.
+    pub node: Option<NodeId>,
+    pub text: String,
+}
+
+/// What the end of a trial waits for.
+pub(crate) fn waits(model: &Model, nodes: &Nodes, now: At) -> Vec<String> {
+    let mut waits: Vec<String> = unconsumed(model, nodes).into_iter().map(|task| task.text).collect();
+    // Programs may commit or flush only when they shut down, so they get the chance once `settle` is used up.
+    let has_time = |healed: At| now.time.since(healed.time) + slack::TIMER < model.contract.settle;
+    if model.external.healed.is_none_or(has_time) {
+        waits.extend(
+            uncommitted(model, nodes, |node| nodes.is_up(node))
+                .into_iter()
+                .map(|task| task.text),
+        );
+        let pipelines = model.external.pipelines.iter().filter(|_| is_any_running(model, nodes));
+        let relayed = pipelines.filter(|pipeline| !pipeline.open.is_empty() && pipeline.may_relay(model));
+        waits.extend(
+            relayed.map(|pipeline| format!("the pipeline from {} may write more outputs", pipeline.spec.input)),
+        );
+    }
+    waits
+}
+
+fn is_any_running(model: &Model, nodes: &Nodes) -> bool {
+    let real = &model.contract.real_clients;
+    real.is_empty() || real.iter().any(|node| nodes.is_up(*node))
+}
+
+/// What running clients have no reason to put off.
+pub(super) fn unconsumed(model: &Model, nodes: &Nodes) -> Vec<Task> {
+    let (external, mut tasks) = (&model.external, Vec::new());
+    for (node, group) in external.members.joined.keys().filter(|(node, _)| nodes.is_up(*node)) {
+        let mut members = external.members.of(group);
+        if !members.any(|(_, member)| member.node == *node && member.synced.is_some()) {
+            let text = format!("{} has no assignment in group {group}", nodes.named(*node));
+            tasks.push(Task {
+                node: Some(*node),
+                text,
+            });
+        }
+    }
+    let (claims, _) = model.active_and_paused_claims();
+    for claim in claims
+        .iter()
+        .filter(|claim| claim.member.is_some() && claim.released.is_none())
+    {
+        let cursor = external.reads.cursor(claim.node, claim.partition);
+        let position = cursor.position.max(claim.committed(model)).unwrap_or_default();
+        if let Some(partition) = model.find(claim.partition)
+            && !partition.is_drained(position, cursor.isolation)
+            && !claim.is_self_fed(model)
+        {
+            let (owner, label, end) = (owner(nodes, claim), &partition.label, partition.ledger.end());
+            let text = format!("{owner} is at offset {position} of {label}, which ends at offset {end}");
+            tasks.push(Task {
+                node: Some(claim.node),
+                text,
+            });
+        }
+    }
+    if is_any_running(model, nodes) {
+        tasks.extend(
+            external
+                .pipelines
+                .iter()
+                .filter_map(|pipeline| unanswered(model, nodes, pipeline, &claims)),
+        );
+    }
+    tasks
+}
+
+/// The commits that some clients owe. They may take their time: a commit interval, or the delay of a retry.
+pub(super) fn uncommitted(model: &Model, nodes: &Nodes, is_meant: impl Fn(NodeId) -> bool) -> Vec<Task> {
+    let (claims, _) = model.active_and_paused_claims();
+    let claims = claims
+        .into_iter()
+        .filter(|claim| is_meant(claim.node) && claim.is_committing(model));
+    let task = |claim: &Claim| {
+        let text = format!("{} (last owned by {})", claim.lag(model)?, nodes.named(claim.node));
+        Some(Task {
+            node: Some(claim.node),
+            text,
+        })
+    };
+    claims.filter_map(task).collect()
+}
+
+/// The first input that has no output, and that the service has not passed.
+fn unanswered(model: &Model, nodes: &Nodes, pipeline: &Pipelined, claims: &[&Claim]) -> Option<Task> {
+    let (groups, committed) = (pipeline.groups(model), &model.external.reads.committed);
+    pipeline.input_partitions(model).find_map(|partition| {
+        let offsets = groups
+            .iter()
+            .map(|group| Some(committed.get(&((*group).clone(), partition.id))?.0));
+        let resets = model.resets_of(&groups, partition.id).map(|reset| reset.skipped.end);
+        let position = resets.chain(offsets.min().flatten()).max().unwrap_or_default();
+        if partition.is_drained(position, IsolationLevel::ReadCommitted) {
+            return None;
+        }
+        let inputs = pipeline.open.iter().flat_map(|id| &pipeline.by_id[id].inputs);
+        let ahead = inputs.filter(|input| input.partition == partition.index && input.offset >= position);
+        let offset = ahead.map(|input| input.offset).min()?;
+        let claim = claims.iter().find(|claim| {
+            let is_of_service =
+                groups.contains(&claim.group) || groups.is_empty() && model.contract.is_under_test(claim.node);
+            claim.partition == partition.id && is_of_service
+        });
+        let owner = claim.map_or("the service".to_owned(), |claim| owner(nodes, claim));
+        Some(Task {
+            node: claim.map(|claim| claim.node),
+            text: format!(
+                "{owner} has neither an output nor a commit for offset {offset} of {}",
+                partition.label
+            ),
+        })
+    })
+}
+
+/// `billing/1 (member rdkafka-1 of group billing)`.
+fn owner(nodes: &Nodes, claim: &Claim) -> String {
+    let (name, group) = (nodes.named(claim.node), &claim.group);
+    match (&claim.member, claim.released) {
+        (Some(member), None) => format!("{name} (member {member} of group {group})"),
+        (Some(member), Some(at)) => format!("{name} (member {member} of group {group} until {})", at.time),
+        (None, _) => format!("{name} (group {group})"),
+    }
+}

@@ -1,0 +1,137 @@
+//! The id by which a pipeline matches a record, without what serializers wrap around it.
+
+use broker_core::protocol::Record;
+use serde_json::Value;
+
+use crate::scenario::Match;
+
+pub(crate) type Id = Box<[u8]>;
+
+pub(super) fn id_of(matches: &Match, record: &Record) -> Option<Id> {
+    match matches {
+        Match::Key => record.key.as_deref().map(key_id),
+        Match::Header(name) => {
+            let header = record.headers.iter().rfind(|header| header.key == name.as_bytes())?;
+            header.value.as_deref().map(unquoted)
+        }
+        Match::Json(path) => json_id(record.value.as_deref()?, path),
+    }
+}
+
+pub(crate) fn is_text(bytes: &[u8]) -> bool {
+    str::from_utf8(bytes).is_ok_and(|text| !text.contains(char::is_control))
+}
+
+/// What follows a schema registry's prefix: a version byte and a schema id (Confluent) or GUID (Confluent, AWS Glue).
+fn unframed(bytes: &[u8]) -> Option<&[u8]> {
+    let payload = match bytes {
+        // Apicurio's id has eight bytes.
+        [0, 0, 0, 0, 0, ..] => bytes.get(9..),
+        [0, ..] => bytes.get(5..),
+        [1, ..] => bytes.get(17..),
+        [3, 0, ..] => bytes.get(18..),
+        _ => None,
+    };
+    payload.filter(|payload| !payload.is_empty())
+}
+
+/// What follows the message indexes of Confluent's Protobuf serializer: their zigzag count, and a byte for each.
+fn after_indexes(payload: &[u8]) -> Option<&[u8]> {
+    let (count, rest) = payload
+        .split_first()
+        .filter(|(count, _)| count.is_multiple_of(2) && **count < 32)?;
+    rest.get(usize::from(count / 2)..)
+}
+
+/// A framed key that holds one short string matches that string.
+fn key_id(key: &[u8]) -> Id {
+    let Some(payload) = unframed(key) else {
+        return unquoted(key);
+    };
+    let text = match (payload, after_indexes(payload)) {
+        ([length, avro @ ..], _) if usize::from(*length) == 2 * avro.len() && is_text(avro) => avro,
+        (_, Some([0x0a, length, protobuf @ ..])) if usize::from(*length) == protobuf.len() => protobuf,
+        (_, Some(rest)) if !rest.is_empty() && is_text(rest) => rest,
+        // A long or a UUID may begin with a zero too.
+        _ if matches!(key.len(), 8 | 16) && !is_text(payload) => key,
+        _ => payload,
+    };
+    unquoted(text)
+}
+
+fn unquoted(bytes: &[u8]) -> Id {
+    let text = bytes
+        .starts_with(b"\"")
+        .then(|| serde_json::from_slice::<String>(bytes).ok());
+    text.flatten()
+        .map_or_else(|| bytes.into(), |text| text.into_bytes().into())
+}
+
+/// A JSON string matches the number with the same text.
+fn json_id(value: &[u8], path: &[String]) -> Option<Id> {
+    let payload = unframed(value);
+    let mut candidates = [Some(value), payload, payload.and_then(after_indexes)]
+        .into_iter()
+        .flatten();
+    let json: Value = candidates.find_map(|bytes| serde_json::from_slice(bytes).ok())?;
+    // Kafka Connect's JsonConverter puts the value in an envelope.
+    let enveloped = json.get("schema").and(json.get("payload"));
+    let field = [&json].into_iter().chain(enveloped).find_map(|root| {
+        path.iter().try_fold(root, |value, step| {
+            value.get(step).or_else(|| value.get(step.parse::<usize>().ok()?))
+        })
+    });
+    match field? {
+        Value::Null => None,
+        Value::String(text) => Some(text.as_bytes().into()),
+        other => Some(other.to_string().as_bytes().into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_json_field_is_found_behind_a_prefix_or_in_an_envelope() {
+        let id = |prefix: &[u8], json: &str| json_id(&[prefix, json.as_bytes()].concat(), &["order".to_owned()]);
+        let seven = Some(Id::from(*b"7"));
+        for prefix in [
+            &b""[..],
+            b"\0\0\0\0\x01",
+            b"\0\0\0\0{",
+            b"\0\0\0\0\x01\0",
+            b"\0\0\0\0\x01\x04\x02\0",
+            b"\0\0\0\0\0\0\0\0\x01",
+            b"\x010123456789abcdef",
+            b"\x03\x000123456789abcdef",
+        ] {
+            assert_eq!(id(prefix, r#"{"order": 7}"#), seven, "{prefix:?}");
+            assert_eq!(id(prefix, r#"{"other": 7}"#), None, "{prefix:?}");
+            assert_eq!(id(prefix, "\x0e\x027"), None, "{prefix:?}");
+        }
+        assert_eq!(id(b"", r#"{"schema": null, "payload": {"order": "7"}}"#), seven);
+        assert_eq!(id(b"", r#"{"payload": {"order": 7}}"#), None);
+        assert_eq!(json_id(b"[6, 7]", &["1".to_owned()]), seven);
+    }
+
+    #[test]
+    fn a_key_matches_across_serializers() {
+        for key in [
+            &b"key-1"[..],
+            b"\"key-1\"",
+            b"\0\0\0\0\x01key-1",
+            b"\0\0\0\0\x02\"key-1\"",
+            b"\0\0\0\0\x03\x0akey-1",
+            b"\0\0\0\0\x04\0\x0a\x05key-1",
+            b"\0\0\0\0\x04\x02\x02\x0a\x05key-1",
+        ] {
+            assert_eq!(&*key_id(key), b"key-1", "{key:?}");
+        }
+        assert_eq!(key_id(b"\0\0\0\0\x01\x81\x03"), key_id(b"\0\0\0\0\x02\x81\x03"));
+        assert_ne!(
+            key_id(&(1_u64 << 32).to_be_bytes()),
+            key_id(&(2_u64 << 32).to_be_bytes())
+        );
+    }
+}

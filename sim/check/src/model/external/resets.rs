@@ -1,0 +1,148 @@
+//! The records that consumers passed over because they had no valid position.
+//!
+//! `auto.offset.reset` is not on the wire. It shows when such a consumer looks an offset up and then fetches from there.
+
+use core::ops::Range;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use broker_core::protocol::{ErrorCode, OffsetSpec, Request, Response};
+use broker_core::types::{GroupId, NodeId, Offset, TopicPartition};
+
+use super::Reads;
+use crate::history::At;
+use crate::model::{Model, Scene};
+use crate::verdict::Clause;
+
+/// Lookups that are remembered before a first fetch. A client may make some only to report its lag.
+const LOOKUPS: usize = 8;
+
+#[derive(Default)]
+pub(crate) struct Resets(BTreeMap<TopicPartition, BTreeMap<NodeId, Consumer>>);
+
+#[derive(Default)]
+struct Consumer {
+    position: Position,
+    lookups: VecDeque<Reset>,
+    resets: Vec<Reset>,
+}
+
+#[derive(Clone, Copy, Default)]
+enum Position {
+    #[default]
+    None,
+    Valid(Offset),
+    OutOfRange(Offset),
+}
+
+pub(crate) struct Reset {
+    pub at: At,
+    pub skipped: Range<Offset>,
+    pub clause: Clause,
+    /// The groups that had an offset to go on from. For them it was a seek.
+    positioned: Vec<GroupId>,
+}
+
+impl Resets {
+    fn consumer(&mut self, node: NodeId, partition: TopicPartition) -> &mut Consumer {
+        self.0.entry(partition).or_default().entry(node).or_default()
+    }
+
+    pub(super) fn fetches(&mut self, node: NodeId, partition: TopicPartition, offset: Offset) {
+        let consumer = self.consumer(node, partition);
+        consumer.position = Position::Valid(offset);
+        let used = consumer.lookups.drain(..).find(|lookup| lookup.skipped.end == offset);
+        consumer.resets.extend(used.filter(|reset| !reset.skipped.is_empty()));
+        // The process reads them after all, perhaps with another consumer.
+        for reset in consumer
+            .resets
+            .iter_mut()
+            .filter(|reset| reset.clause == Clause::ResetToLatest)
+        {
+            reset.skipped.end = reset.skipped.end.min(offset);
+        }
+    }
+
+    pub(super) fn returned(&mut self, scene: &Scene<'_>, reads: &Reads, request: &Request, response: &Response) {
+        match (request, response) {
+            (_, Response::OffsetFetch(body)) => {
+                for (partition, _) in body.partitions.iter().filter(|(_, stored)| stored.is_none()) {
+                    self.consumer(scene.node, *partition).position = Position::None;
+                }
+            }
+            (_, Response::Fetch(body)) => {
+                for read in body
+                    .partitions
+                    .iter()
+                    .filter(|read| read.error == ErrorCode::OffsetOutOfRange)
+                {
+                    let position = &mut self.consumer(scene.node, read.partition).position;
+                    if let Position::Valid(offset) = *position {
+                        *position = Position::OutOfRange(offset);
+                    }
+                }
+            }
+            (Request::ListOffsets(asked), Response::ListOffsets(body)) => {
+                for (partition, _, spec) in &asked.partitions {
+                    let found = body.partitions.iter().find(|found| found.partition == *partition);
+                    if let Some(offset) = found.and_then(|found| found.offset) {
+                        self.looked_up(scene, reads, *partition, *spec, offset);
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn looked_up(&mut self, scene: &Scene<'_>, reads: &Reads, partition: TopicPartition, spec: OffsetSpec, to: Offset) {
+        let consumer = self.consumer(scene.node, partition);
+        let clause = match spec {
+            OffsetSpec::Latest => Clause::ResetToLatest,
+            OffsetSpec::Earliest => Clause::DeletionIgnoresConsumers,
+            OffsetSpec::AtTimestamp(_) | OffsetSpec::MaxTimestamp => return,
+        };
+        let (from, positioned) = match consumer.position {
+            Position::Valid(_) => return,
+            Position::OutOfRange(from) => (from, Vec::new()),
+            Position::None => {
+                let committed = reads
+                    .committed
+                    .keys()
+                    .filter(|(_, other)| *other == partition && spec == OffsetSpec::Latest);
+                (Offset::ZERO, committed.map(|(group, _)| group.clone()).collect())
+            }
+        };
+        let (at, skipped) = (scene.at, from..to);
+        consumer.lookups.truncate(LOOKUPS - 1);
+        consumer.lookups.push_front(Reset {
+            at,
+            skipped,
+            clause,
+            positioned,
+        });
+    }
+
+    pub(super) fn process_ended(&mut self, node: NodeId) {
+        for consumer in self.0.values_mut().filter_map(|consumers| consumers.get_mut(&node)) {
+            consumer.position = Position::None;
+        }
+    }
+}
+
+impl Model {
+    /// The resets in a partition by the consumers of these groups, or by any program if there are no groups.
+    pub fn resets_of<'a>(
+        &'a self,
+        groups: &'a BTreeSet<&GroupId>,
+        partition: TopicPartition,
+    ) -> impl Iterator<Item = &'a Reset> {
+        let consumers = self.external.resets.0.get(&partition).into_iter().flatten();
+        let theirs = consumers.filter(|(node, _)| match groups.is_empty() {
+            true => self.contract.is_under_test(**node),
+            false => groups
+                .iter()
+                .any(|group| self.external.claims.users(group).any(|user| user == **node)),
+        });
+        let resets = theirs.flat_map(|(_, consumer)| &consumer.resets);
+        resets.filter(|reset| !reset.positioned.iter().any(|group| groups.contains(group)))
+    }
+}

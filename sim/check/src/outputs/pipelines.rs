@@ -1,0 +1,336 @@
+//! The scenario's `[[pipelines]]`, whose inputs and outputs are matched by their content.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use broker_core::config::IsolationLevel;
+use broker_core::types::{GroupId, Offset};
+use reports::numbers::counted;
+
+use super::{Duty, Fate, Matched, Outputs, Service, judge};
+use crate::Finish;
+use crate::history::{At, Uid};
+use crate::model::external::ids::is_text;
+use crate::model::external::{Pipelined, Records, Traced};
+use crate::model::transactions::Status;
+use crate::model::witness::Line;
+use crate::model::{Evidence, Model, Scene};
+use crate::scenario::Match;
+use crate::verdict::{Clause, Ruling};
+use crate::words;
+
+impl Outputs {
+    pub(super) fn check_pipeline(
+        &mut self,
+        scene: &mut Scene<'_>,
+        model: &Model,
+        pipeline: &Pipelined,
+        end: &Finish<'_>,
+    ) {
+        let (service, spec) = (Pipeline::new(model, pipeline), &pipeline.spec);
+        let all = || {
+            pipeline
+                .by_id
+                .iter()
+                .map(|(id, records)| (id, service.matched(id, records)))
+        };
+        let stored = |records: &[Traced]| records.iter().filter(|record| record.is_committed(model)).count();
+        let mut tally = Tally {
+            unreadable: stored(&pipeline.without_id.outputs),
+            ..Tally::default()
+        };
+        all().for_each(|(id, matched)| tally.add(id, &matched));
+
+        let (input, matches) = (&spec.input, &spec.matches);
+        let unmatched = tally.unreadable + tally.strays;
+        let doubt = if let Some(limit) = &end.cut_off {
+            Some(format!("the trial was cut off: {limit}"))
+        } else if tally.missing <= tally.unreadable || tally.outputs == 0 && unmatched > 0 {
+            let outputs = counted(unmatched as u64, "output");
+            Some(format!(
+                "{outputs} could not be matched by `{matches}`; match by a header, or by a key in plain text"
+            ))
+        } else {
+            let relay = pipeline.busy_relay(model);
+            relay.map(|lag| format!("{lag}, so outputs may still follow; raise `settle`"))
+        };
+        // Too few outputs are unreadable to explain all that is missing. Each goes to an input that was in progress then.
+        let mut spare: Vec<At> = pipeline
+            .without_id
+            .outputs
+            .iter()
+            .filter(|output| output.is_committed(model))
+            .map(|output| output.at)
+            .collect();
+        for (_, matched) in all() {
+            let mut doubt = doubt.as_deref();
+            if let (None, [(input, Duty::Owed)], []) = (doubt, &matched.inputs[..], &matched.outputs[..])
+                && let Some(index) = spare.iter().rposition(|at| (input.record.at..=matched.at).contains(at))
+            {
+                spare.remove(index);
+                doubt = Some("an output with nothing to match by may be its own");
+            }
+            judge(scene, &service, spec.guarantee, &matched, doubt);
+        }
+
+        let without_id = format!("with nothing to match by `{matches}`");
+        let notes = [
+            (tally.pending, "input", "that had not been consumed when the run ended"),
+            (stored(&pipeline.without_id.inputs), "input", &without_id),
+            (tally.unreadable, "output", &without_id),
+            (tally.strays, "output", "without a matching input"),
+        ];
+        for (count, noun, why) in notes.into_iter().filter(|(count, ..)| *count > 0) {
+            let records = counted(count as u64, noun);
+            self.unchecked
+                .push(format!("in the pipeline from {input}, {records} {why}"));
+        }
+        let why = match doubt {
+            Some(doubt) if tally.missing > 0 => format!("could not be judged: {doubt}"),
+            _ if tally.owed + tally.outputs == 0 => "was not tested: no input was matched and consumed".to_owned(),
+            _ if tally.pending > 0 => format!(
+                "had work left: the run ended with {} not consumed; keep the service running, or `stop` the producers earlier",
+                counted(tally.pending as u64, "input")
+            ),
+            _ => return,
+        };
+        self.undecided.get_or_insert(format!("the pipeline from {input} {why}"));
+    }
+}
+
+/// Counts over all ids of a pipeline.
+#[derive(Default)]
+struct Tally {
+    owed: usize,
+    /// Owed inputs without an output or an allowed loss.
+    missing: usize,
+    /// Inputs without an output that the service has not passed.
+    pending: usize,
+    /// Stored outputs that match an input.
+    outputs: usize,
+    /// Stored outputs that may belong to any input.
+    unreadable: usize,
+    /// Stored outputs with a readable id that no input has.
+    strays: usize,
+}
+
+impl Tally {
+    fn add(&mut self, id: &[u8], matched: &Matched<Pipeline<'_>>) {
+        let stored = matched.count(&Fate::Stored);
+        *match (matched.inputs.is_empty(), is_text(id)) {
+            (false, _) => &mut self.outputs,
+            (true, true) => &mut self.strays,
+            (true, false) => &mut self.unreadable,
+        } += stored;
+        let [owed, pending] = [Duty::Owed, Duty::Pending].map(|duty| matched.with_duty(duty).count());
+        let answered = stored + matched.allowed_losses().count();
+        let missing = owed.saturating_sub(answered + matched.count(&Fate::Open));
+        self.owed += owed;
+        self.missing += missing;
+        self.pending += (owed + pending).saturating_sub(answered + missing);
+    }
+}
+
+struct Pipeline<'a> {
+    model: &'a Model,
+    pipeline: &'a Pipelined,
+    groups: BTreeSet<&'a GroupId>,
+    /// In each input partition the last record that has an output, and when that was appended.
+    answered: BTreeMap<usize, (Offset, At)>,
+}
+
+struct Input<'a> {
+    id: &'a [u8],
+    record: Traced,
+    passed: Option<(At, Passed<'a>)>,
+}
+
+/// How a service moved past an input for good.
+#[derive(Clone, Copy)]
+enum Passed<'a> {
+    Commit(&'a GroupId, Offset),
+    /// It never commits, and a later input has its output.
+    LaterOutput,
+    /// It had no valid position, and started at this offset.
+    Reset(Offset, Clause),
+}
+
+struct Output {
+    uid: Uid,
+    /// When it was appended, or else sent.
+    at: At,
+    appended: Option<Traced>,
+}
+
+impl<'a> Pipeline<'a> {
+    fn new(model: &'a Model, pipeline: &'a Pipelined) -> Pipeline<'a> {
+        let mut answered: BTreeMap<usize, (Offset, At)> = BTreeMap::new();
+        for records in pipeline.by_id.values() {
+            let is_effective = |output: &&Traced| output.status(model).is_none_or(Status::is_effective);
+            if let ([input], Some(output)) = (&records.inputs[..], records.outputs.iter().find(is_effective)) {
+                let last = answered.entry(input.partition).or_default();
+                *last = (input.offset, output.at).max(*last);
+            }
+        }
+        let groups = pipeline.groups(model);
+        Pipeline {
+            model,
+            pipeline,
+            groups,
+            answered,
+        }
+    }
+
+    fn matched(&self, id: &'a [u8], records: &Records) -> Matched<Self> {
+        let (inputs, outputs) = (self.inputs(id, &records.inputs), self.outputs(records));
+        let passed = inputs.iter().filter_map(|(input, _)| Some(input.passed?.0));
+        let appended = records.inputs.iter().map(|record| record.at);
+        let times = outputs
+            .iter()
+            .map(|(output, _)| output.at)
+            .chain(passed)
+            .chain(appended);
+        let at = times.max().unwrap_or_default();
+        Matched { at, inputs, outputs }
+    }
+
+    fn inputs(&self, id: &'a [u8], records: &[Traced]) -> Vec<(Input<'a>, Duty)> {
+        let (model, spec) = (self.model, &self.pipeline.spec);
+        // The inputs so far that need an output. An equal one may be its producer's retry, which a service may discard.
+        let mut originals = BTreeSet::new();
+        let mut duty = |record: Traced, passed| {
+            let partition = &model.partitions[record.partition];
+            let Some(committed) = partition
+                .ledger
+                .at(record.offset)
+                .filter(|there| there.uid == Some(record.uid))
+            else {
+                return Duty::Optional;
+            };
+            let original = match spec.matches {
+                // Equal records of one key are too common to be taken for retries.
+                Match::Key => model.external.sends.repeats.get(&record.uid).unwrap_or(&record.uid).0,
+                Match::Header(_) | Match::Json(_) => committed.fingerprint.into(),
+            };
+            let is_due = committed.status.is_effective() && committed.is_due(IsolationLevel::ReadCommitted);
+            match passed {
+                _ if committed.status == Status::ABORTED => Duty::Aborted,
+                _ if !is_due || partition.deleted.is_some() => Duty::Optional,
+                Some((_, Passed::Reset(_, clause))) => Duty::Excused(clause),
+                _ if self.pipeline.merges() && !originals.is_empty() => Duty::Optional,
+                _ => match (originals.insert(original), passed) {
+                    (_, None) => Duty::Pending,
+                    (true, Some(_)) => Duty::Owed,
+                    (false, Some(_)) => Duty::Excused(Clause::Suspected),
+                },
+            }
+        };
+        let inputs = distinct(records).map(|record| {
+            let passed = self.passed(record);
+            (Input { id, record, passed }, duty(record, passed))
+        });
+        inputs.collect()
+    }
+
+    /// Each copy that is in a committed log, and one entry for each send that has none.
+    fn outputs(&self, records: &Records) -> Vec<(Output, Fate)> {
+        let output = |uid, at, appended: Option<Traced>| {
+            let status = appended.and_then(|record| record.status(self.model));
+            (Output { uid, at, appended }, Fate::of_record(self.model, uid, status))
+        };
+        let stored = distinct(&records.outputs).filter(|record| record.status(self.model).is_some());
+        let mut outputs: Vec<_> = stored
+            .map(|record| output(record.uid, record.at, Some(record)))
+            .collect();
+        let sends = records.sent.iter().filter_map(|uid| self.model.sends.find(*uid));
+        let absent = sends.filter(|send| send.location().is_none());
+        outputs.extend(absent.map(|send| output(send.uid, send.invoked, None)));
+        outputs
+    }
+
+    fn passed(&self, input: Traced) -> Option<(At, Passed<'a>)> {
+        let (partition, reads) = (self.model.partitions[input.partition].id, &self.model.external.reads);
+        let commits = self.groups.iter().map(|group| {
+            let (offset, at) = reads.commit_past(group, partition, input.offset)?;
+            Some((at, Passed::Commit(group, offset)))
+        });
+        let passed = match commits.collect::<Option<Vec<_>>>() {
+            Some(_) if self.groups.is_empty() => {
+                let later = self
+                    .answered
+                    .get(&input.partition)
+                    .filter(|(offset, _)| *offset > input.offset);
+                later.map(|(_, at)| (*at, Passed::LaterOutput))
+            }
+            commits => commits.into_iter().flatten().max_by_key(|(at, _)| *at),
+        };
+        // A reset does not excuse what the service had passed before it.
+        let mut resets = self.model.resets_of(&self.groups, partition);
+        let reset =
+            resets.find(|reset| reset.skipped.contains(&input.offset) && passed.is_none_or(|(at, _)| reset.at < at));
+        reset
+            .map(|reset| (reset.at, Passed::Reset(reset.skipped.end, reset.clause)))
+            .or(passed)
+    }
+
+    fn location(&self, record: Traced) -> String {
+        format!(
+            "offset {} of {}",
+            record.offset, self.model.partitions[record.partition].label
+        )
+    }
+}
+
+/// A retry may get the offset that its first attempt had in the log of a deposed leader.
+fn distinct(records: &[Traced]) -> impl Iterator<Item = Traced> {
+    let mut seen = BTreeSet::new();
+    let records = records.iter().copied();
+    records.filter(move |record| seen.insert((record.uid, record.partition, record.offset)))
+}
+
+impl<'a> Service for Pipeline<'a> {
+    type Input = Input<'a>;
+    type Output = Output;
+
+    fn ruling(&self, input: &Input<'a>, outputs: &[(Output, Fate)]) -> Ruling {
+        let model = self.model;
+        let group = self.groups.iter().find_map(|group| model.groups.named(&group.0));
+        // Where inputs share an id, it is unknown which transactions were about this one.
+        let Some(group) = group.filter(|_| distinct(&self.pipeline.by_id[input.id].inputs).nth(1).is_none()) else {
+            return Ruling::Violation;
+        };
+        let mut transactions: Vec<_> = outputs
+            .iter()
+            .filter_map(|(output, _)| model.transaction_of(output.uid))
+            .collect();
+        transactions.sort_by_key(|transaction| transaction.number);
+        model.ruling_of_input(
+            group.index,
+            model.partitions[input.record.partition].id,
+            input.record.offset,
+            &transactions,
+        )
+    }
+
+    fn describe_input(&self, input: &Input<'a>) -> Evidence {
+        let (location, matches) = (self.location(input.record), &self.pipeline.spec.matches);
+        let passed = input.passed.map(|(at, passed)| {
+            let text = match passed {
+                Passed::Commit(group, offset) => format!("group {group} committed offset {offset}"),
+                Passed::LaterOutput => "a later input of the partition had its output".to_owned(),
+                Passed::Reset(offset, _) => format!("the service had no valid offset, and started at offset {offset}"),
+            };
+            Line { at, text }
+        });
+        Evidence::from(format!("the input at {location} ({matches} {})", words::key(input.id)))
+            .because(input.record.at, format!("the input was appended at {location}"))
+            .and(passed)
+    }
+
+    fn describe_output(&self, output: &Output) -> Line {
+        let text = match output.appended {
+            Some(record) => format!("an output was appended at {}", self.location(record)),
+            None => format!("an output was sent as uid {}", output.uid.0),
+        };
+        Line { at: output.at, text }
+    }
+}

@@ -1,0 +1,164 @@
+//! Trial's own programs, which name the input of each output. With transactions they promise exactly one output for each
+//! input, in the order of the inputs, and without them at least one.
+
+use std::collections::BTreeMap;
+
+use broker_core::types::{Offset, TopicPartition};
+
+use super::{Duty, Fate, Matched, Service, judge};
+use crate::history::{At, Transformed};
+use crate::model::groups::Group;
+use crate::model::groups::work::Flags;
+use crate::model::names::record_name;
+use crate::model::transactions::calls::Transaction;
+use crate::model::witness::Line;
+use crate::model::{Evidence, Model, Nodes, Notes, Scene};
+use crate::scenario::Guarantee;
+use crate::verdict::{Check, Count, Ruling};
+
+/// A group's work on one input.
+struct Worker<'a> {
+    model: &'a Model,
+    nodes: &'a Nodes,
+    group: &'a Group,
+    is_transactional: bool,
+}
+
+/// One attempt to make the output of an input.
+#[derive(Clone, Copy)]
+struct Attempt<'a> {
+    at: At,
+    step: &'a Transformed,
+    transaction: Option<&'a Transaction>,
+    /// The index of the partition in whose ledger the output is, and its offset there.
+    location: Option<(usize, Offset)>,
+}
+
+pub(super) fn check(scene: &mut Scene<'_>, model: &Model) {
+    let mut inputs: BTreeMap<_, Vec<(Attempt<'_>, Fate)>> = BTreeMap::new();
+    for (at, step) in &model.transactions.outputs {
+        let Some(send) = model.sends.find(step.output) else {
+            continue;
+        };
+        let (at, transaction, location) = (*at, model.transaction_of(send.uid), send.location());
+        let record = location.and_then(|(log, offset)| model.partitions[log].ledger.at(offset));
+        let fate = Fate::of_record(model, send.uid, record.map(|record| record.status));
+        let attempts = inputs.entry((&step.group, step.partition, step.offset, step.input));
+        attempts.or_default().push((
+            Attempt {
+                at,
+                step,
+                transaction,
+                location,
+            },
+            fate,
+        ));
+    }
+    // By group, input partition and output partition: the output of the latest input so far.
+    let mut latest: BTreeMap<(usize, TopicPartition, usize), Attempt<'_>> = BTreeMap::new();
+    for ((id, partition, ..), outputs) in inputs {
+        let (Some(group), Some(&(last, _))) = (model.groups.named(&id.0), outputs.last()) else {
+            continue;
+        };
+        let worker = Worker {
+            model,
+            nodes: scene.nodes,
+            group,
+            is_transactional: outputs.iter().all(|(attempt, _)| attempt.transaction.is_some()),
+        };
+        let is_committed =
+            |(attempt, fate): &&(Attempt<'_>, Fate)| *fate == Fate::Stored && attempt.transaction.is_some();
+        if let Some(&(attempt, _)) = outputs.iter().find(is_committed)
+            && let Some((log, _)) = attempt.location
+            && let Some(before) = latest.insert((group.index, partition, log), attempt)
+            && before.location > attempt.location
+        {
+            worker.report_order(scene, before, attempt);
+        }
+        // Nearly every input has exactly one output, which is right whatever it is owed.
+        if !matches!(outputs[..], [(_, Fate::Stored)]) {
+            let guarantee = match worker.is_transactional {
+                true => Guarantee::ExactlyOnce,
+                false => Guarantee::AtLeastOnce,
+            };
+            let (at, inputs) = (last.at, vec![(last, worker.duty(last.step))]);
+            judge(scene, &worker, guarantee, &Matched { at, inputs, outputs }, None);
+        }
+    }
+}
+
+impl<'a> Worker<'a> {
+    fn duty(&self, step: &Transformed) -> Duty {
+        let (work, partition, offset) = (&self.group.work, step.partition, step.offset);
+        let record = self.model.find(partition).and_then(|log| log.ledger.at(offset));
+        let is_due = record.is_some_and(|record| record.uid == step.input && record.is_due(work.isolation))
+            && work.of(partition).is_none_or(|progress| !progress.was_jumped(offset));
+        // A commit past unfinished work is skipped-processing, and a program may dead-letter what it could not send.
+        let mark = work.mark(partition, offset, step.input);
+        let is_done = self.is_transactional || mark.is_some_and(|mark| mark.flags.has(Flags::PROCESSED));
+        match (is_due && is_done, self.group.position(partition) > Some(offset)) {
+            (true, true) => Duty::Owed,
+            (true, false) => Duty::Pending,
+            (false, _) => Duty::Optional,
+        }
+    }
+
+    fn report_order(&self, scene: &mut Scene<'_>, before: Attempt<'a>, attempt: Attempt<'a>) {
+        let ruling = self.ruling(&attempt, &[(before, Fate::Stored), (attempt, Fate::Stored)]);
+        let (shape, count) = (
+            "outputs are not in the order of their inputs",
+            Count::record(attempt.step.input),
+        );
+        let scene = &mut scene.earlier(before.at.max(attempt.at));
+        scene.rule_counting(Check::ExactlyOnceOrder, ruling, shape, &Notes::default(), count, || {
+            let mut evidence = self.describe_input(&attempt);
+            evidence.text += &format!(" has its output before that of offset {}", before.step.offset);
+            evidence.and([self.describe_output(&before), self.describe_output(&attempt)])
+        });
+    }
+}
+
+impl<'a> Service for Worker<'a> {
+    /// The last attempt at it.
+    type Input = Attempt<'a>;
+    type Output = Attempt<'a>;
+
+    fn reported_as(&self, check: Check) -> Check {
+        if self.is_transactional {
+            Check::ExactlyOnceCount
+        } else {
+            check
+        }
+    }
+
+    fn ruling(&self, input: &Attempt<'a>, outputs: &[(Attempt<'a>, Fate)]) -> Ruling {
+        let mut transactions: Vec<_> = outputs.iter().filter_map(|(attempt, _)| attempt.transaction).collect();
+        transactions.sort_by_key(|transaction| transaction.number);
+        self.model
+            .ruling_of_input(self.group.index, input.step.partition, input.step.offset, &transactions)
+    }
+
+    fn describe_input(&self, &Attempt { at, step, .. }: &Attempt<'a>) -> Evidence {
+        let (name, label) = (record_name(step.input), self.model.label(step.partition));
+        let (offset, group) = (step.offset, self.group);
+        Evidence::from(format!(
+            "{name} at offset {offset} of {label}, an input of group {},",
+            group.id
+        ))
+        .and(group.offsets.lines(self.model, step.partition, at).take(2))
+    }
+
+    fn describe_output(&self, attempt: &Attempt<'a>) -> Line {
+        let mut text = format!(
+            "the output for offset {} was sent as uid {}",
+            attempt.step.offset, attempt.step.output.0
+        );
+        if let Some(transaction) = attempt.transaction {
+            text += &format!(" in {}", transaction.name(self.nodes));
+        }
+        if let Some((log, offset)) = attempt.location {
+            text += &format!(" (offset {offset} of {})", self.model.partitions[log].label);
+        }
+        Line { at: attempt.at, text }
+    }
+}

@@ -1,0 +1,71 @@
+//! The last lines that a process printed, for the finding about its failure.
+
+use std::sync::{Arc, Mutex, PoisonError};
+
+/// How many bytes of a stream are kept: enough for a long stack trace and the message above it.
+const KEPT: usize = 32 << 10;
+const LINES: usize = 6;
+const COLUMNS: usize = 200;
+
+/// The end of one stream.
+#[derive(Clone, Default)]
+pub(crate) struct Tail(Arc<Mutex<Vec<u8>>>);
+
+impl Tail {
+    pub fn push(&self, output: &[u8]) {
+        let mut bytes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        bytes.extend_from_slice(output);
+        if bytes.len() > 2 * KEPT {
+            let surplus = bytes.len() - KEPT;
+            bytes.drain(..surplus);
+        }
+    }
+
+    /// Whether nobody is going to add to it.
+    pub fn is_complete(&self) -> bool {
+        Arc::strong_count(&self.0) == 1
+    }
+
+    /// The newest first. The stack frames of Java and JavaScript would push out the message, which comes before them.
+    fn lines(&self) -> Vec<String> {
+        let bytes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_frame = |line: &str| {
+            line.starts_with([' ', '\t']) && ["at ", "... "].iter().any(|start| line.trim_start().starts_with(start))
+        };
+        let text = String::from_utf8_lossy(&bytes);
+        let lines = text
+            .lines()
+            .rev()
+            .filter(|line| line.contains(char::is_alphanumeric) && !is_frame(line));
+        lines
+            .take(LINES)
+            .map(|line| line.chars().take(COLUMNS).collect())
+            .collect()
+    }
+}
+
+/// The end of standard output, then that of standard error. Buffering hides their true order.
+pub(crate) fn last_lines([stdout, stderr]: &[Tail; 2]) -> Vec<String> {
+    let (stdout, mut lines) = (stdout.lines(), stderr.lines());
+    lines.truncate(LINES - stdout.len().min(2));
+    lines.extend(stdout);
+    lines.truncate(LINES);
+    lines.reverse();
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_error_outlasts_its_stack_frames_and_buffered_output() {
+        let tails: [Tail; 2] = Default::default();
+        tails[1].push(format!("NullPointerException\n{}\n", "\tat Billing.main\n".repeat(50)).as_bytes());
+        (0..20_000).for_each(|number| tails[0].push(format!("{number}\n").as_bytes()));
+        assert_eq!(
+            last_lines(&tails),
+            ["19995", "19996", "19997", "19998", "19999", "NullPointerException"]
+        );
+    }
+}

@@ -1,0 +1,380 @@
+//! Services with the habits of real frameworks, judged from the wire in simulated time. Each has a near miss that fails.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use sim::program::{
+    AutoOffsetReset, ConsumerClient, ConsumerConfig, ConsumerRecord, Env, ProducerConfig, ProducerRecord,
+};
+use sim::trial::{Keep, Outcome, Trial};
+use sim::verdict::{Check, Clause, Word};
+
+const CLUSTER: &str = r#"
+duration = "10s"
+cluster = { config = { "offsets.topic.num.partitions" = 1, "transaction.state.log.num.partitions" = 1 } }
+topics = [
+    { name = "orders" }, { name = "invoices", replication_factor = 1 },
+    { name = "retry-1" }, { name = "retry-2" }, { name = "changelog" },
+]
+producers = [{ name = "shop", topic = "orders", rate = 5, headers = 1, keys = { distribution = "uniform", count = 3 } }]
+"#;
+const BY_ID: &str = r#"pipelines = [{ input = "orders", outputs = ["invoices"], match = "header:header-1" }]"#;
+const BY_KEY: &str = r#"pipelines = [{ input = "orders", outputs = ["invoices"], match = "key" }]"#;
+const NO_PIPELINE: &str = r#"evidence = "wire""#;
+
+#[derive(Clone, Copy, PartialEq)]
+enum Habit {
+    /// Every fifth order waits 12 s in each of two retry topics.
+    Retries,
+    /// The changelog is assigned with the input, and paused.
+    Changelog,
+    Latest,
+    /// The outputs of the offsets that are multiples of this have no id.
+    Unreadable(i64),
+    /// It assigns itself the partition, and only commits for its group.
+    Assigns,
+    NeverCommits,
+    // Bugs, each at an offset.
+    Drops(i64),
+    Pauses(i64),
+    SeeksToEnd(i64),
+    StopsCommitting(i64),
+}
+use Habit::*;
+
+fn consumer(env: &Env, group: &str, auto_offset_reset: AutoOffsetReset) -> ConsumerClient {
+    env.consumer(ConsumerConfig {
+        group_id: Some(group.to_owned()),
+        auto_offset_reset,
+        enable_auto_commit: false,
+        max_poll_records: 1,
+        ..ConsumerConfig::default()
+    })
+}
+
+fn copy(record: &ConsumerRecord, topic: &str) -> ProducerRecord {
+    let copy = ProducerRecord::to(topic).key(record.key().unwrap());
+    copy.header("header-1", record.header("header-1").unwrap())
+}
+
+async fn billing(env: Env, habits: &[Habit]) {
+    let (has, producer) = (|habit| habits.contains(&habit), env.producer(ProducerConfig::default()));
+    let reset = if has(Latest) {
+        AutoOffsetReset::Latest
+    } else {
+        AutoOffsetReset::Earliest
+    };
+    let mut consumer = consumer(&env, "billing", reset);
+    match () {
+        () if has(Assigns) => consumer.assign([("orders", 0)]),
+        () if has(Changelog) => consumer.subscribe(&["orders", "changelog"]),
+        () => consumer.subscribe(&["orders"]),
+    }
+    let mut commits = !has(NeverCommits);
+    loop {
+        for record in consumer.poll(Duration::from_secs(1)).await.unwrap() {
+            let offset = record.offset().0;
+            if has(Changelog) {
+                consumer.pause(&[("changelog", 0).into()]);
+                producer.send(copy(&record, "changelog")).await.unwrap();
+            }
+            let is_unreadable = habits
+                .iter()
+                .any(|habit| matches!(habit, Unreadable(every) if offset % every == 0));
+            let output = match () {
+                () if is_unreadable => ProducerRecord::to("invoices"),
+                () if has(Retries) && offset % 5 == 4 => copy(&record, "retry-1"),
+                () => copy(&record, "invoices"),
+            };
+            if !has(Drops(offset)) {
+                producer.send(output).await.unwrap();
+            }
+            commits &= !has(StopsCommitting(offset));
+            let next = [(record.partition.clone(), record.offset().next())];
+            while commits && consumer.commit_offsets(&next).await.is_err() {}
+            if has(Pauses(offset)) {
+                consumer.pause(&[record.partition]);
+            } else if has(SeeksToEnd(offset)) {
+                env.clock.sleep(Duration::from_secs(1)).await;
+                consumer.seek_to_end(&[record.partition]);
+            }
+        }
+    }
+}
+
+async fn retry(env: Env, from: &str, to: &str) {
+    let (producer, mut consumer) = (
+        env.producer(ProducerConfig::default()),
+        consumer(&env, from, AutoOffsetReset::Earliest),
+    );
+    consumer.subscribe(&[from]);
+    let mut waiting = VecDeque::new();
+    loop {
+        waiting.extend(consumer.poll(Duration::from_millis(200)).await.unwrap());
+        if waiting
+            .front()
+            .is_some_and(|record| env.timestamp().0 >= record.timestamp().0 + 12_000)
+        {
+            let record = waiting.pop_front().unwrap();
+            producer.send(copy(&record, to)).await.unwrap();
+            consumer
+                .commit_offsets(&[(record.partition.clone(), record.offset().next())])
+                .await
+                .unwrap();
+        }
+    }
+}
+
+fn trial(keys: &[&str]) -> Trial {
+    let has_settle = keys.iter().any(|key| key.starts_with("settle"));
+    let settle = if has_settle { "" } else { "settle = \"40s\"" };
+    Trial::from_toml(&format!("{CLUSTER}{settle}\n{}", keys.join("\n"))).keep(Keep::Nothing)
+}
+
+#[track_caller]
+fn ends(trial: &Trial, word: Word, says: &str) -> Outcome {
+    let run = trial.run(0);
+    let story = run.story() + &run.judgement.evidence;
+    assert!(
+        run.judgement.word == word && story.contains(says),
+        "expected {word} and {says:?}:\n{story}"
+    );
+    run.outcome
+}
+
+#[track_caller]
+fn run(keys: &[&str], habits: &'static [Habit], word: Word, says: &str) -> Outcome {
+    let mut trial = trial(keys).program("billing", move |env| billing(env, habits));
+    if habits.contains(&Retries) {
+        trial = trial.program("first", |env| retry(env, "retry-1", "retry-2"));
+        trial = trial.program("second", |env| retry(env, "retry-2", "invoices"));
+    }
+    ends(&trial, word, says)
+}
+
+/// How many missing outputs are violations, and the clause of the allowed ones.
+fn missing(outcome: &Outcome) -> (u64, Option<Clause>) {
+    let kept = outcome.findings.kept().iter();
+    let clause = kept
+        .filter(|finding| finding.check == Check::MissingOutput)
+        .find_map(|finding| finding.clause);
+    (outcome.findings.violations(Check::MissingOutput), clause)
+}
+
+#[test]
+fn an_allowed_loss_excuses_exactly_the_outputs_that_it_took() {
+    let loss = r#"faults = [{ when = "high_watermark(invoices/0) >= 20", for = "1s", wipe = "leader of invoices/0" }]"#;
+    let worker =
+        r#"workers = [{ name = "billing", topics = ["orders"], program = "transform", output_topic = "invoices" }]"#;
+    let says = "acknowledged and lost";
+    for outcome in [
+        ends(&trial(&[loss, worker]), Word::Allowed, says),
+        run(&[loss, BY_ID], &[], Word::Allowed, says),
+    ] {
+        assert_eq!(missing(&outcome), (0, Some(Clause::AfterLoss)));
+        assert_eq!(
+            outcome.findings.allowed(Check::MissingOutput),
+            outcome.findings.allowed(Check::LostWrite)
+        );
+    }
+    for pipeline in [BY_ID, BY_KEY] {
+        let outcome = run(&[loss, pipeline], &[Drops(10)], Word::Violation, says);
+        assert_eq!(missing(&outcome), (1, Some(Clause::AfterLoss)));
+    }
+}
+
+#[test]
+fn a_worker_owes_its_outputs_without_transactions_too() {
+    let careless = |env: Env| async move {
+        let (producer, mut consumer) = (
+            env.producer(ProducerConfig::default()),
+            consumer(&env, "billing", AutoOffsetReset::Earliest),
+        );
+        consumer.subscribe(&["orders"]);
+        loop {
+            for record in consumer.poll(Duration::from_secs(1)).await.unwrap() {
+                let (work, size) = (env.process(&record), if record.offset().0 == 10 { 2 << 20 } else { 1 });
+                let _ = producer
+                    .send(copy(&record, "invoices").payload(vec![0; size]).output_of(&work))
+                    .await;
+                work.done();
+                consumer.commit().await.unwrap();
+            }
+        }
+    };
+    let outcome = ends(
+        &trial(&[]).program("billing", careless),
+        Word::Violation,
+        "offset 10 of orders/0",
+    );
+    assert_eq!(missing(&outcome), (1, None));
+}
+
+#[test]
+fn a_chain_of_retry_topics_gets_its_time() {
+    let outcome = run(&[BY_ID], &[Retries], Word::Pass, "");
+    assert!((30.0..40.0).contains(&outcome.sim_seconds), "{}", outcome.sim_seconds);
+    run(
+        &[BY_ID, "settle = \"15s\""],
+        &[Retries],
+        Word::Inconclusive,
+        "retry-2/0",
+    );
+    let outcome = run(&[BY_ID], &[Retries, Drops(9)], Word::Violation, "offset 9 of orders/0");
+    assert_eq!(missing(&outcome), (1, None));
+}
+
+#[test]
+fn a_paused_changelog_is_no_stall_but_a_paused_input_is() {
+    for keys in [BY_ID, NO_PIPELINE] {
+        let outcome = run(
+            &[keys],
+            &[Changelog],
+            Word::Pass,
+            "changelog, which group billing seems to have paused",
+        );
+        assert!(outcome.sim_seconds < 13.0, "{}", outcome.sim_seconds);
+        let outcome = run(&[keys], &[Changelog, Pauses(30)], Word::Violation, "stalled-consumer");
+        let evidence = outcome.judgement.evidence;
+        assert!(
+            evidence.contains("(member ") && evidence.contains("orders/0"),
+            "{evidence}"
+        );
+    }
+    run(
+        &[BY_ID],
+        &[Changelog, Drops(30)],
+        Word::Violation,
+        "offset 30 of orders/0",
+    );
+}
+
+#[test]
+fn a_start_at_latest_excuses_only_what_came_before_it() {
+    let (says, clause) = ("auto.offset.reset=latest", Some(Clause::ResetToLatest));
+    for pipeline in [BY_ID, BY_KEY] {
+        assert_eq!(missing(&run(&[pipeline], &[Latest], Word::Allowed, says)), (0, clause));
+        assert_eq!(
+            missing(&run(&[pipeline], &[Latest, Drops(35)], Word::Violation, says)),
+            (1, clause)
+        );
+    }
+    run(&[BY_ID], &[Latest, NeverCommits], Word::Allowed, says);
+    run(
+        &[BY_ID],
+        &[Latest, SeeksToEnd(30)],
+        Word::Violation,
+        "offset 31 of orders/0",
+    );
+}
+
+#[test]
+fn an_unreadable_output_may_answer_one_input() {
+    run(&[BY_ID], &[Unreadable(1)], Word::Inconclusive, "could not be matched");
+    run(&[BY_ID], &[Unreadable(10)], Word::Inconclusive, "could not be matched");
+    let outcome = run(
+        &[BY_ID],
+        &[Unreadable(10), Drops(35)],
+        Word::Violation,
+        "offset 35 of orders/0",
+    );
+    assert_eq!(missing(&outcome), (1, None));
+}
+
+#[test]
+fn inputs_with_one_key_each_need_an_output_unless_they_are_merged() {
+    run(&[BY_KEY], &[], Word::Pass, "");
+    assert_eq!(
+        missing(&run(&[BY_KEY], &[Drops(20)], Word::Violation, "between them")),
+        (1, None)
+    );
+    let merging = |pipeline: &str| pipeline.replace(" }", ", merges = true }");
+    run(&[&merging(BY_KEY)], &[Drops(20)], Word::Pass, "");
+    run(
+        &[&merging(BY_ID)],
+        &[Drops(20)],
+        Word::Violation,
+        "offset 20 of orders/0",
+    );
+}
+
+#[test]
+fn a_group_with_work_to_commit_does_not_pass() {
+    for keys in [BY_ID, NO_PIPELINE] {
+        let says = "group billing has committed offset 30 of orders/0";
+        run(&[keys], &[StopsCommitting(30)], Word::Inconclusive, says);
+        run(&[keys], &[Assigns, StopsCommitting(30)], Word::Inconclusive, says);
+        run(&[keys], &[Assigns], Word::Pass, "");
+        run(&[keys], &[NeverCommits], Word::Pass, "without ever committing");
+    }
+}
+
+#[test]
+fn a_stall_names_the_error_that_its_client_keeps_getting() {
+    let stubborn = |env: Env| async move {
+        let (producer, mut consumer) = (
+            env.producer(ProducerConfig::default()),
+            consumer(&env, "billing", AutoOffsetReset::Earliest),
+        );
+        consumer.subscribe(&["orders"]);
+        consumer.poll(Duration::from_secs(10)).await.unwrap();
+        let mut tomorrow = env.timestamp();
+        tomorrow.0 += 86_400_000;
+        while producer
+            .send(ProducerRecord::to("invoices").timestamp(tomorrow))
+            .await
+            .is_err()
+        {
+            env.clock.sleep(Duration::from_secs(1)).await;
+        }
+    };
+    let outcome = ends(
+        &trial(&[BY_ID]).program("billing", stubborn),
+        Word::Violation,
+        "times with INVALID_TIMESTAMP",
+    );
+    assert!(outcome.details.failed_sends["INVALID_TIMESTAMP"].count > 30);
+    assert!(!outcome.details.unknown_sends.contains_key("INVALID_TIMESTAMP"));
+}
+
+#[test]
+fn a_service_must_carry_on_while_a_broker_is_down() {
+    let scenario = CLUSTER.replace("10s", "80s").replace(", replication_factor = 1", "");
+    let fault = r#"faults = [{ at = "6s", for = "70s", kill = "leader of orders/0" }]"#;
+    for (habits, word, says) in [
+        (&[][..], Word::Pass, ""),
+        (&[Pauses(35)], Word::Violation, "had failed over"),
+    ] {
+        let trial = Trial::from_toml(&format!("{scenario}settle = \"20s\"\n{BY_ID}\n{fault}")).keep(Keep::Nothing);
+        ends(&trial.program("billing", move |env| billing(env, habits)), word, says);
+    }
+}
+
+#[test]
+fn transactions_that_outlast_their_timeout_are_counted() {
+    let sink = |duration: &str, keys: &str| {
+        let text = format!(
+            r#"duration = "{duration}"
+            {keys}
+            cluster = {{ config = {{ "transaction.state.log.num.partitions" = 1 }} }}
+            topics = [{{ name = "results" }}]
+            [[producers]]
+            name = "sink"
+            topic = "results"
+            rate = 2
+            config = {{ "transactional.id" = "sink", "transaction.timeout.ms" = 10000 }}
+            transactions = {{ duration = "30s" }}"#
+        );
+        Trial::from_toml(&text).keep(Keep::Nothing)
+    };
+    for keys in ["", NO_PIPELINE] {
+        ends(
+            &sink("25s", keys),
+            Word::Allowed,
+            "outlasted transaction.timeout.ms (10s)",
+        );
+        ends(&sink("70s", keys), Word::Violation, "acknowledged records");
+    }
+    let paused = r#"faults = [{ at = "5s", for = "18s", pause = "client sink/1" }]"#;
+    ends(&sink("25s", paused), Word::Pass, "");
+}
