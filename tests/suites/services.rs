@@ -11,12 +11,12 @@ use sim::verdict::{Check, Clause, Word};
 
 const CLUSTER: &str = r#"
 duration = "10s"
-cluster = { config = { "offsets.topic.num.partitions" = 1, "transaction.state.log.num.partitions" = 1 } }
+cluster = { config = { "offsets.topic.num.partitions" = 1, "group.initial.rebalance.delay.ms" = 1000 } }
 topics = [
     { name = "orders" }, { name = "invoices", replication_factor = 1 },
     { name = "retry-1" }, { name = "retry-2" }, { name = "changelog" },
 ]
-producers = [{ name = "shop", topic = "orders", rate = 5, headers = 1, keys = { distribution = "uniform", count = 3 } }]
+producers = [{ name = "shop", topic = "orders", rate = 10, headers = 1, keys = { distribution = "uniform", count = 3 } }]
 "#;
 const BY_ID: &str = r#"pipelines = [{ input = "orders", outputs = ["invoices"], match = "header:header-1" }]"#;
 const BY_KEY: &str = r#"pipelines = [{ input = "orders", outputs = ["invoices"], match = "key" }]"#;
@@ -343,7 +343,7 @@ fn a_service_must_carry_on_while_a_broker_is_down() {
     let fault = r#"faults = [{ at = "6s", for = "70s", kill = "leader of orders/0" }]"#;
     for (habits, word, says) in [
         (&[][..], Word::Pass, ""),
-        (&[Pauses(35)], Word::Violation, "had failed over"),
+        (&[Pauses(80)], Word::Violation, "had failed over"),
     ] {
         let trial = Trial::from_toml(&format!("{scenario}settle = \"20s\"\n{BY_ID}\n{fault}")).keep(Keep::Nothing);
         ends(&trial.program("billing", move |env| billing(env, habits)), word, says);

@@ -64,7 +64,11 @@ pub(super) fn check(scene: &mut Scene<'_>, model: &Model) {
             model,
             nodes: scene.nodes,
             group,
-            is_transactional: outputs.iter().all(|(attempt, _)| attempt.transaction.is_some()),
+            // A send that its producer refuses is part of no transaction.
+            is_transactional: outputs.iter().any(|(attempt, _)| attempt.transaction.is_some())
+                && outputs
+                    .iter()
+                    .all(|(attempt, fate)| attempt.transaction.is_some() || *fate == Fate::Unwritten),
         };
         let is_committed =
             |(attempt, fate): &&(Attempt<'_>, Fate)| *fate == Fate::Stored && attempt.transaction.is_some();

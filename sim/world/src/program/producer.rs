@@ -286,25 +286,33 @@ impl Delivery {
         let client = self.producer.client;
         self.state = match std::mem::replace(&mut self.state, DeliveryState::Taken) {
             DeliveryState::Waiting(record) => match station.offer(client, &record) {
-                Ok(taken) => {
-                    let id = station.sent(client, taken, record, true);
-                    if let Some(transformed) = self.transformed.take() {
-                        let output = self.uid;
-                        station.write(client, What::Transformed(Transformed { output, ..*transformed }));
-                    }
-                    DeliveryState::Sent(id)
-                }
+                Ok(taken) => DeliveryState::Sent(station.sent(client, taken, record, true)),
                 Err(SendRefused::BufferFull) => DeliveryState::Waiting(record),
                 Err(refused) => DeliveryState::Refused(refused),
             },
             other => other,
         };
+        if !matches!(self.state, DeliveryState::Waiting(_)) {
+            self.name_input(station);
+        }
+    }
+
+    /// A refused output is recorded too: its input still needs one.
+    fn name_input(&mut self, station: &mut Station) {
+        if let Some(transformed) = self.transformed.take() {
+            let output = self.uid;
+            station.write(
+                self.producer.client,
+                What::Transformed(Transformed { output, ..*transformed }),
+            );
+        }
     }
 
     fn refuse(&mut self, station: &mut Station, refused: SendRefused) {
         let before = std::mem::replace(&mut self.state, DeliveryState::Refused(refused));
         if let DeliveryState::Waiting(record) = before {
             station.refuse(self.producer.client, record, refused);
+            self.name_input(station);
         }
     }
 
