@@ -123,12 +123,12 @@ fn write(scenes: Vec<(String, scene::Scene)>, dir: &Path) -> Result<Vec<PathBuf>
         path: dir.to_owned(),
         source,
     })?;
-    let mut written = Vec::new();
+    let (mut written, mut canvas) = (Vec::new(), Vec::new());
     for (name, scene) in scenes {
         let scene = scene.fitted();
         let files = [
             ("svg", svg::draw(&scene).map(String::into_bytes)),
-            ("png", raster::draw(&scene)),
+            ("png", raster::draw(&scene, &mut canvas)),
         ];
         for (ending, drawn) in files {
             let path = dir.join(format!("{}.{ending}", escape::file_name(&name)));

@@ -10,7 +10,7 @@ type Rgb = [u8; 3];
 
 /// The palette of an image, and each pixel's index in it.
 pub fn indexed(pixels: &[Rgb]) -> (Vec<Rgb>, Vec<u8>) {
-    let runs: Vec<&[Rgb]> = pixels.chunk_by(|one, other| one == other).collect();
+    let runs = runs(pixels);
     let mut counts: BTreeMap<Rgb, usize> = BTreeMap::new();
     for run in &runs {
         *counts.entry(run[0]).or_default() += run.len();
@@ -30,6 +30,22 @@ pub fn indexed(pixels: &[Rgb]) -> (Vec<Rgb>, Vec<u8>) {
         indices.resize(indices.len() + run.len(), index_of[&run[0]]);
     }
     (palette, indices)
+}
+
+/// Splits pixels into runs of one colour. Most are long, so they are compared a block at a time.
+fn runs(mut pixels: &[Rgb]) -> Vec<&[Rgb]> {
+    const BLOCK: usize = 16;
+    let mut runs = Vec::new();
+    while let Some(first) = pixels.first() {
+        let mut length = 1;
+        while pixels.len() >= length + BLOCK && pixels[length..][..BLOCK] == pixels[length - 1..][..BLOCK] {
+            length += BLOCK;
+        }
+        length += pixels[length..].iter().take_while(|pixel| *pixel == first).count();
+        runs.push(&pixels[..length]);
+        pixels = &pixels[length..];
+    }
+    runs
 }
 
 /// Takes each colour that is further than `tolerance` from those before it; `None` if there are more than 256 such.

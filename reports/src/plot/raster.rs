@@ -18,26 +18,24 @@ const DENSITY: usize = 2;
 const SAMPLES: usize = 2;
 const SCALE: f64 = (DENSITY * SAMPLES) as f64;
 
-/// The scene as the bytes of a PNG file.
-pub fn draw(scene: &Scene) -> Result<Vec<u8>, String> {
+/// The scene as the bytes of a PNG file. Reuse `pixels`: fresh memory of this size costs more than painting it.
+pub fn draw(scene: &Scene, pixels: &mut Vec<u8>) -> Result<Vec<u8>, String> {
     let (width, height) = ((scene.width * SCALE) as usize, (scene.height * SCALE) as usize);
-    let mut pixels = vec![0; width * height * 3];
+    pixels.clear();
+    pixels.resize(width * height * 3, u8::MAX);
     {
-        let backend = BitMapBackend::with_buffer(&mut pixels, (width as u32, height as u32));
+        let backend = BitMapBackend::with_buffer(pixels, (width as u32, height as u32));
         let sheet = Sheet {
             area: backend.into_drawing_area(),
             scale: SCALE,
         };
-        sheet
-            .area
-            .fill(&plotters::style::WHITE)
-            .map_err(|error| error.to_string())?;
         for mark in &scene.marks {
             paint(&sheet, mark).map_err(|error| error.to_string())?;
         }
         sheet.area.present().map_err(|error| error.to_string())?;
     }
-    encode(&reduce(&pixels, width), width / SAMPLES, height / SAMPLES).map_err(|error| error.to_string())
+    reduce(pixels, width);
+    encode(pixels, width / SAMPLES, height / SAMPLES).map_err(|error| error.to_string())
 }
 
 fn paint<DB: DrawingBackend>(sheet: &Sheet<DB>, mark: &Mark) -> Painted<DB> {
@@ -86,25 +84,30 @@ fn paint_text<DB: DrawingBackend>(sheet: &Sheet<DB>, text: &Text) -> Painted<DB>
     result
 }
 
-/// The mean of every square of [`SAMPLES`] by [`SAMPLES`] pixels.
-fn reduce(pixels: &[u8], width: usize) -> Vec<u8> {
-    let small = width / SAMPLES;
-    let mut reduced = Vec::with_capacity(pixels.len() / (SAMPLES * SAMPLES));
-    let mut sums = vec![0u16; small * 3];
-    for rows in pixels.chunks_exact(width * 3 * SAMPLES) {
-        sums.fill(0);
-        for row in rows.chunks_exact(width * 3) {
-            for (square, sum) in row.chunks_exact(3 * SAMPLES).zip(sums.chunks_exact_mut(3)) {
-                for pixel in square.chunks_exact(3) {
-                    sum.iter_mut()
-                        .zip(pixel)
-                        .for_each(|(sum, part)| *sum += u16::from(*part));
-                }
+/// Replaces every square of two by two pixels with its mean.
+fn reduce(pixels: &mut Vec<u8>, width: usize) {
+    const { assert!(SAMPLES == 2) };
+    const BLOCK: usize = 32 * 3;
+    let (stride, mut length, mut row) = (width * 3, 0, Vec::new());
+    for index in 0..pixels.len() / (2 * stride) {
+        let (upper, lower) = pixels[2 * index * stride..][..2 * stride].split_at(stride);
+        row.clear();
+        for (upper, lower) in upper.chunks(BLOCK).zip(lower.chunks(BLOCK)) {
+            // Most of a plot is of one colour.
+            if upper == lower && upper[3..] == upper[..upper.len() - 3] {
+                row.extend_from_slice(&upper[..upper.len() / 6 * 3]);
+                continue;
+            }
+            for (upper, lower) in upper.as_chunks::<6>().0.iter().zip(lower.as_chunks::<6>().0) {
+                let sum = |pair: &[u8; 6], channel: usize| u16::from(pair[channel]) + u16::from(pair[channel + 3]);
+                let mean = |channel| ((sum(upper, channel) + sum(lower, channel)) / 4) as u8;
+                row.extend_from_slice(&[mean(0), mean(1), mean(2)]);
             }
         }
-        reduced.extend(sums.iter().map(|sum| (sum / (SAMPLES * SAMPLES) as u16) as u8));
+        pixels[length..][..row.len()].copy_from_slice(&row);
+        length += row.len();
     }
-    reduced
+    pixels.truncate(length);
 }
 
 fn encode(pixels: &[u8], width: usize, height: usize) -> Result<Vec<u8>, png::EncodingError> {
