@@ -73,6 +73,11 @@ pub struct Coverage {
     pub faults_fired: u64,
     /// The faults that took effect in no trial; `None` before the first trial.
     pub idle_faults: Option<BTreeSet<String>>,
+    /// The trials that had faults, none of which took effect.
+    pub undisturbed: u64,
+    /// What the scenario forbids or bounds although nothing checks it, and in how many trials.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub unenforced: BTreeMap<String, u64>,
     /// The trials in which no client was promised anything.
     pub without_contract: u64,
     /// Sentences about consumers that received nothing, and of how many trials each is true.
@@ -187,6 +192,10 @@ impl Coverage {
             (mine, theirs) => mine.or(theirs),
         };
         self.without_contract += other.without_contract;
+        self.undisturbed += other.undisturbed;
+        for (sentence, trials) in other.unenforced {
+            *self.unenforced.entry(sentence).or_default() += trials;
+        }
         for (sentence, trials) in other.not_consumed {
             *self.not_consumed.entry(sentence).or_default() += trials;
         }
@@ -197,14 +206,27 @@ impl Coverage {
     pub fn warnings(&self, trials: u64) -> Vec<String> {
         let is_vacuous = trials > 0 && self.without_contract == trials;
         let contract = is_vacuous.then(|| format!("{NO_CONTRACT}: no check of what clients rely on could fail"));
-        let not_consumed = self
-            .not_consumed
+        let undisturbed = (self.undisturbed > 0 && self.faults_fired > 0).then(|| {
+            format!(
+                "no fault took effect in {} of {}",
+                thousands(self.undisturbed),
+                counted(trials, "trial")
+            )
+        });
+        let others = self
+            .unenforced
             .iter()
+            .chain(&self.not_consumed)
             .map(|(sentence, &count)| match count == trials {
                 true => sentence.clone(),
                 false => format!("{sentence} (in {} of {})", thousands(count), counted(trials, "trial")),
             });
-        self.faults().into_iter().chain(contract).chain(not_consumed).collect()
+        self.faults()
+            .into_iter()
+            .chain(undisturbed)
+            .chain(contract)
+            .chain(others)
+            .collect()
     }
 
     fn faults(&self) -> Option<String> {

@@ -416,6 +416,13 @@ pub enum Invalid {
 }
 
 impl RunRecord {
+    /// The id of the check whose finding decided the verdict. The format stores it as the first part of the signature.
+    #[must_use]
+    pub fn deciding_check(&self) -> Option<&str> {
+        let id = self.signature.as_deref()?.split(':').next()?;
+        self.findings.iter().any(|finding| finding.check == id).then_some(id)
+    }
+
     /// Checks what the types cannot say: series of equal length, and numbers that are times and rates.
     ///
     /// # Errors

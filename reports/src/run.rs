@@ -66,6 +66,12 @@ pub struct FailureSummary {
     /// The same for a reader, if the check has a name in words besides its id.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub title: Option<String>,
+    /// The verdict of these trials; absent in older summaries.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub verdict: Option<Word>,
+    /// The id of the violated check; absent for other failures, and in older summaries.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub check: Option<String>,
     /// How many trials.
     pub count: u64,
     /// The lowest seed, and its evidence.
@@ -381,7 +387,7 @@ impl FailureSummary {
     /// The verdict of the trials with this signature.
     #[must_use]
     pub fn verdict(&self) -> Word {
-        Word::of_failure(&self.signature)
+        self.verdict.unwrap_or_else(|| Word::of_failure(&self.signature))
     }
 
     /// The signature as a reader sees it.

@@ -73,6 +73,9 @@ pub struct Expected {
     pub trials: u64,
     /// Whether the scenario fails if none did. A single seed need not show it, nor a run that ended early.
     pub required: bool,
+    /// The lowest seed that showed it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_seed: Option<u64>,
 }
 
 /// The values of a measure in all trials.
@@ -122,6 +125,9 @@ impl MeasuredRange {
 pub struct SummaryRow {
     /// The scenario's name.
     pub scenario: String,
+    /// What the scenario teaches; may be empty.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub teaches: String,
     /// How many trials were run.
     pub trials: u64,
     /// How they ended.
@@ -170,6 +176,7 @@ impl SummaryRow {
     pub fn new(scenario: &str) -> SummaryRow {
         SummaryRow {
             scenario: scenario.to_owned(),
+            teaches: String::new(),
             trials: 0,
             verdict: Word::Pass,
             detail: String::new(),
@@ -226,6 +233,12 @@ impl SummaryRow {
         for (mine, theirs) in self.expected.iter_mut().zip(other.expected) {
             mine.trials += theirs.trials;
             mine.required |= theirs.required;
+            mine.first_seed = mine.first_seed.into_iter().chain(theirs.first_seed).min();
+        }
+        for note in other.important_notes {
+            if !self.important_notes.contains(&note) {
+                self.important_notes.push(note);
+            }
         }
         self.coverage.merge(other.coverage);
         self.details.merge(other.details);

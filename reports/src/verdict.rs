@@ -67,7 +67,7 @@ impl Word {
         }
     }
 
-    /// The verdict of a failed trial with this signature.
+    /// The verdict of a failed trial with this signature, for files that store only the signature.
     #[must_use]
     pub fn of_failure(signature: &str) -> Word {
         match signature.split_once(": ") {

@@ -139,15 +139,17 @@ fn verdicts(folder: &Path, scenarios: &[ScenarioSummary]) -> Result<String, Erro
     let mut rows: Vec<&SummaryRow> = scenarios.iter().map(|one| &one.row).collect();
     rows.sort_by_key(|row| row.verdict.is_as_expected());
     let rows = rows.into_iter().map(|row| {
+        let teaches = (!row.teaches.is_empty()).then(|| format!("<div>{}</div>", xml(&row.teaches)));
         Ok(format!(
-            "<tr><td>{}</td><td><strong>{}</strong>{}</td><td class=\"number\">{}</td><td class=\"number\">{}</td>\
+            "<tr><td>{}</td><td><strong>{}</strong>{}{}</td><td class=\"number\">{}</td><td class=\"number\">{}</td>\
              <td>{}</td></tr>\n",
             badge(row.verdict),
             xml(&row.scenario),
+            teaches.unwrap_or_default(),
             details(row).iter().map(|line| note(line)).collect::<String>(),
             thousands(row.trials),
             numbers::short(row.records),
-            kept(folder, &row.scenario)?
+            kept(folder, row)?
         ))
     });
     let head = "<th>Verdict</th><th>Scenario</th><th class=\"number\">Trials</th><th class=\"number\">Records</th>\
@@ -182,13 +184,19 @@ fn details(row: &SummaryRow) -> Vec<String> {
         .collect()
 }
 
-/// Links to the kept trials of a scenario, by seed.
-fn kept(folder: &Path, scenario: &str) -> Result<String, Error> {
+/// Links to the kept trials of a scenario, by seed. Those that show what it expects come first.
+fn kept(folder: &Path, row: &SummaryRow) -> Result<String, Error> {
+    let scenario = &row.scenario;
+    let shown_by = |seed: u64| row.expected.iter().find(|expected| expected.first_seed == Some(seed));
+    let label = |seed: u64| match shown_by(seed) {
+        Some(expected) => format!("seed {seed} (shows {})", expected.check),
+        None => format!("seed {seed}"),
+    };
     let names = list(&folder.join(relative_path(scenario)))?;
     let mut seeds: Vec<u64> = names.iter().filter_map(|name| name.parse().ok()).collect();
-    seeds.sort_unstable();
+    seeds.sort_unstable_by_key(|seed| (shown_by(*seed).is_none(), *seed));
     let links = seeds.iter().take(LINKS);
-    let links = links.filter_map(|seed| link(folder, scenario, &seed.to_string(), &format!("seed {seed}")));
+    let links = links.filter_map(|seed| link(folder, scenario, &seed.to_string(), &label(*seed)));
     let more = (seeds.len() > LINKS).then(|| format!("and {} more", thousands((seeds.len() - LINKS) as u64)));
     Ok(links.chain(more).collect::<Vec<_>>().join(", "))
 }

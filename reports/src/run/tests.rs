@@ -31,6 +31,8 @@ fn scenario(name: &str, verdict: Word, seeds: (u64, u64), failures: Vec<FailureS
 
 fn failure(count: u64, seed: u64) -> FailureSummary {
     FailureSummary {
+        verdict: None,
+        check: None,
         signature: "lost-write: the only copy died".to_owned(),
         title: None,
         count,
@@ -129,6 +131,7 @@ fn an_expected_anomaly_is_counted_over_all_parts() {
     let part = |seeds, trials| {
         let mut part = scenario("a", Word::Pass, seeds, Vec::new());
         part.row.expected.push(Expected {
+            first_seed: None,
             check: "lost-write".to_owned(),
             trials,
             required: true,

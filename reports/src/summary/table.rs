@@ -15,19 +15,19 @@ use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 
 use super::{AllowedCount, MeasuredRange, SummaryRow};
 use crate::details::with_errors;
-use crate::escape::terminal;
+use crate::escape::{terminal, terminal_lines};
 use crate::record::GroupTotals;
 use crate::verdict::{Word, titled};
 use crate::{latency, numbers};
 
 /// The table with all details, the totals and the warnings, with a newline at its end. It aims at `width` terminal
-/// columns: long scenario names are shortened to fit, but reasons never are.
+/// columns: long scenario names are shortened to fit, and reasons are wrapped. A warning stays one line, for `grep`.
 #[must_use]
 pub fn table(rows: &[SummaryRow], width: usize, colour: bool) -> String {
     render(rows, width, colour, false)
 }
 
-/// Like [`table`], with a single line for each scenario that came out as expected.
+/// Like [`table`], with only the short form of its causes for each scenario that came out as expected.
 #[must_use]
 pub fn brief_table(rows: &[SummaryRow], width: usize, colour: bool) -> String {
     render(rows, width, colour, true)
@@ -46,9 +46,9 @@ fn render(rows: &[SummaryRow], width: usize, colour: bool, is_brief: bool) -> St
         for row in rows {
             columns.figures(&mut text, row);
             match (is_brief, row.verdict.is_as_expected()) {
-                (true, true) => one_line(&mut text, row),
-                (true, false) => columns.below(&mut text, row, causes(row)),
-                (false, _) => columns.below(&mut text, row, [causes(row), background(row)].concat()),
+                (true, true) => columns.below(&mut text, &in_short(row), Vec::new()),
+                (true, false) => columns.below(&mut text, &row.detail, causes(row)),
+                (false, _) => columns.below(&mut text, &row.detail, [causes(row), background(row)].concat()),
             }
         }
         text.push('\n');
@@ -104,23 +104,39 @@ impl Columns {
     }
 
     /// Ends a row: its detail beside the figures if it fits there, and `lines` below.
-    fn below(&self, text: &mut String, row: &SummaryRow, lines: Vec<String>) {
+    fn below(&self, text: &mut String, detail: &str, lines: Vec<String>) {
         let figures: usize = FIGURES.iter().map(|(_, width)| width).sum();
         let room = self.width.saturating_sub(self.scenario + VERDICT + figures + 2);
-        let detail = terminal(&row.detail);
+        let detail = terminal(detail);
         let _ = match detail.width() {
             0 => writeln!(text),
             width if width <= room => writeln!(text, "  {detail}"),
-            _ => writeln!(text, "\n    {detail}"),
+            _ => writeln!(text, "\n{}", wrap(&detail, self.width)),
         };
         for line in lines {
-            let _ = writeln!(text, "{}", paint(&format!("    {}", terminal(&line)), "2", self.colour));
+            let _ = writeln!(text, "{}", paint(&wrap(&terminal(&line), self.width), "2", self.colour));
         }
     }
 }
 
-/// Ends a row with the short form of every cause.
-fn one_line(text: &mut String, row: &SummaryRow) {
+/// Indents a line, and breaks it at blanks so that it fits `width`. Further lines are indented more.
+fn wrap(line: &str, width: usize) -> String {
+    let words = line.trim_start();
+    let indent = " ".repeat(4 + line.len() - words.len());
+    let mut lines: Vec<String> = Vec::new();
+    for word in words.split(' ') {
+        match lines.last_mut() {
+            Some(last) if last.width() + 1 + word.width() <= width => last.extend([" ", word]),
+            Some(_) => lines.push(format!("{indent}  {word}")),
+            None => lines.push(format!("{indent}{word}")),
+        }
+    }
+    // A word that now begins a line may look like a command to a CI runner.
+    terminal_lines(&lines.join("\n"))
+}
+
+/// The short form of every cause.
+fn in_short(row: &SummaryRow) -> String {
     let details = &row.details;
     let commits = details.failed_commits.values().map(|error| error.count).sum();
     let commits = with_errors(commits, "failed", &details.failed_commits);
@@ -130,8 +146,7 @@ fn one_line(text: &mut String, row: &SummaryRow) {
     parts.extend(commits.map(|commits| format!("commits: {commits}")));
     parts.extend(details.compression.iter().map(|(topic, batches)| batches.line(topic)));
     parts.retain(|part| !part.is_empty());
-    let gap = if parts.is_empty() { "" } else { "  " };
-    let _ = writeln!(text, "{gap}{}", terminal(&parts.join("; ")));
+    parts.join("; ")
 }
 
 /// What went wrong in a scenario's trials and why, whether the contract allows it or not.
@@ -155,13 +170,26 @@ fn causes(row: &SummaryRow) -> Vec<String> {
     lines
 }
 
-/// What groups did, how long records took, and the notes that are not warnings.
+/// How many faults were idle, what groups did, how long records took, and the notes that are not warnings.
 fn background(row: &SummaryRow) -> Vec<String> {
     let latencies = row.latencies.iter().map(|(span, times)| latency::line(*span, times));
     let notes = row.details.notes.iter();
     let notes = notes.filter(|note| !row.important_notes.contains(note));
     let notes = notes.map(|note| format!("note: {note}"));
-    work(&row.groups).into_iter().chain(latencies).chain(notes).collect()
+    let (fired, planned) = (row.coverage.faults_fired, row.coverage.faults_planned);
+    let faults = (fired < planned).then(|| {
+        format!(
+            "faults: {} of {} took effect",
+            numbers::thousands(fired),
+            numbers::thousands(planned)
+        )
+    });
+    faults
+        .into_iter()
+        .chain(work(&row.groups))
+        .chain(latencies)
+        .chain(notes)
+        .collect()
 }
 
 /// The sends that were not acknowledged, if there were any.

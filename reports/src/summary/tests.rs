@@ -169,7 +169,7 @@ fn one_row_and_none() {
 }
 
 #[test]
-fn a_brief_table_has_one_line_for_a_passing_scenario() {
+fn a_brief_table_has_the_short_form_of_a_passing_scenario() {
     insta::assert_snapshot!("table_brief", brief_table(&rows(), 120, false));
 }
 
@@ -178,6 +178,7 @@ fn no_reason_is_cut_off() {
     let rows = rows();
     for width in 20..200 {
         let text = table(&rows, width, false);
+        let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
         for row in &rows {
             let allowed = row
                 .allowed
@@ -199,4 +200,15 @@ fn colour_changes_nothing_but_the_colour() {
         coloured = coloured.replace(sgr, "");
     }
     assert_eq!(coloured, table(&rows(), 120, false));
+}
+
+#[test]
+fn rows_fit_the_width() {
+    for width in 70..200 {
+        for text in [table(&rows(), width, false), brief_table(&rows(), width, false)] {
+            for line in text.lines().take_while(|line| !line.is_empty()) {
+                assert!(unicode_width::UnicodeWidthStr::width(line) <= width, "{width}: {line}");
+            }
+        }
+    }
 }

@@ -13,16 +13,18 @@ use serde::Serialize;
 use super::Host;
 use super::args::{CapacityArgs, Seed};
 use super::exit::Exit;
+use super::overrides::Overrides;
+use super::plan::load_simulated;
 use super::plan::threads;
-use super::trial::{Runner, run_trial};
 use super::vary::{Varied, Vary};
 use super::voice::Voice;
-use crate::load::files::load_one;
 use crate::runner::Wanted;
+use crate::runner::outcome::Signature;
 use crate::scenario::Scenario;
 use crate::scenario::parse::parse;
 use crate::scenario::write::to_toml;
 use crate::sweep::capacity::{Assessment, assess, final_rate, offered, scaled, search, sustained};
+use crate::sweep::executor::Executor;
 use crate::sweep::pool::in_order;
 use crate::units::{show_count, show_duration, show_small};
 
@@ -46,7 +48,11 @@ struct Line<'a> {
 /// Searches for the capacity of one design, or of several.
 pub fn capacity(args: &CapacityArgs, host: &Host) -> Exit {
     let mut voice = Voice::new(args.json, false);
-    let scenario = match load_one(&args.file) {
+    let overrides = Overrides {
+        allow: args.allow.clone(),
+        ..Overrides::default()
+    };
+    let scenario = match load_simulated(&args.file, &overrides) {
         Ok(loaded) => loaded.scenario,
         Err(error) => {
             voice.report(error.render(voice.terminal));
@@ -68,8 +74,8 @@ pub fn capacity(args: &CapacityArgs, host: &Host) -> Exit {
     let name = terminal(&scenario.name);
     voice.say(format!("{name}{design}, seed {seed}: all producers together"));
     let exit = match &designs[..] {
-        [one] => alone(one, seed, args, host.runner, &mut voice),
-        several => side_by_side(several, seed, args, host.runner, &mut voice),
+        [one] => alone(one, seed, args, &host.simulator, &mut voice),
+        several => side_by_side(several, seed, args, &host.simulator, &mut voice),
     };
     voice.end(exit)
 }
@@ -117,11 +123,11 @@ fn designs(args: &CapacityArgs, scenario: &Scenario) -> Result<Vec<Design>, Stri
 }
 
 /// Every trial of the search in a line, and a plot.
-fn alone(design: &Design, seed: u64, args: &CapacityArgs, runner: Runner, voice: &mut Voice) -> Exit {
+fn alone(design: &Design, seed: u64, args: &CapacityArgs, executor: &dyn Executor, voice: &mut Voice) -> Exit {
     let Design { scenario, .. } = design;
     voice.say("   records/s  carried  publish p50       p99  end to end p99     behind  busiest");
     voice.flush();
-    let found = explore(scenario, seed, runner, |point| {
+    let found = explore(scenario, seed, executor, |point| {
         voice.say(row(point));
         voice.flush();
     });
@@ -156,11 +162,17 @@ fn alone(design: &Design, seed: u64, args: &CapacityArgs, runner: Runner, voice:
 }
 
 /// A line for each design.
-fn side_by_side(designs: &[Design], seed: u64, args: &CapacityArgs, runner: Runner, voice: &mut Voice) -> Exit {
+fn side_by_side(
+    designs: &[Design],
+    seed: u64,
+    args: &CapacityArgs,
+    executor: &dyn Executor,
+    voice: &mut Voice,
+) -> Exit {
     let widest = designs.iter().map(|design| design.name.len()).max().unwrap_or(0);
     voice.say(format!("{:widest$}   records/s  what limits it", ""));
     voice.flush();
-    let work = |design: &&Design| explore(&design.scenario, seed, runner, |_| {});
+    let work = |design: &&Design| explore(&design.scenario, seed, executor, |_| {});
     let mut exit = Exit::AsExpected;
     let each = |design: &Design, found: Result<Vec<Point>, String>| {
         let points = match found {
@@ -192,17 +204,24 @@ fn side_by_side(designs: &[Design], seed: u64, args: &CapacityArgs, runner: Runn
 }
 
 /// All trials of a search, by their rates. The lowest rate that is too high names the setting that limits it.
-fn explore(scenario: &Scenario, seed: u64, runner: Runner, mut each: impl FnMut(&Point)) -> Result<Vec<Point>, String> {
+fn explore(
+    scenario: &Scenario,
+    seed: u64,
+    executor: &dyn Executor,
+    mut each: impl FnMut(&Point),
+) -> Result<Vec<Point>, String> {
     let mut broke = None;
     let mut run = |scenario: &Scenario| {
         let wanted = Wanted {
             record: true,
             ..Wanted::default()
         };
-        let ran = broke.is_none().then(|| run_trial(runner, scenario, seed, wanted).0)?;
-        ran.map(|outcome| assess(scenario, &outcome))
-            .map_err(|panic| broke = Some(format!("a trial panicked at {}: {}", panic.place, panic.message)))
-            .ok()
+        let outcome = broke.is_none().then(|| executor.outcome(scenario, seed, wanted))?;
+        if let Some(Signature::Internal(place)) = &outcome.judgement.cause {
+            broke = Some(format!("a trial panicked: {place}: {}", outcome.judgement.evidence));
+            return None;
+        }
+        Some(assess(scenario, &outcome))
     };
     let mut tried: Vec<(f64, Assessment)> = Vec::new();
     search(|factor| {

@@ -16,18 +16,16 @@ use super::exit::Exit;
 use super::identity;
 use super::line::TrialLine;
 use super::live::Recording;
-use super::plan::{PlanError, needs_exec, one_seed, threads, with_quirks};
+use super::plan::{PlanError, load_simulated, needs_exec, one_seed, threads};
 use super::summary::command;
-use super::trial::{Runner, outcome_of};
-use super::verdict::{Occasion, exit_of, verdict_text};
+use super::verdict::{Occasion, verdict_text};
 use super::voice::Voice;
 use super::wall::{self, Stopwatch};
 use crate::diagnose::{self, DiagnoseError, Shrinking, Trials, files, text};
-use crate::load::files::load_one;
 use crate::runner::Outcome;
 use crate::scenario::Scenario;
 use crate::scenario::parse::parse;
-use crate::sweep::Ruled;
+use crate::sweep::executor::Executor;
 use crate::sweep::keep::{KeepError, Store};
 
 /// With more events than this in the trial, `why` takes minutes.
@@ -115,9 +113,9 @@ pub fn why(args: &WhyArgs, host: &Host) -> Exit {
 }
 
 /// Calls `work` with what runs the trials of a diagnosis.
-pub(super) fn with_trials<T>(runner: Runner, threads: usize, work: impl FnOnce(Trials<'_>) -> T) -> T {
+pub(super) fn with_trials<T>(executor: &dyn Executor, threads: usize, work: impl FnOnce(Trials<'_>) -> T) -> T {
     work(Trials {
-        run: &|scenario, seed, wanted| outcome_of(runner, scenario, seed, wanted),
+        executor,
         programs: &[],
         threads,
     })
@@ -156,7 +154,7 @@ impl Failed<'_> {
 
     fn line<'a>(&self, wall: Duration, folder: Option<&'a Path>) -> Line<'a> {
         Line {
-            trial: TrialLine::new(self.scenario, &Ruled::of(&self.outcome, wall)),
+            trial: TrialLine::of(self.scenario, &self.outcome, wall),
             shrunk: None,
             why: None,
             folder,
@@ -177,22 +175,22 @@ fn with_failure(
             identity::build(),
             terminal(&scenario.name)
         ));
-        with_trials(host.runner, threads(args.jobs), |trials| {
+        with_trials(&host.simulator, threads(args.jobs), |trials| {
             let failed = Failed {
                 args,
                 scenario: &scenario,
-                outcome: (trials.run)(&scenario, seed, files::wanted()),
+                outcome: trials.executor.outcome(&scenario, seed, files::wanted()),
                 trials,
                 store,
             };
-            let ruled = Ruled::of(&failed.outcome, Duration::ZERO);
-            voice.say(verdict_text(&scenario, &ruled, Occasion::Replay));
+            let judgement = &failed.outcome.judgement;
+            voice.say(verdict_text(&scenario, &failed.outcome, Occasion::Replay));
             voice.flush();
-            match ruled.signature {
+            match judgement.cause {
                 Some(_) => work(&failed, &mut voice)?,
                 None => _ = voice.json(&failed.line(Duration::ZERO, None)),
             }
-            Ok(exit_of(ruled.came))
+            Ok(Exit::of(judgement.word))
         })
     });
     let exit = done.unwrap_or_else(|error| {
@@ -214,7 +212,7 @@ fn load(args: &FailedArgs, host: &Host) -> Result<(Scenario, u64, Store), Error>
     if Recording::at(&args.file)?.is_some() {
         return Err(Error::Recorded);
     }
-    let scenario = with_quirks(load_one(&args.file).map_err(PlanError::from)?, &args.quirks)?.scenario;
+    let scenario = load_simulated(&args.file, &args.overrides)?.scenario;
     if needs_exec(&scenario) {
         return Err(Error::Recorded);
     }

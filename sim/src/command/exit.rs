@@ -2,6 +2,8 @@
 
 use std::process::ExitCode;
 
+use crate::verdict::Word;
+
 /// How the command ended. A run with a failed trial never ends with [`Exit::AsExpected`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[repr(u8)]
@@ -34,6 +36,16 @@ Exit codes:
    4  nothing selected
   64  usage or scenario error
   70  internal error";
+
+    /// The exit code of a verdict.
+    pub(crate) fn of(word: Word) -> Exit {
+        match word {
+            Word::Pass | Word::Allowed | Word::Found => Exit::AsExpected,
+            Word::Missed | Word::Violation => Exit::Violation,
+            Word::Inconclusive => Exit::Inconclusive,
+            Word::Error => Exit::Internal,
+        }
+    }
 
     /// The graver of two. What makes the other results doubtful is graver than they are.
     #[must_use]

@@ -67,6 +67,7 @@ impl Filter {
                 let bounded = scenario.at_most.keys().chain(scenario.at_least.keys());
                 is_expected
                     || scenario.forbid.iter().any(|forbidden| forbidden == check.id())
+                    || scenario.allow.iter().any(|allowed| allowed == check.id())
                     || bounded.into_iter().any(|bounded| bounded == check)
             }
         }

@@ -44,11 +44,11 @@ fn fingerprint(mut file: File) -> io::Result<u64> {
 #[must_use]
 pub fn scenario_key(loaded: &Loaded) -> String {
     let Loaded { scenario, sources, .. } = loaded;
-    let quirks = scenario.quirks.iter().map(String::as_str);
+    let overrides = scenario.quirks.iter().chain(&scenario.allow).map(String::as_str);
     hash(
         [build(), &scenario.name]
             .into_iter()
             .chain(sources.texts())
-            .chain(quirks),
+            .chain(overrides),
     )
 }

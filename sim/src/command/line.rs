@@ -1,14 +1,17 @@
 //! One trial as one JSON object, for machines.
 
+use core::time::Duration;
 use std::collections::BTreeMap;
 
 use reports::details::Details;
 use reports::latency::{Percentiles, Span};
-use reports::record::{FindingLine, Measured};
+use reports::record::{FindingLine, Measured, RunRecord};
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
+use crate::runner::Outcome;
 use crate::scenario::Scenario;
-use crate::sweep::{Came, Ruled};
+use crate::sweep::Ruled;
 use crate::verdict::{Word, title};
 
 /// The line that `--json` prints for each trial.
@@ -77,7 +80,7 @@ impl TrialLine {
             scenario: scenario.name.clone(),
             seed: ruled.seed,
             verdict: ruled.verdict,
-            as_expected: ruled.came == Came::AsExpected,
+            as_expected: ruled.verdict.is_as_expected(),
             signature: ruled.signature.clone(),
             title: ruled.signature.as_deref().and_then(title),
             evidence: ruled.evidence.clone(),
@@ -100,6 +103,43 @@ impl TrialLine {
             findings: ruled.findings.clone(),
             details: ruled.details.clone(),
         }
+    }
+
+    pub(crate) fn of(scenario: &Scenario, outcome: &Outcome, wall: Duration) -> TrialLine {
+        TrialLine::new(scenario, &Ruled::of(outcome, wall))
+    }
+
+    /// The line of a stored trial that could not be repeated. A record does not count its faults, so those are null.
+    pub(crate) fn stored(record: RunRecord, quirks: Vec<String>) -> Value {
+        let line = TrialLine {
+            scenario: record.scenario,
+            seed: record.seed,
+            verdict: record.verdict,
+            as_expected: record.verdict.is_as_expected(),
+            signature: record.signature,
+            title: record.title,
+            evidence: record.evidence,
+            digest: record.digest,
+            sim_seconds: record.sim_seconds,
+            wall_seconds: 0.0,
+            records_acked: record.totals.acked,
+            records_failed: record.totals.failed,
+            records_unknown: record.totals.unknown,
+            records_consumed: record.totals.consumed,
+            events: record.events,
+            measures: record.measures,
+            latencies: BTreeMap::new(),
+            faults_planned: 0,
+            faults_fired: 0,
+            untested: record.untested,
+            quirks,
+            findings: record.findings,
+            details: record.details,
+        };
+        let mut line = serde_json::to_value(line).expect("numbers and texts are JSON");
+        (line["faults_planned"], line["faults_fired"]) = (Value::Null, Value::Null);
+        line["repeated"] = false.into();
+        line
     }
 
     /// True when the two describe the same run: all but the wall time is equal.

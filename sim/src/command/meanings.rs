@@ -7,7 +7,6 @@ use super::exit::Exit;
 use crate::faults::target::TARGETS;
 use crate::faults::trigger::TRIGGERS;
 use crate::scenario::measures::{Quantity, Reading, Whose};
-use crate::sweep::Came;
 use crate::toml_file::draws::EXAMPLES as EXAMPLES_OF_DRAWS;
 use crate::units::EXAMPLES as EXAMPLES_OF_UNITS;
 
@@ -193,12 +192,7 @@ schema: `trial schema` prints a JSON Schema (draft 2020-12) of scenario files
 /// The words in their order, with the exit codes.
 fn verdicts() -> String {
     let meaning = |(word, meaning): &(Word, &str)| {
-        let exit = match Came::from(*word) {
-            Came::AsExpected => Exit::AsExpected,
-            Came::Violated => Exit::Violation,
-            Came::Inconclusive => Exit::Inconclusive,
-            Came::Broke => Exit::Internal,
-        };
+        let exit = Exit::of(*word);
         (word.as_str(), format!("exit {:<2}  {meaning}", exit as u8))
     };
     let words: Vec<(&str, String)> = Word::ALL.iter().map(meaning).collect();

@@ -12,6 +12,7 @@ use reports::run::ScenarioSummary;
 
 use super::args::{CommandLine, MergeArgs};
 use super::exit::Exit;
+use super::live::RECORDING;
 use super::publish::Publish;
 use super::voice::Voice;
 use super::{Host, hunt, summary};
@@ -22,7 +23,7 @@ use parts::{Parts, trial_path};
 /// Puts summaries together, shows what came out, and writes what is asked for.
 pub fn merge(args: &MergeArgs, host: &Host) -> Exit {
     let mut voice = Voice::new(false, false);
-    let parts = match Parts::load(&args.folders, args.shards) {
+    let mut parts = match Parts::load(&args.folders, args.shards) {
         Ok(parts) => parts,
         Err(error) => {
             let (message, hint) = (terminal(&error.to_string()), error.hint());
@@ -40,13 +41,23 @@ pub fn merge(args: &MergeArgs, host: &Host) -> Exit {
         exit = exit.or_worse(Exit::Internal);
         BTreeMap::new()
     });
+    // A recording is replayed from its folder, which may have moved since its shard ran.
+    for ScenarioSummary { row, failures, .. } in &mut parts.whole.scenarios {
+        for failure in failures {
+            let folder = kept.get(&(row.scenario.clone(), failure.seed));
+            if let Some(folder) = folder.filter(|folder| folder.join(RECORDING).is_file()) {
+                failure.replay = summary::command("replay", folder, "", &[]);
+            }
+        }
+    }
+    let whole = &parts.whole;
     for message in &whole.not_deterministic {
         voice.report(format!("error: {message}"));
     }
-    voice.say(summary::results(whole, args.verbose, voice.colour()));
+    voice.say(summary::results(whole, args.verbose, &voice));
     let of_hunts = hunt::merge(&parts.folders, args.out.as_deref(), &mut voice);
     let failures = Failures::of(&whole.scenarios);
-    let text = failures.text(|scenario, seed| kept.get(&(scenario, seed)).cloned());
+    let text = failures.text(|scenario, seed| kept.get(&(scenario.to_owned(), seed)).cloned());
     if !text.is_empty() {
         voice.say(format!("\n{text}"));
     }
@@ -68,7 +79,7 @@ pub fn merge(args: &MergeArgs, host: &Host) -> Exit {
 }
 
 /// The folder of the first trial of each failure, by scenario and seed: in its shard, or a copy of it in `out`.
-fn gather<'a>(parts: &'a Parts, out: Option<&Path>) -> Result<BTreeMap<(&'a str, u64), PathBuf>, KeepError> {
+fn gather(parts: &Parts, out: Option<&Path>) -> Result<BTreeMap<(String, u64), PathBuf>, KeepError> {
     let mut folders = BTreeMap::new();
     for ScenarioSummary { row, failures, .. } in &parts.whole.scenarios {
         for failure in failures {
@@ -79,7 +90,7 @@ fn gather<'a>(parts: &'a Parts, out: Option<&Path>) -> Result<BTreeMap<(&'a str,
             if let Some(copy) = &copy {
                 copy_trial(&kept, copy)?;
             }
-            folders.insert((row.scenario.as_str(), failure.seed), copy.unwrap_or(kept));
+            folders.insert((row.scenario.clone(), failure.seed), copy.unwrap_or(kept));
         }
     }
     Ok(folders)

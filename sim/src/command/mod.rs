@@ -20,6 +20,7 @@ mod lint;
 mod live;
 mod meanings;
 mod merge;
+mod overrides;
 mod plan;
 mod progress;
 mod publish;
@@ -51,10 +52,11 @@ use args::{CommandLine, Verb};
 pub use exit::Exit;
 pub use line::TrialLine;
 pub use trial::Runner;
+use trial::Simulator;
 
 /// What the command has from its process.
 struct Host {
-    runner: Runner,
+    simulator: Simulator,
     /// The value of `TRIAL_SEED`.
     seed_variable: Option<String>,
     /// Whether GitHub Actions runs it.
@@ -74,7 +76,7 @@ pub fn main() -> ExitCode {
 pub fn main_with(runner: Runner) -> ExitCode {
     let seed_variable = std::env::var_os("TRIAL_SEED").map(|seed| seed.to_string_lossy().into_owned());
     let host = Host {
-        runner,
+        simulator: Simulator(runner),
         seed_variable,
         on_github: std::env::var_os("GITHUB_ACTIONS").is_some_and(|value| value == "true"),
         job_page: std::env::var_os("GITHUB_STEP_SUMMARY").map(PathBuf::from),

@@ -2,21 +2,21 @@
 
 use core::ops::Range;
 use core::time::Duration;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
-use super::args::{RunArgs, Seed, SeedError, places};
+use super::args::live::LiveArgs;
+use super::args::{RunArgs, Seed, SeedError, SeedRange, SweepArgs, places};
 use super::exit::Exit;
 use super::filter::{Filter, nothing_selected_hint, selects};
+use super::overrides::{OverrideError, Overrides};
 use super::shard::Shard;
 use crate::load::files::{self, Loaded};
-use crate::scenario::parse::{quirk_hint, quirk_set};
 use crate::scenario::{Expectation, Scenario};
 use crate::sweep::failures::counted;
 use crate::sweep::keep::KeepError;
 use crate::toml_file::error::ScenarioError;
-use broker_core::config::UnknownQuirk;
 
-/// The trials of one `trial run`.
+/// The trials of one `trial run`, `exec` or `serve`.
 #[derive(Clone, Debug)]
 pub struct RunPlan {
     /// Scenarios and their seeds, in the order in which they are listed.
@@ -33,8 +33,8 @@ pub struct RunPlan {
     pub fail_fast: bool,
     /// Where results go, if it was said.
     pub out: Option<PathBuf>,
-    /// Defects planted from the command line, each once.
-    pub quirks: Vec<String>,
+    /// What the command line adds to each scenario.
+    pub overrides: Overrides,
     /// Whether the files of passing trials are kept too.
     pub keep: bool,
     /// Whether kept trials and comparisons are plotted.
@@ -60,7 +60,7 @@ pub enum Mode {
     Own,
     /// One for all.
     One,
-    /// A range for all, resumable.
+    /// A range for all.
     Sweep,
     /// Further and further ones, until this much wall time has passed.
     For(Duration),
@@ -90,15 +90,21 @@ pub enum PlanError {
     /// A scenario with programs or pipelines says nothing without them.
     #[error("{} has programs or pipelines, which only `trial exec` runs", reports::escape::printable(.0))]
     NeedsExec(String),
+    /// `trial exec` has neither a command nor programs.
+    #[error("there is nothing to run")]
+    NothingToExec,
     /// What is wrong with a recorded trial.
     #[error("failed to replay the recording: {}", reports::escape::printable(.0))]
     Recording(String),
     /// A scenario cannot be used.
     #[error("{0}")]
     Scenario(#[from] ScenarioError),
-    /// A quirk of the command line is none.
+    /// A file without any setting would pass without testing anything.
+    #[error("{} is empty", reports::escape::printable(.0))]
+    Empty(String),
+    /// A quirk or a check of the command line is wrong.
     #[error("{0}")]
-    Quirk(#[from] UnknownQuirk),
+    Override(#[from] OverrideError),
     /// The environment's seed is none.
     #[error("TRIAL_SEED is `{0}`, but {1}")]
     SeedVariable(String, SeedError),
@@ -131,9 +137,11 @@ impl PlanError {
             | PlanError::NeedsExec(_)
             | PlanError::NoneSelected { .. } => Exit::NothingSelected,
             PlanError::Scenario(_)
-            | PlanError::Quirk(_)
+            | PlanError::Override(_)
+            | PlanError::Empty(_)
             | PlanError::SeedVariable(..)
             | PlanError::NoSeed
+            | PlanError::NothingToExec
             | PlanError::Recording(_)
             | PlanError::Place(_) => Exit::Usage,
         }
@@ -144,8 +152,10 @@ impl PlanError {
     pub fn render(&self, fancy: bool) -> String {
         let hint = match self {
             PlanError::Scenario(error) => return error.render(fancy),
-            PlanError::Quirk(UnknownQuirk(name)) => quirk_hint(name),
+            PlanError::Override(error) => error.hint(),
+            PlanError::Empty(_) => "add `[[topics]]` and clients, or start from `trial init`".to_owned(),
             PlanError::SeedVariable(..) => "unset it, or give `--seed`, which goes before it".to_owned(),
+            PlanError::NothingToExec => "add `-- COMMAND`, or [[programs]] to the scenario".to_owned(),
             PlanError::NoSeed => "give `--seed N`, or set TRIAL_SEED".to_owned(),
             PlanError::NeedsExec(_) => "use `trial exec FILE`".to_owned(),
             PlanError::Recording(_) => "give the trial's folder as `serve` or `exec` wrote it".to_owned(),
@@ -168,27 +178,78 @@ pub const CI_FOLDER: &str = "trial-runs/ci";
 /// # Errors
 /// When a scenario, a quirk or a seed is wrong.
 pub fn plan(args: &RunArgs, seed_variable: Option<&str>) -> Result<RunPlan, PlanError> {
-    let (mode, seeds) = match (&args.seed, &args.seeds) {
-        _ if args.time.is_some() => (Mode::For(args.time.unwrap_or_default()), None),
-        (Some(seed), _) => (Mode::One, Some(only(*seed))),
-        (None, Some(range)) if range.0.is_empty() => return Err(PlanError::NoSeeds(range.0.start)),
-        (None, Some(range)) => (Mode::Sweep, Some(range.0.clone())),
-        (None, None) => match variable_seed(seed_variable)? {
-            Some(seed) => (Mode::One, Some(only(seed))),
-            None => (Mode::Own, None),
-        },
-    };
-    let mut all = Vec::new();
-    for found in files::find(&places(&args.paths, args.shipped))? {
-        all.push(with_quirks(files::load(&found)?, &args.quirks)?);
-    }
-    let shard = args.shard.unwrap_or(Shard::WHOLE);
+    let seeds = asked_seeds(&args.sweep, args.seed, args.seeds.as_ref(), seed_variable)?;
+    let all = load_all(&places(&args.paths, args.shipped), &args.overrides)?;
     let (skipped, selected): (Vec<Loaded>, Vec<Loaded>) = selected(all, &args.filters)?
         .into_iter()
         .partition(|of| needs_exec(&of.scenario));
     if let (Some(first), []) = (skipped.first(), &selected[..]) {
         return Err(PlanError::NeedsExec(first.scenario.name.clone()));
     }
+    let shrink_for = args.shrink_for.or(args.sweep.profile.map(|_| CI_SHRINK_TIME));
+    Ok(RunPlan {
+        skipped: skipped.len(),
+        jobs: threads(args.jobs),
+        overrides: args.overrides.clone(),
+        keep: args.keep,
+        plots: !args.no_plots,
+        keep_at_most: args.keep_at_most,
+        reached: args.reached,
+        verify_every: args.verify_every,
+        wall_limit: args.wall_limit,
+        shrink_for: shrink_for.unwrap_or_default(),
+        ..sweep_plan(selected, seeds, &args.sweep, args.out.clone())
+    })
+}
+
+/// What `trial exec` or `serve` is to run: one seed, unless more are asked for.
+///
+/// # Errors
+/// When a quirk, a check or a seed is wrong.
+pub fn plan_live(
+    loaded: Loaded,
+    args: &LiveArgs,
+    sweep: &SweepArgs,
+    seeds: Option<&SeedRange>,
+    seed_variable: Option<&str>,
+) -> Result<RunPlan, PlanError> {
+    let loaded = args.overrides.apply(loaded)?;
+    let first = one_seed(None, None, &loaded.scenario).unwrap_or(loaded.scenario.seeds.start);
+    let seeds = match asked_seeds(sweep, args.seed, seeds, seed_variable)? {
+        (Mode::Own, _) => (Mode::One, Some(only(Seed(first)))),
+        seeds => seeds,
+    };
+    Ok(RunPlan {
+        overrides: args.overrides.clone(),
+        plots: !args.no_plots,
+        ..sweep_plan(vec![loaded], seeds, sweep, args.out.clone())
+    })
+}
+
+/// The seeds that replace each scenario's own, if any do.
+type Seeds = (Mode, Option<Range<u64>>);
+
+fn asked_seeds(
+    sweep: &SweepArgs,
+    seed: Option<Seed>,
+    seeds: Option<&SeedRange>,
+    variable: Option<&str>,
+) -> Result<Seeds, PlanError> {
+    Ok(match (sweep.time, seed, seeds) {
+        (Some(time), ..) => (Mode::For(time), None),
+        (_, Some(seed), _) => (Mode::One, Some(only(seed))),
+        (.., Some(range)) if range.0.is_empty() => return Err(PlanError::NoSeeds(range.0.start)),
+        (.., Some(range)) => (Mode::Sweep, Some(range.0.clone())),
+        (None, None, None) => match variable_seed(variable)? {
+            Some(seed) => (Mode::One, Some(only(seed))),
+            None => (Mode::Own, None),
+        },
+    })
+}
+
+/// The plan that follows from the flags which all sweeps share.
+fn sweep_plan(selected: Vec<Loaded>, (mode, seeds): Seeds, args: &SweepArgs, out: Option<PathBuf>) -> RunPlan {
+    let shard = args.shard.unwrap_or(Shard::WHOLE);
     let selected = selected.into_iter().enumerate();
     let scenarios = selected.map(|(place, loaded)| {
         let seeds = seeds.clone().unwrap_or_else(|| loaded.scenario.seeds.clone());
@@ -203,30 +264,24 @@ pub fn plan(args: &RunArgs, seed_variable: Option<&str>) -> Result<RunPlan, Plan
     });
     // Others have those of which no seed is left.
     let scenarios = scenarios.filter(|(_, seeds)| !seeds.is_empty());
-    Ok(RunPlan {
-        skipped: skipped.len(),
+    RunPlan {
         scenarios: scenarios.collect(),
         mode,
         shard: args.shard,
-        jobs: threads(args.jobs),
         fail_fast: args.fail_fast && !args.no_fail_fast,
-        out: args
-            .out
-            .clone()
-            .or_else(|| args.profile.map(|_| PathBuf::from(CI_FOLDER))),
-        quirks: once_each(&args.quirks),
-        keep: args.keep,
-        plots: !args.no_plots,
-        keep_at_most: args.keep_at_most,
-        reached: args.reached,
+        out: out.or_else(|| args.profile.map(|_| PathBuf::from(CI_FOLDER))),
         plain: args.profile.is_some(),
-        verify_every: args.verify_every,
-        wall_limit: args.wall_limit,
-        shrink_for: args
-            .shrink_for
-            .or(args.profile.map(|_| CI_SHRINK_TIME))
-            .unwrap_or_default(),
-    })
+        skipped: 0,
+        jobs: 1,
+        overrides: Overrides::default(),
+        keep: false,
+        plots: true,
+        keep_at_most: 0,
+        reached: false,
+        verify_every: 0,
+        wall_limit: None,
+        shrink_for: Duration::ZERO,
+    }
 }
 
 /// The scenarios that the filters mean.
@@ -264,31 +319,31 @@ pub fn needs_exec(scenario: &Scenario) -> bool {
     !scenario.programs.is_empty() || !scenario.pipelines.is_empty()
 }
 
-/// The scenario with further defects planted.
-///
-/// # Errors
-/// When one of them is unknown.
-pub fn with_quirks(mut loaded: Loaded, quirks: &[String]) -> Result<Loaded, PlanError> {
-    for name in quirks {
-        loaded.scenario.quirk_set.enable(name)?;
-        if !loaded.scenario.quirks.contains(name) {
-            loaded.scenario.quirks.push(name.clone());
-        }
+/// Reads all scenarios in `paths`, for trials without real clients.
+pub fn load_all(paths: &[PathBuf], overrides: &Overrides) -> Result<Vec<Loaded>, PlanError> {
+    let found = files::find(paths)?;
+    found
+        .iter()
+        .map(|found| simulated(files::load(found)?, overrides))
+        .collect()
+}
+
+/// Reads one scenario, for trials without real clients.
+pub fn load_simulated(path: &Path, overrides: &Overrides) -> Result<Loaded, PlanError> {
+    simulated(files::load_one(path)?, overrides)
+}
+
+fn simulated(loaded: Loaded, overrides: &Overrides) -> Result<Loaded, PlanError> {
+    if loaded.is_empty() {
+        return Err(PlanError::Empty(loaded.path.display().to_string()));
     }
-    loaded.scenario.quirk_set = quirk_set(&loaded.scenario.quirks);
-    Ok(loaded)
+    Ok(overrides.apply(loaded)?)
 }
 
 /// How many trials run at the same time: as many as are asked for, or as there are cores.
 pub fn threads(jobs: Option<u16>) -> usize {
     let cores = || std::thread::available_parallelism().map_or(1, usize::from);
     jobs.map_or_else(cores, usize::from)
-}
-
-fn once_each(names: &[String]) -> Vec<String> {
-    let numbered = names.iter().enumerate();
-    let first = numbered.filter(|(index, name)| !names[..*index].contains(name));
-    first.map(|(_, name)| name.clone()).collect()
 }
 
 /// The seed that `TRIAL_SEED` gives.

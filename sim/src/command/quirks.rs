@@ -10,13 +10,14 @@ use super::Host;
 use super::args::QuirksArgs;
 use super::exit::Exit;
 use super::plan::threads;
-use super::trial::{Runner, run_trial};
 use super::voice::Voice;
 use crate::load::files::load_one;
 use crate::load::shipped;
 use crate::runner::Wanted;
 use crate::scenario::Scenario;
+use crate::sweep::executor::Executor;
 use crate::sweep::pool::in_order;
+use crate::verdict::Word;
 use crate::verdict::{CAUGHT, Caught, Check};
 
 /// The most trials of one round.
@@ -69,7 +70,7 @@ pub fn quirks(args: &QuirksArgs, host: &Host) -> Exit {
         .iter()
         .flat_map(|planted| (0..args.rounds).map(move |round| (planted, round)));
     let work = |((caught, scenario), round): &(&(&Caught, Scenario), u64)| {
-        one_round(host.runner, scenario, caught.by, *round * MOST)
+        one_round(&host.simulator, scenario, caught.by, *round * MOST)
     };
     let mut rounds = Vec::new();
     let mut missed = 0;
@@ -96,20 +97,13 @@ pub fn quirks(args: &QuirksArgs, host: &Host) -> Exit {
     voice.end(exit)
 }
 
-fn one_round(runner: Runner, scenario: &Scenario, by: Check, first: u64) -> Round {
+fn one_round(executor: &dyn Executor, scenario: &Scenario, by: Check, first: u64) -> Round {
     let (mut others, mut errors) = (BTreeSet::new(), 0);
     for seed in first..first + MOST {
-        let violated: Vec<Check> = match run_trial(runner, scenario, seed, Wanted::default()).0 {
-            Ok(outcome) => Check::ALL
-                .iter()
-                .copied()
-                .filter(|check| outcome.findings.violations(*check) > 0)
-                .collect(),
-            Err(_) => {
-                errors += 1;
-                continue;
-            }
-        };
+        let outcome = executor.outcome(scenario, seed, Wanted::default());
+        errors += u64::from(outcome.judgement.word == Word::Error);
+        let checks = Check::ALL.iter().copied();
+        let violated: Vec<Check> = checks.filter(|check| outcome.findings.violations(*check) > 0).collect();
         if violated.contains(&by) {
             return Round {
                 trials: Some(seed - first + 1),

@@ -3,31 +3,30 @@
 use reports::escape::terminal;
 
 use super::exit::Exit;
-use super::verdict::exit_of;
+use crate::runner::Outcome;
 use crate::scenario::Failure;
-use crate::sweep::{Came, Ruled};
-use crate::verdict::readable;
+use crate::verdict::{Word, readable};
 
 /// The last line of the replay, and its exit code. Only the recorded failure gives that of a violation.
-pub fn compare(failure: &Failure, ruled: &Ruled) -> (String, Exit) {
+pub fn compare(failure: &Failure, Outcome { judgement, digest, .. }: &Outcome) -> (String, Exit) {
     let (recorded, version) = (readable(&failure.signature), &failure.version);
     let is_same_version = version == env!("CARGO_PKG_VERSION");
-    let (text, exit) = if ruled.signature.as_ref() == Some(&failure.signature) {
+    let (text, exit) = if judgement.signature.as_ref() == Some(&failure.signature) {
         let how = match () {
-            () if failure.digest == format!("{:016x}", ruled.digest) => "the same signature and digest".to_owned(),
+            () if failure.digest == format!("{digest:016x}") => "the same signature and digest".to_owned(),
             () if is_same_version => {
                 "the same signature in another trial; the file or the quirks have changed".to_owned()
             }
             () => format!("the same signature in another trial; Trial {version} wrote the file"),
         };
-        (format!("reproduced: {how}"), exit_of(ruled.came))
+        (format!("reproduced: {how}"), Exit::of(judgement.word))
     } else if !is_same_version {
         let text = format!(
             "written by another version: Trial {version} found `{recorded}` with this seed. Try other seeds with `trial run \
              FILE --seeds 0..1000`"
         );
         (text, Exit::Inconclusive)
-    } else if ruled.came == Came::AsExpected {
+    } else if judgement.word.is_as_expected() {
         (
             format!("not reproduced: the file records `{recorded}`"),
             Exit::AsExpected,
@@ -38,8 +37,8 @@ pub fn compare(failure: &Failure, ruled: &Ruled) -> (String, Exit) {
             Exit::Inconclusive,
         )
     };
-    match ruled.came {
-        Came::Broke => (terminal(&text), Exit::Internal),
+    match judgement.word {
+        Word::Error => (terminal(&text), Exit::Internal),
         _ => (terminal(&text), exit),
     }
 }

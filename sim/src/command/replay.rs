@@ -1,6 +1,5 @@
 //! `trial replay`: one trial again, and what happened in it.
 
-use core::time::Duration;
 use std::io::{self, BufWriter, Write};
 use std::sync::{Mutex, PoisonError};
 
@@ -12,55 +11,52 @@ use super::exit::Exit;
 use super::identity;
 use super::line::TrialLine;
 use super::live::Recording;
-use super::plan::{PlanError, needs_exec, one_seed, with_quirks};
+use super::plan::{PlanError, load_simulated, needs_exec, one_seed};
 use super::progress::Progress;
 use super::recorded;
-use super::trial::run_trial;
-use super::verdict::{Occasion, exit_of, verdict_text};
+use super::verdict::{Occasion, verdict_text};
 use super::verify::Again;
 use super::voice::Voice;
+use super::wall::Stopwatch;
 use super::watchdog::Watchdog;
 use crate::follow::{FollowError, Followed, Window, journey_lines, with_trace};
 use crate::gauge::Gauge;
 use crate::history::{At, SimTime};
-use crate::load::files::{Loaded, load_one};
+use crate::load::files::Loaded;
 use crate::observers::journey::RecordSelector;
-use crate::panics::{self, Panic};
+use crate::panics;
 use crate::runner::{Outcome, Wanted, follow};
 use crate::scenario::Scenario;
+use crate::sweep::executor::Executor;
 use crate::sweep::keep::{Store, report_line};
 use crate::sweep::story::story;
 use crate::sweep::summary::Notes;
-use crate::sweep::{Ruled, judge};
 use crate::traced::Line;
 use crate::units::show_count;
+use crate::verdict::Word;
 
 /// Runs one trial again.
 pub fn replay(args: &ReplayArgs, host: &Host) -> Exit {
     let mut voice = Voice::new(args.json, args.quiet);
-    let exit = match prepare(args, host) {
-        Ok((loaded, seed, recording)) => Replay {
-            args,
-            host,
-            loaded,
-            seed,
-            recording,
-        }
-        .run(&mut voice),
-        Err(error) => {
-            voice.report(error.render(voice.terminal));
-            error.exit()
-        }
-    };
+    let exit = open_and_run(args, host, &mut voice).unwrap_or_else(|error| {
+        voice.report(error.render(voice.terminal));
+        error.exit()
+    });
     voice.end(exit)
 }
 
-fn prepare(args: &ReplayArgs, host: &Host) -> Result<(Loaded, u64, Option<Recording>), PlanError> {
+fn open_and_run(args: &ReplayArgs, host: &Host, voice: &mut Voice) -> Result<Exit, PlanError> {
     let recording = Recording::at(&args.file)?;
     let (loaded, seed) = match &recording {
-        Some(recording) => recording.load(args.seed, &args.quirks)?,
+        Some(recording) => match recording.load(args.seed, &args.overrides) {
+            Err(PlanError::Scenario(error)) if recording.has_foreign_verdict() => {
+                voice.report(error.render(voice.terminal));
+                return Ok(recording.show_stored(&[], voice));
+            }
+            loaded => loaded?,
+        },
         None => {
-            let loaded = with_quirks(load_one(&args.file)?, &args.quirks)?;
+            let loaded = load_simulated(&args.file, &args.overrides)?;
             if needs_exec(&loaded.scenario) {
                 return Err(PlanError::NeedsExec(loaded.scenario.name));
             }
@@ -71,16 +67,28 @@ fn prepare(args: &ReplayArgs, host: &Host) -> Result<(Loaded, u64, Option<Record
     if let Some(out) = &args.out {
         Store::at(out).prepare()?;
     }
-    Ok((loaded, seed, recording))
+    let recording = recording.as_ref();
+    let executor: &dyn Executor = match recording {
+        Some(recording) => recording,
+        None => &host.simulator,
+    };
+    let replay = Replay {
+        args,
+        executor,
+        loaded,
+        seed,
+        recording,
+    };
+    Ok(replay.run(voice))
 }
 
 struct Replay<'a> {
     args: &'a ReplayArgs,
-    host: &'a Host,
+    executor: &'a dyn Executor,
     loaded: Loaded,
     seed: u64,
     /// What the real clients did, if the trial had any.
-    recording: Option<Recording>,
+    recording: Option<&'a Recording>,
 }
 
 impl Replay<'_> {
@@ -112,45 +120,65 @@ impl Replay<'_> {
     fn run(&self, voice: &mut Voice) -> Exit {
         let name = terminal(&self.loaded.scenario.name);
         voice.remark(format!("trial {}: {name}, seed {}", identity::build(), self.seed));
+        // Events are printed as they happen, so it must be known before that they are the recorded ones.
+        let prints_events = self.args.trace || self.args.follow.is_some() || self.window() != Window::default();
+        if let Some(recording) = self.recording.filter(|_| prints_events) {
+            let whole = &self.loaded.scenario;
+            let run = |gauge: &Gauge| {
+                recording.outcome(
+                    whole,
+                    self.seed,
+                    Wanted {
+                        gauge: Some(gauge),
+                        ..Wanted::default()
+                    },
+                )
+            };
+            if let (outcome, false) = self.watched(whole, false, voice, run)
+                && recording.differs_from(&outcome)
+            {
+                return recording.show_stored(&whole.quirks, voice);
+            }
+        }
         let scenario = self.window().case_up_to_end(&self.loaded.scenario, self.seed);
-        let (ran, wall) = match self.run_and_print(&scenario, voice) {
+        let stopwatch = Stopwatch::start();
+        let (outcome, is_cut_off) = match self.run_and_print(&scenario, voice) {
             Ok(ran) => ran,
             Err(exit) => return exit,
         };
         // The verdict, the totals and the effect of faults are all statements about a whole trial.
-        if let (Some(until), Ok(outcome)) = (self.args.until, &ran)
-            && until.locate(last_event(outcome)).is_gt()
+        if let Some(until) = self.args.until
+            && outcome.judgement.word != Word::Error
+            && until.locate(last_event(&outcome)).is_gt()
         {
             let files = if self.args.out.is_some() { " or files" } else { "" };
             voice.remark(format!("ended at {until} without a verdict{files}"));
             return Exit::AsExpected;
         }
         let notes = Notes::of(&self.loaded.scenario, &self.loaded.marks);
-        let ran = ran.map(|outcome| outcome.with_notes(&notes.all));
-        let ruled = judge(self.seed, &ran, wall);
-        let line = TrialLine::new(&scenario, &ruled);
-        voice.json(&line);
-        let mut exit = self.report(&scenario, &ruled, ran.as_ref().ok(), voice);
-        if let Some(difference) = self
-            .recording
-            .as_ref()
-            .and_then(|recording| recording.difference(ruled.digest))
-        {
-            voice.say(format!("not replayed exactly: {}", terminal(&difference)));
-            exit = exit.or_worse(Exit::NotDeterministic);
+        let outcome = outcome.with_notes(&notes.all);
+        match self.recording {
+            Some(_) if is_cut_off => {
+                voice.say("ended at the wall-time limit without a verdict");
+                return Exit::Inconclusive;
+            }
+            Some(recording) if recording.differs_from(&outcome) => {
+                return recording.show_stored(&scenario.quirks, voice);
+            }
+            _ => {}
         }
+        let line = TrialLine::of(&scenario, &outcome, stopwatch.elapsed());
+        voice.json(&line);
+        let mut exit = self.report(&scenario, &outcome, voice);
         if self.args.verify {
             exit = exit.or_worse(self.verify(&line, voice));
         }
         exit
     }
 
-    /// Runs the trial, and prints the trace or the journey that the flags ask for.
-    fn run_and_print(
-        &self,
-        scenario: &Scenario,
-        voice: &mut Voice,
-    ) -> Result<(Result<Outcome, Panic>, Duration), Exit> {
+    /// Runs the trial, and prints the trace or the journey that the flags ask for. Also returns whether the wall-time
+    /// limit cut it off.
+    fn run_and_print(&self, scenario: &Scenario, voice: &mut Voice) -> Result<(Outcome, bool), Exit> {
         let window = self.window();
         let run = |trace: bool, gauge: &Gauge| {
             let wanted = Wanted {
@@ -160,17 +188,14 @@ impl Replay<'_> {
                 gauge: Some(gauge),
                 ..Wanted::default()
             };
-            match &self.recording {
-                Some(recording) => recording.replay(scenario, wanted),
-                None => run_trial(self.host.runner, scenario, self.seed, wanted),
-            }
+            self.executor.outcome(scenario, self.seed, wanted)
         };
         let followed = Followed::find(scenario, &[], self.seed, self.args.follow.as_deref());
         let subject = match followed.map_err(|error| usage_error(voice, &error))? {
             Followed::Events(subject) => subject,
             Followed::Records(selector) => {
                 self.print_journey(scenario, selector, window, voice)?;
-                return Ok(self.watched(scenario, false, voice, |gauge| run(false, gauge)).0);
+                return Ok(self.watched(scenario, false, voice, |gauge| run(false, gauge)));
             }
         };
         let trace = self.args.trace || subject.is_some() || window != Window::default();
@@ -179,7 +204,7 @@ impl Replay<'_> {
             true => with_trace(window, subject, printer(self.args.json), || run(true, gauge)),
             false => run(false, gauge),
         };
-        Ok(self.watched(scenario, trace, voice, work).0)
+        Ok(self.watched(scenario, trace, voice, work))
     }
 
     /// Prints the journey of records. It comes from a separate run of the same trial.
@@ -209,16 +234,19 @@ impl Replay<'_> {
         Ok(())
     }
 
-    fn report(&self, scenario: &Scenario, ruled: &Ruled, outcome: Option<&Outcome>, voice: &mut Voice) -> Exit {
-        if let Some(outcome) = outcome {
+    fn report(&self, scenario: &Scenario, outcome: &Outcome, voice: &mut Voice) -> Exit {
+        let is_whole = outcome.judgement.word != Word::Error;
+        if is_whole {
             voice.remark(story(outcome));
         }
         let mut exit = Exit::AsExpected;
-        if let (Some(out), Some(outcome)) = (&self.args.out, outcome) {
-            match Store::at(out)
-                .with_plots(!self.args.no_plots)
-                .keep(&self.loaded.scenario, outcome)
-            {
+        if let Some(out) = self.args.out.as_ref().filter(|_| is_whole) {
+            let store = Store::at(out).with_plots(!self.args.no_plots);
+            let kept = match self.recording {
+                Some(recording) => store.keep_replay(&self.loaded.scenario, outcome, &recording.folder),
+                None => store.keep(&self.loaded.scenario, outcome),
+            };
+            match kept {
                 Ok(folder) => {
                     voice.remark(format!("files: {}", terminal(&folder.to_string_lossy())));
                     report_line(&folder).into_iter().for_each(|line| voice.remark(line));
@@ -229,12 +257,15 @@ impl Replay<'_> {
                 }
             }
         }
+        if let Some(recording) = self.recording {
+            recording.compare(outcome, voice);
+        }
         let Some(failure) = scenario.failure.as_ref().filter(|failure| failure.seed == self.seed) else {
-            voice.say(verdict_text(scenario, ruled, Occasion::Replay));
-            return exit.or_worse(exit_of(ruled.came));
+            voice.say(verdict_text(scenario, outcome, Occasion::Replay));
+            return exit.or_worse(Exit::of(outcome.judgement.word));
         };
-        let (comparison, compared) = recorded::compare(failure, ruled);
-        voice.say(verdict_text(scenario, ruled, Occasion::First));
+        let (comparison, compared) = recorded::compare(failure, outcome);
+        voice.say(verdict_text(scenario, outcome, Occasion::First));
         voice.say(comparison);
         exit.or_worse(compared)
     }
@@ -243,7 +274,7 @@ impl Replay<'_> {
         let again = Again {
             file: &self.args.file,
             seed: self.seed,
-            quirks: &self.args.quirks,
+            overrides: &self.args.overrides,
         };
         match again.compare(here) {
             Ok(None) => {

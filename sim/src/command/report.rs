@@ -124,7 +124,7 @@ fn fail(error: &Error, voice: &mut Voice) -> Exit {
     }
 }
 
-/// What the kept trials say of a run that has no summary: it was interrupted, or it is one of `trial exec`.
+/// What the kept trials say of a run that has no summary: it was interrupted, or it is an older one of `trial exec`.
 #[derive(Default)]
 struct Kept {
     build: String,
@@ -139,7 +139,10 @@ impl Kept {
             key: name.clone(),
             file: String::new(),
             seeds: Vec::new(),
-            row: SummaryRow::new(name),
+            row: SummaryRow {
+                teaches: record.teaches.clone(),
+                ..SummaryRow::new(name)
+            },
             failures: Vec::new(),
         });
         scenario.row.merge(SummaryRow {
@@ -158,6 +161,8 @@ impl Kept {
             None => scenario.failures.push(FailureSummary {
                 signature,
                 title: record.title.clone(),
+                verdict: Some(record.verdict),
+                check: record.deciding_check().map(str::to_owned),
                 count: 1,
                 seed: record.seed,
                 evidence: record.evidence.clone(),

@@ -1,9 +1,10 @@
-//! `trial run`: gives the planned trials to the sweep engine, and reports what came out.
+//! `trial run`, and the part that `exec` and `serve` share with it: gives the planned trials to the sweep engine, and
+//! reports what came out.
 
-use core::ops::{ControlFlow, Range};
+use core::ops::Range;
+use core::sync::atomic::{AtomicBool, Ordering};
 use std::collections::BTreeMap;
 use std::io;
-use std::path::PathBuf;
 use std::sync::Mutex;
 
 use reports::escape::terminal;
@@ -11,7 +12,7 @@ use reports::numbers::counted;
 use reports::record::RunRecord;
 
 use super::Host;
-use super::args::RunArgs;
+use super::args::{RunArgs, SweepArgs};
 use super::exit::Exit;
 use super::identity;
 use super::line::TrialLine;
@@ -20,15 +21,14 @@ use super::progress::Progress;
 use super::publish::Publish;
 use super::resume::SweepFile;
 use super::shard::Shard;
-use super::trial::{Runner, run_trial};
 use super::verify::Again;
 use super::voice::Voice;
 use super::wall;
 use super::watchdog::Watchdog;
 use crate::observers::reached::Reach;
 use crate::runner::{Outcome, Wanted};
-use crate::sweep::Ruled;
-use crate::sweep::engine::{Engine, Finished, Job, Swept, Trouble};
+use crate::sweep::engine::{Engine, Execute, Job, Swept};
+use crate::sweep::executor::{Executor, Finished, Trouble};
 use crate::sweep::keep::{KeepError, Store};
 use crate::sweep::story;
 use crate::sweep::summary::Notes;
@@ -40,44 +40,60 @@ mod shrink;
 
 /// Runs what the command line asks for.
 pub fn run(args: &RunArgs, host: &Host) -> Exit {
-    let mut voice = Voice::new(args.json, args.quiet);
-    let prepared = plan(args, host.seed_variable.as_deref()).and_then(|plan| Run::open(plan, host.runner));
-    let (run, sweep_file) = match prepared {
-        Ok(prepared) => prepared,
-        Err(error) => {
-            voice.report(error.render(voice.terminal));
-            return voice.end(error.exit());
+    let mut voice = Voice::new(args.json, args.sweep.quiet);
+    let ran = plan(args, host.seed_variable.as_deref()).and_then(|plan| {
+        let (store, sweep_file) = open(&plan, plan.mode == Mode::Sweep)?;
+        if plan.skipped > 0 {
+            let skipped = counted(plan.skipped as u64, "scenario");
+            voice.remark(format!(
+                "skipped {skipped} with programs or pipelines, which only `trial exec` runs"
+            ));
         }
-    };
-    let plan = &run.plan;
-    if plan.skipped > 0 {
-        let skipped = counted(plan.skipped as u64, "scenario");
-        voice.remark(format!(
-            "skipped {skipped} with programs or pipelines, which only `trial exec` runs"
-        ));
-    }
-    let part = plan.shard.map_or(String::new(), |shard| format!(", shard {shard}"));
-    let trials = match plan.mode {
-        Mode::For(time) => format!("trials for {}", show_duration(time)),
-        Mode::Own | Mode::One | Mode::Sweep => counted(plan.trials(), "trial"),
-    };
-    let scenarios = counted(plan.scenarios.len() as u64, "scenario");
-    voice.remark(format!("trial {}: {scenarios}, {trials}{part}", identity::build()));
-    let mut collected = Collected {
-        sweep_file,
-        ..Collected::default()
-    };
-    let swept = run.sweep(&mut collected, args.json, &mut voice);
-    let publish = Publish::new(&args.publish, run.store.used_folder().as_deref(), args.profile, host);
-    let exit = run.report(swept, &collected, &publish, args.verbose, &mut voice);
+        let run = Run {
+            is_verbose: args.verbose,
+            ..Run::new(plan, &host.simulator, &store, None)
+        };
+        Ok(run.complete(sweep_file, &args.sweep, host, &mut voice))
+    });
+    let exit = ran.unwrap_or_else(|error| {
+        voice.report(error.render(voice.terminal));
+        error.exit()
+    });
     voice.end(exit)
 }
 
+/// Tries the place for the results before the first trial, which would otherwise be run for nothing.
+pub fn open(plan: &RunPlan, is_resumable: bool) -> Result<(Store, Option<SweepFile>), PlanError> {
+    let (store, progress_folder) = match (&plan.out, is_resumable) {
+        (Some(out), _) => (Store::at(out), is_resumable.then(|| out.clone())),
+        (None, true) => {
+            let folder = Store::sweep_folder(&identity::hash(keys(plan).iter().map(String::as_str)));
+            (Store::of_sweep(folder.clone()), Some(folder))
+        }
+        (None, false) => (Store::by_time(wall::now), None),
+    };
+    let sweep_file = match progress_folder {
+        Some(path) => Some(SweepFile::open(&path).map_err(|cause| KeepError::Io { path, cause })?),
+        None => store.prepare().map(|()| None)?,
+    };
+    Ok((store.indexed().with_plots(plan.plots), sweep_file))
+}
+
+fn keys(plan: &RunPlan) -> Vec<String> {
+    plan.scenarios
+        .iter()
+        .map(|(loaded, _)| identity::scenario_key(loaded))
+        .collect()
+}
+
 /// A run that is ready to begin.
-struct Run {
+pub struct Run<'a> {
     plan: RunPlan,
-    runner: Runner,
-    store: Store,
+    executor: &'a dyn Executor,
+    store: &'a Store,
+    /// Once it is set, no further trial starts. Without it, a signal ends the process.
+    interrupted: Option<&'a AtomicBool>,
+    is_verbose: bool,
     /// The key of each scenario of the plan.
     keys: Vec<String>,
     /// The notes on each.
@@ -97,41 +113,64 @@ struct Collected {
     reach: Reach,
     /// The first trial of each scenario, by its `compare` value.
     compared: BTreeMap<String, Vec<RunRecord>>,
-    /// The first folder that was written.
-    first_folder: Option<PathBuf>,
+    /// The trial of a run that [describes it](Run::describes_its_trial).
+    single: Option<Outcome>,
 }
 
-impl Run {
-    /// Tries the place for the results before the first trial, which would otherwise be run for nothing.
-    fn open(plan: RunPlan, runner: Runner) -> Result<(Run, Option<SweepFile>), PlanError> {
-        let loaded = || plan.scenarios.iter().map(|(loaded, _)| loaded);
-        let keys: Vec<String> = loaded().map(identity::scenario_key).collect();
-        let notes = loaded()
-            .map(|loaded| Notes::of(&loaded.scenario, &loaded.marks))
-            .collect();
-        let (store, progress_folder) = match (&plan.out, plan.mode == Mode::Sweep) {
-            (Some(out), is_sweep) => (Store::at(out), is_sweep.then(|| out.clone())),
-            (None, true) => {
-                let folder = Store::sweep_folder(&identity::hash(keys.iter().map(String::as_str)));
-                (Store::of_sweep(folder.clone()), Some(folder))
-            }
-            (None, false) => (Store::by_time(wall::now), None),
-        };
-        let sweep_file = match progress_folder {
-            Some(path) => Some(SweepFile::open(&path).map_err(|cause| KeepError::Io { path, cause })?),
-            None => store.prepare().map(|()| None)?,
-        };
-        let run = Run {
-            store: store.indexed().with_plots(plan.plots),
+impl<'a> Run<'a> {
+    pub fn new(
+        plan: RunPlan,
+        executor: &'a dyn Executor,
+        store: &'a Store,
+        interrupted: Option<&'a AtomicBool>,
+    ) -> Run<'a> {
+        let notes = plan
+            .scenarios
+            .iter()
+            .map(|(loaded, _)| Notes::of(&loaded.scenario, &loaded.marks));
+        Run {
+            notes: notes.collect(),
+            keys: keys(&plan),
             plan,
-            runner,
-            keys,
-            notes,
-        };
-        Ok((run, sweep_file))
+            executor,
+            store,
+            interrupted,
+            is_verbose: false,
+        }
     }
 
-    fn sweep(&self, collected: &mut Collected, is_json: bool, voice: &mut Voice) -> Swept {
+    /// Runs the trials, and prints and publishes their results.
+    pub fn complete(&self, sweep_file: Option<SweepFile>, args: &SweepArgs, host: &Host, voice: &mut Voice) -> Exit {
+        let plan = &self.plan;
+        if !self.describes_its_trial() {
+            let part = plan.shard.map_or(String::new(), |shard| format!(", shard {shard}"));
+            let trials = match plan.mode {
+                Mode::For(time) => format!("trials for {}", show_duration(time)),
+                Mode::Own | Mode::One | Mode::Sweep => counted(plan.trials(), "trial"),
+            };
+            let scenarios = counted(plan.scenarios.len() as u64, "scenario");
+            voice.remark(format!("trial {}: {scenarios}, {trials}{part}", identity::build()));
+            voice.flush();
+        }
+        let mut collected = Collected {
+            sweep_file,
+            ..Collected::default()
+        };
+        let swept = self.sweep(&mut collected, voice);
+        let publish = Publish::new(&args.publish, self.store.used_folder().as_deref(), args.profile, host);
+        self.report(swept, &collected, &publish, voice)
+    }
+
+    /// A single trial with real clients shares the terminal with them, and is described in full instead of in a table.
+    fn describes_its_trial(&self) -> bool {
+        self.plan.mode == Mode::One && !self.executor.is_deterministic()
+    }
+
+    fn is_interrupted(&self) -> bool {
+        self.interrupted.is_some_and(|flag| flag.load(Ordering::Relaxed))
+    }
+
+    fn sweep(&self, collected: &mut Collected, voice: &mut Voice) -> Swept {
         let plan = &self.plan;
         let (tallies, todo) = self.resume(collected.sweep_file.as_ref(), voice);
         let total = match plan.mode {
@@ -141,25 +180,38 @@ impl Run {
                     .fold(0_u64, |sum, (_, seeds)| sum.saturating_add(seeds.end - seeds.start)),
             ),
         };
-        let progress = Mutex::new(Progress::new(total, voice.terminal && !plan.plain, voice.is_quiet()));
+        // Trials in real time are few, so each gets a line instead.
+        let is_real_time = !self.executor.is_deterministic();
+        let progress = Mutex::new(Progress::new(
+            total,
+            voice.terminal && !plan.plain,
+            voice.is_quiet() || is_real_time,
+        ));
+        let keeps_first = matches!(plan.mode, Mode::Own | Mode::One);
         let watchdog = Watchdog::new(plan.wall_limit);
         let engine = Engine {
             scenarios: plan.scenarios.iter().map(|(loaded, _)| &loaded.scenario).collect(),
-            run: &|job| self.run_job(job, &watchdog),
+            executor: self.executor,
+            around: &|job, execute| self.run_job(job, execute, &watchdog),
             evidence: story::evidence,
             threads: plan.jobs,
-            store: &self.store,
+            store: self.store,
             per_signature: Group::SEEDS,
             at_most: usize::try_from(plan.keep_at_most).unwrap_or(usize::MAX),
+            keeps_expected: keeps_first,
+            fail_fast: plan.fail_fast,
         };
-        let jobs = (0..).zip(order(plan.mode, &todo)).map(|(index, (scenario, seed))| {
+        let trials = (0..).zip(order(plan.mode, &todo));
+        let trials = trials.take_while(|(index, _)| *index == 0 || !self.is_interrupted());
+        let jobs = trials.map(|(index, (scenario, seed))| {
             let (loaded, seeds) = &plan.scenarios[scenario];
-            let is_first = matches!(plan.mode, Mode::Own | Mode::One) && seed == seeds.start;
+            let is_first = keeps_first && seed == seeds.start;
             Job {
                 scenario,
                 seed,
                 keep: plan.keep || is_first,
-                returns_record: plan.plots && is_first && loaded.scenario.compare.is_some(),
+                returns_record: self.describes_its_trial()
+                    || plan.plots && is_first && loaded.scenario.compare.is_some(),
                 verify: plan.verifies(index),
                 is_rerun: false,
             }
@@ -171,7 +223,7 @@ impl Run {
                 .lock()
                 .expect("progress does not panic")
                 .trial(&scenario.name, outcome, *wall);
-            let is_printed = !is_json || voice.json(&TrialLine::new(scenario, &Ruled::of(outcome, *wall)));
+            let is_printed = !voice.is_json() || voice.json(&TrialLine::of(scenario, outcome, *wall));
             // A noted trial is not run again: its line must be printed before it is noted, or nobody ever gets it.
             if let Some(file) = collected
                 .sweep_file
@@ -185,14 +237,17 @@ impl Run {
             collected.ended_early |= stops || finished.is_cut_off;
             collected.verified += u64::from(finished.is_verified);
             collected.reach.add(&outcome.reached);
-            collected.first_folder = collected.first_folder.take().or(finished.folder);
-            if let (Some(name), Some(record)) = (&scenario.compare, finished.outcome.record) {
+            if self.describes_its_trial() {
+                collected.single = Some(finished.outcome);
+            } else if is_real_time {
+                voice.remark(terminal(&format!(
+                    "seed {}: {}",
+                    job.seed,
+                    outcome.judgement.headline()
+                )));
+                voice.flush();
+            } else if let (Some(name), Some(record)) = (&scenario.compare, finished.outcome.record) {
                 collected.compared.entry(name.clone()).or_default().push(record);
-            }
-            if stops {
-                ControlFlow::Break(())
-            } else {
-                ControlFlow::Continue(())
             }
         };
         let mut swept = watchdog.patrolled(&progress, || engine.sweep(tallies, jobs, each));
@@ -231,28 +286,21 @@ impl Run {
         (tallies, todo)
     }
 
-    fn run_job(&self, job: &Job, watchdog: &Watchdog) -> Finished {
+    fn run_job(&self, job: &Job, execute: Execute<'_>, watchdog: &Watchdog) -> io::Result<Finished> {
         let scenario = &self.plan.scenarios[job.scenario].0.scenario;
         let watched = watchdog.watch(scenario, job.seed, job.is_rerun);
-        let wanted = Wanted {
-            record: job.needs_record(),
-            timeline: job.keep,
+        let mut finished = execute(Wanted {
             reached: self.plan.reached,
             gauge: Some(&watched.gauge),
-            ..Wanted::default()
-        };
-        let (ran, wall) = run_trial(self.runner, scenario, job.seed, wanted);
-        let outcome = match ran {
-            Ok(outcome) => outcome.with_notes(&self.notes[job.scenario].all),
-            Err(panic) => Outcome::of_internal_error(job.seed, &panic),
-        };
-        let mut finished = Finished::new(outcome, wall);
+            ..job.wanted()
+        })?;
+        finished.outcome = finished.outcome.with_notes(&self.notes[job.scenario].all);
         finished.is_cut_off = watched.gauge.reason().is_some();
         drop(watched);
         if job.verify && !finished.is_cut_off {
             self.verify(job, &mut finished);
         }
-        finished
+        Ok(finished)
     }
 
     /// Runs a trial in a second process too: the two must be the same.
@@ -261,9 +309,9 @@ impl Run {
         let again = Again {
             file: &loaded.path,
             seed: job.seed,
-            quirks: &self.plan.quirks,
+            overrides: &self.plan.overrides,
         };
-        let here = TrialLine::new(&loaded.scenario, &Ruled::of(&finished.outcome, finished.wall));
+        let here = TrialLine::of(&loaded.scenario, &finished.outcome, finished.wall);
         let name = format!("{}, seed {}", terminal(&loaded.scenario.name), job.seed);
         let compared = again.compare(&here);
         finished.is_verified = compared.is_ok();
@@ -299,5 +347,9 @@ fn order(mode: Mode, todo: &[(usize, Range<u64>)]) -> Box<dyn Iterator<Item = (u
             .map(move |(scenario, seeds)| (*scenario, seeds, seeds.start.checked_add(round)));
         seeds.filter_map(|(scenario, seeds, seed)| Some((scenario, seed.filter(|seed| seeds.contains(seed))?)))
     });
-    Box::new(rounds.take_while(move |_| stopwatch.elapsed() < time))
+    // However short the time, a run without a trial must not pass.
+    let in_time = rounds
+        .enumerate()
+        .take_while(move |(index, _)| *index == 0 || stopwatch.elapsed() < time);
+    Box::new(in_time.map(|(_, trial)| trial))
 }

@@ -7,18 +7,20 @@ use reports::run::RunSummary;
 use reports::summary::{SummaryRow, brief_table, table};
 
 use super::exit::Exit;
+use super::voice::Voice;
 use crate::verdict::Word;
 
-/// Columns of the table: it is the same in a terminal, a log and a file.
+/// Columns of the table in a log or a file.
 const TABLE_WIDTH: usize = 120;
 
-/// The table and the warnings. Of several scenarios each passing one gets a single line, unless `is_verbose`.
+/// The table and the warnings. Of several scenarios each passing one gets the short form, unless `is_verbose`.
 #[must_use]
-pub fn results(summary: &RunSummary, is_verbose: bool, colour: bool) -> String {
+pub fn results(summary: &RunSummary, is_verbose: bool, voice: &Voice) -> String {
     let rows: Vec<SummaryRow> = summary.scenarios.iter().map(|scenario| scenario.row.clone()).collect();
+    let (width, colour) = (voice.columns().unwrap_or(TABLE_WIDTH), voice.colour());
     match is_verbose || rows.len() == 1 {
-        true => table(&rows, TABLE_WIDTH, colour),
-        false => brief_table(&rows, TABLE_WIDTH, colour),
+        true => table(&rows, width, colour),
+        false => brief_table(&rows, width, colour),
     }
 }
 
@@ -28,21 +30,22 @@ pub fn exit(summary: &RunSummary) -> Exit {
     match summary.word() {
         Word::Error => Exit::Internal,
         _ if !summary.not_deterministic.is_empty() => Exit::NotDeterministic,
-        Word::Missed | Word::Violation => Exit::Violation,
-        Word::Inconclusive => Exit::Inconclusive,
-        Word::Pass | Word::Allowed | Word::Found => Exit::AsExpected,
+        word => Exit::of(word),
     }
 }
 
-/// A command that a shell reads back as meant: `trial VERB FILE FLAGS --quirk NAME…`.
+/// A command that a shell reads back as meant: `trial VERB FILE FLAGS ARGUMENTS…`.
 #[must_use]
-pub fn command(verb: &str, file: &Path, flags: &str, quirks: &[String]) -> String {
+pub fn command(verb: &str, file: &Path, flags: &str, arguments: &[&str]) -> String {
     let file = file.to_string_lossy();
     // A path that begins with `-` would be a flag.
     let prefix = if file.starts_with('-') { "./" } else { "" };
-    let quirks: String = quirks
+    let arguments: String = arguments
         .iter()
-        .map(|quirk| format!(" --quirk {}", shell_word(quirk)))
+        .map(|argument| format!(" {}", shell_word(argument)))
         .collect();
-    format!("trial {verb} {}{flags}{quirks}", shell_word(&format!("{prefix}{file}")))
+    format!(
+        "trial {verb} {}{flags}{arguments}",
+        shell_word(&format!("{prefix}{file}"))
+    )
 }

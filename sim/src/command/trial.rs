@@ -1,32 +1,34 @@
-//! Runs one trial: a panic inside it is an outcome too, and the wall time is measured around it.
+//! The executor of simulated clients.
 
-use core::time::Duration;
+use std::io;
 
 use super::wall::Stopwatch;
-use crate::panics::{self, Panic};
+use crate::panics;
 use crate::runner::{Outcome, Wanted, on_fresh_thread};
 use crate::scenario::Scenario;
+use crate::sweep::executor::{Executor, Finished};
 
 /// Whatever runs a trial: [`crate::runner::run`], or a stand-in in tests of the command.
 pub type Runner = fn(&Scenario, u64, Wanted<'_>) -> Outcome;
 
-/// Runs the trial of one seed.
-///
-/// # Errors
-/// When it panics.
-pub fn run_trial(
-    runner: Runner,
-    scenario: &Scenario,
-    seed: u64,
-    wanted: Wanted<'_>,
-) -> (Result<Outcome, Panic>, Duration) {
-    let stopwatch = Stopwatch::start();
-    let ran = on_fresh_thread(|| panics::catch(|| runner(scenario, seed, wanted)));
-    (ran, stopwatch.elapsed())
+/// Runs trials whose clients are all simulated.
+#[derive(Clone, Copy)]
+pub struct Simulator(pub Runner);
+
+impl Executor for Simulator {
+    fn is_deterministic(&self) -> bool {
+        true
+    }
+
+    fn execute(&self, scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> io::Result<Finished> {
+        Ok(timed(seed, || self.0(scenario, seed, wanted)))
+    }
 }
 
-/// Like [`run_trial`], with a panic as an internal error.
-pub fn outcome_of(runner: Runner, scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> Outcome {
-    let (ran, _) = run_trial(runner, scenario, seed, wanted);
-    ran.unwrap_or_else(|panic| Outcome::of_internal_error(seed, &panic))
+/// Runs a trial on a fresh thread, and measures its wall time. A panic is an internal error.
+pub fn timed(seed: u64, trial: impl FnOnce() -> Outcome + Send) -> Finished {
+    let stopwatch = Stopwatch::start();
+    let ran = on_fresh_thread(|| panics::catch(trial));
+    let outcome = ran.unwrap_or_else(|panic| Outcome::of_internal_error(seed, &panic));
+    Finished::new(outcome, stopwatch.elapsed())
 }

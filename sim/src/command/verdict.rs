@@ -3,9 +3,8 @@
 use reports::escape::terminal;
 use reports::numbers::counted;
 
-use super::exit::Exit;
+use crate::runner::outcome::{Outcome, Signature};
 use crate::scenario::{Expectation, Scenario};
-use crate::sweep::{Came, Ruled};
 use crate::units::show_count;
 use crate::verdict::{Word, readable};
 
@@ -16,27 +15,19 @@ pub enum Occasion {
     Replay,
 }
 
-pub fn exit_of(came: Came) -> Exit {
-    match came {
-        Came::AsExpected => Exit::AsExpected,
-        Came::Violated => Exit::Violation,
-        Came::Inconclusive => Exit::Inconclusive,
-        Came::Broke => Exit::Internal,
-    }
-}
-
-pub fn verdict_text(scenario: &Scenario, ruled: &Ruled, occasion: Occasion) -> String {
-    let signature = terminal(&readable(ruled.signature.as_deref().unwrap_or_default()));
-    let evidence = terminal(&ruled.evidence);
+pub fn verdict_text(scenario: &Scenario, outcome: &Outcome, occasion: Occasion) -> String {
+    let judgement = &outcome.judgement;
+    let signature = terminal(&judgement.cause.as_ref().map(Signature::readable).unwrap_or_default());
+    let evidence = terminal(&judgement.evidence);
     let (reproduced, not_reproduced) = match occasion {
         Occasion::First => ("", ""),
         Occasion::Replay => (" reproduced", "no failure reproduced: "),
     };
-    let judged = match ruled.came {
-        Came::Violated => format!("{}{reproduced}: {signature}\n  {evidence}", ruled.verdict),
-        Came::Inconclusive => signature,
-        Came::Broke => format!("{signature}\n  {evidence}"),
-        Came::AsExpected => match (&scenario.expect, ruled.verdict) {
+    let judged = match judgement.word {
+        Word::Violation | Word::Missed => format!("{}{reproduced}: {signature}\n  {evidence}", judgement.word),
+        Word::Inconclusive if evidence.is_empty() => signature,
+        Word::Inconclusive | Word::Error => format!("{signature}\n  {evidence}"),
+        Word::Pass | Word::Allowed | Word::Found => match (&scenario.expect, judgement.word) {
             (_, Word::Found) => format!("found as expected: {signature}\n  {evidence}"),
             (Expectation::Finds(names), _) => {
                 format!(
@@ -49,18 +40,18 @@ pub fn verdict_text(scenario: &Scenario, ruled: &Ruled, occasion: Occasion) -> S
     };
     format!(
         "{judged}\n{}, {:.3} simulated s, {} acknowledged, {}{} consumed, digest {:016x}",
-        counted(ruled.events, "event"),
-        ruled.sim_time.as_secs_f64(),
-        counted(ruled.records_acked, "record"),
-        not_acked(ruled),
-        show_count(ruled.records_consumed),
-        ruled.digest
+        counted(outcome.events, "event"),
+        outcome.sim_seconds,
+        counted(outcome.records_acked, "record"),
+        not_acked(outcome),
+        show_count(outcome.records_consumed),
+        outcome.digest
     )
 }
 
 /// The records that were not acknowledged, with a trailing comma; nothing if there were none.
-fn not_acked(ruled: &Ruled) -> String {
-    let counts = [(ruled.records_failed, "failed"), (ruled.records_unknown, "unknown")];
+fn not_acked(outcome: &Outcome) -> String {
+    let counts = [(outcome.records_failed, "failed"), (outcome.records_unknown, "unknown")];
     let counts = counts.into_iter().filter(|(count, _)| *count > 0);
     counts
         .map(|(count, how)| format!("{} {how}, ", show_count(count)))

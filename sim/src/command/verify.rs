@@ -6,6 +6,7 @@ use std::path::Path;
 use std::process::{Child, ChildStderr, Command, Stdio};
 
 use super::line::TrialLine;
+use super::overrides::Overrides;
 use crate::units::show_count;
 
 /// The trial to compare with.
@@ -13,8 +14,7 @@ pub struct Again<'a> {
     /// Its scenario file.
     pub file: &'a Path,
     pub seed: u64,
-    /// The defects planted from the command line.
-    pub quirks: &'a [String],
+    pub overrides: &'a Overrides,
 }
 
 /// How two processes differ in one trial.
@@ -55,9 +55,7 @@ impl Again<'_> {
         command
             .args(["replay", "--json", "--quiet", "--seed"])
             .arg(self.seed.to_string());
-        for quirk in self.quirks {
-            command.arg("--quirk").arg(quirk);
-        }
+        command.args(self.overrides.arguments());
         Ok(command)
     }
 

@@ -2,6 +2,7 @@
 
 use std::io::{self, BufWriter, IsTerminal, Write};
 
+use console::Term;
 use reports::escape;
 
 use super::exit::Exit;
@@ -74,6 +75,12 @@ impl Voice {
         }
     }
 
+    /// True with `--json`.
+    #[must_use]
+    pub fn is_json(&self) -> bool {
+        self.json
+    }
+
     /// True when nothing but the result is wanted.
     #[must_use]
     pub fn is_quiet(&self) -> bool {
@@ -89,6 +96,13 @@ impl Voice {
             io::stdout().is_terminal()
         };
         stream_is_terminal && std::env::var_os("NO_COLOR").is_none()
+    }
+
+    /// The width of the terminal that results are printed to, if it is one.
+    #[must_use]
+    pub fn columns(&self) -> Option<usize> {
+        let terminal = if self.json { Term::stderr() } else { Term::stdout() };
+        terminal.size_checked().map(|(_, columns)| columns.into())
     }
 
     /// Ends the speech: `exit`, or an internal error when standard output did not take what was said. A reader that has

@@ -47,7 +47,7 @@ pub(crate) fn keep_shrunk(
     keep_in(
         &inner,
         scenario,
-        &(trials.run)(scenario, shrunk.seed, wanted()),
+        &trials.executor.outcome(scenario, shrunk.seed, wanted()),
         with_plots,
     )?;
     write(&inner.join(SCENARIO), &shrunk.scenario)?;

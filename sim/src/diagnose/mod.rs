@@ -20,8 +20,9 @@ use core::time::Duration;
 use reports::diagnosis::Size;
 
 use crate::nemesis;
-use crate::runner::{Outcome, Wanted};
+use crate::runner::Outcome;
 use crate::scenario::Scenario;
+use crate::sweep::executor::Executor;
 use crate::verdict::{Finding, Word};
 
 pub(crate) use shrink::{Shrinking, shrink};
@@ -30,13 +31,11 @@ pub(crate) use why::why;
 /// The number of trials from which [`why`] estimates each chance, by default.
 pub(crate) const RERUNS: u32 = 32;
 
-/// Runs a trial. A panic inside it must be returned as its outcome.
-pub(crate) type RunTrial<'a> = &'a (dyn Fn(&Scenario, u64, Wanted<'_>) -> Outcome + Sync);
-
 /// How trials are run.
 #[derive(Clone, Copy)]
 pub(crate) struct Trials<'a> {
-    pub run: RunTrial<'a>,
+    /// It must be deterministic.
+    pub executor: &'a dyn Executor,
     /// The user-defined programs that take part, by name and number of instances.
     pub programs: &'a [(String, u32)],
     /// Results do not depend on it.

@@ -44,7 +44,7 @@ pub(crate) fn shrink(
     seed: u64,
     goes_on: &dyn Fn(u64) -> bool,
 ) -> Result<Shrinking, DiagnoseError> {
-    let original = (trials.run)(scenario, seed, Wanted::default());
+    let original = trials.executor.outcome(scenario, seed, Wanted::default());
     let symptom = Symptom::of(&original)?;
     let mut document = Document::of(&explicit(scenario, seed))?;
     document.remove_defaults(trials.programs, edits::is_lowered);
@@ -137,7 +137,7 @@ impl Judge<'_> {
     fn run(&self, mut scenario: Scenario, seed: u64) -> Option<Outcome> {
         let is_capped = self.most_events < scenario.limits.events;
         scenario.limits.events = scenario.limits.events.min(self.most_events);
-        let outcome = (self.trials.run)(&scenario, seed, Wanted::default());
+        let outcome = self.trials.executor.outcome(&scenario, seed, Wanted::default());
         (!is_capped || outcome.events < self.most_events).then_some(outcome)
     }
 

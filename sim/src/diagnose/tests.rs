@@ -5,11 +5,11 @@ use reports::diagnosis::PartKind;
 use super::*;
 use crate::load::files::load_one;
 use crate::load::shipped;
-use crate::runner::run;
+use crate::runner::{Wanted, run};
 use crate::scenario::parse::quirk_set;
 
 const TRIALS: Trials<'static> = Trials {
-    run: &run,
+    executor: &run,
     programs: &[],
     threads: 2,
 };
@@ -122,7 +122,7 @@ fn a_shrunk_failure_to_settle_passes_without_its_bug() {
         run(&scenario, seed, wanted)
     };
     let trials = Trials {
-        run: &with_bug,
+        executor: &with_bug,
         ..TRIALS
     };
     let original = document::read("restart", RESTART, &[]).unwrap();

@@ -33,7 +33,7 @@ pub(crate) fn why(
     count: u32,
 ) -> Result<(String, Why), DiagnoseError> {
     let scenario = &explicit(scenario, seed);
-    let outcome = (trials.run)(scenario, seed, Wanted::default());
+    let outcome = trials.executor.outcome(scenario, seed, Wanted::default());
     let symptom = Symptom::of(&outcome)?;
     let failed_at = symptom.time(&outcome);
     let reruns = Reruns {
@@ -60,7 +60,7 @@ pub(crate) fn why(
             trace: true,
             ..Wanted::default()
         };
-        drop((trials.run)(scenario, seed, trace));
+        drop(trials.executor.outcome(scenario, seed, trace));
     });
     // The trace shows such a fault only when its trigger fires.
     for located in document.parts() {
@@ -93,7 +93,7 @@ impl Reruns<'_> {
         let fails = |turn: &u32| {
             let mut scenario = scenario(*turn);
             scenario.limits.events = scenario.limits.events.min(self.most_events);
-            let outcome = (self.trials.run)(&scenario, self.seed, Wanted::default());
+            let outcome = self.trials.executor.outcome(&scenario, self.seed, Wanted::default());
             self.symptom.is_shown_by(&outcome)
         };
         let mut chance = Chance::default();

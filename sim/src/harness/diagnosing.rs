@@ -36,7 +36,7 @@ impl Trial {
             outcome
         };
         let trials = Trials {
-            run: &run_trial,
+            executor: &run_trial,
             programs: &self.program_counts(),
             threads: std::thread::available_parallelism().map_or(1, usize::from),
         };

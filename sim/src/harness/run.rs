@@ -1,7 +1,6 @@
 //! Runs a user's trial with one seed or many, on the sweep engine.
 
-use core::ops::{ControlFlow, Range};
-use core::time::Duration;
+use core::ops::Range;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -18,7 +17,7 @@ use crate::nemesis;
 use crate::panics;
 use crate::runner::{Outcome, Own, Wanted, on_fresh_thread, run_planned};
 use crate::scenario::Scenario;
-use crate::sweep::engine::{Engine, Finished, Job};
+use crate::sweep::engine::{Engine, Execute, Job};
 use crate::sweep::keep::Store;
 use crate::sweep::seed::Seed;
 use crate::sweep::story::listed_evidence;
@@ -100,32 +99,33 @@ impl Trial {
                 .join(format!(".{first}.trace.part"))
         });
         let subscriber = dispatcher::get_default(Clone::clone);
-        let run_job = |job: &Job| {
+        let around = |job: &Job, execute: Execute<'_>| {
             let wanted = Wanted {
-                record: job.needs_record(),
-                timeline: job.keep,
                 trace: trace.is_some(),
-                ..Wanted::default()
+                ..job.wanted()
             };
-            let run = || self.run_seed(&scenario, job.seed, wanted);
-            let mut outcome = dispatcher::with_default(&subscriber, || match &trace {
-                Some(trace) => traced(trace, run),
-                None => run(),
-            });
-            if let Some(timeline) = &mut outcome.timeline {
+            let mut finished = dispatcher::with_default(&subscriber, || match &trace {
+                Some(trace) => traced(trace, || execute(wanted)),
+                None => execute(wanted),
+            })?;
+            if let Some(timeline) = &mut finished.outcome.timeline {
                 timeline.commands = self.commands(job.seed);
             }
-            Finished::new(outcome.with_notes(&notes.all), Duration::ZERO)
+            finished.outcome = finished.outcome.with_notes(&notes.all);
+            Ok(finished)
         };
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         let engine = Engine {
             scenarios: vec![&scenario],
-            run: &run_job,
+            executor: &|scenario: &Scenario, seed: u64, wanted: Wanted<'_>| self.run_seed(scenario, seed, wanted),
+            around: &around,
             evidence: listed_evidence,
             threads: if is_sweep { cores } else { 1 },
             store: &Store::at(&out),
             per_signature: KEPT,
             at_most: if self.keep == Keep::Failures { usize::MAX } else { 0 },
+            keeps_expected: false,
+            fail_fast: false,
         };
         let jobs = [first].into_iter().chain(seeds.skip(1)).map(|seed| Job {
             seed,
@@ -136,7 +136,6 @@ impl Trial {
         let mut single = None;
         let swept = engine.sweep(vec![Tally::default()], jobs, |_, finished, _| {
             single = (!is_sweep).then_some(finished);
-            ControlFlow::Continue(())
         });
         let mut sweep = Sweep {
             summary: summarize(&scenario, &notes, &swept.tallies[0], is_sweep, |seed| self.replay(seed)),
@@ -238,6 +237,8 @@ fn default_folder() -> PathBuf {
 
 #[cfg(test)]
 mod tests {
+    use core::time::Duration;
+
     use super::*;
     use crate::verdict::Check;
 

@@ -42,8 +42,22 @@ pub struct Hunted {
     pub(crate) tally: Tally,
     /// The first failure of each signature.
     pub findings: BTreeMap<String, Finding>,
+    /// The findings of other builds, quirks or texts of the scenario. They are never dropped.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub earlier: Vec<Earlier>,
     /// The cases that reached something new.
     pub cases: Vec<Case>,
+}
+
+/// A finding from before the hunt's build, quirks or scenario changed.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Earlier {
+    /// How it failed.
+    pub signature: String,
+    /// The [`Hunted::source`] that it was found with.
+    pub source: String,
+    /// The trial.
+    pub finding: Finding,
 }
 
 /// A failed trial.
@@ -126,7 +140,8 @@ impl Corpus {
         written.map_err(|cause| CorpusError::Io(path, cause))
     }
 
-    /// Declares which text (`source`) and build (`key`) the scenario `name` has now, and drops what was of others.
+    /// Declares which text (`source`) and build (`key`) the scenario `name` has now, and drops the cases and counts
+    /// of others.
     pub fn rebase(&mut self, name: &str, source: String, key: String) {
         let hunted = self.scenarios.entry(name.to_owned()).or_default();
         if hunted.source != source {
@@ -134,7 +149,7 @@ impl Corpus {
             moments.for_each(|moment| self.coverage.forget(moment.order));
         }
         if hunted.key != key {
-            hunted.forget_results();
+            hunted.retire_results();
         }
         (hunted.source, hunted.key) = (source, key);
     }
@@ -176,19 +191,40 @@ impl Corpus {
 impl Hunted {
     /// Keeps only the cases.
     pub fn forget_results(&mut self) {
-        (self.tally, self.findings) = Default::default();
+        (self.tally, self.findings, self.earlier) = Default::default();
     }
 
-    fn merge(&mut self, other: Hunted) {
+    /// Drops the counts, and moves the findings to the earlier ones.
+    fn retire_results(&mut self) {
+        self.tally = Tally::default();
+        for (signature, finding) in core::mem::take(&mut self.findings) {
+            let source = self.source.clone();
+            self.remember(Earlier {
+                signature,
+                source,
+                finding,
+            });
+        }
+    }
+
+    fn remember(&mut self, earlier: Earlier) {
+        if !self.earlier.contains(&earlier) {
+            self.earlier.push(earlier);
+        }
+    }
+
+    fn merge(&mut self, mut other: Hunted) {
+        if self.key != other.key {
+            other.retire_results();
+        }
         if self.source == other.source {
             self.cases.extend(other.cases);
         }
-        if self.key == other.key {
-            self.tally.merge(other.tally);
-            for (signature, finding) in other.findings {
-                self.findings.entry(signature).or_insert(finding);
-            }
+        self.tally.merge(other.tally);
+        for (signature, finding) in other.findings {
+            self.findings.entry(signature).or_insert(finding);
         }
+        other.earlier.into_iter().for_each(|earlier| self.remember(earlier));
     }
 }
 

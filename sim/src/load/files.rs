@@ -38,6 +38,20 @@ pub struct Loaded {
     pub marks: Marks,
 }
 
+impl Loaded {
+    /// Whether neither the file nor those that it includes set anything.
+    #[cfg(feature = "command")]
+    pub(crate) fn is_empty(&self) -> bool {
+        self.sources.texts().all(|text| {
+            let (document, _) = toml::de::DeTable::parse_recoverable(text);
+            document
+                .get_ref()
+                .keys()
+                .all(|key| key.get_ref() == crate::scenario::keys::INCLUDE)
+        })
+    }
+}
+
 /// All scenario files that `paths` name, folders with all that is below them, in the order of names within each path.
 /// A file that is named twice is found once.
 ///

@@ -80,7 +80,7 @@ pub(super) fn beside(scenario: &str, name: &str) -> PathBuf {
 }
 
 /// The text of the scenario with this name.
-pub(super) fn text(name: &str) -> Option<&'static str> {
+pub(crate) fn text(name: &str) -> Option<&'static str> {
     let at = SHIPPED.binary_search_by(|(known, _)| (*known).cmp(name)).ok()?;
     Some(SHIPPED[at].1)
 }

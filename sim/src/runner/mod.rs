@@ -6,11 +6,10 @@ use std::path::PathBuf;
 use broker_core::sorted::SortedMap;
 use broker_core::types::NodeId;
 use guard::Guard;
-use reports::details::NO_CONTRACT;
 
 use crate::check::{Checks, Contract, Finish};
-use crate::faults::FaultPlan;
 use crate::faults::target::EXTERNAL;
+use crate::faults::{FaultPlan, Target};
 use crate::follow::with_logged;
 use crate::gauge::Gauge;
 use crate::history::SimTime;
@@ -22,6 +21,7 @@ use crate::observers::reached::Reached;
 use crate::observers::timeline::Recorder;
 use crate::program::OwnProgram;
 use crate::scenario::Scenario;
+use crate::verdict::Check;
 use crate::world::external::{self, Gateway, Site};
 use crate::world::{self, End, Report, Setup};
 
@@ -40,8 +40,8 @@ pub use account::{Event as HistoryEvent, Happened, History, Partition, Read, Sen
 use fan_out::FanOut;
 pub(crate) use fresh::on_fresh_thread;
 use from_wire::FromWire;
+use outcome::{Guests, IdleFault, Unenforced, Warning};
 pub use outcome::{Judgement, Outcome, Verdict};
-use outcome::{NOT_CONSUMED, NOT_REACHED, OVER_BUDGET};
 pub use own_checks::View;
 use own_checks::{OwnChecks, OwnWatch};
 
@@ -155,7 +155,12 @@ pub(crate) fn run_planned(
     if let Some(timeline) = &mut ran.1.timeline {
         timeline.add_logged(logged);
     }
-    conclude(scenario, &names, (seed, plan), wanted, ran)
+    let guests = if own.checks.is_some() {
+        Guests::Rust
+    } else {
+        Guests::None
+    };
+    conclude(scenario, guests, &names, (seed, plan), wanted, ran)
 }
 
 /// Runs one trial with real clients, or its replay, on this thread. `scenario` is the case of the seed.
@@ -179,12 +184,20 @@ pub(crate) fn run_real(
     });
     let (report, injected, observers) = external::run(setup(scenario, seed, &plan, wanted), site, gateway, observers);
     plan.extend(injected);
-    conclude(scenario, &names, (seed, plan), wanted, (report, observers.finish()))
+    conclude(
+        scenario,
+        Guests::RealClients,
+        &names,
+        (seed, plan),
+        wanted,
+        (report, observers.finish()),
+    )
 }
 
 /// Judges a trial that has run.
 fn conclude(
     scenario: &Scenario,
+    guests: Guests,
     names: &SortedMap<NodeId, String>,
     (seed, plan): (u64, FaultPlan),
     wanted: Wanted<'_>,
@@ -201,11 +214,17 @@ fn conclude(
     if let Some(own) = observers.own {
         own.finish(&mut judged.findings);
     }
+    let has_stalled = scenario.is_judged_from_wire() && judged.findings.violations(Check::StalledConsumer) > 0;
+    for check in scenario.allow.iter().filter_map(|id| Check::from_name(id)) {
+        judged.findings.allow(check, "`allow` names this check");
+    }
+    // Where a stall is allowed, so is that the program never catches up.
+    let is_explained = judged.is_explained || has_stalled;
     let undecided = match &report.end {
         End::Limit(limit) => Some(limit.clone()),
         _ if judged.undecided.is_some() => judged.undecided.take(),
         // If it is explained, findings about clients say why it did not settle.
-        End::NotSettled(missing) if !judged.is_explained => {
+        End::NotSettled(missing) if !is_explained => {
             Some(format!("it did not settle after the heal: {}", missing.join("; ")))
         }
         End::NotSettled(_) | End::Settled => None,
@@ -224,20 +243,17 @@ fn conclude(
         .filter_map(|measure| Some(series.as_ref()?.measured(measure, length)))
         .collect();
 
-    let (idle_faults, mut untested) = idle_faults(&report);
+    let mut warnings = idle_faults(&plan, &report);
     if judged.promised == 0 && judged.totals.consumed == 0 {
-        untested.push(NO_CONTRACT.to_owned());
+        warnings.push(Warning::NoContract);
     }
     if !length.is_cut_off {
         let starved = observers.causes.starved(scenario, &clients(names));
-        untested.extend(
-            starved
-                .iter()
-                .map(|name| format!("{NOT_CONSUMED} {name}, although records were sent")),
-        );
+        warnings.extend(starved.iter().map(|name| Warning::NotConsumed(name.to_string())));
     }
-    untested.extend(judged.over_budget.as_ref().map(|how| format!("{OVER_BUDGET} {how}")));
-    untested.extend(judged.unchecked.iter().map(|what| format!("not checked: {what}")));
+    warnings.extend(judged.over_budget.clone().map(Warning::OverBudget));
+    warnings.extend(judged.unchecked.into_iter().map(Warning::NotChecked));
+    warnings.extend(Unenforced::all(scenario, guests).map(Warning::Unenforced));
 
     let reached = observers
         .reached
@@ -248,8 +264,13 @@ fn conclude(
         verdict,
         findings: judged.findings,
         plan,
-        idle_faults,
-        untested,
+        idle_faults: warnings
+            .iter()
+            .filter_map(Warning::idle_fault)
+            .map(ToString::to_string)
+            .collect(),
+        untested: warnings.iter().map(ToString::to_string).collect(),
+        warnings,
         details: observers.causes.details(),
         digest: report.digest,
         events: report.events,
@@ -318,16 +339,19 @@ fn setup<'a>(scenario: &'a Scenario, seed: u64, plan: &'a FaultPlan, wanted: Wan
     }
 }
 
-/// The planned faults that never took effect, and a sentence about each.
-fn idle_faults(report: &Report) -> (Vec<String>, Vec<String>) {
-    let idle = report.faults.iter().filter(|fault| !fault.fired).map(|fault| {
-        let name = format!("{} at {}", fault.name, fault.from);
-        match report.end {
-            End::Limit(_) if fault.from > report.sim_time => (name.clone() + NOT_REACHED, name + NOT_REACHED),
-            _ => (name.clone(), name + " took no effect"),
-        }
+/// The planned faults that never took effect.
+fn idle_faults(plan: &FaultPlan, report: &Report) -> Vec<Warning> {
+    let idle = report.faults.iter().zip(plan).filter(|(fault, _)| !fault.fired);
+    let idle = idle.map(|(fault, planned)| IdleFault {
+        name: format!("{} at {}", fault.name, fault.from),
+        planned: format!(
+            "{} at {}",
+            planned.fault.text(&Target::to_string),
+            SimTime::after(planned.at)
+        ),
+        is_reached: !matches!(report.end, End::Limit(_)) || fault.from <= report.sim_time,
     });
-    idle.unzip()
+    idle.map(Warning::IdleFault).collect()
 }
 
 /// The checks, to which programs of a user are workers if they promise what workers do.

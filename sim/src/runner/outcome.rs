@@ -15,14 +15,15 @@ use crate::scenario::Scenario;
 use crate::verdict::{Finding, Findings, Ruling};
 
 mod judgement;
+mod signature;
+mod unenforced;
+mod warning;
 
 pub use judgement::{Judgement, Verdict};
-
-/// Begins what [`Outcome::untested`] says of a consumer that received nothing.
-pub(crate) const NOT_CONSUMED: &str = "nothing was consumed by";
-
-/// Ends the name of a fault that was planned for after a limit ended the trial.
-pub(crate) const NOT_REACHED: &str = " (not reached)";
+pub use signature::Signature;
+pub(crate) use unenforced::Guests;
+pub use unenforced::Unenforced;
+pub use warning::{IdleFault, Warning};
 
 /// Begins what [`Outcome::untested`] says of a trial in which more replicas lost records at one time than `min.insync.replicas` covers.
 pub const OVER_BUDGET: &str = "over the fault budget";
@@ -44,6 +45,9 @@ pub struct Outcome {
     pub idle_faults: Vec<String>,
     /// What a good verdict of it does not say, because it was not put to the test: a sentence each.
     pub untested: Vec<String>,
+    /// The same as values.
+    #[doc(hidden)]
+    pub warnings: Vec<Warning>,
     /// Notes on the scenario, why sends and commits failed, and how records were compressed.
     pub details: Details,
     /// The rolling hash of every delivered event.
@@ -198,6 +202,7 @@ impl Outcome {
             plan: FaultPlan::new(),
             idle_faults: Vec::new(),
             untested: Vec::new(),
+            warnings: Vec::new(),
             details: Details::default(),
             digest: 0,
             events: 0,

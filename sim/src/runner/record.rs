@@ -2,10 +2,10 @@
 
 use reports::record::{GroupSeries, NodeUsage, RunRecord, SCHEMA_VERSION, Totals};
 
-use super::Outcome;
+use super::outcome::{Outcome, Signature};
 use crate::observers::metrics::Series;
 use crate::scenario::Scenario;
-use crate::verdict::title;
+
 use crate::world::{Report, Usage};
 
 /// The record of a trial that has this outcome.
@@ -25,7 +25,7 @@ pub(super) fn record_of(
         seed: outcome.seed,
         verdict: judgement.word,
         signature: judgement.signature.clone(),
-        title: judgement.signature.as_deref().and_then(title),
+        title: judgement.cause.as_ref().and_then(Signature::title),
         evidence: judgement.evidence.clone(),
         digest: format!("{:016x}", report.digest),
         sim_seconds: report.sim_time.seconds(),

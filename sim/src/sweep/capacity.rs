@@ -8,9 +8,9 @@ use reports::record::{NodeUsage, RunRecord};
 use self::backlog::{Lag, Trend, Window, tolerated, uncommitted};
 use self::remedies::{Path, Remedy};
 use crate::runner::outcome::Outcome;
+use crate::runner::outcome::Signature;
 use crate::scenario::{ProducerGroup, Scenario};
 use crate::units::show_count;
-use crate::verdict::readable;
 
 mod backlog;
 mod remedies;
@@ -310,9 +310,9 @@ fn fails(scenario: &Scenario, outcome: &Outcome) -> Option<(Trouble, String)> {
     if let Some((_, measured)) = missed.next() {
         return Some((Trouble::Nobody, measured.evidence.clone()));
     }
-    let signature = outcome.judgement.signature.as_deref()?;
-    let is_trouble = !outcome.judgement.word.is_as_expected() && !signature.starts_with("measure: ");
-    is_trouble.then(|| (Trouble::Verdict, readable(signature)))
+    let signature = outcome.judgement.failure()?;
+    let is_trouble = !matches!(signature, Signature::Measure(_));
+    is_trouble.then(|| (Trouble::Verdict, signature.readable()))
 }
 
 fn count(records: f64) -> String {

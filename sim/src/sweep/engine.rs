@@ -3,20 +3,25 @@
 //! A trial does not record its series unless its files are wanted anyway. A failure that is chosen to have files is
 //! run a second time, which also tests that it is deterministic. The first failure of each signature is rerun at once,
 //! so that a long sweep has something to look at; the others follow at the end.
+//!
+//! If the executor is not deterministic, nothing is run twice, and every trial keeps its files.
 
 use core::iter;
 use core::ops::ControlFlow;
-use core::time::Duration;
+use core::sync::atomic::{AtomicBool, Ordering};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::io;
 use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
 
 use reports::escape::terminal;
 
+use super::executor::{Executor, Finished, Trouble};
 use super::keep::Store;
 use super::pool::in_order;
 use super::tally::Tally;
-use crate::runner::Outcome;
+use crate::runner::outcome::Signature;
+use crate::runner::{Outcome, Wanted};
 use crate::scenario::Scenario;
 use crate::units::show_count;
 use crate::verdict::Word;
@@ -25,8 +30,9 @@ use crate::verdict::Word;
 pub struct Engine<'a> {
     /// What jobs refer to by index.
     pub scenarios: Vec<&'a Scenario>,
-    /// Runs one trial. It is called on several threads.
-    pub run: &'a (dyn Fn(&Job) -> Finished + Sync),
+    pub executor: &'a dyn Executor,
+    /// Is called around each trial, on its thread, for what the caller adds: a time limit, a trace, notes.
+    pub around: &'a (dyn Fn(&Job, Execute<'_>) -> io::Result<Finished> + Sync),
     /// Describes a failure for its [`Tally`].
     pub evidence: fn(&Outcome) -> String,
     pub threads: usize,
@@ -35,7 +41,14 @@ pub struct Engine<'a> {
     pub per_signature: usize,
     /// How many are in total.
     pub at_most: usize,
+    /// Whether the first trial that shows each expected anomaly is rerun for its files too.
+    pub keeps_expected: bool,
+    /// Whether the first failure ends the sweep.
+    pub fail_fast: bool,
 }
+
+/// Has the executor run a job.
+pub type Execute<'a> = &'a dyn Fn(Wanted<'_>) -> io::Result<Finished>;
 
 /// A scenario's index and a seed.
 pub type TrialId = (usize, u64);
@@ -55,37 +68,15 @@ pub struct Job {
     pub is_rerun: bool,
 }
 
-/// A job that was run.
-pub struct Finished {
-    pub outcome: Outcome,
-    pub wall: Duration,
-    /// Whether the wall-time limit ended it. Such a trial cannot be repeated.
-    pub is_cut_off: bool,
-    /// Whether it was compared with a second process.
-    pub is_verified: bool,
-    pub troubles: Vec<Trouble>,
-    /// Where the engine wrote its files.
-    pub folder: Option<PathBuf>,
-}
-
-/// Something that went wrong around a trial.
-#[derive(Clone, Debug, thiserror::Error)]
-pub enum Trouble {
-    /// One seed gave two different runs.
-    #[error("{0}")]
-    NotDeterministic(String),
-    /// A file was not written, or a process not started.
-    #[error("{0}")]
-    Internal(String),
-}
-
 /// What came of a sweep.
 #[derive(Default)]
 pub struct Swept {
     /// One for each scenario.
     pub tallies: Vec<Tally>,
     pub troubles: Vec<Trouble>,
-    /// The files of failed trials.
+    /// Why the executor could not run a trial, which ended the sweep.
+    pub error: Option<io::Error>,
+    /// The files of kept trials.
     pub folders: BTreeMap<TrialId, PathBuf>,
     /// How many failed trials have no files because of the limits.
     pub not_kept: u64,
@@ -95,7 +86,7 @@ pub struct Swept {
 #[derive(Default)]
 struct Reruns {
     /// The signatures that have been seen.
-    signatures: BTreeSet<String>,
+    signatures: BTreeSet<Signature>,
     /// The trials to rerun, and whether that is done.
     chosen: BTreeMap<TrialId, bool>,
     /// Digest and number of events of the failures that may yet be chosen.
@@ -105,9 +96,13 @@ struct Reruns {
 }
 
 impl Job {
-    /// Whether the trial must record its series.
-    pub fn needs_record(&self) -> bool {
-        self.keep || self.returns_record
+    /// What the trial must record.
+    pub fn wanted(&self) -> Wanted<'static> {
+        Wanted {
+            record: self.keep || self.returns_record,
+            timeline: self.keep,
+            ..Wanted::default()
+        }
     }
 
     fn rerun((scenario, seed): TrialId) -> Job {
@@ -121,30 +116,15 @@ impl Job {
     }
 }
 
-impl Finished {
-    /// A trial that ran to its end without trouble.
-    pub fn new(outcome: Outcome, wall: Duration) -> Finished {
-        Finished {
-            outcome,
-            wall,
-            is_cut_off: false,
-            is_verified: false,
-            troubles: Vec::new(),
-            folder: None,
-        }
-    }
-}
-
 impl Engine<'_> {
     /// Runs `jobs` and adds them to `tallies`, which has one entry for each scenario and may count earlier trials.
     ///
-    /// `each` gets every trial with its own tally, in the order of the jobs and on the calling thread. It may end the
-    /// sweep.
+    /// `each` gets every trial with its own tally, in the order of the jobs and on the calling thread.
     pub fn sweep(
         &self,
         tallies: Vec<Tally>,
         mut jobs: impl Iterator<Item = Job> + Send,
-        mut each: impl FnMut(&Job, Finished, &Tally) -> ControlFlow<()>,
+        mut each: impl FnMut(&Job, Finished, &Tally),
     ) -> Swept {
         let mut reruns = Reruns {
             signatures: tallies
@@ -159,68 +139,120 @@ impl Engine<'_> {
         };
         let urgent = Mutex::new(VecDeque::new());
         let urgent = || urgent.lock().unwrap_or_else(PoisonError::into_inner);
+        // Results wait for their turn, so a thread knows of a failure before `each` does.
+        let (is_ending, has_ended) = (AtomicBool::new(false), AtomicBool::new(false));
         let jobs = iter::from_fn(|| {
             let rerun = urgent().pop_front();
-            rerun.or_else(|| jobs.next())
+            rerun.or_else(|| jobs.next().filter(|_| !is_ending.load(Ordering::Relaxed)))
         });
-        let work = |job: &Job| self.work(job);
-        in_order(self.threads, jobs, work, |job, mut finished| {
+        let is_last = |finished: &Finished| self.fail_fast && !finished.outcome.judgement.word.is_as_expected();
+        let work = |job: &Job| {
+            let mut finished = self
+                .execute(job)
+                .inspect_err(|_| is_ending.store(true, Ordering::Relaxed))?;
+            is_ending.fetch_or(is_last(&finished), Ordering::Relaxed);
+            if job.is_rerun || !has_ended.load(Ordering::SeqCst) {
+                self.keep(job, &mut finished);
+            }
+            Ok(finished)
+        };
+        let end = || {
+            has_ended.store(true, Ordering::SeqCst);
+            self.executor.cancel();
+            ControlFlow::Break(())
+        };
+        in_order(self.threads, jobs, work, |job, result| {
+            let Some(finished) = swept.take(&job, result) else {
+                return end();
+            };
             if job.is_rerun {
-                self.compare(&job, finished, &mut reruns, &mut swept);
+                self.compare(&job, &finished.outcome, &mut reruns, &mut swept);
                 return ControlFlow::Continue(());
             }
             let tally = Tally::of(&finished.outcome, finished.wall, self.evidence);
             swept.tallies[job.scenario].merge(tally.clone());
-            swept.troubles.append(&mut finished.troubles);
-            if !finished.outcome.judgement.word.is_as_expected() {
-                let rerun = self.note_failure(&job, &finished, &mut reruns, &mut swept);
-                urgent().extend(rerun);
-            }
-            each(&job, finished, &tally)
-        });
-        self.choose_the_rest(&swept.tallies, &mut reruns);
-        let pending = reruns.chosen.iter().filter(|(_, is_done)| !**is_done);
-        let pending: Vec<Job> = pending.map(|(id, _)| Job::rerun(*id)).collect();
-        in_order(
-            self.threads.min(pending.len()),
-            pending.into_iter(),
-            work,
-            |job, finished| {
-                self.compare(&job, finished, &mut reruns, &mut swept);
+            let rerun = self.note_failure(&job, &finished, &mut reruns, &swept);
+            urgent().extend(rerun);
+            let flow = if is_last(&finished) {
+                end()
+            } else {
                 ControlFlow::Continue(())
-            },
-        );
+            };
+            each(&job, finished, &tally);
+            flow
+        });
+        if !self.executor.is_deterministic() {
+            return swept;
+        }
+        self.choose_the_rest(&swept.tallies, &mut reruns);
         let failures = swept.tallies.iter().flat_map(|tally| &tally.failures);
         let failures = failures.filter(|(signature, _)| can_have_files(signature));
         let failed: u64 = failures.map(|(_, group)| group.count).sum();
         swept.not_kept = failed - (reruns.settled.len() + reruns.chosen.len()) as u64;
+        let pending = reruns.chosen.iter().filter(|(_, is_done)| !**is_done);
+        let pending: BTreeSet<TrialId> = pending
+            .map(|(id, _)| *id)
+            .chain(self.expected(&swept, &reruns))
+            .collect();
+        let threads = self.threads.min(pending.len());
+        in_order(threads, pending.into_iter().map(Job::rerun), work, |job, result| {
+            if let Some(finished) = swept.take(&job, result) {
+                self.compare(&job, &finished.outcome, &mut reruns, &mut swept);
+            }
+            ControlFlow::Continue(())
+        });
         swept
     }
 
-    fn work(&self, job: &Job) -> Finished {
-        let mut finished = (self.run)(job);
-        if job.keep && finished.outcome.judgement.word != Word::Error {
-            match self.store.keep(self.scenarios[job.scenario], &finished.outcome) {
-                Ok(folder) => finished.folder = Some(folder),
-                Err(error) => finished.troubles.push(Trouble::Internal(format!("failed to {error}"))),
+    fn keeps(&self, job: &Job) -> bool {
+        job.keep || !self.executor.is_deterministic()
+    }
+
+    fn execute(&self, job: &Job) -> io::Result<Finished> {
+        let (scenario, keep) = (self.scenarios[job.scenario], self.keeps(job));
+        (self.around)(&Job { keep, ..*job }, &|wanted| {
+            self.executor.execute(scenario, job.seed, wanted)
+        })
+    }
+
+    /// Writes the files of a trial if they are wanted, and frees what was recorded for them.
+    fn keep(&self, job: &Job, finished: &mut Finished) {
+        let outcome = &finished.outcome;
+        let kept = match finished.scratch.take() {
+            _ if !self.keeps(job) => None,
+            Some(scratch) => {
+                // Drawing takes processor time from the trials that run in real time.
+                let with_plots = job.keep || !outcome.judgement.word.is_as_expected();
+                Some(
+                    self.store
+                        .keep_with(&scratch.scenario, outcome, &scratch.folder, with_plots),
+                )
             }
+            None if outcome.judgement.word == Word::Error => None,
+            None => Some(self.store.keep(self.scenarios[job.scenario], outcome)),
+        };
+        match kept.transpose() {
+            Ok(folder) => finished.folder = folder,
+            Err(error) => finished.troubles.push(Trouble::Internal(format!("failed to {error}"))),
         }
         finished.outcome.timeline = None;
         if !job.returns_record {
             finished.outcome.record = None;
         }
-        finished
     }
 
-    /// Notes a failed trial. Returns its rerun if it is the first of its signature.
-    fn note_failure(&self, job: &Job, finished: &Finished, reruns: &mut Reruns, swept: &mut Swept) -> Option<Job> {
+    /// The first trial that showed each expected anomaly, if it should have files and has none.
+    fn expected(&self, swept: &Swept, reruns: &Reruns) -> impl Iterator<Item = TrialId> {
+        let tallies = swept.tallies.iter().enumerate().filter(|_| self.keeps_expected);
+        let first = tallies.flat_map(|(scenario, tally)| tally.first_found.values().map(move |seed| (scenario, *seed)));
+        first.filter(|id| !swept.folders.contains_key(id) && !reruns.settled.contains(id))
+    }
+
+    /// Notes a trial if it failed. Returns its rerun if it is the first of its signature.
+    fn note_failure(&self, job: &Job, finished: &Finished, reruns: &mut Reruns, swept: &Swept) -> Option<Job> {
         let (id, outcome) = ((job.scenario, job.seed), &finished.outcome);
-        let signature = outcome.judgement.signature.clone().unwrap_or_default();
-        if !can_have_files(&signature) {
-            return None;
-        }
-        if job.keep || finished.is_cut_off {
-            swept.folders.extend(finished.folder.clone().map(|folder| (id, folder)));
+        let signature = outcome.judgement.failure().cloned().filter(can_have_files)?;
+        if self.keeps(job) || finished.is_cut_off {
             reruns.settled.insert(id);
             reruns.signatures.insert(signature);
             return None;
@@ -240,7 +272,7 @@ impl Engine<'_> {
 
     /// Chooses the lowest seeds of each signature, in turn, so that a frequent one does not crowd out the others.
     fn choose_the_rest(&self, tallies: &[Tally], reruns: &mut Reruns) {
-        let mut by_signature: BTreeMap<&str, Vec<TrialId>> = BTreeMap::new();
+        let mut by_signature: BTreeMap<&Signature, Vec<TrialId>> = BTreeMap::new();
         for (scenario, tally) in tallies.iter().enumerate() {
             for (signature, group) in tally.failures.iter().filter(|(signature, _)| can_have_files(signature)) {
                 let trials = group.first.keys().map(|seed| (scenario, *seed));
@@ -260,11 +292,9 @@ impl Engine<'_> {
     }
 
     /// Takes the result of a rerun, which must be the same as the first run.
-    fn compare(&self, job: &Job, mut finished: Finished, reruns: &mut Reruns, swept: &mut Swept) {
-        let (id, again) = ((job.scenario, job.seed), &finished.outcome);
+    fn compare(&self, job: &Job, again: &Outcome, reruns: &mut Reruns, swept: &mut Swept) {
+        let id = (job.scenario, job.seed);
         reruns.chosen.insert(id, true);
-        swept.troubles.append(&mut finished.troubles);
-        swept.folders.extend(finished.folder.map(|folder| (id, folder)));
         // An interrupted sweep does not store the digests of its trials.
         let Some((digest, events)) = reruns.digests.remove(&id) else {
             return;
@@ -283,7 +313,19 @@ impl Engine<'_> {
     }
 }
 
+impl Swept {
+    /// Takes over the folder and the troubles of a trial, or the reason why it could not be run.
+    fn take(&mut self, job: &Job, result: io::Result<Finished>) -> Option<Finished> {
+        let mut finished = result.map_err(|error| self.error = Some(error)).ok()?;
+        self.troubles.append(&mut finished.troubles);
+        if let Some(folder) = &finished.folder {
+            self.folders.insert((job.scenario, job.seed), folder.clone());
+        }
+        Some(finished)
+    }
+}
+
 /// A trial in which Trial itself panicked leaves nothing to write.
-fn can_have_files(signature: &str) -> bool {
-    Word::of_failure(signature) != Word::Error
+fn can_have_files(signature: &Signature) -> bool {
+    signature.word() != Word::Error
 }

@@ -9,6 +9,7 @@ use reports::escape::terminal;
 pub use reports::numbers::counted;
 use reports::run::{FailureSummary, ScenarioSummary};
 
+use crate::runner::outcome;
 use crate::units::show_count;
 use crate::verdict::{Check, Word};
 
@@ -107,9 +108,15 @@ impl<'a> Failures<'a> {
 
 /// Failures are listed by verdict, the gravest first, and violations in the order of the catalogue.
 pub fn rank(failure: &FailureSummary) -> (Reverse<Word>, usize) {
-    let check = failure.signature.split(':').next().unwrap_or_default();
-    let position = Check::ALL.iter().position(|known| known.id() == check);
-    (Reverse(failure.verdict()), position.unwrap_or(Check::ALL.len()))
+    let check = match failure.verdict {
+        Some(_) => failure.check.as_deref().and_then(Check::from_name),
+        // Older summaries store only the signature.
+        None => outcome::Signature::from(failure.signature.clone()).check(),
+    };
+    (
+        Reverse(failure.verdict()),
+        check.map_or(Check::ALL.len(), |check| check as usize),
+    )
 }
 
 /// A percentage that does not round some to none, or most to all.

@@ -1,4 +1,4 @@
-//! Flat views of an [`Outcome`], for `--json` and for programs that use them.
+//! Flat views of an [`Outcome`], for programs that use them. Trial itself works with the outcome.
 
 use core::time::Duration;
 

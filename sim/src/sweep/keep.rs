@@ -166,7 +166,28 @@ impl Store {
     /// When something cannot be written.
     pub fn keep(&self, scenario: &Scenario, outcome: &Outcome) -> Result<PathBuf, KeepError> {
         let unfinished = self.scratch(scenario, outcome.seed)?;
-        self.keep_with(scenario, outcome.seed, Some(outcome), &unfinished, true)
+        self.keep_with(scenario, outcome, &unfinished, true)
+    }
+
+    /// Keeps the replay of the trial in `recorded`, with its recording and its programs' output.
+    pub(crate) fn keep_replay(
+        &self,
+        scenario: &Scenario,
+        outcome: &Outcome,
+        recorded: &Path,
+    ) -> Result<PathBuf, KeepError> {
+        let unfinished = self.scratch(scenario, outcome.seed)?;
+        for entry in fs::read_dir(Path::new(".").join(recorded)).map_err(at(recorded))? {
+            let entry = entry.map_err(at(recorded))?;
+            let file = entry.path();
+            if file
+                .extension()
+                .is_some_and(|ending| ending == "bin" || ending == "log")
+            {
+                fs::copy(&file, unfinished.join(entry.file_name())).map_err(at(&unfinished))?;
+            }
+        }
+        self.keep_with(scenario, outcome, &unfinished, true)
     }
 
     /// Makes the hidden folder in which a trial's files are gathered until they are complete.
@@ -177,17 +198,21 @@ impl Store {
         Ok(unfinished)
     }
 
-    /// Adds the usual files to a scratch folder, and gives it its name. A trial that panicked has no outcome.
+    /// Adds the usual files to a scratch folder, and gives it its name.
     pub(crate) fn keep_with(
         &self,
         scenario: &Scenario,
-        seed: u64,
-        outcome: Option<&Outcome>,
+        outcome: &Outcome,
         unfinished: &Path,
         with_plots: bool,
     ) -> Result<PathBuf, KeepError> {
-        let folder = unfinished.with_file_name(seed.to_string());
-        let written = write(unfinished, &scenario.case(seed), outcome, with_plots && self.has_plots);
+        let folder = unfinished.with_file_name(outcome.seed.to_string());
+        let written = write(
+            unfinished,
+            &scenario.case(outcome.seed),
+            outcome,
+            with_plots && self.has_plots,
+        );
         commit(written, unfinished, &folder)?;
         Ok(folder)
     }
@@ -231,7 +256,7 @@ impl Store {
 /// When something cannot be written.
 pub fn keep_in(folder: &Path, scenario: &Scenario, outcome: &Outcome, with_plots: bool) -> Result<(), KeepError> {
     let unfinished = scratch_beside(folder)?;
-    let written = write(&unfinished, &scenario.case(outcome.seed), Some(outcome), with_plots);
+    let written = write(&unfinished, &scenario.case(outcome.seed), outcome, with_plots);
     commit(written, &unfinished, folder)
 }
 
@@ -335,16 +360,16 @@ fn link(target: &Path, link: &Path) -> io::Result<()> {
     fs::write(link, target.to_string_lossy().as_bytes())
 }
 
-fn write(folder: &Path, scenario: &Scenario, outcome: Option<&Outcome>, with_plots: bool) -> Result<(), KeepError> {
+fn write(folder: &Path, scenario: &Scenario, outcome: &Outcome, with_plots: bool) -> Result<(), KeepError> {
     let file = folder.join("scenario.toml");
     whole::write(&file, to_toml(scenario).as_bytes()).map_err(at(&file))?;
-    if let Some(record) = outcome.and_then(|outcome| outcome.record.as_ref()) {
+    if let Some(record) = &outcome.record {
         save(record, &folder.join("record.json"))?;
         if with_plots {
             #[cfg(feature = "plots")]
             plot::write_plots(record, folder)?;
         }
-        let timeline = outcome.and_then(|outcome| outcome.timeline.as_deref());
+        let timeline = outcome.timeline.as_deref();
         Trial::save(folder, record, timeline)?.draw(meaning)?;
     }
     Ok(())

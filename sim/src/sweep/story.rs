@@ -4,9 +4,9 @@ use reports::escape::terminal;
 use reports::latency;
 use reports::numbers::decimal;
 
-use crate::runner::outcome::{NOT_REACHED, Outcome};
+use crate::runner::outcome::{Outcome, Signature, Warning};
 use crate::sweep::capacity::busiest;
-use crate::verdict::{Check, Finding, Ruling, Word, readable};
+use crate::verdict::{Check, Finding, Ruling};
 
 /// How many findings of one check [`listed_evidence`] shows.
 const LISTED: usize = 5;
@@ -35,11 +35,10 @@ pub fn story(outcome: &Outcome) -> String {
         };
         lines.push(format!("measure {word}: {}", measured.evidence));
     }
-    let is_listed_above = |sentence: &str| outcome.idle_faults.iter().any(|fault| sentence.starts_with(fault));
-    let untested = outcome.untested.iter().filter(|sentence| !is_listed_above(sentence));
-    lines.extend(untested.map(|sentence| match sentence.starts_with("not checked") {
-        true => sentence.clone(),
-        false => format!("untested: {sentence}"),
+    lines.extend(outcome.warnings.iter().filter_map(|warning| match warning {
+        Warning::IdleFault(_) => None,
+        Warning::NotChecked(_) => Some(warning.to_string()),
+        _ => Some(format!("untested: {warning}")),
     }));
     lines.extend(outcome.details.notes.iter().map(|note| format!("note: {note}")));
     lines.iter().map(|line| terminal(line) + "\n").collect()
@@ -54,11 +53,9 @@ fn faults(outcome: &Outcome) -> Vec<String> {
     for band in outcome.record.iter().flat_map(|record| &record.faults) {
         lines.push(format!("  {:>9.3} to {:>9.3} s  {}", band.from, band.to, band.name));
     }
-    for fault in &outcome.idle_faults {
-        lines.push(match fault.strip_suffix(NOT_REACHED) {
-            Some(fault) => format!("  not reached: {fault}"),
-            None => format!("  no effect: {fault}"),
-        });
+    for fault in outcome.warnings.iter().filter_map(Warning::idle_fault) {
+        let how = if fault.is_reached { "no effect" } else { "not reached" };
+        lines.push(format!("  {how}: {}", fault.name));
     }
     lines
 }
@@ -73,7 +70,8 @@ fn findings(outcome: &Outcome) -> Vec<String> {
             Ruling::Unknown(reason) => format!("cannot be decided: {reason}"),
         };
         let (at, count) = (finding.at, finding.check.unit().show(count));
-        lines.push(format!("{}, {count} ({ruling})", readable(&finding.signature())));
+        let title = Signature::Finding(finding.check, finding.shape.clone()).readable();
+        lines.push(format!("{title}, {count} ({ruling})"));
         lines.push(format!(
             "  first at {}, step {}: {}",
             at.time, at.step, finding.evidence
@@ -109,8 +107,7 @@ pub fn listed_evidence(outcome: &Outcome) -> String {
 
 /// The check that the signature of a violation names.
 fn headline(outcome: &Outcome) -> Option<Check> {
-    let signature = outcome.judgement.signature.as_deref()?;
-    Check::from_name(signature.split(':').next()?).filter(|_| outcome.judgement.word == Word::Violation)
+    outcome.judgement.failure()?.check()
 }
 
 /// The headline is the earliest finding. What it cost often shows later, so the most severe finding is shown too.

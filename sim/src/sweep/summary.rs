@@ -8,7 +8,7 @@ use super::tally::Tally;
 use crate::scenario::notes::notes;
 use crate::scenario::{Expectation, Scenario};
 use crate::toml_file::reader::Marks;
-use crate::verdict::{readable, title};
+use crate::verdict::Check;
 
 /// The notes on how a scenario was read, a line each.
 #[derive(Clone, Debug, Default)]
@@ -45,15 +45,18 @@ pub fn summarize(
         Expectation::Pass => &[],
     };
     let expected = expected.iter().map(|check| Expected {
-        check: readable(check),
+        check: Check::from_name(check).map_or_else(|| check.clone(), Check::title),
+        first_seed: tally.first_found.get(check).copied(),
         trials: tally.found.get(check).copied().unwrap_or(0),
         required: is_complete,
     });
     let failures = tally.failures.iter().filter_map(|(signature, group)| {
         let (&seed, evidence) = group.first.first_key_value()?;
         Some(FailureSummary {
-            signature: signature.clone(),
-            title: title(signature),
+            signature: signature.to_string(),
+            title: signature.title(),
+            verdict: Some(signature.word()),
+            check: signature.check().map(|check| check.id().to_owned()),
             count: group.count,
             seed,
             evidence: evidence.clone(),
@@ -66,6 +69,7 @@ pub fn summarize(
         seeds: Vec::new(),
         failures: failures.collect(),
         row: SummaryRow {
+            teaches: scenario.teaches.clone(),
             trials: tally.trials,
             allowed: tally.allowed.values().cloned().collect(),
             sim_seconds: tally.sim_nanos as f64 / 1e9,

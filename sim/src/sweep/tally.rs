@@ -6,13 +6,13 @@
 use core::time::Duration;
 use std::collections::BTreeMap;
 
-use reports::details::{Coverage, Details, NO_CONTRACT};
+use reports::details::{Coverage, Details};
 use reports::latency::{self, Latencies};
 use reports::record::GroupTotals;
 use reports::summary::{AllowedCount, MeasuredRange};
 use serde::{Deserialize, Serialize};
 
-use crate::runner::outcome::{NOT_CONSUMED, Outcome};
+use crate::runner::outcome::{Outcome, Signature, Warning};
 use crate::verdict::{Ruling, Word};
 
 /// The trials of one scenario.
@@ -45,10 +45,12 @@ pub struct Tally {
     pub coverage: Coverage,
     /// In how many trials each expected anomaly was found.
     pub found: BTreeMap<String, u64>,
+    /// The lowest seed that showed each of them.
+    pub first_found: BTreeMap<String, u64>,
     /// What the contract allowed, by check.
     pub allowed: BTreeMap<String, AllowedCount>,
     /// Trials that did not come out as expected, by signature.
-    pub failures: BTreeMap<String, Group>,
+    pub failures: BTreeMap<Signature, Group>,
 }
 
 /// Failures of one signature.
@@ -78,15 +80,11 @@ impl Tally {
     #[must_use]
     pub fn of(outcome: &Outcome, wall: Duration, evidence: fn(&Outcome) -> String) -> Tally {
         let judgement = &outcome.judgement;
-        let failure = (!judgement.word.is_as_expected()).then(|| {
+        let failure = judgement.failure().map(|signature| {
             let first = BTreeMap::from([(outcome.seed, evidence(outcome))]);
-            (
-                judgement.signature.clone().unwrap_or_default(),
-                Group { count: 1, first },
-            )
+            (signature.clone(), Group { count: 1, first })
         });
-        let untested = || outcome.untested.iter();
-        let not_consumed = untested().filter(|sentence| sentence.starts_with(NOT_CONSUMED));
+        let found = |value: u64| judgement.found.iter().map(move |check| ((*check).to_owned(), value));
         Tally {
             trials: 1,
             sim_nanos: (outcome.sim_seconds * 1e9).round() as u64,
@@ -99,14 +97,9 @@ impl Tally {
             measures: outcome.measures.iter().map(MeasuredRange::of).collect(),
             latencies: outcome.latencies.clone(),
             details: outcome.details.clone(),
-            coverage: Coverage {
-                faults_planned: outcome.plan.len() as u64,
-                faults_fired: outcome.faults_fired(),
-                idle_faults: (judgement.word != Word::Error).then(|| outcome.idle_faults.iter().cloned().collect()),
-                without_contract: u64::from(untested().any(|sentence| sentence == NO_CONTRACT)),
-                not_consumed: not_consumed.map(|sentence| (sentence.clone(), 1)).collect(),
-            },
-            found: judgement.found.iter().map(|check| ((*check).to_owned(), 1)).collect(),
+            coverage: coverage(outcome),
+            found: found(1).collect(),
+            first_found: found(outcome.seed).collect(),
             allowed: allowed(outcome),
             failures: failure.into_iter().collect(),
         }
@@ -131,6 +124,10 @@ impl Tally {
         for (check, count) in other.found {
             *self.found.entry(check).or_default() += count;
         }
+        for (check, seed) in other.first_found {
+            let first = self.first_found.entry(check).or_insert(seed);
+            *first = seed.min(*first);
+        }
         for (check, allowed) in other.allowed {
             match self.allowed.get_mut(&check) {
                 Some(mine) => mine.merge(allowed),
@@ -141,6 +138,31 @@ impl Tally {
             self.failures.entry(signature).or_default().merge(group);
         }
     }
+}
+
+fn coverage(outcome: &Outcome) -> Coverage {
+    let mut coverage = Coverage {
+        faults_planned: outcome.plan.len() as u64,
+        faults_fired: outcome.faults_fired(),
+        idle_faults: (outcome.judgement.word != Word::Error).then(Default::default),
+        undisturbed: u64::from(!outcome.plan.is_empty() && outcome.faults_fired() == 0),
+        ..Coverage::default()
+    };
+    for warning in &outcome.warnings {
+        match warning {
+            Warning::IdleFault(fault) => {
+                _ = coverage
+                    .idle_faults
+                    .get_or_insert_default()
+                    .insert(fault.planned.clone())
+            }
+            Warning::NoContract => coverage.without_contract = 1,
+            Warning::NotConsumed(_) => _ = coverage.not_consumed.insert(warning.to_string(), 1),
+            Warning::Unenforced(_) => _ = coverage.unenforced.insert(warning.to_string(), 1),
+            Warning::OverBudget(_) | Warning::NotChecked(_) => {}
+        }
+    }
+    coverage
 }
 
 /// What the contract allowed in a trial, by check.
@@ -186,12 +208,12 @@ mod tests {
                 during: None,
             };
             let mut outcome = Outcome {
-                judgement: Judgement {
+                judgement: Judgement::new(
                     word,
-                    signature: Some(format!("lost-write: {shape}")),
-                    evidence: format!("evidence {n}"),
-                    found: if found { vec!["lost-write"] } else { vec![] },
-                },
+                    Some(Signature::Finding(Check::LostWrite, shape.clone())),
+                    format!("evidence {n}"),
+                    if found { vec!["lost-write"] } else { vec![] },
+                ),
                 sim_seconds: n as f64 / 7.0,
                 records_acked: n,
                 records_failed: n % 7,
@@ -204,7 +226,11 @@ mod tests {
                 },
                 measures: vec![measured(n)],
                 latencies: latencies(n),
-                untested: vec![[NO_CONTRACT, NOT_CONSUMED, "other"][n as usize % 3].to_owned()],
+                warnings: vec![match n % 3 {
+                    0 => Warning::NoContract,
+                    1 => Warning::NotConsumed(shape.clone()),
+                    _ => Warning::NotChecked(shape.clone()),
+                }],
                 ..Outcome::of_internal_error(0, &panic)
             };
             let error = ErrorCount { count: n, cause: None };
@@ -281,7 +307,7 @@ mod tests {
             let tally = fold(&trials);
             prop_assert!(tally.failures.len() <= 3 && tally.allowed.len() <= 1);
             for (signature, group) in &tally.failures {
-                let seeds: Vec<u64> = trials.iter().filter(|trial| !trial.judgement.word.is_as_expected() && trial.judgement.signature.as_ref() == Some(signature)).map(|trial| trial.seed).collect();
+                let seeds: Vec<u64> = trials.iter().filter(|trial| trial.judgement.failure() == Some(signature)).map(|trial| trial.seed).collect();
                 prop_assert_eq!(group.count, seeds.len() as u64);
                 let lowest: Vec<u64> = seeds.into_iter().take(Group::SEEDS).collect();
                 prop_assert_eq!(group.first.keys().copied().collect::<Vec<_>>(), lowest);

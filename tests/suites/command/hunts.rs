@@ -50,6 +50,7 @@ fn trials_in(place: &Place, folder: &str) -> Value {
 fn a_finding_is_a_shrunk_file_that_replays(place: &Place) {
     let flags = "--trials 50 --fail-fast --quirk ack-before-isr --out h";
     let said = hunt(place, &format!("{flags} --no-shrink --json")).ended(1);
+    assert!(!said.err.contains("never reached"), "{}", said.err);
     let found = said.json().pop().expect("a trial");
     let replay = said.err.lines().last().and_then(|line| line.strip_prefix("trial "));
     let replay = replay.expect("the last line is a command");

@@ -15,8 +15,10 @@ mod capacity;
 mod catalogue;
 mod ci;
 mod diagnosis;
+mod earlier;
 mod endings;
 mod hunts;
+mod judging;
 mod live;
 mod names;
 mod output;
@@ -59,6 +61,8 @@ fn main() -> ExitCode {
         selection::TESTS,
         ci::TESTS,
         hunts::TESTS,
+        earlier::TESTS,
+        judging::TESTS,
         released::TESTS,
         output::TESTS,
         names::TESTS,
@@ -69,6 +73,7 @@ fn main() -> ExitCode {
         live::limits::TESTS,
         live::recorded::TESTS,
         live::rskafka::TESTS,
+        live::sweeps::TESTS,
     ];
     let trials = rooms.into_iter().flatten().map(|(name, test)| {
         Trial::test(*name, move || {

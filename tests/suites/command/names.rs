@@ -22,6 +22,7 @@ const HOSTILE: [&str; 5] = [
 ];
 
 fn files_stay_in_the_output_folder(place: &Place) {
+    place.draw_plots();
     let names = [
         "...toml",
         "a.b.toml",

@@ -5,10 +5,10 @@ use std::fs;
 use serde_json::Value;
 
 use crate::Test;
-use crate::place::Place;
+use crate::place::{Place, unwrapped};
 
 pub const TESTS: &[(&str, Test)] = tests![
-    a_passing_scenario_gets_one_line_unless_more_is_asked_for,
+    a_passing_scenario_gets_the_short_form_unless_more_is_asked_for,
     a_run_ends_with_the_page_to_open,
     the_tour_is_short_and_small,
     failed_sends_state_their_cause,
@@ -52,12 +52,12 @@ impl Results {
 
     #[track_caller]
     fn prints(&self, text: &str) {
-        assert!(self.table.contains(text), "no `{text}` in\n{}", self.table);
+        assert!(unwrapped(&self.table).contains(text), "no `{text}` in\n{}", self.table);
         assert!(self.replay.contains(text), "no `{text}` in\n{}", self.replay);
     }
 }
 
-fn a_passing_scenario_gets_one_line_unless_more_is_asked_for(place: &Place) {
+fn a_passing_scenario_gets_the_short_form_unless_more_is_asked_for(place: &Place) {
     place.scenario("a", "may-lose", "measures = [{ that = \"failed()\", below = 1 }]");
     place.scenario("b", "nothing", "");
     let rows = |arguments: &str| -> Vec<String> {
@@ -69,9 +69,10 @@ fn a_passing_scenario_gets_one_line_unless_more_is_asked_for(place: &Place) {
             .collect()
     };
     let brief = rows("run scenarios");
-    assert_eq!(brief.len(), 2, "{brief:#?}");
+    // The reason does not fit beside the figures.
+    assert_eq!(brief.len(), 3, "{brief:#?}");
     assert!(
-        brief[0].contains("lost-write: 3 records (acks=1 promises"),
+        brief[1].contains("lost-write: 3 records (acks=1 promises"),
         "{brief:#?}"
     );
     for arguments in ["run scenarios --verbose", "run scenarios -v", "run scenarios/a.toml"] {
@@ -119,6 +120,10 @@ fn the_tour_is_short_and_small(place: &Place) {
     assert_eq!(said.last_line(), "all results: out/index.html");
     let index = fs::read_to_string(place.0.join("out/index.html")).expect("an index");
     assert!(index.contains("<h2>Comparisons</h2>"));
+    assert!(index.contains("With acks=1, the same crash loses") && index.contains("(shows lost-write)"));
+    assert!(said.out.lines().all(|line| line.chars().count() <= 120), "{}", said.out);
+    let (_, exactly_once) = said.out.split_once("13-exactly-once").expect("the last row");
+    assert!(!unwrapped(exactly_once).contains("at least once"), "{exactly_once}");
 }
 
 fn failed_sends_state_their_cause(place: &Place) {

@@ -46,6 +46,11 @@ impl Place {
         fs::write(path, text).expect("a file");
     }
 
+    #[track_caller]
+    pub fn text(&self, path: &str) -> String {
+        fs::read_to_string(self.0.join(path)).expect("a file")
+    }
+
     /// The command with arguments separated by blanks.
     pub fn command(&self, arguments: &str) -> Command {
         let mut command = Command::new(std::env::current_exe().expect("this executable"));
@@ -114,6 +119,14 @@ impl Said {
         self
     }
 
+    /// Asserts that one of the two streams has this text, wherever its lines are wrapped.
+    #[track_caller]
+    pub fn prints(&self, text: &str) -> &Said {
+        let both = format!("{}{}", self.out, self.err);
+        assert!(unwrapped(&both).contains(text), "no `{text}` in\n{both}");
+        self
+    }
+
     /// What was said, without what differs from run to run: wall times, the build, the time of day.
     pub fn lasting(&self) -> String {
         let lines = self.out.lines().map(|line| {
@@ -146,6 +159,10 @@ impl Said {
             .map(|line| serde_json::from_str(line).unwrap_or_else(|error| panic!("{error}: {line}")))
             .collect()
     }
+}
+
+pub fn unwrapped(text: &str) -> String {
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 fn collect(root: &Path, folder: &Path, files: &mut Vec<String>) {

@@ -376,6 +376,7 @@ fn faults_that_never_fired_are_reported(place: &Place) {
     assert_eq!(
         warnings,
         [
+            "warning: half: no fault took effect in 2 of 3 trials",
             "warning: lazy: none of 6 planned faults ever took effect",
             "warning: tired: took effect in no trial: fault 1"
         ]

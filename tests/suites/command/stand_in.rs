@@ -8,6 +8,7 @@ use reports::latency::Latencies;
 use reports::record::{GroupTotals, LagSeries, Measured, RunRecord, SCHEMA_VERSION, Throughput, Totals};
 use sim::history::{At, SimTime};
 use sim::metrics::{Length, Series, Times};
+use sim::outcome::{IdleFault, Warning};
 use sim::reached::Reached;
 use sim::scenario::Scenario;
 use sim::trial::{Judgement, Outcome, Verdict, Wanted, Word};
@@ -101,6 +102,14 @@ pub fn run(scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> Outcome {
     let measured = |measure| series(seed).measured(measure, LENGTH);
     let measures: Vec<Measured> = scenario.measures.iter().map(measured).collect();
     let judgement = Judgement::of(scenario, &findings, &verdict, &measures);
+    let idle_fault = |number| {
+        let name = format!("fault {number}");
+        Warning::IdleFault(IdleFault {
+            planned: name.clone(),
+            name,
+            is_reached: true,
+        })
+    };
     Outcome {
         seed,
         record: wanted
@@ -116,6 +125,10 @@ pub fn run(scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> Outcome {
         } else {
             Vec::new()
         },
+        warnings: (1..=idle)
+            .map(idle_fault)
+            .chain(is_silent.then_some(Warning::NoContract))
+            .collect(),
         idle_faults: (1..=idle).map(|fault| format!("fault {fault}")).collect(),
         digest,
         events: 1_000 + seed % 7,

@@ -158,7 +158,7 @@ fn quirks(scenario: &str) -> Option<Vec<String>> {
 
 fn findings<'a>(record: &'a RunRecord, timeline: Option<&Timeline>, meaning: Meaning) -> Vec<Finding<'a>> {
     let mut lines: Vec<(usize, &FindingLine)> = record.findings.iter().enumerate().collect();
-    let deciding = record.signature.as_deref().and_then(|text| text.split(':').next());
+    let deciding = record.deciding_check();
     lines.sort_by_key(|(_, line)| Some(&*line.check) != deciding);
     let finding = |(index, line): (usize, &'a FindingLine)| {
         let site = timeline.and_then(|timeline| timeline.findings.get(index).cloned());

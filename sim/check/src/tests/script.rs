@@ -470,6 +470,7 @@ pub fn scenario(contract: Contract) -> Scenario {
         quirk_set: Quirks::default(),
         expect: Expectation::Pass,
         forbid: Vec::new(),
+        allow: Vec::new(),
         at_most: Bounds::new(),
         at_least: Bounds::new(),
         deployable: true,

@@ -125,6 +125,21 @@ impl Findings {
         tally.latest = self.kept[last(&self.kept)].at;
     }
 
+    /// Allows the violations of `check` for a reason of the user's.
+    pub fn allow(&mut self, check: Check, reason: &str) {
+        let Some(violations) = self.tallies.remove(&(check, Kind::Violation)) else {
+            return;
+        };
+        let allowed = self.tallies.entry((check, Kind::Allowed)).or_default();
+        let counted_twice = violations.ids.into_iter().filter(|id| !allowed.ids.insert(*id)).count();
+        allowed.count += violations.count - counted_twice as u64;
+        let is_meant = |finding: &mut Finding| finding.check == check && finding.ruling == Ruling::Violation;
+        for finding in self.kept.extract_if(.., is_meant).collect::<Vec<_>>() {
+            let ruling = Ruling::Allowed(reason.to_owned());
+            self.keep(Finding { ruling, ..finding });
+        }
+    }
+
     fn total(&self, check: Check, kind: Kind) -> u64 {
         self.tallies.get(&(check, kind)).map_or(0, |tally| tally.count)
     }

@@ -1,4 +1,4 @@
-//! What must come out of the trials, as a scenario file says it: `expect`, `forbid`, `at_most`, `at_least`.
+//! What must come out of the trials, as a scenario file says it: `expect`, `forbid`, `allow`, `at_most`, `at_least`.
 
 use std::collections::BTreeMap;
 
@@ -100,6 +100,20 @@ pub(super) fn forbidden(value: &Value<'_>, expect: &Expectation) -> Vec<String> 
     names
 }
 
+/// Reads `allow`. What is forbidden cannot be allowed as well.
+pub(super) fn allowed(value: &Value<'_>, forbid: &[String]) -> Vec<String> {
+    let mut names = Vec::new();
+    for value in &value.list().unwrap_or_default() {
+        let Some(name) = check(value) else { continue };
+        if forbid.contains(&name) {
+            let message = format!("`{}` is allowed and forbidden", value.text().unwrap_or_default());
+            value.problem(message, "remove it from `allow`, or from `forbid`");
+        }
+        names.push(name);
+    }
+    names
+}
+
 /// Where the bound stands, the check, and how often.
 type Bound<'a> = (Named<'a>, Check, u64);
 
@@ -147,7 +161,9 @@ fn check(value: &Value<'_>) -> Option<String> {
     check.map(|check| check.id().to_owned())
 }
 
-fn check_hint(name: &str) -> String {
+/// The way out when no check has this name.
+#[must_use]
+pub fn check_hint(name: &str) -> String {
     match nearest(name, Check::names()) {
         Some(near) => format!("did you mean `{near}`?"),
         None => "`trial list` lists the checks".to_owned(),

@@ -120,6 +120,12 @@ section! {
         key("forbid", List(&Check), Value("[]"),
             "checks that fail the trial in which they find something, also where the contract allows it: `forbid = \
              [\"lost-write\"]`");
+    allow: Vec<String> => value(
+        |value| Some(expectation::allowed(value, &forbid)),
+        |names| (!names.is_empty()).then(|| texts(names)),
+    ),
+        key("allow", List(&Check), Value("[]"),
+            "checks whose findings are reported, but do not fail a trial: `allow = [\"undelivered-commit\"]`");
     at_most: Bounds => value(
         |value| Some(expectation::at_most(value, &forbid)),
         |bounds| Some(expectation::write_bounds(bounds)),

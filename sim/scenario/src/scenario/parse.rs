@@ -14,6 +14,7 @@ use super::{Evidence, Scenario};
 use crate::toml_file::error::{Problem, ScenarioError};
 use crate::toml_file::sources::Sources;
 
+pub use super::expectation::check_hint;
 pub use super::quirks::{quirk_hint, quirk_set};
 pub use super::reading::Parsed;
 
@@ -177,6 +178,7 @@ impl Scenario {
                 name: self.name.clone(),
                 quirks: self.quirks.clone(),
                 quirk_set: self.quirk_set,
+                allow: self.allow.clone(),
                 evidence: self.evidence,
                 wall_clock: self.wall_clock,
                 ..cases.of(seed).parsed.scenario

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use clap::Args;
 
 use super::{Seed, time};
+use crate::command::overrides::Overrides;
 use crate::diagnose::RERUNS;
 
 /// The failed trial.
@@ -19,9 +20,8 @@ pub struct FailedArgs {
     /// Do not draw the SVG and PNG plots of kept trials, which takes longer than most trials. Reports are still written
     #[arg(long)]
     pub no_plots: bool,
-    /// Plant a bug, in addition to the scenario's own; repeatable
-    #[arg(long = "quirk", value_name = "NAME")]
-    pub quirks: Vec<String>,
+    #[command(flatten)]
+    pub overrides: Overrides,
     /// Number of trials to run in parallel; the result is the same [default: the number of cores]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub jobs: Option<u16>,

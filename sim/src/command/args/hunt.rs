@@ -7,6 +7,7 @@ use clap::{ArgGroup, Args};
 
 use super::{PublishArgs, Seed, time};
 use crate::command::filter::Filter;
+use crate::command::overrides::Overrides;
 use crate::command::shard::Shard;
 
 /// `trial hunt`
@@ -55,9 +56,8 @@ pub struct HuntArgs {
     /// Do not draw the SVG and PNG plots of kept trials, which takes longer than most trials. Reports are still written
     #[arg(long)]
     pub no_plots: bool,
-    /// Plant a bug, in addition to the scenario's own; repeatable
-    #[arg(long = "quirk", value_name = "NAME")]
-    pub quirks: Vec<String>,
+    #[command(flatten)]
+    pub overrides: Overrides,
     #[command(flatten)]
     pub publish: PublishArgs,
     /// Print one JSON object per trial to stdout; all else goes to stderr

@@ -6,6 +6,8 @@ use std::path::PathBuf;
 
 use clap::Args;
 
+use super::SweepArgs;
+use crate::command::overrides::Overrides;
 use crate::sweep::seed::{Seed, SeedRange};
 
 /// `trial serve`
@@ -35,6 +37,8 @@ pub struct ExecArgs {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=256))]
     pub jobs: Option<u16>,
     #[command(flatten)]
+    pub sweep: SweepArgs,
+    #[command(flatten)]
     pub common: LiveArgs,
     /// The command, with KAFKA_BOOTSTRAP_SERVERS set. The run ends when it does [default: the scenario's programs run
     /// for its duration]
@@ -60,9 +64,8 @@ pub struct LiveArgs {
     /// Do not draw the SVG and PNG plots of kept trials, which takes longer than most trials. Reports are still written
     #[arg(long)]
     pub no_plots: bool,
-    /// Plant a bug, in addition to the scenario's own; repeatable
-    #[arg(long = "quirk", value_name = "NAME")]
-    pub quirks: Vec<String>,
+    #[command(flatten)]
+    pub overrides: Overrides,
     /// Print one JSON object per trial to stdout; all else but `bootstrap.servers` goes to stderr
     #[arg(long)]
     pub json: bool,

@@ -15,6 +15,7 @@ use super::exit::Exit;
 use super::filter::Filter;
 use super::shard::Shard;
 use super::vary::Vary;
+use crate::command::overrides::Overrides;
 use crate::follow::Moment;
 use crate::load::shipped;
 pub use crate::sweep::seed::{Seed, SeedError, SeedRange};
@@ -84,7 +85,7 @@ pub enum Verb {
         #[arg(long)]
         shipped: bool,
         /// Select scenarios by substring, by glob (`*`, `?`) on the whole name, or by `check:NAME` (those that expect,
-        /// forbid or bound the check). A leading `!` excludes. Repeatable: any match selects, any exclusion wins
+        /// forbid, allow or bound it). A leading `!` excludes. Repeatable: any match selects, any exclusion wins
         #[arg(short = 'E', long = "filter", value_name = "FILTER")]
         filters: Vec<Filter>,
     },
@@ -134,15 +135,9 @@ pub struct RunArgs {
     #[arg(long)]
     pub shipped: bool,
     /// Select scenarios by substring, by glob (`*`, `?`) on the whole name, or by `check:NAME` (those that expect,
-    /// forbid or bound the check). A leading `!` excludes. Repeatable: any match selects, any exclusion wins
+    /// forbid, allow or bound it). A leading `!` excludes. Repeatable: any match selects, any exclusion wins
     #[arg(short = 'E', long = "filter", value_name = "FILTER")]
     pub filters: Vec<Filter>,
-    /// Run shard m of n; `trial merge` combines the shards' summaries
-    #[arg(long, value_name = "m/n")]
-    pub shard: Option<Shard>,
-    /// Keep running new seeds, round-robin over scenarios, for this long: `10m`
-    #[arg(long = "for", value_name = "TIME", value_parser = time, conflicts_with_all = ["seed", "seeds"])]
-    pub time: Option<Duration>,
     /// One seed for every scenario: decimal, hex (0x…) or a 40-digit commit id [default: the scenario's own seeds]
     #[arg(long, conflicts_with = "seeds", value_name = "SEED")]
     pub seed: Option<Seed>,
@@ -152,12 +147,8 @@ pub struct RunArgs {
     /// Number of trials to run in parallel [default: the number of cores]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub jobs: Option<u16>,
-    /// Stop at the first failure
-    #[arg(long, overrides_with = "no_fail_fast")]
-    pub fail_fast: bool,
-    /// Keep going after failures [default]
-    #[arg(long, overrides_with = "fail_fast")]
-    pub no_fail_fast: bool,
+    #[command(flatten)]
+    pub sweep: SweepArgs,
     /// Wall-time limit per trial (`10m`): a longer one is aborted as inconclusive. If its code never yields, the
     /// command exits [default: no limit]
     #[arg(long, value_name = "TIME", value_parser = time)]
@@ -165,12 +156,6 @@ pub struct RunArgs {
     /// Output folder [default: trial-runs/TIME, for a sweep trial-runs/sweeps/HASH]
     #[arg(long, value_name = "DIR")]
     pub out: Option<PathBuf>,
-    #[command(flatten)]
-    pub publish: PublishArgs,
-    /// Output style: `ci` writes results and `junit.xml` to `trial-runs/ci` (or `--out`), prints lines instead of a
-    /// progress bar, and on GitHub Actions adds annotations and a job summary
-    #[arg(long, value_name = "NAME", value_enum)]
-    pub profile: Option<Profile>,
     /// Shrink the first kept failure of each signature, for at most this long in all; `0s` disables [default: `2m` with
     /// `--profile ci`, else `0s`]
     #[arg(long, value_name = "TIME", value_parser = units::duration)]
@@ -181,15 +166,11 @@ pub struct RunArgs {
     /// Do not draw the SVG and PNG plots of kept trials, which takes longer than most trials. Reports are still written
     #[arg(long)]
     pub no_plots: bool,
-    /// Plant a bug, in addition to the scenario's own; repeatable
-    #[arg(long = "quirk", value_name = "NAME")]
-    pub quirks: Vec<String>,
+    #[command(flatten)]
+    pub overrides: Overrides,
     /// Print one JSON object per trial to stdout; all else goes to stderr
     #[arg(long)]
     pub json: bool,
-    /// Print only the summary
-    #[arg(long, short)]
-    pub quiet: bool,
     /// Print the details of passing scenarios too, as a run of a single scenario does
     #[arg(long, short)]
     pub verbose: bool,
@@ -203,6 +184,32 @@ pub struct RunArgs {
     /// Check determinism by rerunning one trial in N in a second process; 0 disables. Skipped in runs under 25 trials
     #[arg(long, value_name = "N", default_value_t = 50)]
     pub verify_every: u64,
+}
+
+/// What `run` and `exec` share.
+#[derive(Args, Debug, Default)]
+pub struct SweepArgs {
+    /// Run shard m of n; `trial merge` combines the shards' summaries
+    #[arg(long, value_name = "m/n")]
+    pub shard: Option<Shard>,
+    /// Keep running new seeds, round-robin over scenarios, for this long: `10m`
+    #[arg(long = "for", value_name = "TIME", value_parser = time, conflicts_with_all = ["seed", "seeds"])]
+    pub time: Option<Duration>,
+    /// Stop at the first failure
+    #[arg(long, overrides_with = "no_fail_fast")]
+    pub fail_fast: bool,
+    /// Keep going after failures [default]
+    #[arg(long, overrides_with = "fail_fast")]
+    pub no_fail_fast: bool,
+    #[command(flatten)]
+    pub publish: PublishArgs,
+    /// Output style: `ci` writes results and `junit.xml` to `trial-runs/ci` (or `--out`), prints lines instead of a
+    /// progress bar, and on GitHub Actions adds annotations and a job summary
+    #[arg(long, value_name = "NAME", value_enum)]
+    pub profile: Option<Profile>,
+    /// Print only the summary
+    #[arg(long, short)]
+    pub quiet: bool,
 }
 
 /// Where results go besides the terminal.
@@ -297,6 +304,9 @@ pub struct CapacityArgs {
     /// Number of designs to run in parallel [default: the number of cores]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub jobs: Option<u16>,
+    /// Report what this check finds, but do not fail on it; repeatable
+    #[arg(long, value_name = "CHECK")]
+    pub allow: Vec<String>,
     /// Where the plot goes
     #[arg(long, value_name = "DIR", default_value = "trial-runs/capacity")]
     pub out: PathBuf,
@@ -316,9 +326,8 @@ pub struct ReplayArgs {
     /// Do not draw the SVG and PNG plots of kept trials, which takes longer than most trials. Reports are still written
     #[arg(long)]
     pub no_plots: bool,
-    /// Plant a bug, in addition to the scenario's own; repeatable
-    #[arg(long = "quirk", value_name = "NAME")]
-    pub quirks: Vec<String>,
+    #[command(flatten)]
+    pub overrides: Overrides,
     /// Run the trial in a second process too, and compare the two
     #[arg(long)]
     pub verify: bool,

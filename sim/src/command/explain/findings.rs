@@ -35,6 +35,7 @@ pub fn check(check: Check) -> String {
             format!("[\"{name}\"]"),
             "no trial may find it, allowed or not",
         ),
+        ("allow", format!("[\"{name}\"]"), "report it, but do not fail"),
         ("at_most", format!("{{ {name} = 20 }}"), "the most in one trial"),
         ("at_least", format!("{{ {name} = 1 }}"), "the least in every trial"),
     ];

@@ -73,6 +73,9 @@ fn text(loaded: &Loaded) -> String {
             titles(&scenario.forbid)
         );
     }
+    if !scenario.allow.is_empty() {
+        let _ = writeln!(text, "  reported without failing a trial: {}", titles(&scenario.allow));
+    }
     for (what, bounds) in [("at most", &scenario.at_most), ("at least", &scenario.at_least)] {
         for (check, count) in bounds {
             let _ = writeln!(text, "  in each trial {what}: {count} {}", check.title());

@@ -8,11 +8,11 @@ use reports::escape::{relative_path, terminal};
 use reports::run::{RunSummary, SCHEMA_VERSION, ScenarioSummary};
 use reports::whole;
 
+use super::earlier::recheck;
 use crate::command::diagnose::{shrink_for, with_trials};
 use crate::command::identity;
 use crate::command::shard::Shard;
 use crate::command::summary::command;
-use crate::command::trial::Runner;
 use crate::command::voice::Voice;
 use crate::command::wall::Stopwatch;
 use crate::diagnose::{Trials, files};
@@ -20,6 +20,7 @@ use crate::hunt::Corpus;
 use crate::hunt::corpus::Finding;
 use crate::load::files::Loaded;
 use crate::scenario::parse::parse;
+use crate::sweep::executor::Executor;
 use crate::sweep::keep::{KeepError, Store};
 use crate::sweep::summary::{Notes, conclude, summarize};
 use crate::verdict::{Word, readable};
@@ -35,6 +36,8 @@ pub struct Findings<'a> {
     pub folder: &'a Path,
     /// The signatures whose files are written, each with its scenario.
     written: BTreeSet<(String, String)>,
+    /// A warning for each earlier finding that is not one of this hunt, by scenario.
+    earlier: BTreeMap<&'a str, Notes>,
 }
 
 impl<'a> Findings<'a> {
@@ -44,7 +47,36 @@ impl<'a> Findings<'a> {
             store,
             folder,
             written: BTreeSet::new(),
+            earlier: BTreeMap::new(),
         }
+    }
+
+    /// Runs the earlier findings again. Each that does not count for this hunt gets a file of its own, and a warning.
+    pub fn recheck_earlier(&mut self, corpus: &mut Corpus, executor: &dyn Executor) -> Result<(), KeepError> {
+        for Loaded { scenario, .. } in self.scenarios {
+            let hunted = corpus
+                .scenarios
+                .get_mut(&scenario.name)
+                .expect("the corpus was rebased");
+            for earlier in hunted.earlier.clone() {
+                let Err(why) = recheck(&earlier, scenario, hunted, executor) else {
+                    continue;
+                };
+                // Several may have one signature, so the file is named after its text.
+                let file = self.write(
+                    &format!("earlier/{}", scenario.name),
+                    &earlier.finding.scenario,
+                    &earlier.finding,
+                )?;
+                let (title, seed) = (readable(&earlier.signature), earlier.finding.seed);
+                let warning = format!(
+                    "found earlier with seed {seed}: {title}; {why}; kept as {}",
+                    file.display()
+                );
+                self.earlier.entry(&scenario.name).or_default().important.push(warning);
+            }
+        }
+        Ok(())
     }
 
     /// Writes the findings that have no file yet, and announces new signatures. Returns whether there were any.
@@ -71,7 +103,7 @@ impl<'a> Findings<'a> {
     pub fn keep(
         &self,
         corpus: &mut Corpus,
-        runner: Runner,
+        executor: &dyn Executor,
         threads: usize,
         budget: Option<Duration>,
         voice: &mut Voice,
@@ -85,7 +117,7 @@ impl<'a> Findings<'a> {
             let finding = finding.expect("it was written from the corpus");
             let time = budget.filter(|_| finding.shrunk.is_none());
             let time = time.map(|budget| budget.saturating_sub(stopwatch.elapsed()) / (first.len() - index) as u32);
-            with_trials(runner, threads, |trials| {
+            with_trials(executor, threads, |trials| {
                 self.keep_one(trials, (name, finding), time, &mut folders, voice)
             })?;
             self.write(name, signature, finding)?;
@@ -115,7 +147,7 @@ impl<'a> Findings<'a> {
                 return Ok(());
             }
         };
-        let outcome = (trials.run)(&scenario, finding.seed, files::wanted());
+        let outcome = trials.executor.outcome(&scenario, finding.seed, files::wanted());
         // Mutations of one case share its seed, and so its folder. A panic leaves nothing to write.
         let id = (name.to_owned(), finding.seed);
         let has_folder = !folders.contains_key(&id) && outcome.judgement.word != Word::Error;
@@ -137,11 +169,15 @@ impl<'a> Findings<'a> {
     /// The summary of the corpus's trials, in which each failure is replayed from its finding's file.
     pub fn summary(&self, corpus: &Corpus, shard: Option<Shard>) -> RunSummary {
         let of_scenario = |Loaded { scenario, path, .. }: &Loaded| {
-            let hunted = Some(&corpus.scenarios[&scenario.name]).filter(|hunted| hunted.tally.trials > 0)?;
+            let notes = self.earlier.get(&*scenario.name).cloned().unwrap_or_default();
+            let hunted = &corpus.scenarios[&scenario.name];
+            if hunted.tally.trials == 0 && notes.important.is_empty() {
+                return None;
+            }
             let mut summary = ScenarioSummary {
                 key: hunted.key.clone(),
                 file: path.display().to_string(),
-                ..summarize(scenario, &Notes::default(), &hunted.tally, false, |_| String::new())
+                ..summarize(scenario, &notes, &hunted.tally, false, |_| String::new())
             };
             for failure in &mut summary.failures {
                 if let Some(finding) = hunted.findings.get(&failure.signature) {

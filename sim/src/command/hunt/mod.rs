@@ -1,5 +1,6 @@
 //! `trial hunt`: runs a [`Hunt`] within its budget, saves its corpus, and reports.
 
+mod earlier;
 mod findings;
 
 use core::ops::ControlFlow;
@@ -15,20 +16,19 @@ use serde::Serialize;
 use super::args::hunt::HuntArgs;
 use super::exit::Exit;
 use super::line::TrialLine;
-use super::plan::{PlanError, needs_exec, selected, threads, variable_seed, with_quirks};
+use super::plan::{PlanError, load_all, needs_exec, selected, threads, variable_seed};
 use super::progress::Progress;
 use super::publish::{Publish, PublishError};
-use super::trial::outcome_of;
 use super::voice::Voice;
 use super::wall::{self, Stopwatch};
 use super::watchdog::Watchdog;
 use super::{Host, identity, summary};
 use crate::hunt::corpus::{CorpusError, FILE, Hunted};
 use crate::hunt::{Corpus, Hunt, Options, Ran};
-use crate::load::files::{self, Loaded};
+use crate::load::files::Loaded;
 use crate::runner::Wanted;
 use crate::scenario::Scenario;
-use crate::sweep::Ruled;
+use crate::sweep::executor::Executor;
 use crate::sweep::failures::Failures;
 use crate::sweep::keep::{KeepError, Store};
 use findings::Findings;
@@ -96,7 +96,7 @@ fn run(args: &HuntArgs, host: &Host, voice: &mut Voice) -> Result<Exit, Error> {
         is_guided: args.guided,
     };
     let scenarios = load(args, voice)?;
-    let corpus = open(args, &scenarios, voice)?;
+    let mut corpus = open(args, &scenarios, voice)?;
     let store = args
         .out
         .as_deref()
@@ -115,17 +115,23 @@ fn run(args: &HuntArgs, host: &Host, voice: &mut Voice) -> Result<Exit, Error> {
     voice.flush();
 
     let mut findings = Findings::new(&scenarios, &store, &folder);
+    let executor = &host.simulator;
+    findings.recheck_earlier(&mut corpus, executor)?;
     let mut hunt = Hunt::new(scenarios.iter().map(|of| &of.scenario).collect(), corpus, options);
-    search(args, host, &mut hunt, &mut findings, voice)?;
+    search(args, executor, &mut hunt, &mut findings, voice)?;
     let mut corpus = hunt.corpus;
     let shrink_for = (!args.no_shrink).then_some(args.shrink_for);
-    let folders = findings.keep(&mut corpus, host.runner, options.threads, shrink_for, voice)?;
+    let folders = findings.keep(&mut corpus, executor, options.threads, shrink_for, voice)?;
     corpus.save(&folder)?;
 
     let whole = findings.summary(&corpus, args.shard);
-    report_scenarios(&whole, &corpus, voice);
-    report_coverage(&corpus, voice);
     let failures = Failures::of(&whole.scenarios);
+    // The coverage of a search that was cut short says nothing.
+    if !args.fail_fast || failures.first().is_none() {
+        report_scenarios(&whole, &corpus, voice);
+        report_coverage(&corpus, voice);
+    }
+    report_warnings(&whole, voice);
     let text = failures.text(|name, seed| folders.get(&(name.to_owned(), seed)).cloned());
     if !text.is_empty() {
         voice.say(format!("\n{text}"));
@@ -140,10 +146,7 @@ fn run(args: &HuntArgs, host: &Host, voice: &mut Voice) -> Result<Exit, Error> {
 
 /// The selected scenarios, by name.
 fn load(args: &HuntArgs, voice: &mut Voice) -> Result<Vec<Loaded>, PlanError> {
-    let mut all = Vec::new();
-    for found in files::find(&args.paths)? {
-        all.push(with_quirks(files::load(&found)?, &args.quirks)?);
-    }
+    let all = load_all(&args.paths, &args.overrides)?;
     let mut all = selected(all, &args.filters)?;
     let skipped: Vec<Loaded> = all.extract_if(.., |loaded| needs_exec(&loaded.scenario)).collect();
     for Loaded { scenario, .. } in skipped {
@@ -178,9 +181,8 @@ fn open(args: &HuntArgs, scenarios: &[Loaded], voice: &mut Voice) -> Result<Corp
         voice.remark(format!("starting from {cases} and {trials}"));
     }
     if (corpus.cases(), corpus.trials()) != (stored_cases, stored_trials) {
-        voice.remark(
-            "note: cases of changed scenarios are dropped, and so are results of another build or other quirks",
-        );
+        voice
+            .remark("note: cases of changed scenarios are dropped, and so are counts of another build or other quirks");
     }
     Ok(corpus)
 }
@@ -188,7 +190,7 @@ fn open(args: &HuntArgs, scenarios: &[Loaded], voice: &mut Voice) -> Result<Corp
 /// Runs rounds until the budget is spent. Findings are written as they come, so that they can be read during a long hunt.
 fn search(
     args: &HuntArgs,
-    host: &Host,
+    executor: &dyn Executor,
     hunt: &mut Hunt<'_>,
     findings: &mut Findings<'_>,
     voice: &mut Voice,
@@ -198,7 +200,7 @@ fn search(
     let trial = |scenario: &Scenario, seed, wanted: Wanted<'_>| {
         let (watched, stopwatch) = (watchdog.watch(scenario, seed, false), Stopwatch::start());
         let gauge = Some(&*watched.gauge);
-        let outcome = outcome_of(host.runner, scenario, seed, Wanted { gauge, ..wanted });
+        let outcome = executor.outcome(scenario, seed, Wanted { gauge, ..wanted });
         (outcome, stopwatch.elapsed())
     };
     let (started, mut saved, mut trials) = (Stopwatch::start(), Stopwatch::start(), 0);
@@ -208,7 +210,7 @@ fn search(
                 let mut progress = progress.lock().expect("progress does not panic");
                 progress.trial(&ran.scenario.name, &ran.outcome, ran.wall);
                 if args.json {
-                    let trial = TrialLine::new(&ran.scenario, &Ruled::of(&ran.outcome, ran.wall));
+                    let trial = TrialLine::of(&ran.scenario, &ran.outcome, ran.wall);
                     let mutated = ran.is_mutated;
                     voice.json(&Line { trial, mutated });
                 }
@@ -244,6 +246,15 @@ fn report_scenarios(whole: &RunSummary, corpus: &Corpus, voice: &mut Voice) {
         let (name, verdict, trials) = (terminal(&row.scenario), row.verdict.to_string(), thousands(row.trials));
         let cases = thousands(corpus.scenarios[&row.scenario].cases.len() as u64);
         voice.say(format!("{name:<width$}  {verdict:<12} {trials:>10} {cases:>7}"));
+    }
+}
+
+/// Earlier findings, and what a scenario forbids in vain. Random trials often have idle faults, so those are left out.
+fn report_warnings(whole: &RunSummary, voice: &mut Voice) {
+    for ScenarioSummary { row, .. } in &whole.scenarios {
+        for warning in row.important_notes.iter().chain(row.coverage.unenforced.keys()) {
+            voice.say(terminal(&format!("warning: {}: {warning}", row.scenario)));
+        }
     }
 }
 

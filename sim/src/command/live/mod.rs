@@ -4,36 +4,26 @@ pub mod fault;
 mod recording;
 mod trial;
 
-use std::collections::BTreeMap;
-use std::io::{self, Write};
-use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, mpsc};
-use std::thread;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
-use reports::escape::{shell_word, terminal};
-use reports::numbers::counted;
 use signal_hook::consts::{SIGINT, SIGTERM};
-use sim_gateway::{Addresses, Echo};
+use sim_gateway::Echo;
 
 use super::Host;
+use super::args::SweepArgs;
 use super::args::live::{ExecArgs, LiveArgs, ServeArgs};
 use super::exit::Exit;
-use super::line::TrialLine;
-use super::plan::{PlanError, one_seed, threads, with_quirks};
-use super::verdict::{Occasion, exit_of, verdict_text};
+use super::plan::{PlanError, RunPlan, plan_live, threads};
+use super::run::{Run, open};
 use super::voice::Voice;
-use super::wall;
 use crate::load::files::{self, Loaded};
-use crate::scenario::Expectation;
-use crate::sweep::keep::{Store, report_line};
-use crate::sweep::story::story;
+use crate::runner::outcome::{Guests, Unenforced};
 use crate::sweep::summary::Notes;
-use crate::sweep::{Came, judge};
-use trial::{Live, Mode, Ran};
+use trial::{Mode, RealTime};
 
-pub use recording::Recording;
+pub use recording::{RECORDING, Recording};
 
 const BROKER_PORT: u16 = 9092;
 const CONTROL_PORT: u16 = 9091;
@@ -55,16 +45,18 @@ pub fn serve(args: &ServeArgs, host: &Host) -> Exit {
     let default_control = if args.port == BROKER_PORT { CONTROL_PORT } else { 0 };
     let (port, control_port) = (args.port, args.control_port.unwrap_or(default_control));
     let mode = Mode::Serve { port, control_port };
-    run(&args.common, host, loaded.map_err(Into::into), (None, 1), mode)
+    let sweep = SweepArgs::default();
+    let plan = || plan_live(loaded?, &args.common, &sweep, None, host.seed_variable.as_deref());
+    run(plan(), mode, &args.common, &sweep, host)
 }
 
 /// Runs a command or the scenario's programs against a cluster.
 pub fn exec(args: &ExecArgs, host: &Host) -> Exit {
-    let seeds = args.seeds.as_ref().map(|seeds| seeds.0.clone());
-    let echo = match (&seeds, args.common.json) {
-        (Some(_), _) => Echo::No,
-        (None, true) => Echo::Stderr,
-        (None, false) => Echo::Alike,
+    let is_sweep = args.seeds.is_some() || args.sweep.time.is_some();
+    let echo = match (is_sweep || args.sweep.quiet, args.common.json) {
+        (true, _) => Echo::No,
+        (false, true) => Echo::Stderr,
+        (false, false) => Echo::Alike,
     };
     let directory = args
         .file
@@ -78,53 +70,47 @@ pub fn exec(args: &ExecArgs, host: &Host) -> Exit {
     };
     // A trial in real time mostly waits.
     let jobs = args.jobs.map_or_else(|| threads(None) * 4, usize::from);
-    run(
-        &args.common,
-        host,
-        files::load_for_real_clients(&args.file).map_err(Into::into),
-        (seeds, jobs),
-        mode,
-    )
+    let plan = || {
+        let (loaded, variable) = (files::load_for_real_clients(&args.file)?, host.seed_variable.as_deref());
+        if args.command.is_empty() && loaded.scenario.programs.is_empty() {
+            return Err(PlanError::NothingToExec);
+        }
+        let plan = plan_live(loaded, &args.common, &args.sweep, args.seeds.as_ref(), variable)?;
+        Ok(RunPlan {
+            jobs: if is_sweep { jobs } else { 1 },
+            ..plan
+        })
+    };
+    run(plan(), mode, &args.common, &args.sweep, host)
 }
 
-fn run(
-    args: &LiveArgs,
-    host: &Host,
-    loaded: Result<Loaded, PlanError>,
-    (seeds, jobs): (Option<Range<u64>>, usize),
-    mode: Mode<'_>,
-) -> Exit {
-    let mut voice = Voice::new(args.json, false);
-    let prepared = loaded.and_then(|loaded| {
-        let loaded = with_quirks(loaded, &args.quirks)?;
-        let seed = match one_seed(args.seed, host.seed_variable.as_deref(), &loaded.scenario) {
-            Err(PlanError::NoSeed) => loaded.scenario.seeds.start,
-            seed => seed?,
-        };
-        let store = args.out.as_deref().map_or_else(|| Store::by_time(wall::now), Store::at);
-        store.prepare()?;
-        Ok((loaded, seed, store.with_plots(!args.no_plots)))
-    });
-    let (loaded, seed, store) = match prepared {
+fn run(plan: Result<RunPlan, PlanError>, mode: Mode<'_>, args: &LiveArgs, sweep: &SweepArgs, host: &Host) -> Exit {
+    let mut voice = Voice::new(args.json, sweep.quiet);
+    // A sweep does not resume, because its programs may have changed.
+    let (store, plan) = match plan.and_then(|plan| Ok((open(&plan, false)?.0, plan))) {
         Ok(prepared) => prepared,
         Err(error) => {
             voice.report(error.render(voice.terminal));
             return voice.end(error.exit());
         }
     };
-    match (&mode, loaded.scenario.programs.is_empty()) {
-        (Mode::Exec { command: [], .. }, true) => {
-            voice.report("error: there is nothing to run\n  hint: add `-- COMMAND`, or [[programs]] to the scenario");
-            return voice.end(Exit::Usage);
-        }
-        (Mode::Serve { .. }, false) => {
-            voice.report("warning: the scenario's programs are not started; only `trial exec` runs them")
-        }
-        _ => {}
+    for (loaded, _) in &plan.scenarios {
+        warn(loaded, &mode, args, &mut voice);
     }
-    if seeds.as_ref().is_some_and(Range::is_empty) {
-        voice.report("error: the range of seeds is empty");
-        return voice.end(Exit::NothingSelected);
+    let executor = RealTime {
+        args,
+        store: &store,
+        interrupted: interruption(),
+        mode,
+    };
+    let exit = Run::new(plan, &executor, &store, Some(&executor.interrupted)).complete(None, sweep, host, &mut voice);
+    voice.end(exit)
+}
+
+/// Says what should be known before waiting for a trial in real time.
+fn warn(loaded: &Loaded, mode: &Mode<'_>, args: &LiveArgs, voice: &mut Voice) {
+    if matches!(mode, Mode::Serve { .. }) && !loaded.scenario.programs.is_empty() {
+        voice.report("warning: the scenario's programs are not started; only `trial exec` runs them");
     }
     if !args.bind.is_loopback() {
         voice.report(format!(
@@ -136,17 +122,9 @@ fn run(
     for note in Notes::of(&loaded.scenario, &loaded.marks).important {
         voice.report(format!("warning: {note}"));
     }
-    let live = Live {
-        args,
-        scenario: &loaded.scenario,
-        store,
-        interrupted: interruption(),
-        mode,
-        is_sweep: seeds.is_some(),
-    };
-    voice.flush();
-    let exit = run_seeds(&live, &loaded, (seeds, seed), jobs, &mut voice);
-    voice.end(exit)
+    for unenforced in Unenforced::all(&loaded.scenario, Guests::RealClients) {
+        voice.report(format!("warning: {unenforced}"));
+    }
 }
 
 /// A flag that the first SIGINT or SIGTERM sets. A second one ends the process, and with it its children.
@@ -158,111 +136,4 @@ fn interruption() -> Arc<AtomicBool> {
             .expect("these signals can be handled");
     }
     flag
-}
-
-/// Runs `seeds`, or else the one `seed` with all its details.
-fn run_seeds(
-    live: &Live<'_>,
-    loaded: &Loaded,
-    (seeds, seed): (Option<Range<u64>>, u64),
-    jobs: usize,
-    voice: &mut Voice,
-) -> Exit {
-    let is_sweep = live.is_sweep;
-    let left: Mutex<Box<dyn Iterator<Item = u64> + Send>> = Mutex::new(match seeds {
-        Some(seeds) => Box::new(seeds),
-        None => Box::new([seed].into_iter()),
-    });
-    let notes = Notes::of(&loaded.scenario, &loaded.marks);
-    let ready = |addresses: &Addresses| {
-        if let Mode::Serve { .. } = live.mode {
-            // The trial goes on if nobody reads them.
-            let _ = writeln!(io::stderr(), "control={}", addresses.control);
-            let _ = writeln!(io::stdout(), "bootstrap.servers={}", addresses.bootstrap(0));
-        }
-    };
-    let mut missing = match &loaded.scenario.expect {
-        Expectation::Pass => Vec::new(),
-        Expectation::Finds(names) => names.clone(),
-    };
-    let (mut exit, mut verdicts) = (Exit::AsExpected, BTreeMap::new());
-    thread::scope(|scope| {
-        let (sender, results) = mpsc::channel();
-        for _ in 0..if is_sweep { jobs } else { 1 } {
-            let (sender, left, notes) = (sender.clone(), &left, &notes);
-            let next = move || left.lock().unwrap_or_else(PoisonError::into_inner).next();
-            scope.spawn(move || {
-                while let Some(seed) = next().filter(|_| !is_sweep || !live.interrupted.load(Ordering::Relaxed)) {
-                    let _ = sender.send((seed, live.run(seed, ready, |outcome| outcome.with_notes(&notes.all))));
-                }
-            });
-        }
-        drop(sender);
-        for (seed, ran) in results {
-            let ran = match ran {
-                Ok(ran) => ran,
-                Err(error) => {
-                    live.interrupted.store(true, Ordering::Relaxed);
-                    exit = exit.or_worse(report_failure(&error, voice));
-                    continue;
-                }
-            };
-            let ruled = judge(seed, &ran.outcome, ran.wall);
-            voice.json(&TrialLine::new(&ran.scenario, &ruled));
-            missing.retain(|name| !ruled.found.contains(&name.as_str()));
-            *verdicts.entry(ruled.verdict.to_string()).or_insert(0) += 1;
-            exit = exit.or_worse(exit_of(ruled.came));
-            let verdict = verdict_text(&ran.scenario, &ruled, Occasion::First);
-            match is_sweep {
-                true if ruled.came == Came::AsExpected => voice.say(format!("seed {seed}: {}", ruled.verdict)),
-                true => voice.say(format!("seed {seed}: {verdict}\n{}", files_text(&ran))),
-                false => {
-                    ran.outcome.iter().for_each(|outcome| voice.remark(story(outcome)));
-                    voice.remark(files_text(&ran));
-                    voice.say(verdict);
-                }
-            }
-            voice.flush();
-        }
-    });
-    if is_sweep {
-        let counts: Vec<String> = verdicts
-            .iter()
-            .map(|(verdict, count)| format!("{count} {verdict}"))
-            .collect();
-        voice.say(format!(
-            "{} · {}",
-            counted(verdicts.values().sum(), "trial"),
-            counts.join(" · ")
-        ));
-    }
-    if !missing.is_empty() && exit == Exit::AsExpected {
-        voice.say(format!("expected, but found in no trial: {}", missing.join(", ")));
-        return Exit::Violation;
-    }
-    exit
-}
-
-fn files_text(ran: &Ran) -> String {
-    let folder = ran.folder.to_string_lossy();
-    format!(
-        "files: {}\n{}replay: trial replay {}",
-        terminal(&folder),
-        report_line(&ran.folder).map(|line| line + "\n").unwrap_or_default(),
-        shell_word(&folder)
-    )
-}
-
-fn report_failure(error: &io::Error, voice: &mut Voice) -> Exit {
-    let (hint, exit) = match error.kind() {
-        io::ErrorKind::AddrInUse => (
-            "\n  hint: choose other ports with --port and --control-port; 0 picks free ones",
-            Exit::Usage,
-        ),
-        io::ErrorKind::AddrNotAvailable => ("\n  hint: --bind takes an address of this machine", Exit::Usage),
-        io::ErrorKind::InvalidInput => ("\n  hint: each broker needs a port, from --port on", Exit::Usage),
-        _ => ("", Exit::Internal),
-    };
-    voice.report(format!("error: {}{hint}", terminal(&error.to_string())));
-    exit
 }

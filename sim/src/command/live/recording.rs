@@ -1,27 +1,38 @@
 //! Replays a trial of `serve` or `exec` from its folder, without its clients.
 
-use core::time::Duration;
+use std::io;
 use std::path::{Path, PathBuf};
 
+use reports::escape::terminal;
+use reports::record::{self, RunRecord};
 use sim_gateway::{Header, Replayer};
 
+use crate::command::exit::Exit;
 use crate::command::identity;
+use crate::command::line::TrialLine;
+use crate::command::overrides::Overrides;
 use crate::command::plan::PlanError;
-use crate::command::wall::Stopwatch;
+use crate::command::summary::command;
+use crate::command::trial::timed;
+use crate::command::voice::Voice;
 use crate::load::files::{Loaded, load_one};
-use crate::panics::{self, Panic};
-use crate::runner::{self, Outcome, Wanted, on_fresh_thread};
+use crate::runner::{self, Outcome, Wanted};
 use crate::scenario::Scenario;
+use crate::sweep::executor::{Executor, Finished};
+use crate::sweep::keep::report_line;
 use crate::sweep::seed::Seed;
 
 /// The recording in a trial's folder.
-pub(super) const RECORDING: &str = "traffic.bin";
+pub const RECORDING: &str = "traffic.bin";
 const SCENARIO: &str = "scenario.toml";
+const RECORD: &str = "record.json";
 
 /// A folder with a recording.
 pub struct Recording {
-    folder: PathBuf,
+    pub folder: PathBuf,
     header: Header,
+    /// How the trial came out when it was recorded. One that panicked has no record.
+    stored: Option<RunRecord>,
 }
 
 impl Recording {
@@ -38,16 +49,19 @@ impl Recording {
         let (header, _) =
             Replayer::open(&file).map_err(|error| PlanError::Recording(format!("{}: {error}", file.display())))?;
         let folder = folder.to_owned();
-        Ok(Some(Recording { folder, header }))
+        let stored = Some(folder.join(RECORD)).filter(|file| file.exists());
+        let stored = stored.map(|file| record::load(&file)).transpose();
+        let stored = stored.map_err(|error| PlanError::Recording(format!("failed to {error}")))?;
+        Ok(Some(Recording { folder, header, stored }))
     }
 
-    /// Its scenario and seed, which cannot be changed.
-    pub fn load(&self, seed: Option<Seed>, quirks: &[String]) -> Result<(Loaded, u64), PlanError> {
+    /// Its scenario and seed, which cannot be changed. `--allow` changes only how it is judged.
+    pub fn load(&self, seed: Option<Seed>, overrides: &Overrides) -> Result<(Loaded, u64), PlanError> {
         let refuse = |why: String| Err(PlanError::Recording(why));
         let Header {
             seed: recorded, site, ..
         } = &self.header;
-        if seed.is_some_and(|Seed(seed)| seed != *recorded) || !quirks.is_empty() {
+        if seed.is_some_and(|Seed(seed)| seed != *recorded) || !overrides.quirks.is_empty() {
             return refuse(format!(
                 "it only fits seed {recorded} and the quirks that it was run with; leave out --seed and --quirk"
             ));
@@ -63,27 +77,89 @@ impl Recording {
             return refuse(format!("{SCENARIO} is not the scenario that it was recorded with"));
         }
         scenario.name.clone_from(&self.header.scenario);
-        Ok((loaded, *recorded))
+        Ok((overrides.apply(loaded)?, *recorded))
     }
 
-    /// Runs the trial again.
-    pub fn replay(&self, scenario: &Scenario, wanted: Wanted<'_>) -> (Result<Outcome, Panic>, Duration) {
-        let stopwatch = Stopwatch::start();
-        let run = || {
-            let (header, mut gateway) =
-                Replayer::open(&self.folder.join(RECORDING)).expect("it was opened a moment ago");
-            runner::run_real(scenario, header.seed, &header.site, &mut gateway, wanted)
+    /// Whether another build stored a verdict with it.
+    pub fn has_foreign_verdict(&self) -> bool {
+        self.stored.is_some() && self.header.version != identity::build()
+    }
+
+    /// Whether a replay is known to be another trial than the recorded one.
+    pub fn differs_from(&self, outcome: &Outcome) -> bool {
+        self.stored
+            .as_ref()
+            .is_some_and(|stored| stored.digest != format!("{:016x}", outcome.digest))
+    }
+
+    /// After a replay that did not differ, shows the stored verdict if it may be another.
+    pub fn compare(&self, Outcome { judgement, .. }: &Outcome, voice: &mut Voice) {
+        let Some(stored) = &self.stored else {
+            return voice.report(format!(
+                "warning: without {RECORD}, it is unknown whether this is the recorded trial"
+            ));
         };
-        (on_fresh_thread(|| panics::catch(run)), stopwatch.elapsed())
+        let is_judged_alike = (stored.verdict, &stored.signature) == (judgement.word, &judgement.signature);
+        if self.has_foreign_verdict() || !is_judged_alike {
+            self.print_verdict(stored, voice);
+        }
+        if !is_judged_alike {
+            voice.say("the same events were repeated, and are now judged differently:");
+        }
     }
 
-    /// How a replay with this digest differs from the recorded trial, if it does.
-    pub fn difference(&self, digest: u64) -> Option<String> {
-        let recorded = reports::record::load(&self.folder.join("record.json")).ok()?.digest;
-        let (digest, version) = (format!("{digest:016x}"), &self.header.version);
-        (recorded != digest).then(|| match version == identity::build() {
-            true => format!("the recorded digest is {recorded}; the scenario or the recording has been changed"),
-            false => format!("the recorded digest is {recorded}; replay it with version {version}, which recorded it"),
-        })
+    /// Shows the stored verdict in place of a replay. Recorded requests do not react to other responses, so a verdict
+    /// on a replay that differs would say nothing about the clients.
+    pub fn show_stored(&self, quirks: &[String], voice: &mut Voice) -> Exit {
+        let stored = self.stored.as_ref().expect("only a stored trial can differ");
+        voice.json(&TrialLine::stored(stored.clone(), quirks.to_vec()));
+        for finding in &stored.findings {
+            voice.remark(terminal(&format!(
+                "{} ({}): {}",
+                finding.check, finding.ruling, finding.evidence
+            )));
+        }
+        self.print_verdict(stored, voice);
+        let why = match self.has_foreign_verdict() {
+            true => format!(
+                "this build cannot repeat the trial, which needs Trial {}",
+                self.header.version
+            ),
+            false => "the scenario or the recording has been changed".to_owned(),
+        };
+        voice.say(terminal(&format!(
+            "not replayed exactly: {why}; the stored verdict stands"
+        )));
+        Exit::NotDeterministic
+    }
+
+    fn print_verdict(&self, stored: &RunRecord, voice: &mut Voice) {
+        voice.say(terminal(&format!(
+            "stored verdict of Trial {}: {}",
+            self.header.version, stored.verdict
+        )));
+        if let Some(signature) = stored.title.as_ref().or(stored.signature.as_ref()) {
+            voice.say(format!("  {}\n  {}", terminal(signature), terminal(&stored.evidence)));
+        }
+        let draw = || {
+            format!(
+                "to draw its report: {}",
+                command("report", &Path::new(".").join(&self.folder), "", &[])
+            )
+        };
+        voice.remark(report_line(&self.folder).unwrap_or_else(draw));
+    }
+}
+
+impl Executor for Recording {
+    fn is_deterministic(&self) -> bool {
+        true
+    }
+
+    fn execute(&self, scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> io::Result<Finished> {
+        let (header, mut gateway) = Replayer::open(&self.folder.join(RECORDING))?;
+        Ok(timed(seed, || {
+            runner::run_real(scenario, seed, &header.site, &mut gateway, wanted)
+        }))
     }
 }

@@ -1,33 +1,32 @@
-//! One trial with real clients: its ports, processes, recording and files.
+//! The executor of real clients in real time: a trial's ports, processes and recording.
 
 use core::time::Duration;
 use std::ffi::OsString;
+use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::{fs, io, thread};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
 
 use reports::escape::{self, terminal};
 use sim_gateway::{Addresses, Command, Echo, Header, Options, Reactor, Recorder, Stop};
 
 use super::recording::RECORDING;
 use crate::command::args::live::LiveArgs;
+use crate::command::trial::timed;
 use crate::command::{identity, wall};
-use crate::panics::{self, Panic};
-use crate::runner::{self, Outcome, Wanted, on_fresh_thread};
+use crate::runner::{self, Wanted, on_fresh_thread};
 use crate::scenario::Scenario;
+use crate::sweep::executor::{Executor, Finished, Scratch};
 use crate::sweep::keep::Store;
-use crate::sweep::{Came, judge};
 use crate::world::external::{self, Site};
 
-/// What the trials of one command share.
-pub(super) struct Live<'a> {
+/// Runs trials with real clients. Each repeats only from its recording.
+pub(super) struct RealTime<'a> {
     pub args: &'a LiveArgs,
-    pub scenario: &'a Scenario,
-    pub store: Store,
+    pub store: &'a Store,
     pub interrupted: Arc<AtomicBool>,
     pub mode: Mode<'a>,
-    pub is_sweep: bool,
 }
 
 pub(super) enum Mode<'a> {
@@ -43,33 +42,30 @@ pub(super) enum Mode<'a> {
     },
 }
 
-pub(super) struct Ran {
-    pub scenario: Scenario,
-    pub outcome: Result<Outcome, Panic>,
-    pub wall: Duration,
-    pub folder: PathBuf,
-}
+impl Executor for RealTime<'_> {
+    fn is_deterministic(&self) -> bool {
+        false
+    }
 
-impl Live<'_> {
-    /// Runs a trial and keeps its files. `finish` may add to the outcome before that.
-    pub fn run(
-        &self,
-        seed: u64,
-        ready: impl FnMut(&Addresses) + Send,
-        finish: impl Fn(Outcome) -> Outcome,
-    ) -> io::Result<Ran> {
-        let mut scenario = self.scenario.case(seed).into_owned();
-        raise_limits(&mut scenario);
-        let scratch = self.store.scratch(&scenario, seed).map_err(io::Error::other)?;
-        let bound = Reactor::bind(self.options(&scenario, seed, &scratch));
-        let (reactor, paced) = bound.inspect_err(|_| drop(fs::remove_dir(&scratch)))?;
+    fn cancel(&self) {
+        self.interrupted.store(true, Ordering::Relaxed);
+    }
+
+    fn execute(&self, scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> io::Result<Finished> {
+        let mut scratch = Scratch {
+            folder: self.store.scratch(scenario, seed).map_err(io::Error::other)?,
+            scenario: Box::new(scenario.case(seed).into_owned()),
+        };
+        let scenario = &mut *scratch.scenario;
+        raise_limits(scenario);
+        let (reactor, paced) = Reactor::bind(self.options(scenario, seed, &scratch.folder))?;
         let site = Site {
             host: reactor.addresses().host.clone(),
             ports: reactor.addresses().ports.clone(),
             ends_with_duration: matches!(self.mode, Mode::Exec { command: [], .. }),
         };
         // The boot is skipped, so time 0 lies that far in the past.
-        let boot = on_fresh_thread(|| external::boot_time(&scenario, seed, &site));
+        let boot = on_fresh_thread(|| external::boot_time(scenario, seed, &site));
         scenario.wall_clock = scenario
             .wall_clock
             .or(Some(wall::epoch_millis().saturating_sub(boot.as_millis() as u64)));
@@ -80,47 +76,37 @@ impl Live<'_> {
             seed,
             site,
         };
-        let mut gateway = Recorder::create(&scratch.join(RECORDING), &header, paced)?;
-        let stopwatch = wall::Stopwatch::start();
-        let outcome = thread::scope(|scope| {
-            let warn = |warning: &str| {
-                drop(io::Write::write_all(
-                    &mut io::stderr(),
-                    format!("warning: {}\n", terminal(warning)).as_bytes(),
-                ))
+        let mut gateway = Recorder::create(&scratch.folder.join(RECORDING), &header, paced)?;
+        let finished = thread::scope(|scope| {
+            // The trial goes on if nobody reads these lines.
+            let warn =
+                |warning: &str| drop(io::stderr().write_all(format!("warning: {}\n", terminal(warning)).as_bytes()));
+            let ready = |addresses: &Addresses| {
+                if let Mode::Serve { .. } = self.mode {
+                    let _ = writeln!(io::stderr(), "control={}", addresses.control);
+                    let _ = writeln!(io::stdout(), "bootstrap.servers={}", addresses.bootstrap(0));
+                }
             };
             let reactor = thread::Builder::new()
                 .name("gateway".to_owned())
                 .spawn_scoped(scope, move || reactor.run(ready, warn))?;
-            let wanted = Wanted {
-                record: true,
-                timeline: true,
-                ..Wanted::default()
-            };
-            let outcome = on_fresh_thread(|| {
-                panics::catch(|| runner::run_real(&scenario, seed, &header.site, &mut gateway, wanted))
+            let finished = timed(seed, || {
+                runner::run_real(scenario, seed, &header.site, &mut gateway, wanted)
             });
             let recorded = gateway.finish();
             reactor
                 .join()
                 .unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
-            recorded.map(|()| outcome.map(finish))
+            recorded.map(|()| finished)
         })?;
-        let wall = stopwatch.elapsed();
-        // Drawing takes processor time from the trials that still run. A replay draws the plots on demand.
-        let with_plots = !self.is_sweep || judge(seed, &outcome, wall).came != Came::AsExpected;
-        let folder = self
-            .store
-            .keep_with(&scenario, seed, outcome.as_ref().ok(), &scratch, with_plots)
-            .map_err(io::Error::other)?;
-        Ok(Ran {
-            scenario,
-            outcome,
-            wall,
-            folder,
+        Ok(Finished {
+            scratch: Some(scratch),
+            ..finished
         })
     }
+}
 
+impl RealTime<'_> {
     fn options(&self, scenario: &Scenario, seed: u64, scratch: &Path) -> Options {
         let instances = scenario
             .programs

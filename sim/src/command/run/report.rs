@@ -1,5 +1,8 @@
-//! What `trial run` prints and publishes when its trials are done.
+//! What a run prints and publishes when its trials are done.
 
+use std::io;
+
+use reports::escape::terminal;
 use reports::numbers::{counted, thousands};
 use reports::run::{RunSummary, SCHEMA_VERSION, ScenarioSummary};
 
@@ -10,23 +13,20 @@ use crate::command::plan::Mode;
 use crate::command::publish::Publish;
 use crate::command::shard::Shard;
 use crate::command::summary::{command, exit, results};
+use crate::command::verdict::{Occasion, verdict_text};
 use crate::command::voice::Voice;
-use crate::sweep::engine::{Swept, Trouble};
+use crate::runner::Outcome;
+use crate::sweep::engine::Swept;
+use crate::sweep::executor::Trouble;
 use crate::sweep::failures::Failures;
 use crate::sweep::keep::report_line;
+use crate::sweep::story::story;
 use crate::sweep::summary::summarize;
 use crate::sweep::tally::Group;
 
-impl Run {
-    /// Prints the results. The last line is the command that replays a failure, or else the page to open.
-    pub(super) fn report(
-        &self,
-        mut swept: Swept,
-        collected: &Collected,
-        publish: &Publish,
-        is_verbose: bool,
-        voice: &mut Voice,
-    ) -> Exit {
+impl Run<'_> {
+    /// Prints and publishes the results.
+    pub(super) fn report(&self, mut swept: Swept, collected: &Collected, publish: &Publish, voice: &mut Voice) -> Exit {
         self.draw_comparisons(collected, &mut swept.troubles);
         let summary = self.summary(&swept);
         let mut exit = exit(&summary);
@@ -36,8 +36,61 @@ impl Run {
                 exit = exit.or_worse(Exit::Internal);
             }
         }
-        voice.say(results(&summary, is_verbose, voice.colour()));
-        for line in self.footnotes(&swept, collected) {
+        if let Some(error) = &swept.error {
+            exit = exit.or_worse(report_error(error, voice));
+            if summary.scenarios.is_empty() {
+                return exit;
+            }
+        }
+        match &collected.single {
+            Some(outcome) => self.print_trial(outcome, &summary.scenarios[0], &swept, publish, voice),
+            None => self.print_table(&summary, &swept, collected, publish, voice),
+        }
+        if let Err(error) = publish.write(&summary, voice) {
+            voice.report(format!("error: {error}"));
+            exit = exit.or_worse(Exit::Internal);
+        }
+        exit
+    }
+
+    fn print_trial(
+        &self,
+        outcome: &Outcome,
+        summary: &ScenarioSummary,
+        swept: &Swept,
+        publish: &Publish,
+        voice: &mut Voice,
+    ) {
+        voice.remark(story(outcome));
+        let mut lines = Vec::from_iter(publish.index_line());
+        if let Some(folder) = swept.folders.get(&(0, outcome.seed)) {
+            lines.push(terminal(&format!("files: {}", folder.display())));
+            lines.extend(report_line(folder));
+            lines.push(format!("replay: {}", self.replay(swept, 0, outcome.seed)));
+        }
+        voice.remark(lines.join("\n"));
+        voice.say(verdict_text(
+            &self.plan.scenarios[0].0.scenario,
+            outcome,
+            Occasion::First,
+        ));
+        let missing = summary.row.missing();
+        if !missing.is_empty() {
+            voice.say(format!("expected, but found in no trial: {}", missing.join(", ")));
+        }
+    }
+
+    /// The last line is the command that replays a failure, or else the page to open.
+    fn print_table(
+        &self,
+        summary: &RunSummary,
+        swept: &Swept,
+        collected: &Collected,
+        publish: &Publish,
+        voice: &mut Voice,
+    ) {
+        voice.say(results(summary, self.is_verbose, voice));
+        for line in self.footnotes(swept, collected) {
             voice.say(line);
         }
         let failures = Failures::of(&summary.scenarios);
@@ -48,7 +101,16 @@ impl Run {
         }
         self.shrink(&failures, folder, voice);
         let failed = failures.first().and_then(|(name, first)| folder(name, first.seed));
-        let only = collected.first_folder.clone().filter(|_| summary.scenarios.len() == 1);
+        let only = match &summary.scenarios[..] {
+            [ScenarioSummary { row, .. }] => {
+                let shown = row
+                    .expected
+                    .iter()
+                    .find_map(|expected| folder(&row.scenario, expected.first_seed?));
+                shown.or_else(|| swept.folders.values().next().cloned())
+            }
+            _ => None,
+        };
         let mut ending = Vec::from_iter(publish.index_line());
         ending.extend(failed.or(only).and_then(|folder| report_line(&folder)));
         ending.extend(
@@ -58,16 +120,26 @@ impl Run {
         );
         ending.extend(match failures.first() {
             Some((_, first)) => Some(first.replay.clone()),
-            None => self.repeat_missing(&summary),
+            None => self.repeat_missing(summary),
         });
         if !ending.is_empty() {
             voice.say(format!("\n{}", ending.join("\n")));
         }
-        if let Err(error) = publish.write(&summary, voice) {
-            voice.report(format!("error: {error}"));
-            exit = exit.or_worse(Exit::Internal);
+    }
+
+    /// The command that runs a trial again: from its seed, or else from its recording.
+    fn replay(&self, swept: &Swept, scenario: usize, seed: u64) -> String {
+        if !self.executor.is_deterministic() {
+            let folder = swept.folders.get(&(scenario, seed));
+            return folder.map_or_else(String::new, |folder| command("replay", folder, "", &[]));
         }
-        exit
+        let file = &self.plan.scenarios[scenario].0.path;
+        command(
+            "replay",
+            file,
+            &format!(" --seed {seed}"),
+            &self.plan.overrides.arguments(),
+        )
     }
 
     /// Plots the scenarios that share a `compare` value side by side, for the index.
@@ -84,8 +156,12 @@ impl Run {
         let ran = swept.tallies.iter().enumerate().filter(|(_, tally)| tally.trials > 0);
         let scenarios = ran.map(|(index, tally)| {
             let (loaded, seeds) = &plan.scenarios[index];
-            let is_complete = plan.mode != Mode::One && tally.trials == seeds.end - seeds.start;
-            let replay = |seed| command("replay", &loaded.path, &format!(" --seed {seed}"), &plan.quirks);
+            let is_complete = match self.executor.is_deterministic() {
+                true => plan.mode != Mode::One && tally.trials == seeds.end - seeds.start,
+                // No seed is known to show it, so the trials that ran must, unless one of them failed.
+                false => tally.failures.is_empty(),
+            };
+            let replay = |seed| self.replay(swept, index, seed);
             ScenarioSummary {
                 key: self.keys[index].clone(),
                 file: loaded.path.display().to_string(),
@@ -124,7 +200,12 @@ impl Run {
             lines.push(format!("ran {from}{} per scenario", counted(most, "seed")));
         } else if ran < plan.trials() {
             let left = counted(plan.trials() - ran, "trial");
-            lines.push(format!("{left} not run: the first failure ended the run"));
+            let why = match () {
+                () if swept.error.is_some() => "an error ended the run",
+                () if collected.ended_early => "the first failure ended the run",
+                () => "the run was interrupted",
+            };
+            lines.push(format!("{left} not run: {why}"));
         }
         if collected.verified > 0 {
             let verified = counted(collected.verified, "trial");
@@ -150,13 +231,13 @@ impl Run {
         let missed = summary
             .scenarios
             .iter()
-            .find(|scenario| !scenario.row.missing().is_empty())?;
+            .find(|scenario| self.executor.is_deterministic() && !scenario.row.missing().is_empty())?;
         let (loaded, seeds) = &self.plan.scenarios[self.index_of(&missed.row.scenario)?];
         let flags = match self.plan.mode {
             Mode::Sweep => format!(" --seeds {}..{}", seeds.start, seeds.end),
             Mode::Own | Mode::One | Mode::For(_) => String::new(),
         };
-        Some(command("run", &loaded.path, &flags, &self.plan.quirks))
+        Some(command("run", &loaded.path, &flags, &self.plan.overrides.arguments()))
     }
 
     pub(super) fn index_of(&self, scenario: &str) -> Option<usize> {
@@ -165,4 +246,19 @@ impl Run {
             .iter()
             .position(|(loaded, _)| loaded.scenario.name == scenario)
     }
+}
+
+/// Says why the executor could not run a trial.
+fn report_error(error: &io::Error, voice: &mut Voice) -> Exit {
+    let (hint, exit) = match error.kind() {
+        io::ErrorKind::AddrInUse => (
+            "\n  hint: choose other ports with --port and --control-port; 0 picks free ones",
+            Exit::Usage,
+        ),
+        io::ErrorKind::AddrNotAvailable => ("\n  hint: --bind takes an address of this machine", Exit::Usage),
+        io::ErrorKind::InvalidInput => ("\n  hint: each broker needs a port, from --port on", Exit::Usage),
+        _ => ("", Exit::Internal),
+    };
+    voice.report(format!("error: {}{hint}", terminal(&error.to_string())));
+    exit
 }

@@ -18,7 +18,7 @@ use crate::scenario::Scenario;
 use crate::sweep::failures::Failures;
 use crate::verdict::Word;
 
-impl Run {
+impl Run<'_> {
     /// Each kept failure gets an equal share of the time that is left. Trouble here does not change the run's result.
     pub(super) fn shrink(
         &self,
@@ -51,7 +51,7 @@ impl Run {
         folder: &Path,
         time: Duration,
     ) -> Result<Vec<String>, Box<dyn core::error::Error>> {
-        with_trials(self.runner, self.plan.jobs, |trials| {
+        with_trials(self.executor, self.plan.jobs, |trials| {
             let (shrinking, _) = shrink_for(trials, scenario, first.seed, time)?;
             let files = keep_shrunk(trials, folder, &shrinking, self.store.has_plots())?;
             let (before, after) = (shrinking.shrunk.before, shrinking.shrunk.after);
@@ -75,14 +75,14 @@ impl Run {
         })
     }
 
-    /// The command that shrinks a failure.
+    /// The command that shrinks a failure, if its seed repeats it.
     pub(super) fn shrink_command(&self, scenario: &str, seed: u64) -> Option<String> {
-        let (loaded, _) = &self.plan.scenarios[self.index_of(scenario)?];
+        let (loaded, _) = &self.plan.scenarios[self.index_of(scenario).filter(|_| self.executor.is_deterministic())?];
         Some(command(
             "shrink",
             &loaded.path,
             &format!(" --seed {seed}"),
-            &self.plan.quirks,
+            &self.plan.overrides.arguments(),
         ))
     }
 }

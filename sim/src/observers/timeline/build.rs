@@ -224,7 +224,7 @@ fn order(item: &Item) -> (At, u8) {
 /// The indices of the findings that are explained: the one that decides the verdict, and the first with its ruling.
 fn explained(record: &RunRecord) -> Vec<usize> {
     let findings = &record.findings;
-    let deciding = record.signature.as_deref().and_then(|text| text.split(':').next());
+    let deciding = record.deciding_check();
     let mut indices: Vec<usize> = (0..findings.len()).collect();
     indices.sort_by_key(|index| Some(&*findings[*index].check) != deciding);
     let ruling = indices.first().map(|first| &findings[*first].ruling);

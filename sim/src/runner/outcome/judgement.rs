@@ -2,10 +2,11 @@
 
 use reports::record::Measured;
 
+use super::signature::Signature;
 use crate::history::SimTime;
 use crate::scenario::{Expectation, Scenario};
 use crate::units::show_count;
-use crate::verdict::{Check, Finding, Findings, Ruling, Word, readable};
+use crate::verdict::{Check, Finding, Findings, Ruling, Word};
 
 /// How a trial ended, by its checks alone.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -53,6 +54,9 @@ pub struct Judgement {
     pub word: Word,
     /// Check and shape of the earliest finding that decides the word, or why there is no verdict: equal for failures of one cause.
     pub signature: Option<String>,
+    /// The signature as a value.
+    #[doc(hidden)]
+    pub cause: Option<Signature>,
     /// One sentence about what happened; may be empty.
     pub evidence: String,
     /// The expected anomalies that the trial showed.
@@ -83,7 +87,13 @@ impl Judgement {
             Ruling::Unknown(_) => false,
         });
         if let Some(finding) = fails {
-            return Judgement::by(Word::Violation, finding, found);
+            let mut judgement = Judgement::by(Word::Violation, finding, found);
+            if scenario.admits_real_clients() && may_be_on_purpose(finding.check) && !is_forbidden(finding.check) {
+                let name = finding.check.name();
+                judgement.evidence +=
+                    &format!("; if this is on purpose, use `--allow {name}` or `allow = [\"{name}\"]`");
+            }
+            return judgement;
         }
         // What was seen before a limit ended the trial was seen; what was not seen might still have come.
         let is_whole = !matches!(verdict, Verdict::Inconclusive { .. });
@@ -93,59 +103,56 @@ impl Judgement {
                 .iter()
                 .filter(|measured| measured.is_met == Some(false))
                 .map(|missed| Miss {
-                    signature: format!("measure: {}", missed.what),
+                    signature: Signature::Measure(missed.what.clone()),
                     evidence: missed.evidence.clone(),
                 }),
         );
         if let Some(first) = misses.first() {
             let evidence: Vec<&str> = misses.iter().map(|miss| &*miss.evidence).collect();
-            return Judgement {
-                word: Word::Missed,
-                signature: Some(first.signature.clone()),
-                evidence: evidence.join("; "),
-                found,
-            };
+            return Judgement::new(Word::Missed, Some(first.signature.clone()), evidence.join("; "), found);
         }
         if let Verdict::Inconclusive { reason } = verdict {
             // What follows the colon is of this seed alone.
             let (head, rest) = reason.split_once(": ").unwrap_or((reason, ""));
-            return Judgement {
-                word: Word::Inconclusive,
-                signature: Some(format!("inconclusive: {head}")),
-                evidence: rest.to_owned(),
-                found,
-            };
+            let cause = Signature::Inconclusive(head.to_owned());
+            return Judgement::new(Word::Inconclusive, Some(cause), rest.to_owned(), found);
         }
         let shown = earliest(&|finding| is_expected(finding.check) && !matches!(finding.ruling, Ruling::Unknown(_)));
         if let Some(finding) = shown {
             return Judgement::by(Word::Found, finding, found);
         }
         let is_allowed = Check::ALL.iter().any(|check| findings.allowed(*check) > 0);
-        Judgement {
-            word: if is_allowed { Word::Allowed } else { Word::Pass },
-            signature: None,
-            evidence: String::new(),
-            found,
-        }
+        let word = if is_allowed { Word::Allowed } else { Word::Pass };
+        Judgement::new(word, None, String::new(), found)
     }
 
     /// A trial that Trial itself broke.
     #[must_use]
     pub fn error(signature: String, evidence: String) -> Judgement {
+        Judgement::new(Word::Error, Some(Signature::Internal(signature)), evidence, Vec::new())
+    }
+
+    pub(crate) fn new(word: Word, cause: Option<Signature>, evidence: String, found: Vec<&'static str>) -> Judgement {
         Judgement {
-            word: Word::Error,
-            signature: Some(signature),
+            word,
+            signature: cause.as_ref().map(Signature::to_string),
+            cause,
             evidence,
-            found: Vec::new(),
+            found,
         }
+    }
+
+    /// The signature, if the trial did not come out as expected.
+    pub(crate) fn failure(&self) -> Option<&Signature> {
+        self.cause.as_ref().filter(|_| !self.word.is_as_expected())
     }
 
     /// The word and the signature, for a reader.
     pub(crate) fn headline(&self) -> String {
-        match (&self.signature, self.word) {
+        match (&self.cause, self.word) {
             (None, word) => word.to_string(),
-            (Some(signature), Word::Inconclusive) => signature.clone(),
-            (Some(signature), word) => format!("{word}: {}", readable(signature)),
+            (Some(signature), Word::Inconclusive) => signature.to_string(),
+            (Some(signature), word) => format!("{word}: {}", signature.readable()),
         }
     }
 
@@ -155,38 +162,51 @@ impl Judgement {
             _ => "",
         };
         let (time, step) = (finding.at.time, finding.at.step);
-        Judgement {
-            word,
-            signature: Some(finding.signature()),
-            evidence: format!("{}{forbidden} (at {time}, step {step})", finding.evidence),
-            found,
-        }
+        let cause = Signature::Finding(finding.check, finding.shape.clone());
+        let evidence = format!("{}{forbidden} (at {time}, step {step})", finding.evidence);
+        Judgement::new(word, Some(cause), evidence, found)
     }
+}
+
+/// Whether Kafka lets a client do what this check finds, as a test fixture or a filter may.
+fn may_be_on_purpose(check: Check) -> bool {
+    use Check as C;
+    matches!(
+        check,
+        C::UndeliveredCommit
+            | C::StaleOwnerCommit
+            | C::OverlappingOwners
+            | C::StalledConsumer
+            | C::MissingOutput
+            | C::DuplicateOutput
+            | C::AbortedRead
+    )
 }
 
 /// Something that the scenario wants, and that the trial did not give.
 struct Miss {
     /// Equal for misses of one kind.
-    signature: String,
+    signature: Signature,
     /// What was wanted, and what came, in a phrase.
     evidence: String,
 }
 
 /// The checks that found too much, or too little; the latter only of a trial that is whole.
 fn out_of_bounds(scenario: &Scenario, findings: &Findings, is_whole: bool) -> Vec<Miss> {
-    let miss = |key: &str, check: Check, wanted: String| {
+    let miss = |kind: fn(Check) -> Signature, check: Check, wanted: String| {
         let count = check.unit().show(findings.found(check));
         Miss {
-            signature: format!("{key}: {}", check.id()),
+            signature: kind(check),
             evidence: format!("{}: {count}, {wanted} wanted", check.title()),
         }
     };
     let above = scenario.at_most.iter();
     let above = above.filter(|(check, most)| findings.found(**check) > **most);
-    let above = above.map(|(check, most)| miss("at_most", *check, format!("at most {}", show_count(*most))));
+    let above = above.map(|(check, most)| miss(Signature::AtMost, *check, format!("at most {}", show_count(*most))));
     let below = scenario.at_least.iter();
     let below = below.filter(|(check, least)| is_whole && findings.found(**check) < **least);
-    let below = below.map(|(check, least)| miss("at_least", *check, format!("at least {}", show_count(*least))));
+    let below =
+        below.map(|(check, least)| miss(Signature::AtLeast, *check, format!("at least {}", show_count(*least))));
     above.chain(below).collect()
 }
 

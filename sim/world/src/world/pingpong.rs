@@ -80,6 +80,7 @@ pub(crate) fn bare_scenario(brokers: u32) -> Scenario {
         cases: None,
         expect: Expectation::Pass,
         forbid: Vec::new(),
+        allow: Vec::new(),
         at_most: Bounds::new(),
         at_least: Bounds::new(),
         deployable: true,

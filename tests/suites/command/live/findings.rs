@@ -116,12 +116,20 @@ impl Pair {
     fn violates(self, check: &str) {
         let line = &self.server.stop().ended(1).json()[0];
         assert!(line["signature"].as_str().unwrap().starts_with(check), "{line}");
+        assert!(
+            line["evidence"].as_str().unwrap().contains(&format!("--allow {check}")),
+            "{line}"
+        );
     }
 }
 
 fn a_member_may_commit_what_it_received_and_no_more(place: &Place) {
     Pair::new(place, &[0]).commit(0, 3).server.stop().ended(0);
     Pair::new(place, &[0]).commit(0, 4).violates("undelivered-commit");
+    let said = place
+        .real("replay out/cluster/0 --allow undelivered-commit --json")
+        .ended(0);
+    assert_eq!(said.prints("now judged differently").json()[0]["verdict"], "allowed");
 }
 
 fn a_member_must_not_commit_for_another(place: &Place) {

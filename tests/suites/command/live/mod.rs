@@ -9,6 +9,7 @@ pub mod findings;
 pub mod limits;
 pub mod recorded;
 pub mod rskafka;
+pub mod sweeps;
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
