@@ -9,9 +9,10 @@ use reports::plot::Unit;
 use sim::program::{ConsumerConfig, Env, Instances, ProducerConfig, ProducerRecord};
 use sim::trial::{History, Keep, Trial};
 
-use crate::{SECOND, cases, draw, keep, member_of, seeds};
+use crate::{SECOND, cases, draw, first_that_breaks, keep, member_of, seeds};
 
 const SERVERS: u32 = 12;
+const VIDEOS: u32 = 7;
 /// It is too slow for all comments.
 const SLOW: &str = "server/1";
 
@@ -24,7 +25,7 @@ topics = [{ name = "comments", partitions = 4, replication_factor = 3, config = 
 async fn viewers(env: Env, comments: u32, pause: Duration) {
     let producer = env.producer(ProducerConfig::default());
     for number in 0..comments {
-        let comment = ProducerRecord::to("comments").key(format!("video {}", number % 7));
+        let comment = ProducerRecord::to("comments").key(format!("video {}", number % VIDEOS));
         drop(producer.send(comment.payload(format!("{number}"))));
         env.clock.sleep(pause).await;
     }
@@ -33,9 +34,14 @@ async fn viewers(env: Env, comments: u32, pause: Duration) {
 
 /// Every server is a group of its own, so that it gets all comments.
 async fn server(env: Env, effort: Duration) {
+    let group = env.name.clone();
+    show_comments(env, &group, effort).await;
+}
+
+async fn show_comments(env: Env, group: &str, effort: Duration) {
     let mut consumer = env.consumer(ConsumerConfig {
         enable_auto_commit: true,
-        ..member_of(&env.name)
+        ..member_of(group)
     });
     consumer.subscribe(&["comments"]);
     while !env.is_stopping() {
@@ -63,14 +69,21 @@ fn shown(history: &History) -> BTreeMap<(&str, &[u8]), Vec<u32>> {
 }
 
 fn everywhere_in_order(history: &History) -> Result<(), String> {
-    for ((server, video), numbers) in shown(history) {
+    let shown = shown(history);
+    for ((server, video), numbers) in &shown {
         let video = String::from_utf8_lossy(video);
         if !numbers.is_sorted() {
             return Err(format!("{server} showed the comments on {video} in another order"));
         }
         // The slow one is still at work when the others have shown all.
-        if server != SLOW && !(285..=286).contains(&numbers.len()) {
+        if *server != SLOW && !(285..=286).contains(&numbers.len()) {
             return Err(format!("{server} showed {} comments on {video}", numbers.len()));
+        }
+    }
+    for server in (1..=SERVERS).map(|number| format!("server/{number}")) {
+        let videos = shown.keys().filter(|(name, _)| *name == server).count();
+        if videos < VIDEOS as usize {
+            return Err(format!("{server} showed comments on {videos} of {VIDEOS} videos"));
         }
     }
     Ok(())
@@ -101,6 +114,18 @@ fn every_server_shows_all_comments_and_a_slow_one_delays_nobody() {
         .check("comments are shown at once", at_once)
         .sweep(seeds())
         .assert_pass();
+}
+
+#[test]
+fn servers_that_share_a_group_miss_comments() {
+    let trial = Trial::from_toml(STAGE)
+        .keep(keep())
+        .program("viewers", |env| viewers(env, 2_000, Duration::from_millis(10)))
+        .programs("server", Instances::of(SERVERS), |env| {
+            show_comments(env, "servers", Duration::from_millis(1))
+        })
+        .check("every server shows all comments in order", everywhere_in_order);
+    first_that_breaks(&trial, "every server shows all comments in order");
 }
 
 /// Brokers with known costs, and twenty comments a second.
