@@ -24,6 +24,7 @@ mod names;
 mod output;
 mod place;
 mod released;
+mod released_0_6;
 mod replays;
 mod report;
 mod runs;
@@ -64,6 +65,7 @@ fn main() -> ExitCode {
         earlier::TESTS,
         judging::TESTS,
         released::TESTS,
+        released_0_6::TESTS,
         output::TESTS,
         names::TESTS,
         live::admin::TESTS,
@@ -72,6 +74,7 @@ fn main() -> ExitCode {
         live::findings::TESTS,
         live::limits::TESTS,
         live::recorded::TESTS,
+        live::routes::TESTS,
         live::rskafka::TESTS,
         live::sweeps::TESTS,
     ];

@@ -1,4 +1,4 @@
-//! The flags, exit codes, JSON fields and stored data of the last release (see `../released/README.md`).
+//! The flags, exit codes, JSON fields and stored data of 0.2.0 (see `../released/README.md`).
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -4,10 +4,12 @@
 Usage: generate_api.py RUSTDOC_JSON_FOLDER OUTPUT_FOLDER (see README.md)
 
 The code uses every item as a caller would, so additions and generalisations pass. An item whose signature mentions a
-type without a public path is checked as far as it can be named.
+type without a public path is checked as far as it can be named. Checks that an earlier release's files have, in or below
+the output folder's parent, are left out.
 """
 
 import json
+import re
 import sys
 from collections import Counter
 from pathlib import Path
@@ -42,7 +44,6 @@ def tupled(parts):
 class Crate:
     def __init__(self, file):
         self.json = json.loads(file.read_text())
-        self.exports = sorted(self.walk(self.json["root"], file.stem), key=lambda export: export[0])
 
     def item(self, id):
         return self.json["index"].get(str(id))
@@ -52,29 +53,30 @@ class Crate:
         summary = self.json["paths"].get(str(id))
         return summary and (tuple(summary["path"]), summary["kind"])
 
-    def walk(self, module, path):
-        """Yields every public path below a module, with the item's id."""
+    def walk(self, module, path, defined):
+        """Yields every public path below a module, with the crate that defines the item and its id there."""
         for id in self.item(module)["inner"]["module"]["items"]:
             item = self.item(id)
             kind, inner = split(item["inner"])
             if item["visibility"] != "public":
                 continue
-            name = item["name"]
+            crate, name = self, item["name"]
             if kind == "use":
-                id, name = inner["id"], inner["name"]
+                name = inner["name"]
+                crate, id = defined.get(self.key(inner["id"]), (self, inner["id"]))
                 if inner["is_glob"]:
-                    yield from self.walk(id, path)
+                    yield from crate.walk(id, path, defined)
                     continue
-            yield f"{path}::{name}", id
-            if self.item(id) and "module" in self.item(id)["inner"]:
-                yield from self.walk(id, f"{path}::{name}")
+            yield f"{path}::{name}", crate, id
+            if crate.item(id) and "module" in crate.item(id)["inner"]:
+                yield from crate.walk(id, f"{path}::{name}", defined)
 
 
 class Writer:
     """Writes the file for one crate."""
 
-    def __init__(self, crate, public):
-        self.crate, self.public = crate, public
+    def __init__(self, public, locked):
+        self.crate, self.public, self.locked = None, public, locked
         names = Counter(path[-1] for path, kind in public if kind in TYPES)
         self.unique = {name for name, count in names.items() if count == 1 and name not in PRELUDE}
         self.imports = set()
@@ -200,6 +202,9 @@ class Writer:
             params, _, where = self.generics(*outer, function["generics"])
             inputs = [self.type(type) for _, type in signature["inputs"]]
         except Unnameable:
+            # A generic function cannot be named without its arguments.
+            if self.generics(function["generics"])[1] or any("impl_trait" in type for _, type in signature["inputs"]):
+                return ""
             return f"fn {name}{angled(self.generics(*outer)[0])}() {{ let _ = {callee}; }}"
         if inputs and signature["inputs"][0][0] == "self" and inputs[0].startswith("&") and inputs[0][1] != "'":
             inputs[0], self.elided = f"&'this {inputs[0][1:]}", "'this"
@@ -327,40 +332,51 @@ class Writer:
             return [f"fn _alias{angled(params)}(value: {path}{angled(params)}) {{ let _: {self.or_any(inner['type'])} = value; }}"]
         return []
 
-    def file(self):
+    def file(self, exports):
         modules, blocks = {}, []
-        for path, id in self.crate.exports:
+        for path, self.crate, id in exports:
             module, name = path.rsplit("::", 1)
             modules.setdefault(module, []).append(name)
             if self.public.get(self.crate.key(id)) != path or not self.crate.item(id):
                 continue
             try:
-                lines = self.checks(path, id)
+                lines = filter(None, self.checks(path, id))
             except Unnameable:
                 print(f"only the path is checked: {path}", file=sys.stderr)
                 continue
+            # Each check begins with a line that is not indented. Those of a trait depend on each other.
+            text = "".join(f"    {line}\n" for line in lines)
+            checks = [text] if "trait" in self.crate.item(id)["inner"] else re.split(r"(?m)^(?=    [a-z])", text)
+            lines = [line[4:] for check in checks if check.strip() not in self.locked for line in check.splitlines()]
             if len(lines) == 1:
                 blocks.append(f"const _: () = {{ {lines[0]} }};")
             elif lines:
                 blocks.append("const _: () = {\n" + "".join(f"    {line}\n" for line in lines) + "};")
         paths = [f"const _: () = {{ use {module}::{{{', '.join(dict.fromkeys(names))}}}; }};" for module, names in modules.items()]
-        imports = [f"use {path};" for path in sorted(self.imports)]
+        paths = [line for line in paths if line not in self.locked]
+        words = set(re.findall(r"\w+", "".join(blocks)))
+        imports = [f"use {path};" for path in sorted(self.imports) if path.split("::")[-1] in words]
         header = ["// Generated by generate_api.py. Do not edit: an error here means that a released API broke."]
         return "\n\n".join("\n".join(part) for part in (header, paths, imports, blocks)) + "\n"
 
 
 def main():
     source, output = map(Path, sys.argv[1:])
-    crates = {name: Crate(source / f"{name}.json") for name in CRATES}
-    # The shortest public path of each item, in the crate that defines it.
+    crates = {file.stem: Crate(file) for file in source.glob("*.json")}
+    defined = {crate.key(id): (crate, id) for crate in crates.values() for id in crate.json["paths"] if crate.item(id)}
+    exports = {
+        name: sorted(crates[name].walk(crates[name].json["root"], name, defined), key=lambda export: export[0]) for name in CRATES
+    }
+    locked = "".join(file.read_text() for file in output.parent.rglob("*.rs") if file.parent != output)
+    # The shortest public path of each item, in the first crate that exports it.
     public = {}
-    for crate in crates.values():
-        for path, id in sorted(crate.exports, key=lambda export: export[0].count("::")):
+    for name in CRATES:
+        for path, crate, id in sorted(exports[name], key=lambda export: export[0].count("::")):
             public.setdefault(crate.key(id), path)
     public.pop(None, None)
     output.mkdir(parents=True, exist_ok=True)
-    for name, crate in crates.items():
-        (output / f"{name}.rs").write_text(Writer(crate, public).file())
+    for name in CRATES:
+        (output / f"{name}.rs").write_text(Writer(public, locked).file(exports[name]))
 
 
 if __name__ == "__main__":

@@ -1,6 +1,6 @@
-//! The scenario files of the release still load, and mean the same.
+//! The scenario files of the releases still load, and mean the same.
 //!
-//! `data/scenario-files.json.gz` has the text of each file, and the scenario that the release made of it for its first seed,
+//! An archive has the text of each file, and the scenario that the release made of it for its first seed,
 //! with includes, draws and defaults resolved.
 
 use std::collections::BTreeMap;
@@ -16,8 +16,8 @@ use tests::json::assert_keeps_values;
 
 use crate::data;
 
-const ARCHIVE: &str = "scenario-files.json.gz";
-/// A folder of scenarios to write the archive from.
+const LATEST: &str = "scenario-files-0.6.0.json.gz";
+/// A folder of scenarios to write the latest archive from.
 const FREEZE: &str = "TRIAL_FREEZE_SCENARIOS";
 
 #[derive(Serialize, Deserialize)]
@@ -27,16 +27,25 @@ struct Frozen {
 }
 
 #[test]
-fn every_scenario_file_means_the_same() {
+fn every_scenario_file_of_0_2_means_the_same() {
+    assert_same_meaning("scenario-files.json.gz", 255);
+}
+
+#[test]
+fn every_scenario_file_of_0_6_means_the_same() {
     if let Some(folder) = std::env::var_os(FREEZE) {
         freeze(Path::new(&folder));
     }
-    let archive = GzDecoder::new(File::open(data(ARCHIVE)).expect("a fixture"));
+    assert_same_meaning(LATEST, 336);
+}
+
+fn assert_same_meaning(archive: &str, file_count: usize) {
+    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(archive);
+    let archive = GzDecoder::new(File::open(data(archive)).expect("a fixture"));
     let frozen: BTreeMap<String, Frozen> = serde_json::from_reader(std::io::BufReader::new(archive)).expect("JSON");
-    assert!(frozen.len() >= 255, "only {} files", frozen.len());
+    assert!(frozen.len() >= file_count, "only {} files", frozen.len());
 
     // Files include each other, so all are unpacked first.
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("released-scenarios");
     let path = |name: &str| folder.join(format!("{name}.toml"));
     for (name, file) in &frozen {
         fs::create_dir_all(path(name).parent().expect("a folder")).expect("a new folder");
@@ -86,7 +95,7 @@ fn freeze(folder: &Path) {
         let (text, resolved) = (fs::read_to_string(&path).expect("text"), resolve(&path));
         frozen.insert(found.name, Frozen { text, resolved });
     }
-    let mut archive = GzEncoder::new(File::create(data(ARCHIVE)).expect("a new file"), Compression::best());
+    let mut archive = GzEncoder::new(File::create(data(LATEST)).expect("a new file"), Compression::best());
     serde_json::to_writer(&mut archive, &frozen).expect("it is written");
     archive.finish().expect("it is written");
 }

@@ -8,6 +8,7 @@ pub mod faults;
 pub mod findings;
 pub mod limits;
 pub mod recorded;
+pub mod routes;
 pub mod rskafka;
 pub mod sweeps;
 

@@ -1,4 +1,4 @@
-//! Code that only has to compile: it uses every public item of the release with its released signature.
+//! Code that only has to compile: it uses every public item of the releases with its released signature.
 
 #![allow(warnings, clippy::all, clippy::disallowed_methods, clippy::disallowed_types)]
 
@@ -8,3 +8,11 @@ mod broker_core;
 mod reports;
 #[rustfmt::skip]
 mod sim;
+
+/// What 0.6.0 documents beyond that.
+#[rustfmt::skip]
+mod v0_6 {
+    mod broker_core;
+    mod reports;
+    mod sim;
+}
