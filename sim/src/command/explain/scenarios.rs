@@ -2,10 +2,11 @@
 
 use core::fmt::Write as _;
 use std::path::PathBuf;
+use std::sync::LazyLock;
 
 use crate::command::catalogue::SCENARIOS;
 use crate::command::columns::columns;
-use crate::load::files::{Loaded, load, survey};
+use crate::load::files::{Found, Loaded, load, survey};
 use crate::load::shipped;
 use crate::scenario::Expectation;
 use crate::verdict::Check;
@@ -22,12 +23,9 @@ pub fn named(name: &str) -> Vec<String> {
     let mut names: Vec<String> = Vec::new();
     let mut texts = Vec::new();
     let mut folder: Vec<(String, String)> = Vec::new();
-    // A file of one's own stands before a shipped one of the same name.
-    for found in survey(&[PathBuf::from(SCENARIOS)])
-        .found
-        .into_iter()
-        .chain(survey(&shipped::everything()).found)
-    {
+    static BUILT_IN: LazyLock<Vec<Found>> = LazyLock::new(|| survey(&shipped::everything()).found);
+    // A user's file takes precedence over a shipped one of the same name.
+    for found in survey(&[PathBuf::from(SCENARIOS)]).found.iter().chain(&*BUILT_IN) {
         let is_in = found
             .name
             .strip_prefix(wanted)
@@ -36,11 +34,11 @@ pub fn named(name: &str) -> Vec<String> {
         if !is_in && !is_meant || names.contains(&found.name) {
             continue;
         }
-        let Ok(loaded) = load(&found) else { continue };
+        let Ok(loaded) = load(found) else { continue };
         names.push(found.name.clone());
         match is_meant {
             true => texts.push(text(&loaded)),
-            false => folder.push((found.name, loaded.scenario.teaches)),
+            false => folder.push((found.name.clone(), loaded.scenario.teaches)),
         }
     }
     if !folder.is_empty() {
