@@ -23,7 +23,9 @@ jobs:
         if: failure()
         with:
           name: trial-runs
-          path: trial-runs
+          path: |
+            trial-runs
+            target/tmp/scenarios
           if-no-files-found: ignore
   # Advisories come over the network, and cargo-deny takes minutes to compile: not a part of the gate, in which
   # tests/suites/dependencies.rs checks licences and sources.

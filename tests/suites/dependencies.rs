@@ -1,5 +1,6 @@
-//! What cargo-deny would say of Cargo.lock and can be said without its database: licences and sources.
+//! The licences and sources of the dependencies, as cargo-deny would judge them, and their features.
 
+use std::collections::BTreeSet;
 use std::process::Command;
 
 use serde_json::Value;
@@ -67,4 +68,23 @@ fn permits(licence: &str, allowed: &[&str]) -> bool {
     choice(&licence.replace('/', " OR "), " OR ", &|part| {
         part.split(" AND ").all(|name| allowed.contains(&name.trim()))
     })
+}
+
+/// Otherwise `cargo test -p PACKAGE` compiles the core again. Add what is missing to `tests/features`.
+#[test]
+fn testing_one_package_uses_the_features_of_the_workspace() {
+    let tree = |selection: &str| -> BTreeSet<String> {
+        let output = Command::new(env!("CARGO"))
+            .args(["tree", "--locked", "--prefix=none", "--format={p} {f}", selection])
+            .output()
+            .expect("cargo runs");
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        let text = String::from_utf8_lossy(&output.stdout);
+        text.lines().map(|line| line.replace(" (*)", "")).collect()
+    };
+    let workspace = tree("--workspace");
+    for package in ["broker-core", "sim-check", "sim", "tests"] {
+        let different = &tree(&format!("--package={package}")) - &workspace;
+        assert!(different.is_empty(), "{package}: {different:#?}");
+    }
 }

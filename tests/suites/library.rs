@@ -6,7 +6,6 @@ mod damage;
 mod dependencies;
 mod guarded;
 mod modules;
-mod own_crate;
 mod own_findings;
 mod own_program;
 mod own_reports;

@@ -5,12 +5,22 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
+use libtest_mimic::Trial;
+
 const GUIDE: &str = include_str!("../../docs/your-code.md");
 
 /// Each package of the library's tree that a crate of one's own could do without.
 const UNWANTED: [&str; 6] = ["clap", "indicatif", "miette", "mimalloc", "plotters", "rayon"];
 
-#[test]
+/// It builds the simulator again, so it is among the long suites.
+pub fn trials() -> Vec<Trial> {
+    let trial = Trial::test("own_crate::the steps of the guide work", || {
+        a_crate_made_by_the_steps_of_the_guide_passes_its_test();
+        Ok(())
+    });
+    tests::is_full().then_some(trial).into_iter().collect()
+}
+
 fn a_crate_made_by_the_steps_of_the_guide_passes_its_test() {
     let steps = Steps::of_the_guide();
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the workspace");

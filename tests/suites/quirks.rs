@@ -71,7 +71,8 @@ fn is_caught(caught: Caught) -> Result<(), Failed> {
 
 fn is_clean(caught: Caught) -> Result<(), Failed> {
     let scenario = story(caught);
-    let failed = (0..SEEDS_WITHOUT).into_par_iter().find_map_first(|seed| {
+    let seeds = if tests::is_full() { SEEDS_WITHOUT } else { 1 };
+    let failed = (0..seeds).into_par_iter().find_map_first(|seed| {
         let outcome = run(&scenario, seed, Wanted::default());
         (outcome.verdict != Verdict::Pass).then_some((seed, outcome.verdict))
     });

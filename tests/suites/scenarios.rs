@@ -1,50 +1,41 @@
-//! The shipped scenarios, one test a file: trials at the scenario's own seeds come out as the file expects, and cost about
-//! what `lint` would say. They end with the first that has shown all of it; `trial run scenarios` runs the others too.
+//! The shipped scenarios come out as their files expect, cost about what `lint` estimates, and together reach every mark.
+//!
+//! They run through the command, so that CI can run them once, with the release build that `TRIAL` names.
 
-use core::time::Duration;
 use std::collections::BTreeSet;
-use std::path::Path;
-use std::sync::Mutex;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::{env, fs};
 
 use libtest_mimic::{Failed, Trial};
+use serde_json::Value;
 use sim::reached::Mark;
-use sim::scenario::Expectation;
 use sim::scenario::cost::estimate;
-use sim::scenario::files::{self, Found, Loaded};
-use sim::sweep::{Came, judge};
-use sim::trial::{Wanted, run};
+use sim::scenario::files;
 
-/// What the scenarios must come to, so that their checks have something to judge.
+/// What the scenarios must reach, so that their checks have something to judge.
 const WANTED: &str = include_str!("scenarios.reached");
-/// What they have come to.
-static REACHED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
-/// How many of the listed scenarios have not passed yet.
-static OUTSTANDING: AtomicUsize = AtomicUsize::new(0);
+/// Makes this executable the `trial` command.
+pub const AS_COMMAND: &str = "TRIAL_AS_COMMAND";
 
 pub fn trials() -> Vec<Trial> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios");
-    let found = files::find(&[root]).expect("the scenarios are there");
-    assert!(found.len() >= 10, "only {} scenarios are shipped", found.len());
-    // Real programs need `trial exec`: tests/interop runs them.
-    let found = found.into_iter().filter(|found| !found.name.starts_with("programs/"));
-    let trials = found.map(|found| {
-        OUTSTANDING.fetch_add(1, Ordering::Relaxed);
-        Trial::test(format!("scenarios::{}", found.name), move || {
-            comes_out_as_expected(&found)?;
-            OUTSTANDING.fetch_sub(1, Ordering::Relaxed);
+    let mut trials = vec![Trial::test("scenarios::the tour runs, and alone misses marks", || {
+        let missing = not_reached(&run("scenarios/tour")?);
+        assert!(missing.contains("a disk was replaced"), "{missing:?}");
+        assert!(!missing.contains("a process was killed"), "{missing:?}");
+        Ok(())
+    })];
+    if tests::is_full() {
+        trials.push(Trial::test("scenarios::all run, and reach every mark", || {
+            let missing = not_reached(&run("scenarios")?);
+            assert!(missing.is_empty(), "no shipped scenario reaches {missing:#?}");
             Ok(())
-        })
-    });
-    trials.collect()
+        }));
+    }
+    trials
 }
 
-/// What the scenarios must reach and did not. Empty unless all of them have run and passed.
-pub fn not_reached() -> Vec<String> {
-    if OUTSTANDING.load(Ordering::Relaxed) > 0 {
-        return Vec::new();
-    }
-    let reached = REACHED.lock().expect("no test panics with it");
+fn not_reached(reached: &BTreeSet<String>) -> BTreeSet<String> {
     let (excused, answers): (Vec<&str>, Vec<&str>) = WANTED
         .lines()
         .filter(|line| !line.starts_with('#'))
@@ -58,44 +49,60 @@ pub fn not_reached() -> Vec<String> {
         .collect()
 }
 
-fn comes_out_as_expected(found: &Found) -> Result<(), Failed> {
-    let Loaded { scenario, .. } = files::load(found).map_err(|error| Failed::from(error.render(false)))?;
-    let mut missing: Vec<String> = match &scenario.expect {
-        Expectation::Pass => Vec::new(),
-        Expectation::Finds(names) => names.clone(),
-    };
-    let faults_planned = !scenario.faults.is_empty() || scenario.nemesis.is_some();
-    let mut faults_fired = 0;
-    let mut has_shown_all = false;
-    for seed in scenario.seeds.clone() {
-        let wanted = Wanted {
-            reached: true,
-            ..Wanted::default()
-        };
-        let outcome = run(&scenario, seed, wanted);
-        let marks = outcome.reached.marks().map(|mark| mark.to_string());
-        REACHED.lock().expect("no test panics with it").extend(marks);
-        faults_fired += outcome.faults_fired();
-        let (guess, events) = (estimate(&scenario.case(seed)).events, outcome.events);
-        if !has_shown_all && (guess > 3 * events || events > 3 * guess) {
-            return Err(format!("{guess} events were expected of seed {seed}, and there were {events}").into());
+/// Runs the scenarios of a folder at their own seeds, and returns the marks that they reached.
+fn run(folder: &str) -> Result<BTreeSet<String>, Failed> {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let out = Path::new(env!("CARGO_TARGET_TMPDIR")).join(folder.replace('/', "-"));
+    let _ = fs::remove_dir_all(&out);
+    let binary = env::var_os("TRIAL").map_or_else(env::current_exe, |path| Ok(root.join(path)))?;
+    let output = Command::new(binary)
+        .args(["run", folder, "--json", "--reached", "--no-plots", "--out"])
+        .arg(&out)
+        .current_dir(&root)
+        .env(AS_COMMAND, "1")
+        .env_remove("TRIAL_SEED")
+        .output()?;
+    let summary = String::from_utf8(output.stderr)?;
+    if !output.status.success() {
+        return Err(summary.into());
+    }
+    let trials = serde_json::Deserializer::from_slice(&output.stdout).into_iter();
+    check_costs_and_faults(root.join(folder), &trials.collect::<Result<Vec<Value>, _>>()?)?;
+    fs::remove_dir_all(out)?;
+
+    // `--reached` prints a count and a mark on each row.
+    let rows = summary.lines().filter_map(|row| row.trim_start().split_once("  "));
+    let marks = rows.filter(|(count, _)| count.parse::<u64>().is_ok());
+    Ok(marks.map(|(_, mark)| mark.to_owned()).collect())
+}
+
+fn check_costs_and_faults(folder: PathBuf, trials: &[Value]) -> Result<(), Failed> {
+    let mut errors = Vec::new();
+    // Real programs need `trial exec`: tests/interop runs them.
+    for found in files::find(&[folder])?
+        .iter()
+        .filter(|found| !found.name.starts_with("programs/"))
+    {
+        let (name, scenario) = (&found.name, files::load(found)?.scenario);
+        let mut trials = trials.iter().filter(|trial| trial["scenario"] == **name);
+        let first = trials.clone().find(|trial| trial["seed"] == scenario.seeds.start);
+        let events = first
+            .and_then(|trial| trial["events"].as_u64())
+            .ok_or(format!("{name} did not run"))?;
+        let estimated = estimate(&scenario.case(scenario.seeds.start)).events;
+        if estimated > 3 * events || events > 3 * estimated {
+            errors.push(format!(
+                "{name}: {estimated} events were estimated, and there were {events}"
+            ));
         }
-        let ruled = judge(seed, &Ok(outcome), Duration::ZERO);
-        if ruled.came != Came::AsExpected {
-            return Err(format!("seed {seed}: {:?}: {}", ruled.signature, ruled.evidence).into());
-        }
-        missing.retain(|name| !ruled.found.contains(&name.as_str()));
-        has_shown_all = missing.is_empty() && (faults_fired > 0 || !faults_planned);
-        // Short swarms run all of their seeds, for the rare marks.
-        if has_shown_all && !found.name.starts_with("swarm/short-") {
-            break;
+        let has_faults = !scenario.faults.is_empty() || scenario.nemesis.is_some();
+        if has_faults && trials.all(|trial| trial["faults_fired"] == 0) {
+            errors.push(format!("{name}: no fault ever fired"));
         }
     }
-    if !missing.is_empty() {
-        return Err(format!("expected, but in no trial: {}", missing.join(", ")).into());
+    if errors.is_empty() {
+        Ok(())
+    } else {
+        Err(errors.join("\n").into())
     }
-    if faults_planned && faults_fired == 0 {
-        return Err("no fault ever fired".into());
-    }
-    Ok(())
 }

@@ -6,6 +6,7 @@ mod determinism;
 #[cfg(unix)]
 mod disk;
 mod experiments;
+mod own_crate;
 mod quirks;
 mod reproducible;
 mod scenarios;
@@ -20,6 +21,9 @@ use libtest_mimic::Arguments;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
+    if std::env::var_os(scenarios::AS_COMMAND).is_some() {
+        return sim::command::main();
+    }
     if determinism::run_if_child() || reproducible::run_if_child() {
         return ExitCode::SUCCESS;
     }
@@ -28,16 +32,11 @@ fn main() -> ExitCode {
         #[cfg(unix)]
         disk::trials(),
         experiments::trials(),
+        own_crate::trials(),
         quirks::trials(),
         reproducible::trials(),
         scenarios::trials(),
         situations::trials(),
     ];
-    let conclusion = libtest_mimic::run(&Arguments::from_args(), suites.into_iter().flatten().collect());
-    let missing = scenarios::not_reached();
-    if missing.is_empty() {
-        return conclusion.exit_code();
-    }
-    eprintln!("no shipped scenario reaches this any more:\n  {}", missing.join("\n  "));
-    ExitCode::FAILURE
+    libtest_mimic::run(&Arguments::from_args(), suites.into_iter().flatten().collect()).exit_code()
 }

@@ -179,12 +179,23 @@ fn swarm(name: &str) -> Scenario {
 
 #[test]
 fn every_change_of_one_event_is_caught_somewhere_or_as_good() {
-    hunt(&SWARMS, 450, |kind| !is_of_transactions(kind));
+    match is_full() {
+        true => hunt(&SWARMS, 450, |kind| !is_of_transactions(kind)),
+        false => hunt(&["replication"], 8, |kind| kind == "Polled"),
+    }
 }
 
 #[test]
 fn the_same_holds_for_transactions() {
-    hunt(&["exactly-once", "transaction-coordinators"], 120, is_of_transactions);
+    match is_full() {
+        true => hunt(&["exactly-once", "transaction-coordinators"], 120, is_of_transactions),
+        false => hunt(&["exactly-once"], 8, |kind| kind == "TxnOffsetApplied"),
+    }
+}
+
+/// Trying every kind of event takes minutes, so only CI does.
+fn is_full() -> bool {
+    std::env::var_os("TRIAL_FULL_TESTS").is_some()
 }
 
 /// Tries the changes of the kinds of steps that are meant, in this many trials of these swarms.
