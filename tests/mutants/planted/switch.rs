@@ -1,35 +1,25 @@
-//! Switches for mutants, a module of the core in the build that has them. At most one is on.
+//! The module that the core gets in the build with mutants. `TRIAL_MUTANT` is the number of the one that is switched on.
 
-extern crate alloc;
+extern crate std;
 
-use alloc::vec::Vec;
-use core::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
+use std::sync::LazyLock;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
-const COUNT: usize = 8192;
-static ON: AtomicUsize = AtomicUsize::new(usize::MAX);
-static REACHED: [AtomicBool; COUNT] = [const { AtomicBool::new(false) }; COUNT];
+static ON: LazyLock<Option<usize>> = LazyLock::new(|| std::env::var("TRIAL_MUTANT").ok()?.parse().ok());
+static REACHED: [AtomicBool; 1 << 16] = [const { AtomicBool::new(false) }; 1 << 16];
 
-/// Whether the code that asks is to be wrong.
+/// Whether the calling code is to be wrong. The first call for each mutant is reported on standard error.
 #[inline]
 pub fn is_on(mutant: usize) -> bool {
-    REACHED[mutant].store(true, Relaxed);
-    ON.load(Relaxed) == mutant
+    if !REACHED[mutant].load(Relaxed) {
+        REACHED[mutant].store(true, Relaxed);
+        std::eprintln!("\nreached mutant {mutant}");
+    }
+    *ON == Some(mutant)
 }
 
-/// The right value of a condition, or the wrong one. Where they are equal the mutant does not count as reached.
+/// The right value of a condition, or the wrong one. Where they are equal, the mutant does not count as reached.
 #[inline]
 pub fn choose(mutant: usize, right: bool, wrong: bool) -> bool {
     if right != wrong && is_on(mutant) { wrong } else { right }
-}
-
-/// Switches one on, for good.
-pub fn turn_on(mutant: usize) {
-    ON.store(mutant, Relaxed);
-}
-
-/// Those that were reached since this was last asked.
-pub fn take_reached() -> Vec<usize> {
-    (0..COUNT)
-        .filter(|mutant| REACHED[*mutant].swap(false, Relaxed))
-        .collect()
 }

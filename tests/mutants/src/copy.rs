@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use crate::sites::{self, Site};
 
 /// The files of the repository.
-pub fn files(root: &Path) -> Vec<String> {
+fn files(root: &Path) -> Vec<String> {
     let mut git = Command::new("git");
     git.args(["ls-files", "--cached", "--others", "--exclude-standard"]);
     let list = git.current_dir(root).output().expect("git is there");
@@ -17,82 +17,51 @@ pub fn files(root: &Path) -> Vec<String> {
     existing.map(str::to_owned).collect()
 }
 
-/// A program that is built with the mutants.
-pub struct Program {
-    /// Its `main.rs`.
-    pub main: &'static str,
-    /// Whether it needs the feature `command` of `sim`, which takes longer to build than the simulator's core.
-    pub needs_command: bool,
-    /// Whether it is built in the dev profile.
-    pub is_dev: bool,
-}
-
-impl Program {
-    fn manifest(&self) -> String {
-        let features = self.needs_command;
-        format!(
-            r#"[package]
-name = "runner"
-edition.workspace = true
-
-[dependencies]
-broker-core.workspace = true
-mimalloc.workspace = true
-sim = {{ path = "../sim", default-features = {features} }}
-"#
-        )
-    }
-}
-
-/// Builds a program in `copy`, and drops the mutants that do not compile. A mutant's switch is its index in what is left.
+/// Builds `trial` in `copy`, or returns the ids of mutants that do not compile. A mutant's switch is its index.
 ///
 /// Only files that have changed are written, so a later run rebuilds the workspace's crates at most.
-pub fn build(root: &Path, copy: &Path, program: &Program, mutants: &mut Vec<Site>) -> PathBuf {
-    let read = |name: String| (fs::read(root.join(&name)).expect("the file is there"), name);
-    let files: Vec<(Vec<u8>, String)> = files(root).into_iter().map(read).collect();
-    remove_stale(copy, files.iter().map(|(_, name)| name.as_str()).collect());
-    let runner = program.main.replace("pub mod switch;", "use broker_core::switch;");
-    for (name, text) in [
-        ("broker-core/src/switch.rs", include_str!("../planted/switch.rs")),
-        ("runner/Cargo.toml", &program.manifest()),
-        ("runner/src/main.rs", &runner),
-    ] {
-        write_if_new(&copy.join(name), text.as_bytes());
-    }
-    let (profile, folder) = if program.is_dev {
+pub fn build(root: &Path, copy: &Path, is_dev: bool, mutants: &[Site]) -> Result<PathBuf, BTreeSet<String>> {
+    let (profile, folder) = if is_dev {
         ("dev", "debug")
     } else {
         ("release", "release")
     };
-    loop {
-        for (text, name) in &files {
-            write_if_new(&copy.join(name), &planted(name, text, mutants));
-        }
-        let mut cargo = Command::new("cargo");
-        cargo.args(["build", "--profile", profile, "--package", "runner"]);
-        // The copy is inside the repository, so cargo would add the flags of both.
-        cargo.env("RUSTFLAGS", "--cfg madsim");
-        // As in the release profile. Otherwise drawing a case would cost more than it does for users.
-        cargo.args(["--config", "profile.dev.package.toml.opt-level=1"]);
-        cargo.args(["--message-format", "short", "--target-dir", "build"]);
-        let cargo = cargo.current_dir(copy).output().expect("cargo is there");
-        if cargo.status.success() {
-            return copy.join("build").join(folder).join("runner");
-        }
-        let messages = String::from_utf8_lossy(&cargo.stderr);
-        let wrong: BTreeSet<String> = messages.lines().filter_map(|line| blamed(line, mutants)).collect();
-        assert!(!wrong.is_empty(), "the mutants do not compile:\n{messages}");
-        mutants.retain(|site| !wrong.contains(&site.id));
+    let (names, output) = (files(root), copy.join("build").join(folder));
+    if !copy.exists() {
+        reuse_dependencies(&root.join("target").join(folder), &output);
     }
+    remove_stale(copy, names.iter().map(String::as_str).collect());
+    write_if_new(
+        &copy.join("broker-core/src/switch.rs"),
+        include_bytes!("../planted/switch.rs"),
+    );
+    for name in &names {
+        let text = fs::read(root.join(name)).expect("the file is there");
+        write_if_new(&copy.join(name), &planted(name, &text, mutants));
+    }
+    let mut cargo = Command::new("cargo");
+    cargo.args(["build", "--profile", profile, "--bin", "trial"]);
+    // Tests have built the dependencies with the features of the whole workspace.
+    cargo.args(is_dev.then_some("--workspace"));
+    // The copy is inside the repository, so cargo would add the flags of both.
+    cargo.env("RUSTFLAGS", "--cfg madsim");
+    cargo.args(["--message-format", "short", "--target-dir", "build"]);
+    let cargo = cargo.current_dir(copy).output().expect("cargo is there");
+    if cargo.status.success() {
+        return Ok(output.join("trial"));
+    }
+    let messages = String::from_utf8_lossy(&cargo.stderr);
+    let broken: BTreeSet<String> = messages.lines().filter_map(|line| blamed(line, mutants)).collect();
+    assert!(!broken.is_empty(), "the build failed:\n{messages}");
+    Err(broken)
 }
 
-/// Prepares to run a program in `copy`. A mutant may allocate without end, so its memory is limited.
-pub fn command(program: &Path, copy: &Path) -> Command {
-    const MEMORY_KIB: u64 = 6 << 20;
-    let mut shell = Command::new("sh");
-    shell.args(["-c", &format!("ulimit -v {MEMORY_KIB}; exec \"$0\" \"$@\"")]);
-    shell.arg(program).current_dir(copy).stderr(Stdio::null());
-    shell
+/// Starts from the repository's own build. Cargo rebuilds the workspace's crates, because their copies are newer.
+fn reuse_dependencies(from: &Path, to: &Path) {
+    fs::create_dir_all(to).expect("the folder can be made");
+    let parts = [".fingerprint", "build", "deps"].map(|part| from.join(part));
+    // Whatever is missing gets built.
+    let _ = Command::new("cp").arg("-pR").args(parts).arg(to).output();
 }
 
 /// Removes the files that the last run copied and the repository no longer has.
@@ -117,12 +86,6 @@ fn blamed(message: &str, mutants: &[Site]) -> Option<String> {
 
 /// A file of the repository as it is built.
 fn planted(name: &str, text: &[u8], mutants: &[Site]) -> Vec<u8> {
-    if name == "Cargo.toml" {
-        let manifest = String::from_utf8_lossy(text);
-        return manifest
-            .replacen("\nmembers = [", "\nmembers = [\"runner\",", 1)
-            .into_bytes();
-    }
     let Some(file) = name.strip_prefix("broker-core/src/") else {
         return text.to_vec();
     };

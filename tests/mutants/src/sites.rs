@@ -8,6 +8,8 @@ use syn::spanned::Spanned;
 use syn::visit::{self, Visit};
 use twox_hash::XxHash3_64;
 
+const TRANSACTION_WORDS: [&str; 5] = ["transaction", "txn", "marker", "verification", "aborted"];
+
 /// One defect that can be switched on.
 #[derive(Clone)]
 pub struct Site {
@@ -19,6 +21,8 @@ pub struct Site {
     pub line: usize,
     /// What is different, for people.
     pub change: String,
+    /// Whether its file or its function is named after a part of transactions.
+    pub is_in_transactions: bool,
     range: Range<usize>,
     defect: Defect,
 }
@@ -99,10 +103,9 @@ impl Site {
         self.file == other.file && self.range.start < other.range.end && other.range.start < self.range.end
     }
 
-    /// The part of the crate that it lies in.
-    pub fn module(&self) -> String {
-        let first = self.file.iter().next().expect("a file has a name").to_string_lossy();
-        first.trim_end_matches(".rs").to_owned()
+    /// Whether it leaves out a call or an assignment.
+    pub fn is_omission(&self) -> bool {
+        matches!(self.defect, Defect::LeftOut)
     }
 }
 
@@ -121,7 +124,10 @@ impl Finder<'_> {
         let range = whole.span().byte_range();
         let code = in_one_line(&self.text[range.clone()]);
         // Quirks are defects already, and to keep silent about a fact changes nothing that a node does.
-        if code.contains("quirks") || code.contains(".trace(") {
+        if ["quirks", ".trace(", ".reached("]
+            .iter()
+            .any(|word| code.contains(word))
+        {
             return;
         }
         let code: String = match code.chars().count() {
@@ -134,7 +140,8 @@ impl Finder<'_> {
             Defect::Never => format!("`{code}` is never true"),
             Defect::LeftOut => format!("`{code}` is left out"),
         };
-        let name = format!("{} {} {change}", self.file.display(), self.function);
+        let function = format!("{} {}", self.file.display(), self.function);
+        let name = format!("{function} {change}");
         // A function may do the same twice.
         let mut ids =
             (0..).map(|nth| format!("{:08x}", XxHash3_64::oneshot(format!("{name} {nth}").as_bytes()) as u32));
@@ -144,6 +151,7 @@ impl Finder<'_> {
             file: self.file.to_owned(),
             line: whole.span().start().line,
             change,
+            is_in_transactions: TRANSACTION_WORDS.iter().any(|word| function.contains(word)),
             range,
             defect,
         });
@@ -268,7 +276,9 @@ impl<'ast> Visit<'ast> for Finder<'_> {
     }
 
     fn visit_stmt(&mut self, statement: &'ast syn::Stmt) {
-        if let syn::Stmt::Expr(syn::Expr::MethodCall(_) | syn::Expr::Call(_), Some(_)) = statement {
+        use syn::Expr::{Assign, Binary, Call, MethodCall};
+        // As a statement, a binary expression is a compound assignment.
+        if let syn::Stmt::Expr(MethodCall(_) | Call(_) | Assign(_) | Binary(_), Some(_)) = statement {
             self.add(statement, Defect::LeftOut);
         }
         visit::visit_stmt(self, statement);
