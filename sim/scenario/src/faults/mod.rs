@@ -20,6 +20,7 @@ mod surroundings;
 pub mod target;
 pub mod trigger;
 
+pub mod alter_config;
 pub mod bit_rot;
 pub mod clock;
 pub mod create_partitions;

@@ -1,5 +1,6 @@
 //! What a world can do for faults.
 
+use broker_core::config::ConfigChange;
 use broker_core::disk::DiskError;
 use broker_core::protocol::{ApiKey, Response};
 use broker_core::types::NodeId;
@@ -118,6 +119,10 @@ pub trait Primitives {
     fn delete_topic(&mut self, topic: &str) -> bool;
     /// Has a deleted topic recreated, with the partitions and settings that it had.
     fn make_topic_anew(&mut self, topic: &str);
+    /// Has settings of a topic changed. Returns false if there is no such topic, or no administrator to do it.
+    fn alter_config(&mut self, _topic: &str, _changes: Vec<(String, ConfigChange)>) -> bool {
+        false
+    }
 
     /// The nodes that a target means now and whose process is alive.
     fn alive(&self, target: &Target) -> Vec<Node> {

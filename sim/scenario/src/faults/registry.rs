@@ -31,6 +31,7 @@ pub const REGISTRY: &[&Entry] = &[
     &super::delete_topic::ENTRY,
     &super::omit_topic::ENTRY,
     &super::clock::ENTRY,
+    &super::alter_config::ENTRY,
 ];
 
 /// The keys that say what a fault does.

@@ -143,6 +143,6 @@ pub(super) fn changed<T: serde::Serialize>(settings: &T, base: &T) -> toml::Tabl
     settings
 }
 
-pub(super) fn settings(settings: &toml::Table) -> String {
+pub(crate) fn settings(settings: &toml::Table) -> String {
     inline(settings.iter().map(|(key, value)| format!("\"{key}\" = {value}")))
 }

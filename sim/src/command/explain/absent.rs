@@ -40,7 +40,7 @@ pub const ABSENT: &[Absent] = &[
     },
     Absent {
         names: &["admin client in Rust programs", "admin client", "admin"],
-        consequence: "`sim::program` has no admin API. Faults can add partitions, and delete records and topics. Real \
+        consequence: "`sim::program` has no admin API. Faults can add partitions, change topic settings, and delete records and topics. Real \
             admin clients work",
     },
     Absent {

@@ -1,12 +1,13 @@
-//! The administrator: creates the topics of a scenario, gives them more partitions, and deletes them or their records.
+//! The administrator: creates the topics of a scenario, changes them, and deletes them or their records.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use broker_core::config::ConfigChange;
 use broker_core::machine::{Channel, Context, Input, Instant, Machine, Now, Outbox, Output, RequestId};
 use broker_core::protocol::{
     CreatePartitionsRequest, CreateTopicsRequest, DeleteRecordsRequest, DeleteTopicsRequest, ErrorCode,
-    MetadataRequest, NewTopic, Request, Response, TopicReference,
+    IncrementalAlterConfigsRequest, MetadataRequest, NewTopic, Request, Response, TopicReference,
 };
 use broker_core::random::Random;
 use broker_core::types::{Endpoint, Listener, NodeId, Offset, TopicId, TopicName, TopicPartition};
@@ -57,6 +58,8 @@ enum Order {
     Delete(TopicId),
     /// A deleted topic is recreated.
     Create(TopicName),
+    /// A topic gets other settings.
+    Configure(TopicName, Vec<(String, ConfigChange)>),
 }
 
 impl Admin {
@@ -106,6 +109,11 @@ impl Admin {
         self.take(now, Order::DeleteRecords(records));
     }
 
+    /// Changes settings of a topic.
+    pub(crate) fn alter_config(&mut self, now: Now, topic: TopicName, changes: Vec<(String, ConfigChange)>) {
+        self.take(now, Order::Configure(topic, changes));
+    }
+
     /// Deletes a topic.
     pub(crate) fn delete_topic(&mut self, now: Now, topic: TopicId) {
         self.deleted.push(topic);
@@ -143,6 +151,13 @@ impl Admin {
             .into(),
             Some(Order::Delete(id)) => DeleteTopicsRequest {
                 topics: [TopicReference::Id(*id)].into(),
+            }
+            .into(),
+            Some(Order::Configure(topic, changes)) => IncrementalAlterConfigsRequest {
+                topic: topic.clone(),
+                replaces_all: false,
+                changes: changes.clone(),
+                validate_only: false,
             }
             .into(),
             Some(Order::Create(name)) => {
@@ -269,6 +284,17 @@ impl Machine for Admin {
                     if left.is_empty() {
                         self.orders.pop_front();
                     }
+                }
+                self.pause(now);
+            }
+            Input::Response {
+                id,
+                body: Response::IncrementalAlterConfigs(body),
+                ..
+            } if self.asked.is_some_and(|(asked, _)| asked == id) => {
+                // A deleted topic is only recreated by a later order.
+                if !body.error.is_retriable() || body.error == ErrorCode::UnknownTopicOrPartition {
+                    self.orders.pop_front();
                 }
                 self.pause(now);
             }

@@ -1,5 +1,6 @@
 //! What the world does for faults.
 
+use broker_core::config::ConfigChange;
 use broker_core::disk::DiskError;
 use broker_core::machine::Input;
 use broker_core::types::{NodeId, Offset};
@@ -276,6 +277,15 @@ impl Primitives for Acting<'_, World<'_>> {
         };
         self.world.order(|admin, now| admin.delete_topic(now, id));
         true
+    }
+
+    fn alter_config(&mut self, topic: &str, changes: Vec<(String, ConfigChange)>) -> bool {
+        let exists = self.world.cluster.topic(topic).is_some();
+        if exists {
+            self.world
+                .order(|admin, now| admin.alter_config(now, topic.into(), changes));
+        }
+        exists
     }
 
     fn make_topic_anew(&mut self, topic: &str) {
