@@ -141,6 +141,8 @@ rules! {
 
     transaction_states: transactions::states::TransactionStates,
     transaction_coordinators: transactions::coordinators::TransactionCoordinators,
+    transaction_responses: transactions::responses::TransactionResponses,
+    transaction_timers: transactions::timers::TransactionTimers,
     initializations: transactions::coordinators::Initializations,
     marker_decisions: transactions::markers::MarkerDecisions,
     coordinator_fencing: transactions::markers::CoordinatorFencing,
@@ -179,6 +181,9 @@ rules! {
 
     fetch_limits: settings::brokers::FetchLimits,
     broker_heartbeats: settings::brokers::BrokerHeartbeats,
+    inter_broker_timeouts: settings::inter_broker::InterBrokerTimeouts,
+    altered_configs: settings::topics::AlteredConfigs,
+    cleanup_policies: settings::topics::CleanupPolicies,
     client_timeouts: settings::connections::ClientTimeouts,
     reconnects: settings::connections::Reconnects,
     idle_connections: settings::connections::IdleConnections,

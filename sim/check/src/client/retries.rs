@@ -148,13 +148,22 @@ fn gave_up(scene: &mut Scene<'_>, model: &Model, fact: &BatchCompleted, timeout:
     let Some(partition) = model.find(fact.partition).filter(|of| model.exists(of)) else {
         return;
     };
+    // A change of `min.insync.replicas` clears the ELR. If the ISR is empty too, only an unclean election helps.
+    if partition
+        .state
+        .as_ref()
+        .is_some_and(|state| state.electable().len() == 0)
+    {
+        return;
+    }
     // A restarted broker waits for its old session to expire, and again after each change of controller.
     let session = millis(config.broker_session_timeout_ms + 2 * config.broker_heartbeat_interval_ms);
     let recovery = slack::RECOVERY.max(session + slack::PROGRESS);
     let (who, now) = (Who::ServersAnd(producer), scene.at.time);
     if !scene.is_excused(who, Excuses::AnyFault, now, now) {
         let budget = recovery.max(timeout / 2);
-        if scene.is_overdue(Deadline::new(who, Excuses::AnyFault, model.quorum.led_since(), budget).without_slack()) {
+        let since = model.quorum.led_since().max(partition.promise.since.min(now));
+        if scene.is_overdue(Deadline::new(who, Excuses::AnyFault, since, budget).without_slack()) {
             scene.finds(Check::L5, "a producer gave up on a batch without a cause", || {
                 text(format!("there had been no fault for {}", show_seconds(budget)))
             });

@@ -117,7 +117,11 @@ impl Rule for CleanerProgress {
         if !model.topics.iter().any(|topic| topic.promise.cleans_at_once) || !scene.is_overdue(pass) {
             return;
         }
-        let partitions = model.partitions.iter();
+        let since = scene.ago(budget);
+        let partitions = model
+            .partitions
+            .iter()
+            .filter(|partition| partition.promise.since <= since);
         for partition in partitions.filter(|of| of.promise.cleans_at_once && of.deleted.is_none()) {
             for replica in partition.live(scene.nodes) {
                 check_dirty(scene, replica, budget);

@@ -1,6 +1,5 @@
 //! The state that logs derive from their batches, and producer ids.
 
-use broker_core::config::millis;
 use broker_core::sorted::SortedMap;
 use broker_core::trace::{Event, LogState, ProducerState};
 use broker_core::types::{LeaderEpoch, NodeId, Offset, ProducerEpoch, ProducerId, Sequence};
@@ -74,7 +73,11 @@ impl Rule for LogStates {
         let mut stated = state.producers.clone();
         stated.retain(|state| !is_outlined(state.producer_id));
         let may_forget = |id| is_outlined(id) || may_forget(id);
-        if !are_producers_of(&stated, &producers, &replay(remembered, None).producers, may_forget) {
+        // A producer that expired and came back is known only by its later batches.
+        let expired = expired_until(scene.nodes, scene.at.time, partition);
+        let mut recent = remembered.to_vec();
+        recent.retain(|batch| batch.timestamp.0 > expired);
+        if !are_producers_of(&stated, &producers, &replay(&recent, None).producers, may_forget) {
             violation!(scene, replica, Check::S3 => "a producer state does not match its log",
                 "has the producer state {:?}, but its batches give {producers:?}", state.producers);
         }
@@ -88,10 +91,16 @@ pub(super) fn is_expired(nodes: &Nodes, now: SimTime, partition: &Partition, log
         .iter()
         .rfind(|batch| batch.is_sent_by(id))
         .map_or(0, |batch| batch.timestamp.0);
+    newest <= expired_until(nodes, now, partition)
+}
+
+/// The newest timestamp with which a producer may have expired. Kafka goes by the timestamp of its last batch, not by the
+/// time of the append (`ProducerStateManager.isProducerExpired`).
+fn expired_until(nodes: &Nodes, now: SimTime, partition: &Partition) -> i64 {
     // A replica whose clock was ahead for a moment has forgotten it for good.
     let replicas = partition.replicas.iter().map(|replica| replica.node);
-    let latest = nodes.wall(now).0 + CLOCKS + nodes.clocks.error(replicas, SimTime(0), now).ahead;
-    newest <= latest.saturating_sub_unsigned(partition.producers_expire_ms)
+    let latest = nodes.wall(now).0 + CLOCKS / 10 + nodes.clocks.error(replicas, SimTime(0), now).ahead;
+    latest.saturating_sub_unsigned(partition.producers_expire_ms)
 }
 
 /// Whether the producer of the committed batch with this offset had been idle for `producer.id.expiration.ms` when that
@@ -102,10 +111,7 @@ pub(crate) fn had_expired(nodes: &Nodes, partition: &Partition, offset: Offset, 
     let Some(id) = from.first().and_then(Batch::producer) else {
         return false;
     };
-    let previous = before.iter().rfind(|batch| batch.is_sent_by(id));
-    let previous = previous.and_then(|batch| partition.append_of(batch.base, appended));
-    let idle = previous.map(|previous| appended.time.since(previous.at.time));
-    idle >= Some(millis(partition.producers_expire_ms)) && is_expired(nodes, appended.time, partition, before, id)
+    before.iter().any(|batch| batch.is_sent_by(id)) && is_expired(nodes, appended.time, partition, before, id)
 }
 
 /// Leaves the epochs of what lies from `start` on.

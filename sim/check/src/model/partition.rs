@@ -369,8 +369,8 @@ impl Partition {
             .filter(|leader| self.is_live(*leader, scene.nodes))?;
         let leading = self.replicas[leader].leading.as_ref()?;
         let is_awake = |member: usize| scene.nodes.is_awake(self.replicas[member].node);
-        let works = leading.isr.len() >= self.effective_min_isr() && leading.maximal_isr.iter().all(is_awake);
-        works.then(|| scene.at.time.since(leading.isr_since))
+        let works = leading.isr.len() >= self.sufficient_isr() && leading.maximal_isr.iter().all(is_awake);
+        works.then(|| scene.at.time.since(leading.isr_since.max(self.promise.since)))
     }
 
     /// How soon a replica's log has to be flushed, if at all.
@@ -422,6 +422,11 @@ impl Partition {
     pub fn effective_min_isr(&self) -> u32 {
         let all = self.state.as_ref().map_or(u32::MAX, |state| state.replicas.len());
         self.promise.min_insync_replicas.min(all)
+    }
+
+    /// The ISR size with which its leader must accept writes. It exceeds the minimum only while that is being changed.
+    pub fn sufficient_isr(&self) -> u32 {
+        self.promise.highest_min_isr.min(self.replicas.len() as u32)
     }
 
     /// Whether its ISR has been too small for writes with `acks=all` at some time since then.

@@ -21,7 +21,11 @@ pub(crate) struct Promise {
     pub cleans_at_once: bool,
     /// A replica outside the ISR may be elected: the config allows it, or an administrator asked for it.
     pub may_elect_unclean: bool,
-    /// Since when retention has had these limits.
+    /// The highest `min.insync.replicas` that a broker may have. The config has the lowest.
+    pub highest_min_isr: u32,
+    /// Some broker may have `flush.messages=1`.
+    pub may_flush_each: bool,
+    /// Since when every running broker has had these settings; in the future during a change.
     pub since: SimTime,
 }
 
@@ -49,6 +53,7 @@ impl Promise {
         Promise {
             is_declared: false,
             flushes_each: broker.log_flush_interval_messages == 1,
+            may_flush_each: broker.log_flush_interval_messages == 1,
             ..Promise::of(&config, broker)
         }
     }
@@ -63,6 +68,8 @@ impl Promise {
             is_declared: true,
             may_elect_unclean: topic.unclean_leader_election_enable,
             since: SimTime(0),
+            highest_min_isr: topic.min_insync_replicas,
+            may_flush_each: topic.flush_messages == 1,
             flushes_each: topic.flush_messages == 1,
             flushes_within: flushes_within(topic, broker),
             cleans_at_once: broker.log_cleaner_enable
@@ -116,6 +123,8 @@ impl Promise {
                 .map(|(old, new)| old.max(new)),
             cleans_at_once: false,
             may_elect_unclean: self.may_elect_unclean || new.may_elect_unclean,
+            highest_min_isr: self.highest_min_isr.max(new.highest_min_isr),
+            may_flush_each: self.may_flush_each || new.may_flush_each,
             since: SimTime(u64::MAX),
         }
     }
@@ -126,10 +135,14 @@ impl Promise {
         let mut promise = Promise {
             is_declared: true,
             since: now,
+            highest_min_isr: new.highest_min_isr,
+            may_flush_each: new.may_flush_each,
+            cleans_at_once: new.cleans_at_once && self.max_compaction_lag_ms == new.max_compaction_lag_ms,
             ..self.clone()
         };
         for key in [
             "min.insync.replicas",
+            "cleanup.policy",
             "retention.ms",
             "retention.bytes",
             "message.timestamp.before.max.ms",

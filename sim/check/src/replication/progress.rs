@@ -91,10 +91,10 @@ impl Reach {
     fn of(scene: &Scene<'_>, leader: ReplicaRef<'_>) -> Option<Reach> {
         let (partition, log) = (leader.partition, &leader.mirror);
         let (leading, state) = (leader.leading.as_ref()?, partition.state.as_ref()?);
-        if leading.isr.len() < partition.effective_min_isr() || log.offline {
+        if leading.isr.len() < partition.sufficient_isr() || log.offline {
             return None;
         }
-        let own = if partition.promise.flushes_each {
+        let own = if partition.promise.may_flush_each {
             log.flushed
         } else {
             log.end()

@@ -56,7 +56,13 @@ impl Rule for AcksAll {
             ErrorCode::None if last >= committed => "acks=all was answered before the record was committed",
             ErrorCode::RequestTimedOut if last < committed && leads => "a committed record was answered as timed out",
             ErrorCode::NotEnoughReplicas => "a refused record was appended",
-            _ if isr < min => "acks=all was accepted under min.insync.replicas",
+            _ if isr < min
+                && partition
+                    .append_of(first, scene.at)
+                    .is_none_or(|append| append.at.time >= partition.promise.since) =>
+            {
+                "acks=all was accepted under min.insync.replicas"
+            }
             _ => return,
         };
         let (error, offsets) = (words::error_name(answer.error), words::offsets(first, last));

@@ -7,8 +7,10 @@
 pub(crate) mod brokers;
 pub(crate) mod connections;
 pub(crate) mod consumers;
+pub(crate) mod inter_broker;
 pub(crate) mod producers;
 pub(crate) mod quorum;
+pub(crate) mod topics;
 
 use core::fmt::Display;
 use core::time::Duration;
@@ -90,6 +92,10 @@ settings! {
 
     // Brokers and controllers
     BROKER_HEARTBEAT = "broker.heartbeat.interval.ms", AtMost, "the time without a heartbeat to the known controller";
+    BROKER_REQUEST_WAIT = "request.timeout.ms", AtMost, "the time that a broker waited for another broker's response";
+    CONTROLLER_REQUEST_WAIT = "controller.socket.timeout.ms", AtMost, "the time that a broker waited for an AlterPartition response";
+    TRANSACTION_TIMEOUT = "transaction.timeout.ms", AtMost, "the time that a transaction stayed open after its timeout";
+    ID_EXPIRATION = "transactional.id.expiration.ms", AtMost, "the time that an expired transactional id was kept";
     CONTROLLED_SHUTDOWN = "controlled.shutdown.enable", AtMost, "whether a broker asked for a controlled shutdown";
     PREFERRED_LEADER = "auto.leader.rebalance.enable", AtMost, "the time that the preferred replica was in sync and did not lead";
     MIGRATION = "group.consumer.migration.policy", AtMost, "whether a group with members went back to the classic protocol";

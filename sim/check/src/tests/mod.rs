@@ -15,6 +15,7 @@ mod late_expansion;
 mod liveness;
 mod lookalikes;
 mod mutation;
+mod omissions;
 mod outages;
 mod readers;
 mod retention;

@@ -5,6 +5,8 @@
 //! | [`states`] | X1, zombie-effect |
 //! | [`coordinators`] | X2, X7 |
 //! | [`markers`] | X3, X4, X5, X7 |
+//! | [`responses`] | wrong-answer |
+//! | [`timers`] | setting-not-kept |
 //! | [`stability`] | X6, R2, R14 |
 //! | [`offsets`] | X8, unstable-offset |
 //! | [`progress`] | L6 |
@@ -25,9 +27,11 @@ pub(crate) mod order;
 pub(crate) mod outcomes;
 pub(crate) mod progress;
 pub(crate) mod reads;
+pub(crate) mod responses;
 pub(crate) mod stability;
 pub(crate) mod states;
 pub(crate) mod timeouts;
+pub(crate) mod timers;
 
 use broker_core::types::ProducerId;
 

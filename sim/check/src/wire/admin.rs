@@ -46,6 +46,8 @@ impl Rule for AdminResults {
                 let mut pairs = asked.partitions.iter().zip(&answer.partitions);
                 pairs.find_map(|((id, before), (_, result))| match (model.find(*id)?, result) {
                     (partition, Err(ErrorCode::RequestTimedOut)) => of_timeout(scene, model, partition, sent),
+                    // The leader may have had another `cleanup.policy`.
+                    (partition, _) if partition.promise.since > sent => None,
                     (partition, _) => of_deletion(partition, *before, *result),
                 })
             }

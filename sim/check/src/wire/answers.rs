@@ -192,6 +192,8 @@ impl Answer<'_> {
                 "a leader epoch was wrongly rejected as too new"
             }
             E::NotLeaderOrFollower | E::UnknownTopicOrPartition | E::UnknownTopicId => "a leader denied that it leads",
+            // The leader may have had other settings.
+            _ if promise.since > exchange.sent => return,
             E::NotEnoughReplicas | E::NotEnoughReplicasAfterAppend if has_enough => {
                 "records were rejected although the ISR is large enough"
             }

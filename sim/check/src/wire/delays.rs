@@ -165,7 +165,7 @@ impl Slow {
                 let (mut due, mut may_flush) = (self.turn, false);
                 for &(id, offset, _) in batches {
                     let (partition, _) = led(id)?;
-                    may_flush |= partition.promise.flush_messages < NEVER;
+                    may_flush |= partition.promise.may_flush_each || partition.promise.flush_messages < NEVER;
                     if acks == Acks::All {
                         due = due.max(partition.committed_by(server, offset, nodes)?);
                     }

@@ -234,7 +234,7 @@ fn hunt(swarms: &[&str], trials: u64, is_meant: fn(&str) -> bool) {
         .filter_map(|line| line.trim().strip_suffix("),")?.split_once('('));
     let absent: Vec<&str> = variants
         .map(|(kind, _)| kind)
-        // Only a real client changes a topic's settings: see `live::admin` in the suite `command`.
+        // These swarms change no topic's settings: see `omissions`.
         .filter(|kind| is_meant(kind) && !kinds.contains(*kind) && *kind != "TopicConfigured")
         .collect();
     assert!(

@@ -1,0 +1,37 @@
+//! When a coordinator's memory must equal its log.
+
+use broker_core::trace::TransactionEntry;
+
+use super::ids::{Id, Write};
+use crate::history::SimTime;
+use crate::model::{Model, Nodes, ReplicaRef};
+
+/// The state of a transactional id on its current coordinator, which has no append for it pending or failed.
+pub(crate) struct Settled<'a> {
+    pub coordinator: ReplicaRef<'a>,
+    pub write: &'a Write,
+    pub entry: &'a TransactionEntry,
+    /// Since when the write is committed and the coordinator leads.
+    pub since: SimTime,
+}
+
+impl Model {
+    /// `None` if the id has expired, or if the log does not tell what its coordinator knows.
+    pub fn settled<'a>(&'a self, nodes: &Nodes, id: &'a Id) -> Option<Settled<'a>> {
+        let log = &self.partitions[id.log];
+        let coordinator = log.replica(log.state.as_ref()?.leader?);
+        let leading = coordinator.leading_in(log.newest_epoch())?;
+        let write = id.writes.iter().rfind(|write| write.is_in(&coordinator.mirror))?;
+        // An append that is refused for lack of replicas leaves no trace in the log.
+        let is_certain = log.is_live(coordinator.slot, nodes)
+            && !coordinator.may_lack_producers()
+            && !log.had_small_isr_since(write.at)
+            && !write.may_have_failed(log, nodes);
+        is_certain.then_some(Settled {
+            coordinator,
+            write,
+            entry: write.entry()?,
+            since: write.commit(log)?.at.time.max(leading.since),
+        })
+    }
+}
