@@ -16,6 +16,7 @@ mod record_format;
 mod records;
 mod schema;
 mod services;
+mod swarm;
 mod timers;
 mod tokio;
 mod traces;

@@ -6,8 +6,8 @@ use std::fmt::{self, Display, Formatter};
 
 use broker_core::protocol::{ApiKey, ErrorCode, Response};
 use broker_core::trace::{
-    Branch, Event, GroupState, QuorumRole, RemovalCause, ReplicaRole, ResetCause, StartCause, TransactionCause,
-    TransactionPhase, TruncationCause,
+    Branch, Event, GroupState, LogState, QuorumRole, RemovalCause, ReplicaRole, ResetCause, StartCause,
+    TransactionCause, TransactionPhase, TruncationCause,
 };
 use broker_core::types::NodeId;
 
@@ -43,12 +43,15 @@ facts! {
     Event::Truncated(fact) if fact.cause == TruncationCause::DivergingEpoch => "a follower cut what its leader does not have",
     Event::Truncated(fact) if fact.cause == TruncationCause::OutOfRange => "a follower began its log anew",
     Event::Truncated(_) => "a follower cut its log to the high watermark (only a quirk does)",
+    Event::LogStateRebuilt(fact) if has_open_transaction(&fact.log) => "a truncated log had an open transaction",
     Event::LogStateRebuilt(_) => "a log that was cut rebuilt its epochs and producers",
     Event::Flushed(_) => "a log was flushed",
     Event::LogWentOffline(_) => "a log went offline",
 
+    Event::BecameLeader(fact) if has_open_transaction(&fact.log) => "a new leader had an open transaction",
     Event::BecameLeader(_) => "a replica became the leader",
     Event::BecameFollower(fact) if fact.leader.is_none() => "a partition had no leader",
+    Event::BecameFollower(fact) if has_open_transaction(&fact.log) => "a new follower had an open transaction",
     Event::BecameFollower(_) => "a replica became a follower",
     Event::HighWatermarkChanged(fact) if fact.to < fact.from => "a high watermark fell",
     Event::HighWatermarkChanged(_) => "a high watermark rose",
@@ -139,6 +142,12 @@ facts! {
     Event::TxnOffsetCommitted(_) => "an offset was added to a transaction",
     Event::TxnOffsetApplied(_) => "a transaction committed an offset",
     Event::LastStableOffsetChanged(_) => "a transaction held back a last stable offset",
+}
+
+fn has_open_transaction(log: &LogState) -> bool {
+    log.producers
+        .iter()
+        .any(|producer| producer.transaction_start.is_some())
 }
 
 /// Whether a healthy cluster states this all the time.
