@@ -80,7 +80,10 @@ impl Rule for TransactionResponses {
                     let Some(state) = unchanged(name) else { continue };
                     let producer = (asked.producer_id, asked.producer_epoch);
                     // The log has topic names, so it does not tell a recreated topic from its predecessor.
-                    for (partition, error) in results.iter().filter(|(partition, _)| !model.has_namesake(*partition)) {
+                    for (partition, error) in results
+                        .iter()
+                        .filter(|(partition, _)| !model.may_be_confused(*partition, state.write.at.time))
+                    {
                         let is_listed = state.entry.partitions.contains(partition);
                         report(name, *error, wrong_addition(&state, producer, is_listed, *error));
                     }

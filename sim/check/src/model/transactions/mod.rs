@@ -7,8 +7,8 @@ mod excuses;
 pub(crate) mod ids;
 mod producers;
 mod protocols;
-mod strays;
 pub(crate) mod settled;
+mod strays;
 
 use broker_core::sorted::{SortedMap, SortedSet, partition_point_near_end};
 use broker_core::types::{LeaderEpoch, NodeId, Offset, ProducerEpoch, ProducerId, TopicPartition, TransactionalId};

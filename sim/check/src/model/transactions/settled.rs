@@ -24,7 +24,7 @@ impl Model {
         let write = id.writes.iter().rfind(|write| write.is_in(&coordinator.mirror))?;
         // An append that is refused for lack of replicas leaves no trace in the log.
         let is_certain = log.is_live(coordinator.slot, nodes)
-            && !coordinator.may_lack_producers()
+            && !coordinator.may_have_compacted(None, write.at.time)
             && !log.had_small_isr_since(write.at)
             && !write.may_have_failed(log, nodes);
         is_certain.then_some(Settled {
