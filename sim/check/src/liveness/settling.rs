@@ -76,7 +76,13 @@ impl<'a> Settling<'a> {
             .map(|slot| &partition.replicas[slot]);
         let Some(leader) = leader.filter(|leader| leader.leading.is_some() && leader.epoch == state.leader_epoch)
         else {
-            return waits.push(wait(Check::L2, format!("{label} has no active leader")));
+            let cause = match partition.has_elr && state.electable().len() == 0 {
+                true => {
+                    ": a change of min.insync.replicas has cleared its eligible replicas, so it needs an unclean election"
+                }
+                false => "",
+            };
+            return waits.push(wait(Check::L2, format!("{label} has no active leader{cause}")));
         };
         let (end, high_watermark) = (leader.mirror.end(), leader.high_watermark);
         if high_watermark < end {

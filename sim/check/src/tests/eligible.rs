@@ -53,3 +53,26 @@ fn a_replica_that_lost_records_may_lead_only_when_nobody_is_eligible() {
         "{as_last_known}"
     );
 }
+
+#[test]
+fn pinning_the_default_minimum_leaves_an_offline_partition_without_a_leader() {
+    use super::altered::{Altered, findings};
+
+    const PINNED: &str = r#"
+        duration = "12s"
+        cluster = { brokers = 3, config = { "broker.session.timeout.ms" = 3000 } }
+        topics = [{ name = "orders", partitions = 1, replication_factor = 1 }]
+        faults = [
+            { at = "2s", for = "9s", stop = "leader of orders/0" },
+            { at = "8s", alter_config = { topic = "orders", config = { "min.insync.replicas" = 1 } } },
+        ]
+    "#;
+    let found = findings(PINNED, Altered::Nothing);
+    let evidence = &found.worst().expect("a finding").evidence;
+    assert!(evidence.contains("has cleared its eligible replicas"), "{evidence}");
+    let found = findings(
+        &PINNED.replace("min.insync.replicas", "flush.messages"),
+        Altered::Nothing,
+    );
+    assert!(found.is_clean(), "{found:#?}");
+}
