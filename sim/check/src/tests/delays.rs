@@ -124,12 +124,12 @@ fn whatever_is_held_too_long_is_found() {
     }
 }
 
-/// A transactional producer whose AddPartitionsToTxn requests are held for much longer than its sends may take.
+/// A transactional producer whose AddPartitionsToTxn requests are lost for much longer than its sends may take.
 const HELD_BY_COORDINATOR: &str = r#"
 duration = "20s"
 cluster = { brokers = 3, config = { "transaction.version" = 1, "transaction.state.log.num.partitions" = 1 } }
 topics = [{ name = "orders", partitions = 1 }]
-faults = [{ at = "4s", for = "14s", hold = { from = "client job/1", to = "all", api = "AddPartitionsToTxn" } }]
+faults = [{ at = "4s", for = "14s", drop = { from = "client job/1", to = "all", api = "AddPartitionsToTxn" } }]
 
 [[producers]]
 name = "job"
