@@ -218,12 +218,18 @@ impl Ownership {
             && !group.owns(nodes, committer, partition)
             && let Some(owner) = owners.filter(|owner| !group.members.was_removed(&owner.member)).last()
         {
-            let has_kept =
-                |node| is_kept_by_name(model, partition, Harm::KeptByName.since(owner.since.time).node(node));
+            // A member commits what it revokes, and that may arrive after the next owner has started.
+            let requests = model
+                .namesakes(partition)
+                .filter_map(|named| group.offsets.requested_at(named, fact.offset));
+            let since = requests
+                .max()
+                .map_or(owner.since, |requested| requested.min(owner.since));
+            let has_kept = |node| is_kept_by_name(model, partition, Harm::KeptByName.since(since.time).node(node));
             let mut namesakes = model.namesakes(partition).skip(1);
             let is_by_name = has_kept(committer)
                 || has_kept(owner.node)
-                || namesakes.any(|other| group.owners.has_owned(nodes, committer, other, owner.since));
+                || namesakes.any(|other| group.owners.has_owned(nodes, committer, other, since));
             let ruling = match self.outlived.get(&(committer, partition)) {
                 _ if is_by_name => Clause::RecreatedTopic.into(),
                 Some(&clause) => clause.into(),

@@ -258,7 +258,15 @@ impl Model {
         // A coordinator that has forgotten a group gives its partitions to a second member.
         let has_two_owners = effective.iter().any(|attempt| attempt.node != effective[0].node);
         let offsets_log = self.groups.list()[group].log(self).filter(|_| has_two_owners);
+        // An offset that was committed before a loss covers the records that have taken the lost offsets.
+        let mut commits = self.groups.list()[group].offsets.of(partition).iter();
+        let stale = commits
+            .rfind(|commit| commit.at < first.begun)
+            .filter(|commit| effective.is_empty() && commit.offset > Some(offset));
         damage(Harm::Displaced)
+            .or_else(|| {
+                Ruling::any(stale.map(|commit| log.excuse(Harm::LostRecords.during(commit.at.time, from).at(offset))))
+            })
             .or_else(|| Ruling::any(attempts.iter().map(|attempt| self.ruling_of(attempt))))
             .or_else(|| Ruling::any([Harm::LostCommits, Harm::LostRecords, Harm::LostMarker].map(damage)))
             .or_else(|| {

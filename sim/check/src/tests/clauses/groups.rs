@@ -131,6 +131,14 @@ pub(super) fn membership() -> Vec<Pair> {
         group(AFTER, "delete; recreate; w1 owns n; member w2 2 n; w2 owns n")
             .allows(Clause::RecreatedTopic, Check::OverlappingOwners)
             .unless("w1 owns n", "w1 gives 0; member w1 2 n; w1 owns n"),
+        // The member asked for the commit only after it had given up the partition.
+        group(
+            AFTER,
+            "delete; recreate; w1 owns n; w1 gives 0; w1 asks n 1; w1 gives n; member w2 2 n; w2 owns n
+            w1 taken n 1 1",
+        )
+        .allows(Clause::RecreatedTopic, Check::StaleOwnerCommit)
+        .unless("w1 asks n 1; w1 gives n", "w1 gives n; w1 asks n 1"),
         // The coordinator was loaded when the topic was deleted.
         group(
             AFTER,

@@ -55,6 +55,13 @@ pub(super) fn protocol() -> Vec<Pair> {
         )
         .allows(Clause::UnreplicatedState, Check::TornTransaction)
         .unless("load", ""),
+        history(
+            V2,
+            "begin 0; state Ongoing 0 0; wait 11; state PrepareAbort 1 0 by timeout; run 1 commit a:0
+            begin 2; state Ongoing 2 0; wait 11; state PrepareAbort 3 0 by timeout",
+        )
+        .allows(Clause::TransactionTimeout, Check::TimedOutTransaction)
+        .unless("run 1 commit a:0", ""),
         // The failure came before the batch that has the same sequence number.
         history(
             V1,
@@ -113,6 +120,13 @@ pub(super) fn inputs() -> Vec<Pair> {
         history(V1, &format!("{BOTH}; expired g; {AGAIN}"))
             .allows(Clause::OffsetExpired, Check::ExactlyOnceCount)
             .unless("expired g", "expired h"),
+        // The offset that covers the input was committed after the loss.
+        history(
+            V1,
+            &format!("{BOTH}; power 0 1; plain c 0; run 0 abort z:1; transform c z"),
+        )
+        .allows(Clause::AfterLoss, Check::ExactlyOnceCount)
+        .unless("plain c 0", "plain c 0; run 0 commit 2:g"),
         // The late committer had taken the partition over.
         history(V1, &format!("{BOTH}; other; state Empty 0; init 0; {AGAIN}"))
             .allows(Clause::UnfencedZombie, Check::ExactlyOnceCount)
