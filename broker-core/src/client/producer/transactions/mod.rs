@@ -117,9 +117,10 @@ impl Producer {
     /// # Errors
     /// Unless a transaction is open and has not failed, or its commit has timed out.
     pub fn commit_transaction(&mut self, now: Now) -> Result<(), TransactionError> {
+        let transactions = self.transactions.as_ref();
+        let is_first_call = transactions.is_some_and(|transactions| transactions.manager.check_send().is_ok());
         self.call(now, |manager, expires| manager.end(expires, TransactionResult::Commit))?;
-        // A repeated call may find the commit done.
-        if (self.transactions.as_ref()).is_some_and(|transactions| transactions.manager.state.is_completing()) {
+        if is_first_call {
             self.flush(now);
         }
         Ok(())
