@@ -143,7 +143,12 @@ impl Ownership {
         let is_by_name = |node| is_kept_by_name(model, partition, Harm::KeptByName.ongoing().node(node));
         // It finishes taking an assignment even if a later epoch has withdrawn a partition that it had not reported.
         let is_late = self.unreported.contains(&(node, partition));
-        if !members.was_assigned(&fact.member, fact.epoch, partition) && !is_by_name(node) && !is_late {
+        // A classic assignment names topics, and its coordinator traces only the partitions that exist at that time.
+        let assigned = members
+            .traced(&fact.member)
+            .map_or(scene.at.time, |member| member.changed);
+        let is_untraced = members.is_classic && model.may_be_confused(partition, assigned);
+        if !is_untraced && !members.was_assigned(&fact.member, fact.epoch, partition) && !is_by_name(node) && !is_late {
             scene.violation(
                 Check::G2,
                 "a member owns a partition that it was not assigned",

@@ -190,3 +190,17 @@ pub(super) fn membership() -> Vec<Pair> {
         .unless("as w1 again", "as w2"),
     ]
 }
+
+#[test]
+fn a_classic_assignment_may_name_a_topic_only_while_it_is_recreated() {
+    let is_unassigned = |steps: &str| {
+        let text = format!("group PreparingRebalance 1 2; w1 gives 0; delete; {steps}; w1 owns n");
+        let findings = group(AFTER, &text).findings();
+        findings
+            .kept()
+            .iter()
+            .any(|finding| finding.shape.contains("was not assigned"))
+    };
+    assert!(!is_unassigned("member w1 2 -; recreate; keep n e; wait 10; tick"));
+    assert!(is_unassigned("recreate; keep n e; wait 10; tick; member w1 2 -"));
+}

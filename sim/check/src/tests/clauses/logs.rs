@@ -110,19 +110,22 @@ pub(super) fn producers() -> Vec<Pair> {
         script(
             PLAIN,
             &format!(
-                "isr 1,2; 1 adopts 1,2; {COMMITTED}; 1 deletes 2; 3 cuts 2 by start; isr 1,2,3
+                "now; isr 1,2; 1 adopts 1,2; {COMMITTED}; 1 deletes 2; 3 cuts 2 by start; isr 1,2,3
             elect 3 isr 1,2,3; 3 leads; 1 follows; 2 follows; commit b"
             ),
         )
         .allows(Clause::ProducerStateDeleted, Check::Duplicate)
         .unless("3 cuts 2 by start", "3 cuts 1 by start; 3 copies"),
-        script(PLAIN, "send a; commit a; wait 86401; commit a")
+        script(PLAIN, "now; send a; commit a; wait 86401; commit a")
             .allows(Clause::ProducerStateExpired, Check::Duplicate)
             .unless("86401", "86000"),
-        script(PLAIN, "send a; commit a; gives up 1; producer 7 1; number 0; commit a")
-            .allows(Clause::RenumberedBatch, Check::Duplicate)
-            .unless("gives up 1", "")
-            .unless("send a", "gives up 1; send a"),
+        script(
+            PLAIN,
+            "now; send a; commit a; gives up 1; producer 7 1; number 0; commit a",
+        )
+        .allows(Clause::RenumberedBatch, Check::Duplicate)
+        .unless("gives up 1", "")
+        .unless("send a", "gives up 1; send a"),
         script(
             PLAIN,
             "wait 100; request 101 produce 0; read 0; reply 0 OutOfOrderSequenceNumber; gives up 2",
