@@ -5,6 +5,7 @@
 mod determinism;
 #[cfg(unix)]
 mod disk;
+mod early_damage;
 mod experiments;
 mod own_crate;
 mod quirks;
@@ -31,6 +32,7 @@ fn main() -> ExitCode {
         determinism::trials(),
         #[cfg(unix)]
         disk::trials(),
+        early_damage::trials(),
         experiments::trials(),
         own_crate::trials(),
         quirks::trials(),

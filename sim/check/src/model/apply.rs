@@ -53,6 +53,7 @@ impl Model {
                 repeated.unwrap_or_else(|| self.register(scene.at, fact))
             }
             Event::PartitionChanged(fact) => quorum.repeated(fact.offset, fact).unwrap_or_else(|| {
+                self.count_recreated(scene, fact.partition);
                 let partition = self.partition(fact.partition);
                 Change::Partition(partition.index, fact, partition.set_state(scene, fact))
             }),
@@ -204,9 +205,6 @@ impl Model {
         });
         let is_recreated = self.ids.values().any(|earlier| *earlier == index);
         self.ids.insert(id, index);
-        if is_recreated {
-            self.sends.recreated(&fact.name, self.config.num_partitions as usize);
-        }
         if name == TopicName::CONSUMER_OFFSETS {
             self.offsets_topic = Some(id);
         } else if self.contract.is_from_wire || is_recreated || declared.is_none() {

@@ -69,6 +69,21 @@ impl Model {
         deleted.filter(|other| other.topic == partition.topic)
     }
 
+    /// Producers must reach the partitions that a topic is recreated with. A broker may give it fewer than the scenario did.
+    pub(super) fn count_recreated(&mut self, scene: &Scene<'_>, id: TopicPartition) {
+        let index = self.place(id);
+        let (partition, first) = (&self.partitions[index], self.find(TopicPartition::new(id.topic, 0)));
+        if let (None, Some(topic)) = (partition.created, partition.topic.map(|topic| &self.topics[topic]))
+            && self.predecessors(partition).next().is_some()
+            && first
+                .and_then(|first| first.created)
+                .is_none_or(|created| created == scene.at.time)
+        {
+            let count = topic.partitions.unwrap_or(1).min(id.partition.0 as u32 + 1);
+            self.sends.recreated(&topic.name.as_str().into(), count as usize);
+        }
+    }
+
     /// Records the damage to a new partition, if its topic is a recreated one.
     pub(super) fn note_recreation(&mut self, index: usize) {
         if let Some(deleted) = self

@@ -171,11 +171,11 @@ impl Sends {
         }
     }
 
-    /// A topic was recreated, perhaps by a broker with its default count of `partitions`.
+    /// A topic was recreated with at least this many partitions.
     pub fn recreated(&mut self, name: &TopicName, partitions: usize) {
         let index = topic_place(&mut self.topics, name);
         let topic = &mut self.topics[index];
-        (topic.partitions, topic.is_recreated) = (topic.partitions.min(partitions), true);
+        (topic.partitions, topic.is_recreated) = (partitions, true);
     }
 
     /// A node has a new producer.

@@ -1,0 +1,147 @@
+//! Old damage excuses no new defect: a quirk stays a violation after an early loss, reset or recreation.
+//!
+//! The quirk's scenario is postponed, and its clients run through the damage. All quirks run if `TRIAL_FULL_TESTS` is set.
+
+use std::time::Duration;
+
+use libtest_mimic::{Failed, Trial};
+use sim::scenario::parse::parse;
+use sim::trial::{Wanted, run};
+use sim::units;
+use sim::verdict::{CAUGHT, Caught};
+use toml::{Table, Value};
+
+/// By then the cluster has recovered from the damage.
+const DELAY: Duration = Duration::from_secs(30);
+const SEEDS: u64 = 12;
+const SAMPLE: [&str; 2] = ["epoch-bump-mid-txn", "zombie-offset-commit"];
+
+/// The quirks that may no longer take effect: the damage has ended a client or moved a coordinator, or the delay makes a
+/// fault miss its moment. Their trials must then be the same as without them.
+const FRAGILE: [&str; 4] = [
+    "group-load-partial-state",
+    "late-produce-after-abort",
+    "rebalance-waits-for-ever",
+    "unstable-offset-ignored",
+];
+
+/// Its name, and its faults for the scenario's first topic.
+const DAMAGE: [(&str, &str); 5] = [
+    ("a wipe", r#"{ at = "4s", for = "1s", wipe = "leader of TOPIC/0" }"#),
+    (
+        "a power loss",
+        r#"{ at = "4s", for = "1s", power_loss = "leader of TOPIC/0" }"#,
+    ),
+    ("a blackout", r#"{ at = "4s", for = "1s", power_loss = "all" }"#),
+    (
+        "an offset reset",
+        r#"{ at = "5s", for = "3s", hold = { from = "READERS", to = "all", api = "Fetch" } },
+        { at = "7s", delete_records = { topic = "TOPIC" } }"#,
+    ),
+    ("a recreation", r#"{ at = "4s", for = "1s", delete_topic = "TOPIC" }"#),
+];
+
+pub fn trials() -> Vec<Trial> {
+    let is_full = tests::is_full();
+    let quirks = CAUGHT
+        .into_iter()
+        .filter(|caught| is_full || SAMPLE.contains(&caught.quirk));
+    let trials = quirks.flat_map(|caught| {
+        DAMAGE.into_iter().filter_map(move |(name, faults)| {
+            let text = damaged(caught, faults)?;
+            Some(Trial::test(
+                format!("early_damage::{} after {name}", caught.quirk),
+                move || stays_a_violation(caught, &text),
+            ))
+        })
+    });
+    trials.collect()
+}
+
+/// The quirk makes some seed a violation, and until then its check allows nothing late that only the quirk brings about.
+fn stays_a_violation(caught: Caught, text: &str) -> Result<(), Failed> {
+    let clean = parse(caught.quirk, "damaged.toml", text)?.scenario;
+    let mut faulty = clean.clone();
+    faulty.quirk_set.enable(caught.quirk)?;
+    let mut has_effect = false;
+    for seed in 0..SEEDS {
+        let with = run(&faulty, seed, Wanted::default());
+        if with.findings.violations(caught.by) > 0 {
+            return Ok(());
+        }
+        let without = run(&clean, seed, Wanted::default());
+        let late = with.findings.kept().iter().find(|finding| {
+            finding.check == caught.by && finding.clause.is_some() && finding.at.time.seconds() > DELAY.as_secs_f64()
+        });
+        if let Some(late) = late.filter(|_| with.findings.allowed(caught.by) > without.findings.allowed(caught.by)) {
+            return Err(format!("seed {seed} is excused: {late:?}\n{text}").into());
+        }
+        let is_found_by_another_check = !with.findings.is_clean() && without.findings.is_clean();
+        has_effect |= with.digest != without.digest;
+        if is_found_by_another_check || seed == 2 && !has_effect && FRAGILE.contains(&caught.quirk) {
+            return Ok(());
+        }
+    }
+    Err(format!("no violation in {SEEDS} seeds of\n{text}").into())
+}
+
+/// The quirk's scenario with these faults before its own. `None` if they do not apply to it.
+fn damaged(caught: Caught, faults: &str) -> Option<String> {
+    let path = format!("{}/../scenarios/{}.toml", env!("CARGO_MANIFEST_DIR"), caught.story());
+    let text = std::fs::read_to_string(path).expect("it is shipped");
+    let mut scenario: Table = text.parse().expect("it is TOML");
+    scenario.entry("duration").or_insert("60s".into());
+    postpone(&mut scenario, &["duration"]);
+    // Otherwise a client recreates the topic, with other settings.
+    let cluster = scenario
+        .get_mut("cluster")
+        .and_then(Value::as_table_mut)
+        .expect("it has a cluster");
+    let config = cluster.entry("config").or_insert(Value::Table(Table::new()));
+    config
+        .as_table_mut()?
+        .insert("auto.create.topics.enable".to_owned(), false.into());
+    let list = |key| scenario.get(key).and_then(Value::as_array).into_iter().flatten();
+    let topic = list("topics").next()?["name"].as_str()?;
+    let readers = list("consumers")
+        .chain(list("workers"))
+        .filter_map(|reader| reader["name"].as_str());
+    let readers: Vec<String> = readers.map(|name| format!("client {name}/1")).collect();
+    // The records of a compacted topic cannot be deleted.
+    if faults.contains("delete_records") && (readers.is_empty() || text.contains(r#""compact""#)) {
+        return None;
+    }
+    let faults = faults
+        .replace("TOPIC", topic)
+        .replace("READERS", &readers.join(" and "));
+    let mut all: Value = format!("[{faults}]").parse().expect("they are TOML");
+    all.as_array_mut()?.extend(list("faults").cloned());
+    scenario.insert("faults".to_owned(), all);
+    Some(scenario.to_string())
+}
+
+/// Delays these times of a table, and the times of its faults and clients.
+fn postpone(table: &mut Table, times: &[&str]) {
+    if table.contains_key("when") {
+        table.entry("at").or_insert("0s".into());
+    }
+    if table.contains_key("stagger") {
+        table.entry("start").or_insert("0s".into());
+    }
+    for (key, value) in table {
+        match value {
+            // `stop` is also a fault.
+            Value::String(text) if times.contains(&key.as_str()) => {
+                if let Ok(time) = units::duration(text) {
+                    *text = format!("{}us", (time + DELAY).as_micros());
+                }
+            }
+            Value::Array(items) => {
+                for item in items.iter_mut().filter_map(Value::as_table_mut) {
+                    postpone(item, &["at", "start", "stop", "until"]);
+                }
+            }
+            _ => {}
+        }
+    }
+}
