@@ -104,7 +104,9 @@ fn a_program_that_hangs_is_a_stall(place: &Place) {
     billing(place, "hangs", "at-least-once", "");
     let said = place.real("exec billing.toml --out out --json").ended(1);
     assert!(signature(&said).starts_with("stalled-consumer"), "{}", said.err);
-    place.real("replay out/billing/0 --allow stalled-consumer").ended(0);
+    // Allowing the stall does not pass a pipeline whose inputs were never judged.
+    let said = place.real("replay out/billing/0 --allow stalled-consumer").ended(2);
+    said.prints("inconclusive: the pipeline from orders had work left");
 }
 
 fn a_crash_shows_the_last_lines_and_the_record(place: &Place) {
