@@ -76,6 +76,8 @@ impl Model {
                 self.ever_led.entry(scene.node).or_default().insert(index);
                 let change = replica!(fact, lead);
                 self.note_losses(scene, index);
+                // The new leader acts on its log in this very step.
+                self.assess_losses(u64::MAX);
                 change
             }
             Event::BecameFollower(fact) => replica!(fact, follow),

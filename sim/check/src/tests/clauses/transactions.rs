@@ -87,6 +87,13 @@ pub(super) fn losses() -> Vec<Pair> {
         history(V2, "run 0 commit a:0; power t 3; fails ProducerFenced")
             .allows(Clause::AfterLoss, Check::FailedSends)
             .unless("fails", "run 1 commit b:0; run 2 commit c:0; fails"),
+        // Compaction has removed the first record of a transaction that is open again, or of one that never ended.
+        history(V2, "run 0 commit a:0 A:0; clean 0 2 1; power 0 2; instantly; lso 0 1")
+            .allows(Clause::AfterLoss, Check::X6)
+            .unless(
+                "run 0 commit a:0 A:0",
+                "begin 0; send a; write a 0 0; plain A 0; plain b 0",
+            ),
         // The transaction that hangs is not the one that lost its marker.
         history(V2, "run 0 commit a:0; power 0 1")
             .allows(Clause::AfterLoss, Check::L6)

@@ -28,6 +28,7 @@
 //! unknown a / acked b 0 3 the outcome of a send is unknown / it is acknowledged at offset 3 of log 0, without a write
 //! owns / reset 2 1        the consumer of the producer's program takes `orders/0` / is reset from offset 2 to 1
 //! expired g               the offset of this group expires
+//! instantly               the next step happens at the same instant as the previous one
 //! wait 60                 seconds pass
 //! ```
 
@@ -231,7 +232,7 @@ impl Script {
             .retain(|batch| batch.base_offset() < end);
         self.high_watermarks.insert(damaged, end);
         (self.coordinator_epoch, self.leader_epoch) = (self.coordinator_epoch + 1, self.leader_epoch + 1);
-        for partition in ["0", "1", "g", "t"].map(log) {
+        for partition in ["t", "g", "1", "0"].map(log) {
             self.fact(Event::LogRecovered(trace::LogRecovered {
                 partition,
                 log_start_offset: Offset::ZERO,
@@ -459,6 +460,7 @@ impl Script {
                 self.send(words[0], None);
                 self.write(words[0], log(words[1]), None);
             }
+            "instantly" => self.steps.push(Step::AtOnce),
             "power" => self.lose_power(log(words[0]), offset(words[1])),
             "unknown" => self.entry(What::SendUnknown(SendUnknown {
                 uid: uid(words[0]),
