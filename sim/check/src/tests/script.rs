@@ -396,6 +396,8 @@ pub fn scenario(contract: Contract) -> Scenario {
             config: BrokerConfig {
                 offsets_topic_num_partitions: 1,
                 offsets_retention_minutes: 1,
+                // Producers expire by their records' timestamps, and most of those are of 1970.
+                producer_id_expiration_ms: 2_000_000_000_000,
                 log_flush_scheduler_interval_ms: 1_000,
                 log_cleaner_enable: contract.cleaner,
                 eligible_leader_replicas_version: contract.elr.into(),

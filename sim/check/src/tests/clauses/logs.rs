@@ -116,9 +116,9 @@ pub(super) fn producers() -> Vec<Pair> {
         )
         .allows(Clause::ProducerStateDeleted, Check::Duplicate)
         .unless("3 cuts 2 by start", "3 cuts 1 by start; 3 copies"),
-        script(PLAIN, "now; send a; commit a; wait 86401; commit a")
+        script(PLAIN, "now; send a; commit a; wait 2000000001; commit a")
             .allows(Clause::ProducerStateExpired, Check::Duplicate)
-            .unless("86401", "86000"),
+            .unless("2000000001", "1999999000"),
         script(
             PLAIN,
             "now; send a; commit a; gives up 1; producer 7 1; number 0; commit a",
