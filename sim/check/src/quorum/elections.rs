@@ -12,8 +12,8 @@ use crate::verdict::Check;
 /// leader of an epoch has a majority of the votes.
 #[derive(Default)]
 pub(crate) struct Elections {
-    /// The candidate of each voter in each epoch.
-    votes: SortedMap<(NodeId, LeaderEpoch), NodeId>,
+    /// The candidate of each voter in each epoch, and the run of its process in which it last gave that vote.
+    votes: SortedMap<(NodeId, LeaderEpoch), (NodeId, usize)>,
 }
 
 impl Rule for Elections {
@@ -39,10 +39,11 @@ impl Rule for Elections {
                 || format!("and {} were both leader in epoch {epoch}", nodes.named(first)),
             );
         }
-        let votes = quorum
-            .nodes
-            .keys()
-            .filter(|voter| self.votes.get(&(**voter, epoch)) == Some(&leader));
+        let votes = quorum.nodes.keys().filter(|voter| {
+            self.votes
+                .get(&(**voter, epoch))
+                .is_some_and(|(candidate, _)| *candidate == leader)
+        });
         let votes = votes.count();
         if leads.is_some() && !quorum.is_majority(votes) {
             violation!(scene, quorum, Check::Q1 => "a quorum leader was not elected by a majority",
@@ -71,9 +72,12 @@ impl Rule for Elections {
 
 impl Elections {
     fn vote(&mut self, scene: &mut Scene<'_>, quorum: &Quorum, epoch: LeaderEpoch, candidate: NodeId) {
-        let first = *self.votes.entry((scene.node, epoch)).or_insert(candidate);
-        if first != candidate {
-            let (first, second) = (scene.nodes.named(first), scene.nodes.named(candidate));
+        let life = scene.nodes.life(scene.node);
+        let (first, given_in) = self.votes.entry((scene.node, epoch)).or_insert((candidate, life));
+        if *first == candidate {
+            *given_in = life;
+        } else {
+            let (first, second) = (scene.nodes.named(*first), scene.nodes.named(candidate));
             violation!(scene, quorum, Check::Q1 => "a voter voted twice in one epoch",
                 "voted for both {first} and {second} in epoch {epoch}");
         }
@@ -101,9 +105,9 @@ impl Elections {
     }
 
     fn recovered(&self, scene: &mut Scene<'_>, quorum: &Quorum, &VoteRecovered { epoch, voted_for }: &VoteRecovered) {
-        if let Some(&candidate) = self.votes.get(&(scene.node, epoch))
+        if let Some(&(candidate, life)) = self.votes.get(&(scene.node, epoch))
             && voted_for != Some(candidate)
-            && !scene.nodes.has_new_disk_since(scene.node, 0)
+            && !scene.nodes.has_new_disk_since(scene.node, life)
         {
             let candidate = scene.nodes.named(candidate);
             violation!(scene, quorum, Check::Q1 => "a voter has forgotten its vote",

@@ -818,3 +818,31 @@ pub const BROKEN: &[Story<'_>] = &[
 fn who_does_not_is_caught() {
     check_stories(BROKEN);
 }
+
+#[test]
+fn a_wipe_excuses_only_the_votes_given_before_it() {
+    check_stories(&[
+        story(
+            "a vote is lost with the disk",
+            PLAIN,
+            "
+            meta 3 stores 1 1
+            wipe 3
+            start 3
+            meta 3 forgets 1",
+            "",
+        ),
+        story(
+            "a vote on the new disk is forgotten",
+            PLAIN,
+            "
+            wipe 3
+            start 3
+            meta 3 stores 1 1
+            kill 3
+            start 3
+            meta 3 forgets 1",
+            "Q1",
+        ),
+    ]);
+}

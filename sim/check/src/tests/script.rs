@@ -63,6 +63,7 @@
 //! meta 1 hw 3 2           the quorum's high watermark moves; all have flushed what they have (`unflushed`: not)
 //! meta 2 copies 1 / meta 1 hw 2 / meta 2 cuts 1 / meta 1 flushes / meta 1 recovers 1
 //! meta 1 leader 3 / meta 2 follower 3 1 / meta 2 stands 3 / meta 2 asks 3 / meta 2 stores 3 1 / meta 2 votes 3 1 / meta 1 applied 2 77
+//! meta 2 forgets 3        restarts in epoch 3 without a vote
 //! congested               a network card is full
 //! producer 8 1            the next batches are of producer id 8 in epoch 1
 //! recreate                the controller creates `orders` again; groups call its partition `n`

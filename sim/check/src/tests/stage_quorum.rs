@@ -119,6 +119,13 @@ impl Stage {
                     }),
                 );
             }
+            "forgets" => self.fact(
+                node,
+                Event::VoteRecovered(trace::VoteRecovered {
+                    epoch: epoch(),
+                    voted_for: None,
+                }),
+            ),
             "votes" => self.fact(
                 node,
                 Event::VoteGranted(trace::VoteGranted {
