@@ -115,7 +115,9 @@ impl Hunter {
                     trial.to_string()
                 }
                 Err(RecvTimeoutError::Timeout) => "a trial that does not end".to_owned(),
-                Err(RecvTimeoutError::Disconnected) if time.as_secs() < self.seconds.into() => {
+                Err(RecvTimeoutError::Disconnected)
+                    if time.as_secs() < self.seconds.into() && trials < baseline.trials.len() =>
+                {
                     format!(
                         "a hunt that ended early ({})",
                         running.child.wait().expect("it was started")

@@ -26,6 +26,15 @@ struct Arguments {
     /// The time for each hunt
     #[arg(long, value_name = "SECONDS", default_value_t = 45)]
     hunt: u32,
+    /// End each hunt after this many trials, if its time has not ended it
+    #[arg(long)]
+    trials: Option<u64>,
+    /// Accepted for older scripts. A hunt draws its own seeds
+    #[arg(long, hide = true)]
+    swarm_seeds: Option<u64>,
+    /// Accepted for older scripts. All mutants get the same budget
+    #[arg(long, hide = true)]
+    harmless_trials: Option<u64>,
     /// Hunt only the drawn mutants with these ids
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
@@ -38,7 +47,12 @@ struct Arguments {
 }
 
 fn main() {
-    let arguments = Arguments::parse();
+    let mut arguments = Arguments::parse();
+    if arguments.swarm_seeds.or(arguments.harmless_trials).is_some() {
+        eprintln!("warning: --swarm-seeds and --harmless-trials have no effect; --hunt and --trials set the budget");
+    }
+    let limit = arguments.trials.map(|trials| format!("--trials={trials}"));
+    arguments.hunt_arguments.extend(limit);
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let folder = root.join("target/mutants");
     let mut sites = sites::find(&root.join("broker-core/src"));
