@@ -54,6 +54,10 @@ impl Replicas {
     /// Proposals go to this controller from now on; one that is on its way to another is sent again.
     pub fn set_controller(&mut self, ctx: &mut Context<'_>, controller: Option<NodeId>) {
         if self.alter.controller != controller {
+            // Nothing would time the abandoned request out, and later ones would queue behind it.
+            if let (Some(previous), Some(_)) = (self.alter.controller, &self.alter.in_flight) {
+                ctx.out.disconnect(Channel::AlterPartition, previous);
+            }
             self.alter.controller = controller;
             self.send_again(ctx, Duration::ZERO);
             self.settle(ctx);
