@@ -12,8 +12,8 @@ use reports::run::ScenarioSummary;
 
 use super::args::{CommandLine, MergeArgs};
 use super::exit::Exit;
-use super::live::RECORDING;
 use super::publish::Publish;
+use super::recording::RECORDING;
 use super::voice::Voice;
 use super::{Host, hunt, summary};
 use crate::sweep::failures::Failures;

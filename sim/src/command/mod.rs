@@ -26,6 +26,7 @@ mod progress;
 mod publish;
 mod quirks;
 mod recorded;
+mod recording;
 mod replay;
 mod report;
 mod resume;

@@ -1,7 +1,6 @@
 //! `trial serve` and `trial exec`: trials in real time, with real clients.
 
 pub mod fault;
-mod recording;
 mod trial;
 
 use std::path::{Path, PathBuf};
@@ -22,8 +21,6 @@ use crate::load::files::{self, Loaded};
 use crate::runner::outcome::{Guests, Unenforced};
 use crate::sweep::summary::Notes;
 use trial::{Mode, RealTime};
-
-pub use recording::{RECORDING, Recording};
 
 const BROKER_PORT: u16 = 9092;
 const CONTROL_PORT: u16 = 9091;

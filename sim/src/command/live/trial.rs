@@ -11,8 +11,8 @@ use std::thread;
 use reports::escape::{self, terminal};
 use sim_gateway::{Addresses, Command, Echo, Header, Options, Reactor, Recorder, Stop};
 
-use super::recording::RECORDING;
 use crate::command::args::live::LiveArgs;
+use crate::command::recording::RECORDING;
 use crate::command::trial::timed;
 use crate::command::{identity, wall};
 use crate::runner::{self, Wanted, on_fresh_thread};
