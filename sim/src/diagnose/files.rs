@@ -10,7 +10,7 @@ use crate::runner::Wanted;
 use crate::sweep::keep::{KeepError, keep_in, redraw};
 
 /// A longer shrunk trial is not explained unasked, which takes about a thousand reruns.
-const MOST_EVENTS_TO_EXPLAIN: u64 = 10_000;
+const MOST_EVENTS_TO_EXPLAIN: u64 = 20_000;
 
 /// The shrunk file, in the folder of its trial.
 pub(crate) const SCENARIO: &str = "scenario.toml";
