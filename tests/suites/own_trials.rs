@@ -423,9 +423,10 @@ fn trial_shrink_and_trial_why_diagnose_a_users_failure() {
     assert!(output.contains(&format!("report to open: {}", shrunk.join("report.html").display())));
     let text = std::fs::read_to_string(shrunk.join("scenario.toml")).expect("it was written");
     assert!(
-        text.contains("controllers = 1\n") && text.contains("settle = ") && text.contains("signature = \"panic: "),
+        text.contains("controllers = 1\n") && text.contains("signature = \"panic: "),
         "{text}"
     );
+    assert!(!text.contains("settle"), "the default is kept: {text}");
     std::fs::remove_dir_all(folder).expect("is removed");
 }
 
