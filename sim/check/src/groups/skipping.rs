@@ -80,11 +80,19 @@ impl Rule for SkippedProcessing {
         let clause = workers.find_map(|workers| early_commit_clause(Some(workers), is_retry));
         // The offset may be a position in the deleted topic.
         let requested = group.offsets.requested_at(partition, offset);
-        let is_inherited = model.may_be_inherited(partition, offset)
-            && requested.is_none_or(|at| model.may_be_confused(partition, at.time));
-        let clause = clause.or(is_inherited.then_some(Clause::RecreatedTopic));
+        let is_inherited = |offset, at: Option<At>| {
+            model.may_be_inherited(partition, offset) && at.is_none_or(|at| model.may_be_confused(partition, at.time))
+        };
+        let clause = clause.or(is_inherited(offset, requested).then_some(Clause::RecreatedTopic));
         // What those workers lose is reported as terminal-outcome.
-        if clause != Some(Clause::CommitBeforeForwarding) {
+        if clause == Some(Clause::CommitBeforeForwarding) {
+            return;
+        }
+        // So may the previous one, which was not judged if the group had not started on the new partition.
+        let previous = group.offsets.of(partition).last().filter(|_| clause.is_none());
+        let inherited = previous.and_then(|commit| commit.offset.filter(|end| is_inherited(*end, Some(commit.at))));
+        let (below, rest): (Vec<_>, Vec<_>) = unfinished.into_iter().partition(|record| Some(record.0) < inherited);
+        for (unfinished, clause) in [(below, Some(Clause::RecreatedTopic)), (rest, clause)] {
             self.early
                 .entry((group.index, partition))
                 .or_default()

@@ -483,7 +483,7 @@ impl Stage {
         let node = NodeId(1);
         let (leader_epoch, partition_epoch) = (LeaderEpoch(0), PartitionEpoch(0));
         if self.log(node, partition).is_empty() {
-            if partition.topic != ORDERS.topic {
+            if matches!(to, "r" | "d") {
                 self.metadata += 1;
                 let created = Event::TopicCreated(trace::TopicCreated {
                     offset: Offset(self.metadata),
@@ -610,7 +610,11 @@ impl Stage {
 /// `a@0`, or `a@r0` of `retry`, and the number of the attempt.
 fn processing(worker: &str, words: &[&str]) -> Processing {
     let (name, at) = words[0].split_once('@').expect("`a@0`");
-    let (of, at) = at.strip_prefix('r').map_or(("0", at), |at| ("r", at));
+    let (of, at) = if at.starts_with(['r', 'n']) {
+        at.split_at(1)
+    } else {
+        ("0", at)
+    };
     Processing {
         group: Some(group_of(worker)),
         partition: partition(of),

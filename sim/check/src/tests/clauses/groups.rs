@@ -12,6 +12,9 @@ const TRANSACTIONAL: Contract = committing(CommitMode::Transaction);
 
 const DONE: &str = "w1 does a@0 b@1; w1 commits 0 2 1";
 const AGAIN: &str = "member w2 2 0; w2 joins 0 -; w2 does a@0";
+/// w1 commits its position in the deleted topic for the new one. w2 starts at 0, and later resumes from that commit.
+const OLD_POSITION: &str = "delete; recreate; keep n e; keep n f; keep n g; w1 gives 0; w1 commits n 2 1
+    member w2 2 n; w2 joins n -; wait 10; tick; w2 gives n; w2 joins n 2; w2 does g@n2; w2 commits n 3 2";
 
 const fn committing(commit: CommitMode) -> Contract {
     Contract {
@@ -139,6 +142,14 @@ pub(super) fn membership() -> Vec<Pair> {
         )
         .allows(Clause::RecreatedTopic, Check::StaleOwnerCommit)
         .unless("w1 asks n 1; w1 gives n", "w1 gives n; w1 asks n 1"),
+        // The new owner also passed over a record that the old position does not cover.
+        group(AFTER, &format!("{DONE}; {OLD_POSITION}"))
+            .allows(Clause::RecreatedTopic, Check::SkippedProcessing)
+            .unless("w2 does g@n2", ""),
+        // The position was committed when nobody could confuse the topics any more.
+        group(AFTER, &format!("{DONE}; {OLD_POSITION}"))
+            .allows(Clause::RecreatedTopic, Check::SkippedProcessing)
+            .unless("w1 commits n", "wait 10; tick; wait 1; w1 commits n"),
         // The coordinator was loaded when the topic was deleted.
         group(
             AFTER,
