@@ -1,0 +1,81 @@
+//! The seccomp filter. It lists the calls that the kernel may make unseen; every other call stops its thread.
+
+use std::collections::BTreeMap;
+
+use libc::*;
+use seccompiler::{
+    BpfProgram, SeccompAction, SeccompCmpArgLen, SeccompCmpOp, SeccompCondition, SeccompFilter, SeccompRule, TargetArch,
+};
+
+/// These never wait for a program, tell the time, or leave the trial.
+#[rustfmt::skip]
+const HARMLESS: &[c_long] = &[
+    // Memory.
+    SYS_brk, SYS_mmap, SYS_munmap, SYS_mremap, SYS_mprotect, SYS_madvise, SYS_msync, SYS_mincore, SYS_mlock, SYS_mlock2,
+    SYS_munlock, SYS_mlockall, SYS_munlockall, SYS_membarrier, SYS_mbind, SYS_get_mempolicy, SYS_set_mempolicy,
+    SYS_pkey_alloc, SYS_pkey_free, SYS_pkey_mprotect, SYS_mseal, SYS_memfd_create, SYS_shmget, SYS_shmat, SYS_shmdt,
+    SYS_shmctl,
+    // Files.
+    SYS_close, SYS_close_range, SYS_dup, SYS_dup2, SYS_dup3, SYS_lseek, SYS_pread64, SYS_pwrite64, SYS_preadv,
+    SYS_pwritev, SYS_ioctl, SYS_access, SYS_faccessat, SYS_faccessat2, SYS_readlink, SYS_readlinkat, SYS_getdents,
+    SYS_getdents64, SYS_getcwd, SYS_chdir, SYS_fchdir, SYS_mkdir, SYS_mkdirat, SYS_rmdir, SYS_unlink, SYS_unlinkat,
+    SYS_rename, SYS_renameat, SYS_renameat2, SYS_link, SYS_linkat, SYS_symlink, SYS_symlinkat, SYS_mknod, SYS_mknodat,
+    SYS_chmod, SYS_fchmod, SYS_fchmodat, SYS_fchmodat2, SYS_chown, SYS_fchown, SYS_lchown, SYS_fchownat, SYS_umask,
+    SYS_truncate, SYS_ftruncate, SYS_fallocate, SYS_fadvise64, SYS_readahead, SYS_copy_file_range, SYS_utime,
+    SYS_utimes, SYS_futimesat, SYS_utimensat, SYS_statfs, SYS_fstatfs, SYS_getxattr, SYS_lgetxattr, SYS_fgetxattr,
+    SYS_setxattr, SYS_lsetxattr, SYS_fsetxattr, SYS_listxattr, SYS_llistxattr, SYS_flistxattr, SYS_removexattr,
+    SYS_lremovexattr, SYS_fremovexattr,
+    // Other descriptors.
+    SYS_pipe, SYS_pipe2, SYS_socketpair, SYS_shutdown, SYS_eventfd, SYS_eventfd2, SYS_epoll_create, SYS_epoll_create1,
+    SYS_epoll_ctl, SYS_inotify_init, SYS_inotify_init1, SYS_inotify_add_watch, SYS_inotify_rm_watch, SYS_pidfd_open,
+    SYS_signalfd, SYS_signalfd4,
+    // Processes. ptrace reports their creation and their end.
+    SYS_clone, SYS_fork, SYS_vfork, SYS_execve, SYS_execveat, SYS_exit_group, SYS_arch_prctl, SYS_set_robust_list,
+    SYS_get_robust_list, SYS_getpid, SYS_getppid, SYS_gettid, SYS_getpgrp, SYS_getpgid, SYS_setpgid, SYS_getsid,
+    SYS_setsid, SYS_getrlimit, SYS_setrlimit, SYS_prlimit64, SYS_getpriority, SYS_setpriority, SYS_ioprio_get,
+    SYS_ioprio_set, SYS_sched_getparam, SYS_sched_setparam, SYS_sched_getscheduler, SYS_sched_setscheduler,
+    SYS_sched_getattr, SYS_sched_setattr, SYS_sched_get_priority_min, SYS_sched_get_priority_max, SYS_clock_getres,
+    // Users.
+    SYS_getuid, SYS_geteuid, SYS_getgid, SYS_getegid, SYS_getresuid, SYS_getresgid, SYS_getgroups, SYS_setuid,
+    SYS_setgid, SYS_setreuid, SYS_setregid, SYS_setresuid, SYS_setresgid, SYS_setfsuid, SYS_setfsgid, SYS_setgroups,
+    SYS_capget, SYS_capset,
+    // Signals.
+    SYS_rt_sigaction, SYS_rt_sigprocmask, SYS_rt_sigpending, SYS_rt_sigreturn, SYS_sigaltstack,
+];
+
+/// The filter, as the bytes of its instructions.
+pub fn program() -> Vec<u8> {
+    use SeccompCmpOp::{Eq, MaskedEq, Ne};
+    let flag = |argument: u8, flag: c_int| (argument, MaskedEq(flag as u64), flag);
+    // A call is harmless if all of its conditions hold: an argument, a comparison and a value each.
+    let conditional = [
+        (SYS_poll, vec![(2, Eq, 0)]),
+        (SYS_epoll_wait, vec![(3, Eq, 0)]),
+        (SYS_epoll_pwait, vec![(3, Eq, 0)]),
+        (SYS_recvfrom, vec![flag(3, MSG_DONTWAIT)]),
+        (SYS_recvmsg, vec![flag(2, MSG_DONTWAIT)]),
+        (SYS_sendto, vec![flag(3, MSG_DONTWAIT), (5, Eq, 0)]),
+        (SYS_sendmsg, vec![flag(2, MSG_DONTWAIT)]),
+        (SYS_flock, vec![flag(1, LOCK_NB)]),
+        (SYS_fcntl, vec![(1, Ne, F_SETLKW), (1, Ne, F_OFD_SETLKW)]),
+        (SYS_prctl, vec![(0, Ne, PR_SET_DUMPABLE), (0, Ne, PR_SET_TSC)]),
+    ];
+    let rule = |conditions: Vec<(u8, SeccompCmpOp, c_int)>| {
+        let conditions = conditions.into_iter().map(|(argument, comparison, value)| {
+            SeccompCondition::new(argument, SeccompCmpArgLen::Dword, comparison, value as u64)
+        });
+        SeccompRule::new(conditions.collect::<Result<_, _>>()?)
+    };
+    let compile = || {
+        let mut rules: BTreeMap<_, _> = HARMLESS.iter().map(|number| (*number, Vec::new())).collect();
+        for (number, conditions) in conditional {
+            rules.insert(number, vec![rule(conditions)?]);
+        }
+        let filter = SeccompFilter::new(rules, SeccompAction::Trace(0), SeccompAction::Allow, TargetArch::x86_64);
+        BpfProgram::try_from(filter?)
+    };
+    let instructions = compile().expect("the rules are valid").into_iter();
+    instructions
+        .flat_map(|step| [&step.code.to_le_bytes()[..], &[step.jt, step.jf], &step.k.to_le_bytes()].concat())
+        .collect()
+}

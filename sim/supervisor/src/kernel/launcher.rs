@@ -1,0 +1,304 @@
+//! Starts programs, in namespaces of their own where the host allows that.
+//!
+//! Every program is forked from one stopped process, the parent, which never runs an instruction of its own: the
+//! supervisor injects each of its system calls. Nothing has to be safe between `fork` and `execve` that way, and a call
+//! that the host forbids is known by name.
+
+use std::collections::BTreeMap;
+use std::ffi::{OsStr, OsString};
+use std::os::fd::OwnedFd;
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::{env, fs, io};
+
+use rustix::io::Errno;
+use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, getegid, geteuid, pidfd_getfd, pidfd_open};
+
+use super::filter;
+use super::procfs::Status;
+use super::sys::{self, Request};
+use super::tracee::{Injector, Tracee, Tracer};
+
+/// Where programs in namespaces have their trial's folder. Their POSIX shared memory thus stays within the trial too.
+const MOUNT_POINT: &str = "/dev/shm";
+/// Room for the arguments of an injected call. `execve` takes less by default.
+const SCRATCH_SIZE: u64 = 8 << 20;
+
+const IN_DOCKER: &str = "in Docker, add `--cap-add SYS_PTRACE --security-opt seccomp=unconfined`";
+
+/// What to run.
+#[derive(Clone, Debug)]
+pub struct Launch {
+    /// What messages call the program.
+    pub name: String,
+    /// The executable, which is looked up in the environment's `PATH`, and its arguments.
+    pub argv: Vec<OsString>,
+    /// Its working directory, unless that is the supervisor's.
+    pub directory: Option<PathBuf>,
+    /// Its whole environment.
+    pub environment: BTreeMap<OsString, OsString>,
+}
+
+pub struct Launcher {
+    /// The parent comes last. In a PID namespace it is process 1, and the one that made the namespace precedes it.
+    helpers: Vec<Tracee>,
+    scratch: u64,
+    /// The trial's folder as programs see it.
+    pub folder: PathBuf,
+    /// Whether programs see only each other, under ids that are the same in every run.
+    pub has_namespaces: bool,
+}
+
+/// An error that says what the host forbids, and the way out.
+fn forbidden(what: &str, remedy: &str) -> impl FnOnce(Errno) -> io::Error {
+    move |cause| {
+        let message = format!("virtual time needs {what}, which this host refuses: {cause}\n  hint: {remedy}");
+        io::Error::new(io::ErrorKind::Unsupported, message)
+    }
+}
+
+/// Copies arguments into the scratch memory of a process.
+struct Arguments(Tracee, u64);
+
+impl Arguments {
+    fn bytes(&mut self, bytes: &[u8]) -> rustix::io::Result<u64> {
+        let Arguments(tracee, address) = *self;
+        tracee.write(address, bytes)?;
+        self.1 += (bytes.len() as u64).next_multiple_of(8);
+        Ok(address)
+    }
+
+    fn words(&mut self, words: &[u64]) -> rustix::io::Result<u64> {
+        self.bytes(&words.iter().flat_map(|word| word.to_le_bytes()).collect::<Vec<u8>>())
+    }
+
+    fn string(&mut self, text: impl AsRef<OsStr>) -> rustix::io::Result<u64> {
+        self.bytes(&[text.as_ref().as_bytes(), &[0]].concat())
+    }
+
+    fn strings(&mut self, texts: impl Iterator<Item = impl AsRef<OsStr>>) -> rustix::io::Result<u64> {
+        let pointers: rustix::io::Result<Vec<u64>> = texts.map(|text| self.string(text)).chain([Ok(0)]).collect();
+        self.words(&pointers?)
+    }
+}
+
+impl Launcher {
+    /// Starts the parent. This is also the probe of the host.
+    pub fn start(tracer: &mut Tracer, folder: &Path, wants_namespaces: bool) -> io::Result<Launcher> {
+        // Trials run in parallel, and a fork would otherwise hold the pipes and sockets of the others open.
+        sys::isolate_descriptors().map_err(forbidden("close_range", "use Linux 5.9 or newer"))?;
+        let mut launcher = Launcher::spawn(tracer, folder)?;
+        if wants_namespaces && launcher.enter_namespaces(tracer).is_err() {
+            launcher.stop(tracer);
+            launcher = Launcher::spawn(tracer, folder)?;
+        }
+        launcher.restrict(tracer).inspect_err(|_| launcher.stop(tracer))?;
+        Ok(launcher)
+    }
+
+    fn spawn(tracer: &mut Tracer, folder: &Path) -> io::Result<Launcher> {
+        let remedy = format!(
+            "{IN_DOCKER}; elsewhere set `sysctl kernel.yama.ptrace_scope=1`, and do not run under a debugger or strace"
+        );
+        let refusal = |cause| forbidden("ptrace", &remedy)(cause);
+        let mut command = Command::new("/proc/self/exe");
+        command
+            .env_clear()
+            .stdin(Stdio::null())
+            .stdout(Stdio::null())
+            .stderr(Stdio::null());
+        sys::trace(&mut command);
+        let child = command.spawn().map_err(|error| match Errno::from_io_error(&error) {
+            Some(cause @ (Errno::PERM | Errno::ACCESS | Errno::NOSYS)) => refusal(cause),
+            _ => error,
+        })?;
+        let parent = Tracee(child.id() as i32);
+        tracer.wait(parent);
+        let mut launcher = Launcher {
+            helpers: vec![parent],
+            scratch: 0,
+            folder: folder.to_owned(),
+            has_namespaces: false,
+        };
+        let mut prepare = || {
+            let creations = libc::PTRACE_O_TRACECLONE | libc::PTRACE_O_TRACEFORK | libc::PTRACE_O_TRACEVFORK;
+            let calls = libc::PTRACE_O_TRACESECCOMP | libc::PTRACE_O_TRACESYSGOOD | libc::PTRACE_O_TRACEEXEC;
+            sys::ptrace(
+                parent.0,
+                Request::SetOptions(creations | calls | libc::PTRACE_O_EXITKILL),
+            )?;
+            let mut injector = Injector::new(tracer, parent)?;
+            let protection = (libc::PROT_READ | libc::PROT_WRITE) as u64;
+            let flags = (libc::MAP_PRIVATE | libc::MAP_ANONYMOUS) as u64;
+            let scratch = injector.call(libc::SYS_mmap, &[0, SCRATCH_SIZE, protection, flags, u64::MAX, 0])?;
+            injector.suspend().map(|()| scratch)
+        };
+        launcher.scratch = prepare().map_err(refusal).inspect_err(|_| launcher.stop(tracer))?;
+        Ok(launcher)
+    }
+
+    fn parent(&self) -> Tracee {
+        self.helpers[self.helpers.len() - 1]
+    }
+
+    fn enter_namespaces(&mut self, tracer: &mut Tracer) -> io::Result<()> {
+        let outer = self.parent();
+        let mut injector = Injector::new(tracer, outer)?;
+        let namespaces = (libc::CLONE_NEWPID | libc::CLONE_NEWNS | libc::CLONE_NEWIPC) as u64;
+        if injector.call(libc::SYS_unshare, &[namespaces]).is_err() {
+            injector.call(libc::SYS_unshare, &[namespaces | libc::CLONE_NEWUSER as u64])?;
+            let (user, group) = (geteuid().as_raw(), getegid().as_raw());
+            fs::write(format!("/proc/{}/uid_map", outer.0), format!("{user} {user} 1"))?;
+            fs::write(format!("/proc/{}/setgroups", outer.0), "deny")?;
+            fs::write(format!("/proc/{}/gid_map", outer.0), format!("{group} {group} 1"))?;
+        }
+        let init = injector.fork()?;
+        self.helpers.push(init);
+
+        let mut injector = Injector::new(tracer, init)?;
+        let mut arguments = Arguments(init, self.scratch);
+        // The first keeps the other two from reaching the host.
+        for (source, target, kind, flags) in [
+            (Path::new("none"), "/", "", libc::MS_REC | libc::MS_SLAVE),
+            (
+                Path::new("proc"),
+                "/proc",
+                "proc",
+                libc::MS_NOSUID | libc::MS_NODEV | libc::MS_NOEXEC,
+            ),
+            (&self.folder, MOUNT_POINT, "", libc::MS_BIND),
+        ] {
+            let texts = [
+                arguments.string(source)?,
+                arguments.string(target)?,
+                arguments.string(kind)?,
+            ];
+            injector.call(libc::SYS_mount, &[texts[0], texts[1], texts[2], flags])?;
+        }
+        injector.suspend()?;
+        (self.folder, self.has_namespaces) = (MOUNT_POINT.into(), true);
+        Ok(())
+    }
+
+    /// Gives the parent the state that programs inherit.
+    fn restrict(&self, tracer: &mut Tracer) -> io::Result<()> {
+        let parent = self.parent();
+        let remedy = format!("{IN_DOCKER}; it needs Linux 5.6 or newer");
+        borrow(parent, 0).map_err(forbidden("pidfd_getfd", &remedy))?;
+
+        let mut injector = Injector::new(tracer, parent)?;
+        let mut arguments = Arguments(parent, self.scratch);
+        let personality = injector.call(libc::SYS_personality, &[libc::ADDR_NO_RANDOMIZE as u64]);
+        personality.map_err(forbidden(
+            "to turn address randomisation off with personality",
+            IN_DOCKER,
+        ))?;
+        let tsc = injector.call(libc::SYS_prctl, &[libc::PR_SET_TSC as u64, libc::PR_TSC_SIGSEGV as u64]);
+        tsc.map_err(forbidden(
+            "to trap rdtsc with prctl",
+            "run on an x86-64 Linux kernel, without emulation",
+        ))?;
+
+        // What the user's shell ignores must not matter. Orphans come to the parent.
+        let (ignored, default) = (Status::of(parent).signals("SigIgn"), arguments.words(&[0; 4])?);
+        for signal in (1..=64).filter(|signal| ignored >> (signal - 1) & 1 == 1) {
+            injector.call(libc::SYS_rt_sigaction, &[signal, default, 0, 8])?;
+        }
+        injector.call(libc::SYS_prctl, &[libc::PR_SET_CHILD_SUBREAPER as u64, 1])?;
+
+        let program = filter::program();
+        let instructions = arguments.bytes(&program)?;
+        let program = arguments.words(&[program.len() as u64 / 8, instructions])?;
+        injector.call(libc::SYS_prctl, &[libc::PR_SET_NO_NEW_PRIVS as u64, 1])?;
+        let (operation, flags) = (
+            libc::SECCOMP_SET_MODE_FILTER.into(),
+            libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW,
+        );
+        let seccomp = injector.call(libc::SYS_seccomp, &[operation, flags, program]);
+        seccomp.map_err(forbidden("a seccomp filter", IN_DOCKER))?;
+        Ok(injector.suspend()?)
+    }
+
+    /// Starts a program, which is left stopped after `execve`. Returns the pipes of its standard output and error too.
+    pub fn launch(&self, tracer: &mut Tracer, launch: &Launch) -> io::Result<(Tracee, [OwnedFd; 2])> {
+        let mut injector = Injector::new(tracer, self.parent())?;
+        let child = injector.fork();
+        injector.suspend()?;
+        let child = child?;
+        let pipes = self.execute(tracer, child, launch).inspect_err(|_| {
+            let _ = sys::kill(child.0, libc::SIGKILL);
+            tracer.reap(child);
+        })?;
+        Ok((child, pipes))
+    }
+
+    fn execute(&self, tracer: &mut Tracer, child: Tracee, launch: &Launch) -> io::Result<[OwnedFd; 2]> {
+        let mut injector = Injector::new(tracer, child)?;
+        let mut arguments = Arguments(child, self.scratch);
+        injector.call(libc::SYS_setsid, &[])?;
+        if let Some(directory) = &launch.directory {
+            let changed = injector.call(libc::SYS_chdir, &[arguments.string(directory)?]);
+            changed.map_err(|cause| io::Error::other(format!("{}: {cause}", directory.display())))?;
+        }
+        let mut pipe_for = |stream: u64| -> rustix::io::Result<OwnedFd> {
+            let ends = arguments.words(&[0])?;
+            injector.call(libc::SYS_pipe2, &[ends, libc::O_CLOEXEC as u64])?;
+            injector.call(libc::SYS_dup2, &[child.read_u32(ends + 4)?.into(), stream])?;
+            borrow(child, child.read_u32(ends)? as i32)
+        };
+        let pipes = [pipe_for(1)?, pipe_for(2)?];
+
+        let variables = launch.environment.iter();
+        let variables = variables.map(|(name, value)| [name.as_os_str(), value].join(OsStr::new("=")));
+        let (argv, environment) = (arguments.strings(launch.argv.iter())?, arguments.strings(variables)?);
+        let mut error = Errno::NOENT;
+        for path in candidates(launch) {
+            match injector.call(libc::SYS_execve, &[arguments.string(path)?, argv, environment]) {
+                Ok(_) => return Ok(pipes),
+                Err(Errno::NOENT | Errno::NOTDIR) => {}
+                Err(other) => error = other,
+            }
+        }
+        Err(error.into())
+    }
+
+    /// Has the parent wait for the programs and orphans that have ended. Their CPU time then counts as Trial's.
+    pub fn collect_zombies(&self, tracer: &mut Tracer) {
+        let Ok(mut injector) = Injector::new(tracer, self.parent()) else {
+            return;
+        };
+        let (any, options) = (u64::MAX, (libc::WNOHANG | libc::__WALL) as u64);
+        while injector
+            .call(libc::SYS_wait4, &[any, 0, options])
+            .is_ok_and(|child| child != 0)
+        {}
+        let _ = injector.suspend();
+    }
+
+    /// Ends the parent. In a PID namespace, every program must have been reaped.
+    pub fn stop(&mut self, tracer: &mut Tracer) {
+        while let Some(&helper) = self.helpers.last() {
+            self.collect_zombies(tracer);
+            self.helpers.pop();
+            let _ = sys::kill(helper.0, libc::SIGKILL);
+            tracer.reap(helper);
+        }
+    }
+}
+
+/// The paths that the executable may have, as `execvp` tries them.
+fn candidates(launch: &Launch) -> Vec<PathBuf> {
+    let name = launch.argv.first().map_or(OsStr::new(""), OsString::as_os_str);
+    if name.as_bytes().contains(&b'/') {
+        return vec![name.into()];
+    }
+    let path = launch.environment.get(OsStr::new("PATH"));
+    let folders = env::split_paths(path.map_or(OsStr::new("/bin:/usr/bin"), OsString::as_os_str));
+    folders.map(|folder| folder.join(name)).collect()
+}
+
+fn borrow(process: Tracee, fd: i32) -> rustix::io::Result<OwnedFd> {
+    let pidfd = pidfd_open(Pid::from_raw(process.0).ok_or(Errno::SRCH)?, PidfdFlags::empty())?;
+    pidfd_getfd(pidfd, fd, PidfdGetfdFlags::empty())
+}

@@ -1,0 +1,10 @@
+//! The mechanisms of Linux that the supervisor is built on. Nothing here decides what a system call does.
+
+pub mod cpu;
+pub mod filter;
+pub mod launcher;
+pub mod procfs;
+pub mod sys;
+pub mod tracee;
+pub mod vdso;
+pub mod watchdog;

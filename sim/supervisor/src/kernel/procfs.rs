@@ -1,0 +1,102 @@
+//! What `/proc` says about a traced thread.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use super::tracee::Tracee;
+
+/// `/proc/TID/status`. It is empty if the thread is gone.
+pub struct Status(String);
+
+impl Status {
+    pub fn of(tracee: Tracee) -> Status {
+        let bytes = fs::read(format!("/proc/{}/status", tracee.0)).unwrap_or_default();
+        Status(String::from_utf8_lossy(&bytes).into_owned())
+    }
+
+    pub fn field(&self, name: &str) -> &str {
+        let mut values = self
+            .0
+            .lines()
+            .filter_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
+        values.next().unwrap_or_default().trim()
+    }
+
+    /// A set of signals, such as `SigPnd`.
+    pub fn signals(&self, name: &str) -> u64 {
+        u64::from_str_radix(self.field(name), 16).unwrap_or_default()
+    }
+
+    /// An id, such as `NSpid`, as the thread itself sees it.
+    pub fn inner_id(&self, name: &str) -> i32 {
+        let innermost = self.field(name).split_whitespace().last();
+        innermost.and_then(|id| id.parse().ok()).unwrap_or_default()
+    }
+}
+
+/// The CPU time that a thread has used, in hundredths of a second.
+pub fn cpu_ticks(tracee: Tracee) -> Option<u64> {
+    let stat = fs::read(format!("/proc/{0}/task/{0}/stat", tracee.0)).ok()?;
+    let stat = String::from_utf8_lossy(&stat);
+    // The thread's name, in parentheses, may contain anything.
+    let times = stat.rsplit_once(')')?.1.split_whitespace().skip(11).take(2);
+    times.map(|ticks| ticks.parse::<u64>().ok()).sum()
+}
+
+/// The absolute form of a path that a thread gives relative to a directory descriptor, or to `AT_FDCWD`.
+pub fn absolute(tracee: Tracee, directory: i32, path: &Path) -> Option<PathBuf> {
+    let link = match directory {
+        _ if path.is_absolute() => return Some(path.to_owned()),
+        libc::AT_FDCWD => format!("/proc/{}/cwd", tracee.0),
+        _ => format!("/proc/{}/fd/{directory}", tracee.0),
+    };
+    Some(fs::read_link(link).ok()?.join(path))
+}
+
+/// How the supervisor reaches an absolute path of a thread, which may have other mounts.
+pub fn from_outside(tracee: Tracee, path: &Path) -> PathBuf {
+    Path::new(&format!("/proc/{}/root", tracee.0)).join(path.strip_prefix("/").unwrap_or(path))
+}
+
+pub fn executable(tracee: Tracee) -> Option<PathBuf> {
+    fs::read_link(format!("/proc/{}/exe", tracee.0)).ok()
+}
+
+/// If an address is in a shared mapping: the device and inode of that, and the offset there.
+pub fn shared_location(tracee: Tracee, address: u64) -> Option<((u64, u64), u64)> {
+    let maps = fs::read(format!("/proc/{}/maps", tracee.0)).ok()?;
+    let hex = |text: &str| u64::from_str_radix(text, 16).ok();
+    String::from_utf8_lossy(&maps).lines().find_map(|line| {
+        let mut fields = line.split(' ');
+        let (start, end) = fields.next()?.split_once('-')?;
+        let (start, end, is_shared) = (hex(start)?, hex(end)?, fields.next()?.ends_with('s'));
+        if !is_shared || !(start..end).contains(&address) {
+            return None;
+        }
+        let (offset, device) = (hex(fields.next()?)?, hex(&fields.next()?.replace(':', ""))?);
+        Some(((device, fields.next()?.parse().ok()?), offset + address - start))
+    })
+}
+
+/// The signals that make a descriptor readable: it is a signalfd, or an epoll instance with some.
+pub fn awaited_signals(tracee: Tracee, fd: i32) -> u64 {
+    let info = |fd: &str| fs::read_to_string(format!("/proc/{}/fdinfo/{fd}", tracee.0)).unwrap_or_default();
+    let mask = |info: &str| {
+        let mask = info.lines().find_map(|line| line.strip_prefix("sigmask:"));
+        mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok())
+            .unwrap_or(0)
+    };
+    let outer = info(&fd.to_string());
+    let members = outer
+        .lines()
+        .filter_map(|line| line.strip_prefix("tfd:")?.split_whitespace().next());
+    members.fold(mask(&outer), |signals, member| signals | mask(&info(member)))
+}
+
+/// The process that a pidfd refers to.
+pub fn pidfd_process(tracee: Tracee, fd: i32) -> Option<Tracee> {
+    let info = fs::read_to_string(format!("/proc/{}/fdinfo/{fd}", tracee.0)).ok()?;
+    info.lines()
+        .find_map(|line| line.strip_prefix("Pid:")?.trim().parse().ok())
+        .map(Tracee)
+}

@@ -1,0 +1,212 @@
+//! The calls that `rustix` does not offer, and the machine code of the vDSO.
+#![allow(unsafe_code, reason = "these are the crate's only raw calls")]
+
+use core::arch::x86_64::{__cpuid_count, CpuidResult};
+use core::mem::MaybeUninit;
+use core::ptr::null_mut;
+use core::sync::atomic::AtomicU64;
+use std::io;
+use std::os::fd::{AsFd, AsRawFd};
+use std::os::unix::process::CommandExt;
+use std::process::Command;
+
+use libc::{c_int, c_long, c_uint, c_void, iovec, pid_t};
+use rustix::io::{Errno, Result};
+use rustix::mm::{MapFlags, ProtFlags, mmap, munmap};
+
+use crate::clock::{Clock, ClockKind};
+
+pub type Registers = libc::user_regs_struct;
+
+fn check(result: c_long) -> Result<c_long> {
+    match result {
+        -1 => Err(Errno::from_io_error(&io::Error::last_os_error()).unwrap_or(Errno::INVAL)),
+        result => Ok(result),
+    }
+}
+
+/// The ptrace requests whose arguments are not pointers into this process.
+#[derive(Clone, Copy)]
+pub enum Request {
+    /// Continue, and deliver this signal unless it is 0.
+    Continue(c_int),
+    /// Continue up to the next entry or exit of a system call.
+    Step,
+    SetOptions(c_int),
+    /// Write a word, also to read-only memory.
+    Poke {
+        address: u64,
+        word: u64,
+    },
+}
+
+pub fn ptrace(tid: pid_t, request: Request) -> Result<()> {
+    let (request, address, data) = match request {
+        Request::Continue(signal) => (libc::PTRACE_CONT, 0, signal as u64),
+        Request::Step => (libc::PTRACE_SYSCALL, 0, 0),
+        Request::SetOptions(options) => (libc::PTRACE_SETOPTIONS, 0, options as u64),
+        Request::Poke { address, word } => (libc::PTRACE_POKETEXT, address, word),
+    };
+    // SAFETY: none of these requests touches this process's memory.
+    check(unsafe { libc::ptrace(request, tid, address, data) }).map(drop)
+}
+
+pub fn registers(tid: pid_t) -> Result<Registers> {
+    let mut registers = MaybeUninit::<Registers>::uninit();
+    // SAFETY: the request fills the struct if it succeeds.
+    unsafe {
+        check(libc::ptrace(libc::PTRACE_GETREGS, tid, 0_u64, registers.as_mut_ptr()))?;
+        Ok(registers.assume_init())
+    }
+}
+
+pub fn set_registers(tid: pid_t, registers: &Registers) -> Result<()> {
+    // SAFETY: the request only reads the struct.
+    check(unsafe { libc::ptrace(libc::PTRACE_SETREGS, tid, 0_u64, &raw const *registers) }).map(drop)
+}
+
+pub fn event_message(tid: pid_t) -> Result<u64> {
+    let mut message = 0_u64;
+    // SAFETY: the request writes one word.
+    check(unsafe { libc::ptrace(libc::PTRACE_GETEVENTMSG, tid, 0_u64, &raw mut message) })?;
+    Ok(message)
+}
+
+/// Has the command's process traced by the thread that spawns it, and stop after `execve`.
+pub fn trace(command: &mut Command) {
+    // SAFETY: the closure makes one system call and allocates nothing, as code between `fork` and `execve` must.
+    unsafe {
+        command.pre_exec(|| Ok(check(libc::ptrace(libc::PTRACE_TRACEME, 0, 0_u64, 0_u64)).map(drop)?));
+    }
+}
+
+/// Waits for any child or tracee of this thread. Those of other threads belong to other trials.
+pub fn wait_any() -> Result<(pid_t, c_int)> {
+    let mut status = 0;
+    // SAFETY: it writes one integer.
+    let tid = unsafe { libc::waitpid(-1, &raw mut status, libc::__WALL | libc::__WNOTHREAD) };
+    check(tid.into()).map(|_| (tid, status))
+}
+
+/// Returns how many bytes were read, which is less than asked for at the end of a mapping.
+pub fn read_memory(tid: pid_t, address: u64, buffer: &mut [u8]) -> Result<usize> {
+    let (local, remote) = vectors(buffer.as_mut_ptr(), address, buffer.len());
+    // SAFETY: `local` is the buffer.
+    let count = unsafe { libc::process_vm_readv(tid, &raw const local, 1, &raw const remote, 1, 0) };
+    check(count as c_long).map(|count| count as usize)
+}
+
+pub fn write_memory(tid: pid_t, address: u64, bytes: &[u8]) -> Result<usize> {
+    let (local, remote) = vectors(bytes.as_ptr().cast_mut(), address, bytes.len());
+    // SAFETY: `local` is the bytes, which are only read.
+    let count = unsafe { libc::process_vm_writev(tid, &raw const local, 1, &raw const remote, 1, 0) };
+    check(count as c_long).map(|count| count as usize)
+}
+
+fn vectors(local: *mut u8, remote: u64, iov_len: usize) -> (iovec, iovec) {
+    let vector = |iov_base: *mut c_void| iovec { iov_base, iov_len };
+    (vector(local.cast()), vector(remote as *mut c_void))
+}
+
+/// Unlike `rustix`, this takes real-time signals.
+pub fn kill(pid: pid_t, signal: c_int) -> Result<()> {
+    assert!(pid > 0, "{pid} is a group of processes");
+    // SAFETY: it takes no pointer.
+    check(unsafe { libc::kill(pid, signal) }.into()).map(drop)
+}
+
+/// Sends the signal of a POSIX timer to a process, or to one of its threads.
+pub fn send_timer_signal(pid: pid_t, tid: Option<pid_t>, signal: c_int, timer: c_int, value: u64) -> Result<()> {
+    let mut siginfo = [0_i32; 32];
+    siginfo[..8].copy_from_slice(&[
+        signal,
+        0,
+        libc::SI_TIMER,
+        0,
+        timer,
+        0,
+        value as i32,
+        (value >> 32) as i32,
+    ]);
+    let (pid, signal, siginfo) = (c_long::from(pid), c_long::from(signal), siginfo.as_ptr());
+    // SAFETY: both calls read the 128 bytes of a `siginfo_t`.
+    let result = unsafe {
+        match tid {
+            Some(tid) => libc::syscall(libc::SYS_rt_tgsigqueueinfo, pid, c_long::from(tid), signal, siginfo),
+            None => libc::syscall(libc::SYS_rt_sigqueueinfo, pid, signal, siginfo),
+        }
+    };
+    check(result).map(drop)
+}
+
+/// Makes a timer descriptor report this many expirations.
+pub fn set_timer_ticks(timer: impl AsFd, ticks: u64) -> Result<()> {
+    const TFD_IOC_SET_TICKS: u32 = 0x4008_5400;
+    // SAFETY: by its number, this request reads eight bytes from any descriptor that knows it.
+    let result = unsafe { libc::ioctl(timer.as_fd().as_raw_fd(), TFD_IOC_SET_TICKS as _, &raw const ticks) };
+    check(result.into()).map(drop)
+}
+
+/// Gives the calling thread a descriptor table of its own, which has only the standard streams. The thread must own no
+/// descriptor, and exchange none with other threads afterwards.
+pub fn isolate_descriptors() -> Result<()> {
+    let (first, last, flags) = (3_u64, u64::from(c_uint::MAX), u64::from(libc::CLOSE_RANGE_UNSHARE));
+    // SAFETY: other threads keep their descriptors, and this one has none.
+    check(unsafe { libc::syscall(libc::SYS_close_range, first, last, flags) }).map(drop)
+}
+
+pub fn cpuid(leaf: u32, subleaf: u32) -> CpuidResult {
+    #[allow(unused_unsafe, reason = "older compilers need it")]
+    // SAFETY: every x86-64 processor has the instruction.
+    unsafe {
+        __cpuid_count(leaf, subleaf)
+    }
+}
+
+/// The beginning of a file, in memory that other processes map too.
+pub struct SharedWords(*mut c_void);
+
+impl SharedWords {
+    pub const BYTES: usize = 4096;
+
+    /// The file has at least [`SharedWords::BYTES`] bytes.
+    pub fn map(file: impl AsFd) -> Result<SharedWords> {
+        let protection = ProtFlags::READ | ProtFlags::WRITE;
+        // SAFETY: the kernel chooses an address that is not in use.
+        unsafe { mmap(null_mut(), SharedWords::BYTES, protection, MapFlags::SHARED, file, 0) }.map(SharedWords)
+    }
+
+    pub fn words(&self) -> &[AtomicU64; SharedWords::BYTES / 8] {
+        // SAFETY: the mapping is aligned, lives as long as `self`, and is accessed through atomics alone.
+        unsafe { &*self.0.cast() }
+    }
+}
+
+impl Drop for SharedWords {
+    fn drop(&mut self) {
+        // SAFETY: no reference from `words` outlives `self`.
+        let _ = unsafe { munmap(self.0, SharedWords::BYTES) };
+    }
+}
+
+/// Where programs have the page that `vdso.s` reads.
+pub const PAGE_ADDRESS: u64 = 0x6f00_0001_0000;
+/// The virtual time that a clock read takes, so that a loop that waits for the clock ends.
+pub const CLOCK_READ_COST: u64 = 1_000;
+const VDSO_CODE_SIZE: usize = 512;
+
+core::arch::global_asm!(
+    include_str!("vdso.s"),
+    page = const PAGE_ADDRESS,
+    cost = const CLOCK_READ_COST,
+    size = const VDSO_CODE_SIZE,
+    rate_bits = const Clock::RATE_BITS,
+    wall_ids = const ClockKind::WALL_IDS,
+    sched_yield = const libc::SYS_sched_yield,
+);
+
+// SAFETY: `vdso.s` defines the symbol with this size, in read-only data.
+unsafe extern "C" {
+    #[link_name = "trial_vdso_code"]
+    pub safe static VDSO_CODE: [u8; VDSO_CODE_SIZE];
+}

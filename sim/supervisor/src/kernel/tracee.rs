@@ -1,0 +1,296 @@
+//! Traced threads: their stops, their memory, and system calls made in their name.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStringExt;
+use std::os::unix::process::ExitStatusExt;
+use std::path::PathBuf;
+use std::process::ExitStatus;
+
+use libc::pid_t;
+use rustix::io::{Errno, Result};
+
+use super::sys::{self, Registers, Request};
+
+/// A traced thread, by the id that it has for the supervisor.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct Tracee(pub pid_t);
+
+/// Why a thread no longer runs.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Stop {
+    /// It is about to make a call that the filter traps.
+    Trapped,
+    /// It was stepped to the entry or the exit of a call.
+    Stepped,
+    /// It has created a thread or a process. After `vfork` it cannot go on until the child executes or ends.
+    Created {
+        child: Tracee,
+        is_vfork: bool,
+    },
+    /// It has executed a program. It is the only thread of its process now, and has the process's id.
+    Executed(Tracee),
+    /// It is about to get this signal.
+    Signal(i32),
+    Ended(ExitStatus),
+}
+
+/// Waits for the tracees of the calling thread.
+#[derive(Default)]
+pub struct Tracer {
+    /// Stops that were reported while another thread was waited for. An end stays until it is forgotten.
+    reported: BTreeMap<Tracee, Stop>,
+    pub stops: u64,
+}
+
+impl Tracer {
+    pub fn wait(&mut self, tracee: Tracee) -> Stop {
+        loop {
+            match self.reported.get(&tracee).copied() {
+                Some(stop @ Stop::Ended(_)) => return stop,
+                Some(stop) => {
+                    self.reported.remove(&tracee);
+                    return stop;
+                }
+                None => {}
+            }
+            // Waiting for this thread alone would hang: a main thread is reported only after the others.
+            let (reporter, stop) = match sys::wait_any() {
+                Ok((tid, status)) => decode(tid, status),
+                Err(Errno::INTR) => continue,
+                Err(_) => return Stop::Ended(ExitStatus::from_raw(libc::SIGKILL)),
+            };
+            self.stops += 1;
+            if reporter == tracee && !matches!(stop, Stop::Ended(_)) {
+                return stop;
+            }
+            self.reported.insert(reporter, stop);
+        }
+    }
+
+    /// Resumes a thread. If it has been killed meanwhile, the result says so.
+    pub fn resume(&mut self, tracee: Tracee, request: Request) -> Stop {
+        if !self.reported.contains_key(&tracee) {
+            let _ = sys::ptrace(tracee.0, request);
+        }
+        self.wait(tracee)
+    }
+
+    /// Waits for a thread that is ending, and forgets it.
+    pub fn reap(&mut self, tracee: Tracee) -> ExitStatus {
+        let mut stop = self.wait(tracee);
+        loop {
+            if let Stop::Ended(status) = stop {
+                self.reported.remove(&tracee);
+                return status;
+            }
+            stop = self.resume(tracee, Request::Continue(0));
+        }
+    }
+
+    /// Has a trapped thread make a call, which must not block, and stops it afterwards.
+    pub fn complete(&mut self, tracee: Tracee) -> Result<u64> {
+        match self.resume(tracee, Request::Step) {
+            Stop::Stepped => result(sys::registers(tracee.0)?.rax),
+            _ => Err(Errno::SRCH),
+        }
+    }
+
+    /// Takes a thread back to the trap of a call that it has completed. No signal with a handler may be pending.
+    pub fn rewind(&mut self, tracee: Tracee, trapped: &Registers) -> Result<()> {
+        let mut registers = *trapped;
+        (registers.rip, registers.rax, registers.orig_rax) = (trapped.rip - 2, trapped.orig_rax, u64::MAX);
+        sys::set_registers(tracee.0, &registers)?;
+        loop {
+            match self.resume(tracee, Request::Continue(0)) {
+                Stop::Trapped => return Ok(()),
+                // A traced thread stops even for the signals that it ignores.
+                Stop::Signal(_) => {}
+                _ => return Err(Errno::SRCH),
+            }
+        }
+    }
+}
+
+/// The thread that a status is about, and its stop.
+fn decode(tid: pid_t, status: i32) -> (Tracee, Stop) {
+    let other = || Tracee(sys::event_message(tid).map_or(tid, |other| other as pid_t));
+    let stop = match status >> 16 {
+        _ if !libc::WIFSTOPPED(status) => Stop::Ended(ExitStatus::from_raw(status)),
+        libc::PTRACE_EVENT_SECCOMP => Stop::Trapped,
+        libc::PTRACE_EVENT_EXEC => return (other(), Stop::Executed(Tracee(tid))),
+        0 if libc::WSTOPSIG(status) == libc::SIGTRAP | 0x80 => Stop::Stepped,
+        0 => Stop::Signal(libc::WSTOPSIG(status)),
+        event => Stop::Created {
+            child: other(),
+            is_vfork: event == libc::PTRACE_EVENT_VFORK,
+        },
+    };
+    (Tracee(tid), stop)
+}
+
+fn result(rax: u64) -> Result<u64> {
+    match rax as i64 {
+        error @ -4095..0 => Err(Errno::from_raw_os_error(-error as i32)),
+        _ => Ok(rax),
+    }
+}
+
+pub fn arguments(registers: &Registers) -> [u64; 6] {
+    [
+        registers.rdi,
+        registers.rsi,
+        registers.rdx,
+        registers.r10,
+        registers.r8,
+        registers.r9,
+    ]
+}
+
+pub fn with_arguments(mut registers: Registers, arguments: [u64; 6]) -> Registers {
+    [
+        registers.rdi,
+        registers.rsi,
+        registers.rdx,
+        registers.r10,
+        registers.r8,
+        registers.r9,
+    ] = arguments;
+    registers
+}
+
+impl Tracee {
+    /// Whether it is no longer stopped. While no thread has been resumed, that means that it was killed.
+    pub fn is_dying(self) -> bool {
+        sys::event_message(self.0).is_err()
+    }
+
+    pub fn read(self, address: u64, length: usize) -> Result<Vec<u8>> {
+        let mut bytes = vec![0; length];
+        self.read_into(address, &mut bytes)?;
+        Ok(bytes)
+    }
+
+    pub fn read_into(self, address: u64, buffer: &mut [u8]) -> Result<()> {
+        match sys::read_memory(self.0, address, buffer)? == buffer.len() {
+            true => Ok(()),
+            false => Err(Errno::FAULT),
+        }
+    }
+
+    pub fn read_words<const N: usize>(self, address: u64) -> Result<[u64; N]> {
+        let mut words = [[0; 8]; N];
+        self.read_into(address, words.as_flattened_mut())?;
+        Ok(words.map(u64::from_le_bytes))
+    }
+
+    pub fn read_u32(self, address: u64) -> Result<u32> {
+        let mut bytes = [0; 4];
+        self.read_into(address, &mut bytes)?;
+        Ok(u32::from_le_bytes(bytes))
+    }
+
+    pub fn read_path(self, address: u64) -> Result<PathBuf> {
+        // Most paths are short, and the page after one may not be mapped.
+        for length in [256, libc::PATH_MAX as usize] {
+            let mut bytes = vec![0; length];
+            let count = sys::read_memory(self.0, address, &mut bytes)?;
+            if let Some(end) = bytes[..count].iter().position(|byte| *byte == 0) {
+                bytes.truncate(end);
+                return Ok(OsString::from_vec(bytes).into());
+            }
+        }
+        Err(Errno::NAMETOOLONG)
+    }
+
+    pub fn write(self, address: u64, bytes: &[u8]) -> Result<()> {
+        match sys::write_memory(self.0, address, bytes)? == bytes.len() {
+            true => Ok(()),
+            false => Err(Errno::FAULT),
+        }
+    }
+
+    pub fn write_words(self, address: u64, words: &[u64]) -> Result<()> {
+        let bytes: Vec<u8> = words.iter().flat_map(|word| word.to_le_bytes()).collect();
+        self.write(address, &bytes)
+    }
+
+    /// Writes a result for which the caller may have given a null pointer.
+    pub fn write_optional(self, address: u64, words: &[u64]) -> Result<()> {
+        match address {
+            0 => Ok(()),
+            _ => self.write_words(address, words),
+        }
+    }
+}
+
+/// Makes system calls in a process that is stopped outside of one, and has one thread.
+pub struct Injector<'a> {
+    tracer: &'a mut Tracer,
+    tracee: Tracee,
+    saved: Registers,
+    /// The code that a `syscall` instruction has replaced.
+    saved_code: u64,
+    /// The process that the last call created.
+    created: Option<Tracee>,
+}
+
+impl<'a> Injector<'a> {
+    pub fn new(tracer: &'a mut Tracer, tracee: Tracee) -> Result<Injector<'a>> {
+        const SYSCALL: u64 = 0x050f;
+        let saved = sys::registers(tracee.0)?;
+        let [saved_code] = tracee.read_words(saved.rip)?;
+        let (address, word) = (saved.rip, SYSCALL);
+        sys::ptrace(tracee.0, Request::Poke { address, word })?;
+        Ok(Injector {
+            tracer,
+            tracee,
+            saved,
+            saved_code,
+            created: None,
+        })
+    }
+
+    pub fn registers(&self) -> &Registers {
+        &self.saved
+    }
+
+    pub fn call(&mut self, number: i64, given: &[u64]) -> Result<u64> {
+        let mut arguments = [0; 6];
+        arguments[..given.len()].copy_from_slice(given);
+        let mut registers = with_arguments(self.saved, arguments);
+        (registers.rax, registers.orig_rax) = (number as u64, u64::MAX);
+        sys::set_registers(self.tracee.0, &registers)?;
+        let mut has_entered = false;
+        loop {
+            match self.tracer.resume(self.tracee, Request::Step) {
+                Stop::Stepped if has_entered => return result(sys::registers(self.tracee.0)?.rax),
+                Stop::Stepped => has_entered = true,
+                Stop::Created { child, .. } => self.created = Some(child),
+                Stop::Trapped | Stop::Executed(_) | Stop::Signal(_) => {}
+                Stop::Ended(_) => return Err(Errno::SRCH),
+            }
+        }
+    }
+
+    /// Forks, and returns the stopped child.
+    pub fn fork(&mut self) -> Result<Tracee> {
+        self.call(libc::SYS_fork, &[])?;
+        let child = self.created.take().ok_or(Errno::CHILD)?;
+        self.tracer.wait(child);
+        sys::set_registers(child.0, &self.saved)?;
+        Ok(child)
+    }
+
+    /// Puts the code and the registers back.
+    pub fn finish(self) -> Result<()> {
+        let (address, word) = (self.saved.rip, self.saved_code);
+        sys::ptrace(self.tracee.0, Request::Poke { address, word })?;
+        sys::set_registers(self.tracee.0, &self.saved)
+    }
+
+    /// Leaves the process where it can take further injected calls.
+    pub fn suspend(self) -> Result<()> {
+        sys::set_registers(self.tracee.0, &self.saved)
+    }
+}

@@ -1,0 +1,28 @@
+//! Runs unchanged programs one thread at a time, on a virtual clock. Linux on x86-64 only; elsewhere the crate is empty.
+//!
+//! A seccomp filter stops a thread at each system call that can wait, tell the time or reach outside, and ptrace hands
+//! the stop to the [`Supervisor`]. A thread that would wait stays stopped. The kernel makes a call only once it cannot
+//! block, so files, pipes and epoll stay real. When every thread waits, the clock jumps to the earliest deadline.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `clock`, `scheduler`, `futexes`, `timers`, `journal` | pure state: no system calls |
+//! | `kernel` | ptrace, the filter, the vDSO, namespaces and the watchdog; `kernel::sys` has the only `unsafe` code |
+//! | `supervisor` | the loop, and in `calls` what becomes of each system call |
+//!
+//! It is not a security sandbox. Internal to Trial: depend on `sim`, which re-exports what is stable.
+#![cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#![deny(unsafe_code)]
+
+mod clock;
+mod futexes;
+mod journal;
+mod kernel;
+mod scheduler;
+mod supervisor;
+mod timers;
+
+pub use clock::{Clock, Clocks, Nanos};
+pub use journal::{Difference, Journal};
+pub use kernel::launcher::Launch;
+pub use supervisor::{Account, Event, Options, ProgramId, Supervisor};

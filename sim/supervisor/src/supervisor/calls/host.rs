@@ -1,0 +1,140 @@
+//! The machine that programs see: one core, 8 GiB of memory, no load, and random numbers from the seed.
+
+use std::path::Path;
+
+use rand_core::Rng;
+use rustix::io::{Errno, Result};
+
+use crate::clock::{ClockKind, SECOND};
+use crate::supervisor::Supervisor;
+use crate::supervisor::call::{Call, Step};
+
+const MEMORY: u64 = 8 << 30;
+/// A longer read of random bytes is cut short, as the kernel may do too.
+const MAX_RANDOM: usize = 32 << 20;
+
+/// These tell the state of the host, and programs cope without them. The JVM shares its counters through the last.
+const HIDDEN: [&str; 8] = [
+    "/sys/fs/cgroup",
+    "/proc/cgroups",
+    "/proc/pressure",
+    "/proc/vmstat",
+    "/proc/diskstats",
+    "/proc/net/",
+    "/sys/devices/system/cpu/cpu0/cpufreq",
+    "/tmp/hsperfdata_",
+];
+
+/// The contents that stand in for a file: `Some(None)` if it does not exist, and `None` if the real file is used.
+pub(super) fn substitute(supervisor: &mut Supervisor, call: &Call, path: &Path) -> Option<Option<String>> {
+    let path = path.to_str()?;
+    if HIDDEN.iter().any(|hidden| path.starts_with(hidden)) {
+        return Some(None);
+    }
+    if matches!(
+        path.strip_prefix("/sys/devices/system/cpu/"),
+        Some("online" | "possible" | "present")
+    ) {
+        return Some(Some("0\n".to_owned()));
+    }
+    let (name, clocks) = (path.strip_prefix("/proc/")?, supervisor.clocks(call));
+    let [uptime, wall] =
+        [ClockKind::Monotonic, ClockKind::Wall].map(|clock| clocks.read(clock, supervisor.now) / SECOND);
+    let (pid, kibibytes) = (supervisor.process(call.caller.process).inner_id, MEMORY >> 10);
+    let own = ["self/", "thread-self/", &format!("{pid}/")]
+        .iter()
+        .find_map(|prefix| name.strip_prefix(prefix));
+    Some(Some(match (name, own) {
+        (_, Some("cgroup" | "mountinfo" | "io" | "schedstat" | "sched")) => return Some(None),
+        (_, Some("stat")) => format!(
+            "{pid} (program) R 1 {pid} {pid} 0 -1{} 20 0 1 0 0 268435456 16384{}\n",
+            " 0".repeat(9),
+            " 0".repeat(28)
+        ),
+        (_, Some("statm")) => "65536 16384 0 0 0 0 0\n".to_owned(),
+        (_, Some("status")) => format!(
+            "Name:\tprogram\nState:\tR (running)\nTgid:\t{pid}\nPid:\t{pid}\nTracerPid:\t0\nVmSize:\t262144 kB\n\
+             VmHWM:\t65536 kB\nVmRSS:\t65536 kB\nThreads:\t1\n"
+        ),
+        ("cpuinfo", _) => "processor\t: 0\nmodel name\t: Trial\ncpu MHz\t\t: 1000.000\ncpu cores\t: 1\n\n".to_owned(),
+        ("loadavg", _) => "0.00 0.00 0.00 1/1 1\n".to_owned(),
+        ("uptime", _) => format!("{uptime}.00 0.00\n"),
+        ("stat", _) => format!(
+            "cpu {0}\ncpu0{0}\nctxt 0\nbtime {1}\n",
+            " 0".repeat(10),
+            wall.saturating_sub(uptime)
+        ),
+        ("meminfo", _) => format!(
+            "MemTotal: {kibibytes} kB\nMemFree: {0} kB\nMemAvailable: {0} kB\nBuffers: 0 kB\nCached: 0 kB\n\
+             SwapTotal: 0 kB\nSwapFree: 0 kB\n",
+            kibibytes / 2
+        ),
+        ("sys/kernel/random/boot_id", _) => "00000000-0000-4000-8000-000000000000\n".to_owned(),
+        ("sys/kernel/random/uuid", _) => {
+            let entropy = &mut supervisor.programs[call.caller.program.0].entropy;
+            let digits = format!("{:016x}{:016x}", entropy.next_u64(), entropy.next_u64());
+            let parts = [0..8, 8..12, 13..16, 17..20, 20..32].map(|range| &digits[range]);
+            format!("{}-{}-4{}-8{}-{}\n", parts[0], parts[1], parts[2], parts[3], parts[4])
+        }
+        _ => return None,
+    }))
+}
+
+pub(super) fn random(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step> {
+    fill(supervisor, call, call.args[0], call.args[1] as usize)
+}
+
+pub(super) fn fill(supervisor: &mut Supervisor, call: &Call, address: u64, length: usize) -> Result<Step> {
+    let mut bytes = vec![0; length.min(MAX_RANDOM)];
+    supervisor.programs[call.caller.program.0]
+        .entropy
+        .fill_bytes(&mut bytes);
+    call.tracee().write(address, &bytes)?;
+    Ok(Step::Return(bytes.len() as u64))
+}
+
+/// The host's own name may need DNS to resolve.
+pub(super) fn uname(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step> {
+    const NODE_NAME: u64 = 65;
+    supervisor.make(call, call.args)?;
+    call.tracee().write(call.args[0] + NODE_NAME, b"localhost\0")?;
+    Ok(Step::Return(0))
+}
+
+pub(super) fn sysinfo(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step> {
+    let uptime = supervisor.clocks(call).read(ClockKind::Monotonic, supervisor.now) / SECOND;
+    let words = [uptime, 0, 0, 0, MEMORY, MEMORY / 2, 0, 0, 0, 0, 1, 0, 0, 1];
+    call.tracee()
+        .write_words(call.args[0], &words)
+        .map(|()| Step::Return(0))
+}
+
+/// `getrusage` and `times`: computing takes no time.
+pub(super) fn usage(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step> {
+    if call.number == libc::SYS_getrusage {
+        return clear_usage(call, call.args[1]).map(|()| Step::Return(0));
+    }
+    call.tracee().write_optional(call.args[0], &[0; 4])?;
+    Ok(Step::Return(
+        supervisor.clocks(call).read(ClockKind::Monotonic, supervisor.now) / (SECOND / 100),
+    ))
+}
+
+pub(super) fn clear_usage(call: &Call, address: u64) -> Result<()> {
+    call.tracee()
+        .write_optional(address, &[0; size_of::<libc::rusage>() / 8])
+}
+
+pub(super) fn affinity(_: &mut Supervisor, call: &mut Call) -> Result<Step> {
+    if call.int(1) < 8 {
+        return Err(Errno::INVAL);
+    }
+    call.tracee().write_words(call.args[2], &[1]).map(|()| Step::Return(8))
+}
+
+pub(super) fn current_cpu(_: &mut Supervisor, call: &mut Call) -> Result<Step> {
+    for address in call.args[..2].iter().filter(|address| **address != 0) {
+        call.tracee().write(*address, &[0; 4])?;
+    }
+    Ok(Step::Return(0))
+}

@@ -1,0 +1,295 @@
+//! Programs, processes and threads: how they come and go.
+//!
+//! A death is complete, with every descriptor closed, before anything else runs.
+
+use std::os::fd::OwnedFd;
+
+use rand_chacha::ChaCha8Rng;
+use rand_core::Rng;
+use rustix::io::{Errno, Result};
+use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
+
+use super::call::{Call, Caller};
+use super::{Event, PAGE, ProgramId, Supervisor};
+use crate::clock::{Clocks, NEVER, Nanos};
+use crate::futexes::Key;
+use crate::kernel::procfs::{self, Status};
+use crate::kernel::tracee::Tracee;
+use crate::kernel::{sys, vdso};
+use crate::scheduler::ThreadId;
+use crate::timers::TimerId;
+
+pub(super) struct Program {
+    pub name: String,
+    pub clocks: Clocks,
+    /// What its wall clock showed when it started.
+    pub started: Nanos,
+    /// Each program has its own stream, so that a change to one disturbs the others little.
+    pub entropy: ChaCha8Rng,
+    /// The process whose end is the program's.
+    pub root: Option<ThreadId>,
+    pub is_paused: bool,
+}
+
+pub(super) struct Process {
+    pub program: ProgramId,
+    /// The main thread. It stays a zombie if it exits before the others.
+    pub leader: Tracee,
+    /// The id that programs have for it.
+    pub inner_id: i32,
+    pidfd: Option<OwnedFd>,
+    /// Another process has sent it SIGSTOP.
+    pub is_stopped: bool,
+    pub next_timer: i32,
+}
+
+/// Every thread is in a ptrace stop, except while [`Supervisor::run_slice`] has resumed it.
+pub(super) struct Thread {
+    pub caller: Caller,
+    /// The id that programs have for it.
+    pub inner_id: i32,
+    /// The call that it is trapped in, if that is not finished.
+    pub call: Option<Box<Call>>,
+    /// The futex that is woken when it exits.
+    pub clear_tid: u64,
+    /// The child of `vfork` that it waits for.
+    pub vfork_child: Option<ThreadId>,
+    /// If this is false, no signal is pending for it, and `/proc` need not be read.
+    pub may_have_signal: bool,
+}
+
+impl Supervisor {
+    /// Sends SIGTERM to every process of a program.
+    pub fn terminate(&mut self, program: ProgramId) {
+        for process in self.processes_where(|process| process.program == program) {
+            let _ = sys::kill(self.processes[&process].leader.0, libc::SIGTERM);
+            self.notice_signals(process);
+        }
+    }
+
+    /// Ends a program at once. Its exit is not reported.
+    pub fn kill(&mut self, program: ProgramId) {
+        self.programs[program.0].root = None;
+        self.kill_where(|process| process.program == program);
+    }
+
+    /// Freezes a program, or lets it go on. Its clocks keep running.
+    pub fn set_paused(&mut self, program: ProgramId, is_paused: bool) {
+        self.programs[program.0].is_paused = is_paused;
+        self.apply_pauses();
+    }
+
+    pub(super) fn apply_pauses(&mut self) {
+        for Thread { caller, .. } in self.threads.values() {
+            let is_paused = self.programs[caller.program.0].is_paused || self.processes[&caller.process].is_stopped;
+            self.scheduler.set_paused(caller.thread, is_paused);
+        }
+    }
+
+    pub(super) fn processes_where(&self, matches: impl Fn(&Process) -> bool) -> Vec<ThreadId> {
+        let processes = self.processes.iter().filter(|(_, process)| matches(process));
+        processes.map(|(id, _)| *id).collect()
+    }
+
+    /// The oldest first, which is the main thread while it lives.
+    pub(super) fn threads_of(&self, process: ThreadId) -> Vec<Caller> {
+        let callers = self.threads.range(process..).map(|(_, thread)| thread.caller);
+        callers.filter(|caller| caller.process == process).collect()
+    }
+
+    pub(super) fn thread(&mut self, id: ThreadId) -> &mut Thread {
+        self.threads.get_mut(&id).expect("the thread is alive")
+    }
+
+    pub(super) fn process(&mut self, id: ThreadId) -> &mut Process {
+        self.processes.get_mut(&id).expect("the process is alive")
+    }
+
+    /// A copy of a thread's descriptor.
+    pub(super) fn borrow(&self, process: ThreadId, fd: u64) -> Result<OwnedFd> {
+        let pidfd = self.processes.get(&process).and_then(|process| process.pidfd.as_ref());
+        match pidfd_getfd(pidfd.ok_or(Errno::SRCH)?, fd as i32, PidfdGetfdFlags::empty()) {
+            // The main thread has exited. Since Linux 6.9 another one can stand in.
+            Err(Errno::SRCH) => {
+                let tracee = self.threads_of(process).first().ok_or(Errno::SRCH)?.tracee;
+                let flags = PidfdFlags::from_bits_retain(libc::PIDFD_THREAD);
+                let pidfd = pidfd_open(Pid::from_raw(tracee.0).ok_or(Errno::SRCH)?, flags)?;
+                pidfd_getfd(pidfd, fd as i32, PidfdGetfdFlags::empty())
+            }
+            borrowed => borrowed,
+        }
+    }
+
+    /// Adds a stopped thread to a process, or as a new one.
+    pub(super) fn adopt(&mut self, tracee: Tracee, program: ProgramId, process: Option<ThreadId>) -> ThreadId {
+        let (id, inner_id) = (self.journal.add_thread(program.0), Status::of(tracee).inner_id("NSpid"));
+        let process = process.unwrap_or(id);
+        self.processes.entry(process).or_insert_with(|| Process {
+            program,
+            leader: tracee,
+            inner_id,
+            pidfd: Pid::from_raw(tracee.0).and_then(|pid| pidfd_open(pid, PidfdFlags::empty()).ok()),
+            is_stopped: false,
+            next_timer: 0,
+        });
+        let thread = Thread {
+            caller: Caller {
+                thread: id,
+                tracee,
+                process,
+                program,
+            },
+            inner_id,
+            call: None,
+            clear_tid: 0,
+            vfork_child: None,
+            may_have_signal: false,
+        };
+        self.threads.insert(id, thread);
+        self.scheduler.add(id);
+        id
+    }
+
+    pub(super) fn created(&mut self, parent: Caller, child: Tracee, is_vfork: bool) {
+        self.tracer.wait(child);
+        let clone = sys::registers(parent.tracee.0).ok();
+        let clone = clone.filter(|registers| registers.orig_rax == libc::SYS_clone as u64);
+        let with_flag = |flag: i32| clone.filter(|registers| registers.rdi & flag as u64 != 0);
+        let id = self.adopt(
+            child,
+            parent.program,
+            with_flag(libc::CLONE_THREAD).map(|_| parent.process),
+        );
+        self.thread(id).clear_tid = with_flag(libc::CLONE_CHILD_CLEARTID).map_or(0, |registers| registers.r10);
+        if is_vfork {
+            self.thread(parent.thread).vfork_child = Some(id);
+            self.scheduler.wait(parent.thread, self.now, NEVER);
+        }
+    }
+
+    /// A thread has executed a program. The kernel has ended the others, and given it the id of the main thread.
+    pub(super) fn executed(&mut self, caller: Caller, tracee: Tracee) {
+        for other in self
+            .threads_of(caller.process)
+            .into_iter()
+            .filter(|other| other.thread != caller.thread)
+        {
+            if other.tracee != tracee {
+                self.tracer.reap(other.tracee);
+            }
+            self.forget(other.thread);
+        }
+        let inner_id = self.process(caller.process).inner_id;
+        let thread = self.thread(caller.thread);
+        (thread.caller.tracee, thread.inner_id, thread.clear_tid) = (tracee, inner_id, 0);
+        self.timers
+            .remove_where(|(process, timer)| process == caller.process && matches!(timer, TimerId::Posix(_)));
+        self.release_vfork_parent(caller.thread);
+        let _ = self.tracer.complete(tracee);
+        self.prepare_executable(caller.thread);
+    }
+
+    /// A process that cannot be given virtual clocks must not run with real ones.
+    pub(super) fn prepare_executable(&mut self, id: ThreadId) {
+        let Caller { tracee, program, .. } = self.thread(id).caller;
+        let mut random = [0; 16];
+        self.programs[program.0].entropy.fill_bytes(&mut random);
+        let executable = procfs::executable(tracee).unwrap_or_default();
+        if let Err(error) = vdso::install(&mut self.tracer, tracee, &self.launcher.folder.join(PAGE), random) {
+            let (name, path) = (&self.programs[program.0].name, executable.display());
+            self.warn(format!(
+                "{name}: {path} cannot run in virtual time and was killed: {error}; it must be a readable x86-64 \
+                 executable that sees the trial's folder"
+            ));
+            let _ = sys::kill(tracee.0, libc::SIGKILL);
+        }
+        self.files.note_input(executable);
+    }
+
+    /// Lets a thread that is trapped in `exit` end.
+    pub(super) fn exit_thread(&mut self, caller: Caller) {
+        let _ = sys::ptrace(caller.tracee.0, sys::Request::Continue(0));
+        if self.threads_of(caller.process).len() == 1 {
+            return self.reap(caller.process);
+        }
+        if caller.tracee == self.process(caller.process).leader {
+            // Its end is reported only after that of the others.
+            while Status::of(caller.tracee)
+                .field("State")
+                .starts_with(|state| state != 'Z')
+            {
+                std::thread::yield_now();
+            }
+        } else {
+            self.tracer.reap(caller.tracee);
+        }
+        let (process, address) = (caller.process, self.thread(caller.thread).clear_tid);
+        self.forget(caller.thread);
+        // The kernel's own wake-up of a joining thread does not reach the table.
+        self.wake_futex(Key::Private { process, address }, crate::futexes::ANY_BITS, usize::MAX);
+        self.wake_shared_futexes();
+    }
+
+    pub(super) fn kill_where(&mut self, matches: impl Fn(&Process) -> bool) {
+        // The end of one process may take others along.
+        while let Some(&process) = self.processes_where(&matches).first() {
+            let _ = sys::kill(self.processes[&process].leader.0, libc::SIGKILL);
+            self.reap(process);
+        }
+    }
+
+    /// Waits for a process that is ending, and tells the others.
+    pub(super) fn reap(&mut self, id: ThreadId) {
+        let Process { program, leader, .. } = *self.process(id);
+        for caller in self.threads_of(id) {
+            if caller.tracee != leader {
+                self.tracer.reap(caller.tracee);
+            }
+            self.forget(caller.thread);
+        }
+        let status = self.tracer.reap(leader);
+        self.processes.remove(&id);
+        self.launcher.collect_zombies(&mut self.tracer);
+        self.timers.remove_where(|(process, _)| process == id);
+        self.unpolled += 1;
+        if self.programs[program.0].root == Some(id) {
+            self.kill(program);
+            self.events.push_back(Event::Exited(program, status));
+        }
+        self.reap_killed();
+        self.wake_shared_futexes();
+        self.recheck_waits(|_, wait| wait.ends_with_process);
+        for process in self.processes_where(|_| true) {
+            self.notice_signals(process);
+        }
+    }
+
+    /// Reaps the processes that have got SIGKILL from a program or from the kernel.
+    pub(super) fn reap_killed(&mut self) {
+        while let Some(thread) = self.threads.values().find(|thread| thread.caller.tracee.is_dying()) {
+            self.reap(thread.caller.process);
+        }
+    }
+
+    /// The kernel marks the robust mutexes of a dead thread, but wakes only its own waiters. Spurious wake-ups are legal.
+    fn wake_shared_futexes(&mut self) {
+        for thread in self.futexes.wake_shared() {
+            self.scheduler.wake(thread);
+        }
+    }
+
+    fn forget(&mut self, id: ThreadId) {
+        self.threads.remove(&id);
+        self.scheduler.remove(id);
+        self.futexes.cancel(id);
+        self.release_vfork_parent(id);
+    }
+
+    fn release_vfork_parent(&mut self, child: ThreadId) {
+        for thread in self.threads.values_mut() {
+            if thread.vfork_child.take_if(|awaited| *awaited == child).is_some() {
+                self.scheduler.wake(thread.caller.thread);
+            }
+        }
+    }
+}

@@ -1,0 +1,291 @@
+//! The supervisor and its loop: run the threads that are due, look at their descriptors, and jump to the next deadline.
+
+mod call;
+mod calls;
+mod lifecycle;
+mod slice;
+mod waits;
+
+use core::time::Duration;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::fs;
+use std::io;
+use std::os::fd::{BorrowedFd, OwnedFd};
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::process::ExitStatus;
+
+use rand_chacha::ChaCha8Rng;
+use rand_core::SeedableRng;
+use tempfile::TempDir;
+
+use crate::clock::{Clocks, Nanos};
+use crate::futexes::Futexes;
+use crate::journal::Journal;
+use crate::kernel::cpu::{Cpuid, Pinned};
+use crate::kernel::launcher::{Launch, Launcher};
+use crate::kernel::tracee::Tracer;
+use crate::kernel::vdso::Page;
+use crate::kernel::watchdog::Watchdog;
+use crate::scheduler::{Scheduler, ThreadId};
+use crate::timers::Timers;
+use calls::{Files, Network};
+use lifecycle::{Process, Program, Thread};
+
+/// Descriptors are looked at when no thread is due, and after this many slices even if some are.
+const SLICES_PER_POLL: u32 = 16;
+/// Further warnings are dropped.
+const MAX_WARNINGS: usize = 20;
+/// The file of the shared page, in the trial's folder.
+const PAGE: &str = ".clock";
+
+/// How programs are supervised.
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// Decides the order of threads.
+    pub seed: u64,
+    /// The CPU time that a thread may use without a call that lets time pass.
+    pub busy_limit: Duration,
+    /// Whether to use namespaces if the host allows them. Without them, process ids differ between runs.
+    pub namespaces: bool,
+}
+
+/// One run of a command, with all its threads and children.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct ProgramId(usize);
+
+/// Why [`Supervisor::run`] returned.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Event {
+    /// The time has come.
+    Time,
+    /// The caller's descriptor is readable.
+    Readable,
+    /// A program's first process has ended. Its other processes have been killed.
+    Exited(ProgramId, ExitStatus),
+    /// A thread never gave control back, and its process was killed. The text names the thread.
+    Stuck(String),
+}
+
+/// What is left of a run.
+pub struct Account {
+    /// What the programs did.
+    pub journal: Journal,
+    /// The files that they executed, or opened only for reading. Some may not exist.
+    pub inputs: BTreeSet<PathBuf>,
+    /// What they were refused, a sentence each.
+    pub warnings: Vec<String>,
+    /// How often a thread stopped.
+    pub stops: u64,
+}
+
+/// Runs programs in virtual time.
+///
+/// [`spawn`](Self::spawn) programs, then call [`run`](Self::run) in a loop. Between two calls no program runs, so that
+/// the caller can serve their sockets and pipes. Dropping the supervisor kills them all, and so does the end of its
+/// thread, however that comes.
+pub struct Supervisor {
+    now: Nanos,
+    scheduler: Scheduler,
+    futexes: Futexes,
+    timers: Timers,
+    journal: Journal,
+    programs: Vec<Program>,
+    /// By the id of their main thread.
+    processes: BTreeMap<ThreadId, Process>,
+    threads: BTreeMap<ThreadId, Thread>,
+    network: Network,
+    files: Files,
+    events: VecDeque<Event>,
+    warnings: Vec<String>,
+    /// How many slices have run since descriptors were looked at. Whatever else may make one ready counts too.
+    unpolled: u32,
+    tracer: Tracer,
+    launcher: Launcher,
+    page: Page,
+    cpuid: Cpuid,
+    watchdog: Watchdog,
+    _pinned: Option<Pinned>,
+    folder: PathBuf,
+    _temporary: TempDir,
+}
+
+impl Supervisor {
+    /// Takes over the calling thread, which must be new: it loses all descriptors but the standard streams, cannot
+    /// exchange any with other threads from now on, and stays on one core.
+    ///
+    /// # Errors
+    /// Of the kind `Unsupported` if the host forbids something. The message names it, and the remedy.
+    pub fn start(options: &Options) -> io::Result<Supervisor> {
+        let watchdog = Watchdog::start(options.busy_limit)?;
+        let pinned = Pinned::new();
+        // Programs may change their user, so the inner folder is open to all. The outer one keeps other users out.
+        let mut builder = tempfile::Builder::new();
+        let temporary = builder
+            .prefix("trial-")
+            .permissions(PermissionsExt::from_mode(0o700))
+            .tempdir()?;
+        let folder = temporary.path().canonicalize()?.join("shared");
+        fs::create_dir(&folder)?;
+        fs::set_permissions(&folder, PermissionsExt::from_mode(0o1777))?;
+        let page = Page::create(&folder.join(PAGE))?;
+        let files = Files::new(&folder)?;
+        let mut tracer = Tracer::default();
+        Ok(Supervisor {
+            now: 0,
+            scheduler: Scheduler::new(options.seed),
+            futexes: Futexes::default(),
+            timers: Timers::default(),
+            journal: Journal::default(),
+            programs: Vec::new(),
+            processes: BTreeMap::new(),
+            threads: BTreeMap::new(),
+            network: Network::new(temporary.path().file_name().unwrap_or_default()),
+            files,
+            events: VecDeque::new(),
+            warnings: Vec::new(),
+            unpolled: 0,
+            launcher: Launcher::start(&mut tracer, &folder, options.namespaces)?,
+            tracer,
+            page,
+            cpuid: Cpuid::default(),
+            watchdog,
+            _pinned: pinned,
+            folder,
+            _temporary: temporary,
+        })
+    }
+
+    /// The virtual time. It may be a little later than what [`run`](Self::run) was asked for.
+    #[must_use]
+    pub fn now(&self) -> Nanos {
+        self.now
+    }
+
+    /// An empty folder for the programs, which is removed with the supervisor.
+    #[must_use]
+    pub fn folder(&self) -> &Path {
+        &self.folder
+    }
+
+    /// The path that programs have for that folder. In namespaces, it is the same in every run.
+    #[must_use]
+    pub fn inner_folder(&self) -> &Path {
+        &self.launcher.folder
+    }
+
+    /// The abstract name of a Unix socket that programs reach as this TCP port on loopback.
+    pub fn claim_port(&mut self, port: u16) -> Vec<u8> {
+        self.network.claim(port)
+    }
+
+    /// Starts a program, whose random numbers come from `seed`. Returns the pipes of its standard output and error too.
+    ///
+    /// # Errors
+    /// When it cannot be executed.
+    pub fn spawn(&mut self, launch: &Launch, seed: u64, clocks: Clocks) -> io::Result<(ProgramId, [OwnedFd; 2])> {
+        let (tracee, pipes) = self.launcher.launch(&mut self.tracer, launch)?;
+        let program = ProgramId(self.programs.len());
+        self.journal.add_program(&launch.name);
+        self.programs.push(Program {
+            name: launch.name.clone(),
+            clocks,
+            started: clocks.wall.at(self.now),
+            entropy: ChaCha8Rng::seed_from_u64(seed),
+            root: None,
+            is_paused: false,
+        });
+        let root = self.adopt(tracee, program, None);
+        self.programs[program.0].root = Some(root);
+        self.prepare_executable(root);
+        Ok((program, pipes))
+    }
+
+    /// Lets time pass without running anything.
+    pub fn skip_to(&mut self, time: Nanos) {
+        self.now = self.now.max(time);
+    }
+
+    /// Draws the order of threads from another seed from now on.
+    pub fn reseed(&mut self, seed: u64) {
+        self.scheduler.reseed(seed);
+    }
+
+    /// Sets a program's clocks. Its timeouts follow them.
+    pub fn set_clocks(&mut self, program: ProgramId, clocks: Clocks) {
+        self.programs[program.0].clocks.change(clocks, self.now);
+        self.timers
+            .reschedule(|process| self.programs[self.processes[&process].program.0].clocks);
+        self.recheck_waits(|thread, _| thread.program == program);
+    }
+
+    /// Adds data that came from a program to the journal, so that runs which differ only in that are told apart.
+    pub fn note(&mut self, what: &'static &'static str, digest: u64) {
+        self.journal.data(self.now, what, digest);
+    }
+
+    /// The caller has read, written or closed a descriptor that a program may wait for.
+    pub fn touch(&mut self) {
+        self.unpolled += 1;
+    }
+
+    /// Runs the programs until the time is `until`, or something happens that the caller has to act on.
+    pub fn run(&mut self, until: Nanos, watched: BorrowedFd<'_>) -> Event {
+        loop {
+            if let Some(event) = self.events.pop_front() {
+                return event;
+            }
+            if self.now > until {
+                return Event::Time;
+            }
+            self.fire_timers();
+            let due = self.scheduler.next_due();
+            let must_poll = self.unpolled >= SLICES_PER_POLL || (self.unpolled > 0 && due > self.now);
+            if must_poll {
+                if self.poll(watched) {
+                    return Event::Readable;
+                }
+            } else if let Some(thread) = self.scheduler.pick(self.now) {
+                self.run_slice(thread);
+                self.unpolled += 1;
+            } else {
+                let next = due.min(self.timers.next_due());
+                self.now = next.min(until);
+                if next > until {
+                    return Event::Time;
+                }
+            }
+        }
+    }
+
+    /// Kills what is left of the programs.
+    #[must_use]
+    pub fn finish(&mut self) -> Account {
+        self.kill_where(|_| true);
+        for warning in self.network.unserved() {
+            self.warn(warning);
+        }
+        Account {
+            journal: std::mem::take(&mut self.journal),
+            inputs: self.files.take_inputs(&self.launcher.folder),
+            warnings: std::mem::take(&mut self.warnings),
+            stops: self.tracer.stops,
+        }
+    }
+
+    fn warn(&mut self, warning: String) {
+        if self.warnings.len() < MAX_WARNINGS && !self.warnings.contains(&warning) {
+            self.warnings.push(warning);
+        }
+    }
+}
+
+impl Drop for Supervisor {
+    fn drop(&mut self) {
+        // After a panic the tables may be wrong, and the end of the thread kills every tracee anyway.
+        if !std::thread::panicking() {
+            self.kill_where(|_| true);
+            self.launcher.stop(&mut self.tracer);
+        }
+    }
+}

@@ -1,0 +1,163 @@
+//! Runs one thread until it waits or has to give way.
+
+use rustix::io::Result;
+
+use super::call::{Call, Caller, Step};
+use super::{Event, Supervisor, calls};
+use crate::clock::{MICROSECOND, NEVER, Nanos};
+use crate::kernel::sys::{self, CLOCK_READ_COST, Request};
+use crate::kernel::tracee::{Stop, with_arguments};
+use crate::scheduler::ThreadId;
+
+/// The virtual time that a trapped call takes, so that time passes in a loop of calls.
+const CALL_COST: Nanos = 2 * MICROSECOND;
+
+impl Supervisor {
+    pub(super) fn run_slice(&mut self, id: ThreadId) {
+        let thread = self.thread(id);
+        let (caller, pending) = (thread.caller, thread.call.take());
+        self.page.set_clocks(&self.programs[caller.program.0].clocks);
+        self.watchdog.watch(Some(caller.tracee));
+        if pending.is_none_or(|call| self.advance(call)) {
+            self.resume(caller);
+        }
+        self.watchdog.watch(None);
+        if let Some(stuck) = self.watchdog.stuck().filter(|_| !self.threads.contains_key(&id)) {
+            let (thread, name, seconds) = (self.journal.name(id), &stuck.name, self.now as f64 / 1e9);
+            self.events.clear();
+            self.events.push_back(Event::Stuck(match stuck.was_busy {
+                true => format!(
+                    "{thread} ({name}) is in a busy loop at {seconds:.3} s: virtual time passes only when it waits, \
+                     sleeps or reads the clock"
+                ),
+                false => format!("{thread} ({name}) is blocked at {seconds:.3} s on something outside the trial"),
+            }));
+        }
+    }
+
+    fn resume(&mut self, mut caller: Caller) {
+        let mut signal = 0;
+        let mut allowance = self.scheduler.charge(caller.thread, 0);
+        loop {
+            // From here on, the last poll says nothing about descriptors.
+            self.unpolled = self.unpolled.max(1);
+            self.page.set_time(self.now, allowance);
+            let stop = self
+                .tracer
+                .resume(caller.tracee, Request::Continue(std::mem::take(&mut signal)));
+            self.spend(caller.thread, self.page.time().saturating_sub(self.now));
+            match stop {
+                Stop::Trapped => {
+                    let call = sys::registers(caller.tracee.0).map(|registers| Call::new(caller, registers));
+                    if call.is_ok_and(|call| !self.advance(Box::new(call))) {
+                        return;
+                    }
+                }
+                Stop::Created { child, is_vfork } => {
+                    self.created(caller, child, is_vfork);
+                    if is_vfork || self.scheduler.preempts(caller.thread, self.now) {
+                        return;
+                    }
+                }
+                Stop::Executed(tracee) => {
+                    self.executed(caller, tracee);
+                    caller.tracee = tracee;
+                    self.watchdog.watch(Some(tracee));
+                }
+                Stop::Signal(libc::SIGSEGV) if self.emulate_instruction(caller) == Ok(true) => {}
+                // There is no terminal, and so no job control.
+                Stop::Signal(libc::SIGSTOP) | Stop::Stepped => {}
+                Stop::Signal(other) => signal = other,
+                Stop::Ended(_) => return self.reap(caller.process),
+            }
+            allowance = self.scheduler.charge(caller.thread, 0);
+        }
+    }
+
+    fn spend(&mut self, thread: ThreadId, time: Nanos) {
+        self.now += time;
+        self.scheduler.charge(thread, time);
+    }
+
+    /// Handles a call, and returns whether its thread runs on.
+    fn advance(&mut self, mut call: Box<Call>) -> bool {
+        let Caller {
+            thread,
+            tracee,
+            program,
+            ..
+        } = call.caller;
+        let (name, handler) = calls::lookup(call.number);
+        let step = handler(self, &mut call).unwrap_or_else(|error| Step::Return(-error.raw_os_error() as u64));
+        if !call.is_local && !std::mem::replace(&mut call.is_counted, true) {
+            self.journal.call(self.now, thread, name, calls::size(&call));
+            if step != Step::Gone {
+                self.spend(thread, CALL_COST);
+                self.watchdog.watch(Some(tracee));
+            }
+        }
+        match step {
+            Step::Gone => return false,
+            Step::Wait => {
+                let deadline = call.wait.as_ref().and_then(|wait| wait.deadline);
+                let due = deadline.map_or(NEVER, |deadline| self.programs[program.0].clocks.when(deadline));
+                self.scheduler.wait(thread, self.now, due);
+                self.thread(thread).call = Some(call);
+                return false;
+            }
+            Step::Return(value) => {
+                let mut registers = call.registers;
+                // This number makes the kernel skip the call.
+                (registers.orig_rax, registers.rax) = (u64::MAX, value);
+                let _ = sys::set_registers(tracee.0, &registers);
+            }
+            Step::Pass | Step::Made => {}
+        }
+        if call.is_local || call.was_deferred || !self.scheduler.preempts(thread, self.now) {
+            return true;
+        }
+        if step == Step::Pass {
+            // Another thread may take what made it ready, so it is decided again.
+            call.was_deferred = true;
+            self.thread(thread).call = Some(call);
+        }
+        false
+    }
+
+    /// Has the kernel make a call with other arguments. It must not block, and its handler must then return
+    /// [`Step::Return`] or [`Supervisor::rewind`] it, either of which restores the arguments.
+    pub(super) fn make(&mut self, call: &Call, args: [u64; 6]) -> Result<u64> {
+        if args != call.args {
+            sys::set_registers(call.tracee().0, &with_arguments(call.registers, args))?;
+        }
+        self.tracer.complete(call.tracee())
+    }
+
+    /// Undoes [`Supervisor::make`] for a call that had no effect, and waits.
+    pub(super) fn rewind(&mut self, call: &Call) -> Result<Step> {
+        self.tracer.rewind(call.tracee(), &call.registers).map(|()| Step::Wait)
+    }
+
+    /// Executes `rdtsc`, `rdtscp` or `cpuid`, which fault in programs. Returns false for the program's own faults.
+    fn emulate_instruction(&mut self, caller: Caller) -> Result<bool> {
+        let mut registers = sys::registers(caller.tracee.0)?;
+        let length = match caller.tracee.read_u32(registers.rip)?.to_le_bytes() {
+            [0x0f, 0xa2, ..] => {
+                let result = self.cpuid.query(registers.rax as u32, registers.rcx as u32);
+                [registers.rax, registers.rbx, registers.rcx, registers.rdx] = result.map(u64::from);
+                2
+            }
+            code @ ([0x0f, 0x31, ..] | [0x0f, 0x01, 0xf9, _]) => {
+                self.spend(caller.thread, CLOCK_READ_COST);
+                let counter = self.programs[caller.program.0].clocks.monotonic.at(self.now);
+                (registers.rax, registers.rdx) = (counter & 0xffff_ffff, counter >> 32);
+                let is_rdtscp = code[1] == 0x01;
+                registers.rcx = if is_rdtscp { 0 } else { registers.rcx };
+                2 + u64::from(is_rdtscp)
+            }
+            _ => return Ok(false),
+        };
+        registers.rip += length;
+        sys::set_registers(caller.tracee.0, &registers).map(|()| true)
+    }
+}

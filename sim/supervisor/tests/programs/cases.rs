@@ -1,0 +1,263 @@
+//! What the programs must print.
+
+use std::collections::BTreeSet;
+use std::io::ErrorKind;
+use std::net::{TcpListener, UdpSocket};
+use std::os::unix::net::UnixListener;
+use std::os::unix::process::ExitStatusExt;
+
+use libtest_mimic::Trial;
+use sim_supervisor::Event;
+
+use crate::harness::{CLOCKS, SECOND, Setup, program};
+
+/// Each program, and its output. Times are whole seconds since its start.
+const EXPECTED: &[(&str, &str)] = &[
+    ("sleeps", "slept until 3600, wall 1700003600, raw 3600, counter 3600"),
+    ("spins", "spun until 2, yielded until 4"),
+    ("condvar", "timed out at 5, woken at 7, joined at 9"),
+    ("pipe", "read 3000000 bytes at 4"),
+    (
+        "polls",
+        "poll 0 at 2, select 1 at 3 with 8 left, epoll 1 at 3, epoll 0 at 7",
+    ),
+    (
+        "tcp",
+        "peer 127.0.0.1, timed out at 2, echoed 2000000 bytes, then ConnectionRefused",
+    ),
+    ("receive_all", "received 6 bytes at 3"),
+    ("fifo", "read `hello` at 2"),
+    ("alarm", "sleep failed with EINTR at 2, 8 left, 3 ticks by 5"),
+    ("timerfd", "1 at 2, 3 at 5"),
+    ("posix_timer", "signal with value 7 at 4, none by 6"),
+    ("signalfd", "signal 10 at 3"),
+    ("restart", "read restarted and got 1 byte at 3"),
+    ("locks", "flock at 3, fcntl at 6"),
+    ("shared_futex", "posted at 4"),
+    (
+        "children",
+        "exited with 7 at 2, killed by 9 at 3, `sh` printed 1700000008",
+    ),
+    ("stopped_child", "the child ended at 10"),
+    (
+        "exec_from_thread",
+        "slept until 3600, wall 1700003601, raw 3600, counter 3600",
+    ),
+    ("main_exits_first", "the last thread ended at 2"),
+    ("file_times", "modified at 1700000005"),
+    ("host", "1 core, load 0.00, host localhost, rdrand false"),
+];
+
+pub fn all() -> Vec<Trial> {
+    let test = |name: String, test: Box<dyn FnOnce() + Send>| {
+        Trial::test(name, || {
+            test();
+            Ok(())
+        })
+    };
+    let mut tests = Vec::new();
+    for &(name, expected) in EXPECTED {
+        tests.push(test(
+            format!("prints::{name}"),
+            Box::new(move || prints(name, expected)),
+        ));
+    }
+    macro_rules! add {
+        ($($test:ident,)+) => { $(tests.push(test(stringify!($test).to_owned(), Box::new($test)));)+ };
+    }
+    add![
+        the_seed_decides_the_order_of_threads,
+        the_seed_decides_random_numbers,
+        a_paused_program_misses_its_deadline,
+        clock_faults_move_deadlines,
+        sigterm_reaches_the_main_thread,
+        a_crash_is_an_exit,
+        a_busy_loop_is_named,
+        an_unsupported_call_fails_and_is_reported,
+        connections_to_the_host_are_refused_and_named,
+        parallel_runs_share_no_port,
+        a_process_of_the_host_cannot_be_signalled,
+        a_changed_input_shows_in_the_journal,
+    ];
+    tests
+}
+
+/// With and without namespaces, with several seeds, and the same calls each time that a seed is run.
+fn prints(name: &str, expected: &str) {
+    let arguments = [name];
+    for (seed, namespaces) in [(1, true), (2, false), (3, true)] {
+        let setup = Setup {
+            seed,
+            namespaces,
+            ..program(&arguments)
+        };
+        let (first, second) = (setup.run(), setup.run());
+        assert_eq!(first.printed(), expected, "seed {seed}");
+        assert_eq!(first.account.warnings, [""; 0]);
+        if let Some(difference) = first.account.journal.first_difference(&second.account.journal) {
+            panic!("seed {seed}:\n{difference}");
+        }
+    }
+}
+
+fn outputs(name: &str) -> BTreeSet<String> {
+    let output = |seed| {
+        Setup {
+            seed,
+            ..program(&[name])
+        }
+        .run()
+        .printed()
+        .to_owned()
+    };
+    (0..6)
+        .map(output)
+        .zip(0..)
+        .map(|(first, seed)| {
+            assert_eq!(first, output(seed));
+            first
+        })
+        .collect()
+}
+
+fn the_seed_decides_the_order_of_threads() {
+    let orders = outputs("race");
+    assert!(orders.len() > 3, "{orders:?}");
+}
+
+fn the_seed_decides_random_numbers() {
+    let outputs = outputs("random");
+    let numbers: BTreeSet<&str> = outputs.iter().flat_map(|output| output.split(' ')).collect();
+    // Three sources of randomness for each seed, and one address for all.
+    assert_eq!(numbers.len(), 3 * 6 + 1, "{outputs:?}");
+}
+
+fn a_paused_program_misses_its_deadline() {
+    let ran = program(&["ticks"]).run_with(|session| {
+        session.run_until(3 * SECOND);
+        session.supervisor.set_paused(session.program, true);
+        session.run_until(9 * SECOND);
+        session.supervisor.set_paused(session.program, false);
+    });
+    assert_eq!(ran.printed(), "2/1700000002 9/1700000009 11/1700000011");
+}
+
+fn clock_faults_move_deadlines() {
+    let ran = program(&["ticks"]).run_with(|session| {
+        session.run_until(3 * SECOND);
+        let mut clocks = CLOCKS;
+        clocks.wall.reading -= 100 * SECOND;
+        clocks.monotonic.since = 3 * SECOND;
+        clocks.monotonic.reading += 3 * SECOND;
+        clocks.monotonic.rate /= 4;
+        session.supervisor.set_clocks(session.program, clocks);
+    });
+    // The second of the remaining sleep takes four, and the next two take eight.
+    assert_eq!(ran.printed(), "2/1700000002 4/1699999907 6/1699999915");
+}
+
+fn sigterm_reaches_the_main_thread() {
+    for seed in 0..8 {
+        let ran = Setup {
+            seed,
+            ..program(&["handles_sigterm"])
+        }
+        .run_with(|session| {
+            session.run_until(5 * SECOND + SECOND / 10);
+            session.supervisor.terminate(session.program);
+        });
+        assert_eq!(ran.printed(), "interrupted at 5");
+    }
+    let ran = program(&["sleeps"]).run_with(|session| {
+        session.run_until(SECOND);
+        session.supervisor.terminate(session.program);
+    });
+    assert_eq!(ran.status().signal(), Some(libc::SIGTERM));
+}
+
+fn a_crash_is_an_exit() {
+    assert_eq!(program(&["crashes"]).run().status().signal(), Some(libc::SIGABRT));
+}
+
+fn a_busy_loop_is_named() {
+    let Event::Stuck(reason) = program(&["busy"]).run().end else {
+        panic!("it ended");
+    };
+    assert!(
+        reason.starts_with("thread 2 of job/1 (spinner) is in a busy loop at 3.00"),
+        "{reason}"
+    );
+}
+
+fn an_unsupported_call_fails_and_is_reported() {
+    let ran = program(&["unsupported"]).run();
+    assert_eq!(ran.printed(), "Unsupported");
+    assert!(
+        ran.account.warnings[0].starts_with("job/1 used msgget, which"),
+        "{:?}",
+        ran.account.warnings
+    );
+}
+
+fn connections_to_the_host_are_refused_and_named() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("database");
+    let (tcp, unix) = (
+        TcpListener::bind("127.0.0.1:0").unwrap(),
+        UnixListener::bind(&path).unwrap(),
+    );
+    let udp = UdpSocket::bind("127.0.0.1:0").unwrap();
+    let [tcp_address, udp_address] = [tcp.local_addr(), udp.local_addr()].map(|address| address.unwrap().to_string());
+    let destinations = [&*tcp_address, path.to_str().unwrap(), &udp_address];
+    let ran = program(&[&["connects"], &destinations[..]].concat()).run();
+    assert_eq!(
+        ran.printed(),
+        "ConnectionRefused ConnectionRefused ConnectionRefused true"
+    );
+    for destination in destinations {
+        let is_named = |warning: &String| warning.contains(&format!("to {destination}, which is outside the trial"));
+        assert!(ran.account.warnings.iter().any(is_named), "{:?}", ran.account.warnings);
+    }
+    tcp.set_nonblocking(true).unwrap();
+    unix.set_nonblocking(true).unwrap();
+    udp.set_nonblocking(true).unwrap();
+    let errors = [tcp.accept().err(), unix.accept().err(), udp.recv(&mut [0]).err()];
+    assert_eq!(
+        errors.map(|error| error.map(|error| error.kind())),
+        [Some(ErrorKind::WouldBlock); 3]
+    );
+}
+
+fn parallel_runs_share_no_port() {
+    let ran = program(&["tcp"]).run_with(|session| {
+        // It has bound its port by now.
+        session.run_until(SECOND);
+        assert!(program(&["tcp"]).run().printed().contains("echoed"));
+    });
+    assert!(ran.printed().contains("echoed"));
+}
+
+fn a_process_of_the_host_cannot_be_signalled() {
+    let pid = std::process::id().to_string();
+    let ran = Setup {
+        namespaces: false,
+        ..program(&["probes", &pid])
+    }
+    .run();
+    assert_eq!(ran.printed(), format!("Some({})", libc::ESRCH));
+}
+
+fn a_changed_input_shows_in_the_journal() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let run = |contents: &str| {
+        std::fs::write(&file, contents).unwrap();
+        program(&["copies", file.path().to_str().unwrap()]).run().account
+    };
+    let (first, second) = (run("one\n"), run("another\n"));
+    assert!(first.inputs.contains(file.path()));
+    let difference = first.journal.first_difference(&second.journal).unwrap().to_string();
+    assert!(
+        difference.ends_with("thread 1 of job/1 called write with 8 bytes"),
+        "{difference}"
+    );
+}

@@ -1,0 +1,134 @@
+//! Runs one program to its end, or under a script of orders.
+
+use std::fs::File;
+use std::io::Read;
+use std::os::fd::AsFd;
+use std::process::ExitStatus;
+use std::time::Duration;
+
+use sim_supervisor::{Account, Clock, Clocks, Event, Launch, Nanos, Options, ProgramId, Supervisor};
+
+pub const SECOND: Nanos = 1_000_000_000;
+pub const CLOCKS: Clocks = Clocks {
+    monotonic: Clock::starting_at(1_000 * SECOND),
+    wall: Clock::starting_at(1_700_000_000 * SECOND),
+};
+
+pub struct Session {
+    pub supervisor: Supervisor,
+    pub program: ProgramId,
+    stdout: File,
+    stderr: File,
+    output: String,
+}
+
+pub struct Ran {
+    pub output: String,
+    pub end: Event,
+    pub account: Account,
+}
+
+#[derive(Clone, Copy)]
+pub struct Setup<'a> {
+    pub arguments: &'a [&'a str],
+    pub seed: u64,
+    pub namespaces: bool,
+}
+
+pub fn program<'a>(arguments: &'a [&'a str]) -> Setup<'a> {
+    Setup {
+        arguments,
+        seed: 1,
+        namespaces: true,
+    }
+}
+
+impl Setup<'_> {
+    pub fn run(self) -> Ran {
+        self.run_with(|_| ())
+    }
+
+    /// Runs `script`, and then the program for at most a day.
+    pub fn run_with(self, script: impl FnOnce(&mut Session) + Send) -> Ran {
+        let work = || {
+            let options = Options {
+                seed: self.seed,
+                busy_limit: Duration::from_secs(1),
+                namespaces: self.namespaces,
+            };
+            let mut supervisor = Supervisor::start(&options).unwrap();
+            let executable = [std::env::current_exe().unwrap().into(), "--program".into()];
+            let launch = Launch {
+                name: "job/1".to_owned(),
+                argv: executable
+                    .into_iter()
+                    .chain(self.arguments.iter().map(Into::into))
+                    .collect(),
+                directory: Some(supervisor.inner_folder().to_owned()),
+                environment: [("PATH".into(), std::env::var_os("PATH").unwrap())].into(),
+            };
+            let (program, pipes) = supervisor.spawn(&launch, self.seed, CLOCKS).unwrap();
+            pipes
+                .iter()
+                .for_each(|pipe| rustix::io::ioctl_fionbio(pipe, true).unwrap());
+            let [stdout, stderr] = pipes.map(File::from);
+            let mut session = Session {
+                supervisor,
+                program,
+                stdout,
+                stderr,
+                output: String::new(),
+            };
+            script(&mut session);
+            let end = session.run_until(86_400 * SECOND);
+            let account = session.supervisor.finish();
+            // The pipes do not block, so an error only means that they are empty.
+            let _ = session.stdout.read_to_string(&mut session.output);
+            let _ = session.stderr.read_to_string(&mut session.output);
+            Ran {
+                output: session.output,
+                end,
+                account,
+            }
+        };
+        std::thread::scope(|scope| scope.spawn(work).join().unwrap())
+    }
+}
+
+impl Session {
+    pub fn run_until(&mut self, time: Nanos) -> Event {
+        let mut is_closed = false;
+        // A pipe at its end is always readable.
+        let (idle, _writer) = std::io::pipe().unwrap();
+        loop {
+            let watched = if is_closed { idle.as_fd() } else { self.stdout.as_fd() };
+            match self.supervisor.run(time, watched) {
+                Event::Readable => is_closed = self.stdout.read_to_string(&mut self.output).is_ok(),
+                other => return other,
+            }
+            self.supervisor.touch();
+        }
+    }
+}
+
+impl Ran {
+    #[track_caller]
+    pub fn status(&self) -> ExitStatus {
+        match &self.end {
+            Event::Exited(_, status) => *status,
+            other => panic!("{other:?} after printing:\n{}", self.output),
+        }
+    }
+
+    /// The output of a run that succeeded.
+    #[track_caller]
+    pub fn printed(&self) -> &str {
+        assert!(
+            self.status().success(),
+            "{} after printing:\n{}",
+            self.status(),
+            self.output
+        );
+        self.output.trim_end()
+    }
+}

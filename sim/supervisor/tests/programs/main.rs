@@ -1,0 +1,21 @@
+//! Runs small programs under the supervisor. With `--program NAME`, this executable is that program.
+#![allow(
+    clippy::disallowed_types,
+    clippy::disallowed_methods,
+    reason = "the programs use clocks and threads"
+)]
+
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod cases;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod harness;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod programs;
+
+fn main() {
+    #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+    match &std::env::args().skip(1).collect::<Vec<_>>()[..] {
+        [flag, name, arguments @ ..] if flag == "--program" => programs::run(name, arguments),
+        _ => libtest_mimic::run(&libtest_mimic::Arguments::from_args(), cases::all()).exit(),
+    }
+}

@@ -1,0 +1,554 @@
+//! The programs. They print what they saw, with times in whole seconds since their start.
+
+use std::fs::{self, File};
+use std::io::{self, Read, Write};
+use std::mem::zeroed;
+use std::net::{Shutdown, TcpListener, TcpStream, UdpSocket};
+use std::os::fd::{AsRawFd, FromRawFd};
+use std::os::unix::net::UnixStream;
+use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::process::{Command, ExitStatus};
+use std::ptr::{null, null_mut};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::{Condvar, LazyLock, Mutex};
+use std::thread;
+use std::time::{Duration, Instant, SystemTime};
+
+static START: LazyLock<Instant> = LazyLock::new(Instant::now);
+static SIGNALS: AtomicU32 = AtomicU32::new(0);
+
+fn now() -> u64 {
+    START.elapsed().as_secs()
+}
+
+fn unix_seconds(time: SystemTime) -> u64 {
+    time.duration_since(SystemTime::UNIX_EPOCH).unwrap().as_secs()
+}
+
+fn sleep(seconds: u64) {
+    thread::sleep(Duration::from_secs(seconds));
+}
+
+fn after(seconds: u64, work: impl FnOnce() + Send + 'static) -> thread::JoinHandle<()> {
+    thread::spawn(move || {
+        sleep(seconds);
+        work();
+    })
+}
+
+fn timespec(tv_sec: i64) -> libc::timespec {
+    libc::timespec { tv_sec, tv_nsec: 0 }
+}
+
+/// Runs `work` in a child process, which exits with its result.
+fn fork(work: impl FnOnce() -> i32) -> i32 {
+    match unsafe { libc::fork() } {
+        0 => unsafe { libc::_exit(work()) },
+        child => child,
+    }
+}
+
+fn wait(child: i32) -> ExitStatus {
+    let mut status = 0;
+    assert_eq!(unsafe { libc::waitpid(child, &raw mut status, 0) }, child);
+    ExitStatus::from_raw(status)
+}
+
+fn count_signals(signal: i32, flags: i32) {
+    extern "C" fn count(_: i32) {
+        SIGNALS.fetch_add(1, Ordering::Relaxed);
+    }
+    let mut action: libc::sigaction = unsafe { zeroed() };
+    (action.sa_sigaction, action.sa_flags) = (count as *const () as usize, flags);
+    unsafe { libc::sigaction(signal, &raw const action, null_mut()) };
+}
+
+fn block(signal: i32) -> libc::sigset_t {
+    unsafe {
+        let mut set = zeroed();
+        libc::sigaddset(&raw mut set, signal);
+        libc::sigprocmask(libc::SIG_BLOCK, &raw const set, null_mut());
+        set
+    }
+}
+
+/// Waits until a descriptor is readable, and returns what `epoll_wait` does.
+fn epoll(fd: i32, timeout_millis: i32) -> i32 {
+    let mut event = libc::epoll_event {
+        events: libc::EPOLLIN as u32,
+        u64: 0,
+    };
+    unsafe {
+        let epoll = libc::epoll_create1(0);
+        libc::epoll_ctl(epoll, libc::EPOLL_CTL_ADD, fd, &raw mut event);
+        libc::epoll_wait(epoll, &raw mut event, 1, timeout_millis)
+    }
+}
+
+pub fn run(name: &str, arguments: &[String]) {
+    LazyLock::force(&START);
+    macro_rules! programs {
+        ($($program:ident)+) => {
+            match name {
+                $(stringify!($program) => $program(),)+
+                "connects" => connects(arguments),
+                "probes" => probes(arguments[0].parse().unwrap()),
+                "copies" => print!("{}", fs::read_to_string(&arguments[0]).unwrap()),
+                _ => panic!("there is no program {name}"),
+            }
+        };
+    }
+    programs!(
+        sleeps spins ticks condvar race pipe polls tcp receive_all fifo alarm timerfd posix_timer signalfd restart
+        handles_sigterm locks shared_futex children stopped_child exec_from_thread main_exits_first file_times host random
+        crashes busy unsupported
+    );
+}
+
+fn sleeps() {
+    let raw = || {
+        let mut time = timespec(0);
+        unsafe { libc::syscall(libc::SYS_clock_gettime, libc::CLOCK_MONOTONIC, &raw mut time) };
+        time.tv_sec
+    };
+    let counter = || unsafe { core::arch::x86_64::_rdtsc() } / 1_000_000_000;
+    let before = (raw(), counter());
+    sleep(3_600);
+    let wall = unix_seconds(SystemTime::now());
+    assert_eq!(unsafe { libc::time(null_mut()) } as u64, wall);
+    println!(
+        "slept until {}, wall {wall}, raw {}, counter {}",
+        now(),
+        raw() - before.0,
+        counter() - before.1
+    );
+}
+
+fn spins() {
+    static IS_SET: AtomicBool = AtomicBool::new(false);
+    while now() < 2 {}
+    print!("spun until {}", now());
+    after(2, || IS_SET.store(true, Ordering::Relaxed));
+    while !IS_SET.load(Ordering::Relaxed) {
+        thread::yield_now();
+    }
+    println!(", yielded until {}", now());
+}
+
+fn ticks() {
+    for _ in 0..3 {
+        sleep(2);
+        print!(
+            "{}/{} ",
+            (START.elapsed().as_secs_f64() + 0.1) as u64,
+            unix_seconds(SystemTime::now() + Duration::from_millis(100))
+        );
+    }
+}
+
+fn condvar() {
+    static IS_SET: (Mutex<bool>, Condvar) = (Mutex::new(false), Condvar::new());
+    let setter = after(7, || {
+        *IS_SET.0.lock().unwrap() = true;
+        IS_SET.1.notify_all();
+        sleep(2);
+    });
+    let waited = IS_SET
+        .1
+        .wait_timeout_while(IS_SET.0.lock().unwrap(), Duration::from_secs(5), |is_set| !*is_set);
+    print!("timed out at {}", now());
+    drop(IS_SET.1.wait_while(waited.unwrap().0, |is_set| !*is_set));
+    print!(", woken at {}", now());
+    setter.join().unwrap();
+    println!(", joined at {}", now());
+}
+
+fn race() {
+    let order = Mutex::new(String::new());
+    thread::scope(|scope| {
+        for letter in ['a', 'b', 'c'] {
+            let order = &order;
+            scope.spawn(move || {
+                for _ in 0..5 {
+                    order.lock().unwrap().push(letter);
+                    thread::yield_now();
+                }
+            });
+        }
+    });
+    println!("{}", order.lock().unwrap());
+}
+
+/// One write that is far larger than the pipe.
+fn pipe() {
+    let (mut reader, mut writer) = io::pipe().unwrap();
+    let sent: Vec<u8> = (0..3_000_000_u32).map(|index| (index % 251) as u8).collect();
+    let child = fork(|| i32::from(writer.write(&sent).unwrap() != sent.len()));
+    drop(writer);
+    sleep(4);
+    let mut received = Vec::new();
+    reader.read_to_end(&mut received).unwrap();
+    assert!(received == sent && wait(child).success());
+    println!("read {} bytes at {}", received.len(), now());
+}
+
+fn polls() {
+    let (mut reader, mut writer) = UnixStream::pair().unwrap();
+    let fd = reader.as_raw_fd();
+    after(3, move || {
+        writer.write_all(b"x").unwrap();
+        sleep(100);
+    });
+    let mut entry = libc::pollfd {
+        fd,
+        events: libc::POLLIN,
+        revents: -1,
+    };
+    print!("poll {} at {}", unsafe { libc::poll(&raw mut entry, 1, 2_000) }, now());
+    assert_eq!(entry.revents, 0);
+    let mut timeout = libc::timeval {
+        tv_sec: 9,
+        tv_usec: 500_000,
+    };
+    let count = unsafe {
+        let mut set = zeroed();
+        libc::FD_SET(fd, &raw mut set);
+        libc::select(fd + 1, &raw mut set, null_mut(), null_mut(), &raw mut timeout)
+    };
+    print!(", select {count} at {} with {} left", now(), timeout.tv_sec);
+    print!(", epoll {} at {}", epoll(fd, 4_000), now());
+    reader.read_exact(&mut [0]).unwrap();
+    println!(", epoll {} at {}", epoll(fd, 4_000), now());
+}
+
+fn tcp() {
+    let listener = TcpListener::bind("0.0.0.0:8080").unwrap();
+    let mut client = TcpStream::connect("localhost:8080").unwrap();
+    let (mut server, peer) = listener.accept().unwrap();
+    assert_eq!(
+        (peer, client.peer_addr().unwrap().port()),
+        (client.local_addr().unwrap(), 8080)
+    );
+    client.set_nodelay(true).unwrap();
+    client.set_read_timeout(Some(Duration::from_secs(2))).unwrap();
+    assert_eq!(client.read(&mut [0]).unwrap_err().kind(), io::ErrorKind::WouldBlock);
+    print!("peer {}, timed out at {}", peer.ip(), now());
+    thread::spawn(move || io::copy(&mut server.try_clone().unwrap(), &mut server).unwrap());
+    let mut sender = client.try_clone().unwrap();
+    thread::spawn(move || {
+        sender.write_all(&vec![7; 2_000_000]).unwrap();
+        sender.shutdown(Shutdown::Write).unwrap();
+    });
+    print!(", echoed {} bytes", client.read_to_end(&mut Vec::new()).unwrap());
+    drop(listener);
+    println!(", then {:?}", TcpStream::connect("127.0.0.1:8080").unwrap_err().kind());
+}
+
+fn receive_all() {
+    let (reader, mut writer) = UnixStream::pair().unwrap();
+    writer.write_all(b"abc").unwrap();
+    after(3, move || writer.write_all(b"defgh").unwrap());
+    let mut buffer = [0_u8; 6];
+    let count = unsafe { libc::recv(reader.as_raw_fd(), buffer.as_mut_ptr().cast(), 6, libc::MSG_WAITALL) };
+    assert_eq!(&buffer, b"abcdef");
+    println!("received {count} bytes at {}", now());
+}
+
+fn fifo() {
+    unsafe { libc::mkfifo(c"fifo".as_ptr(), 0o600) };
+    fork(|| fs::write("fifo", "hello").map_or(1, |()| 0));
+    sleep(2);
+    println!("read `{}` at {}", fs::read_to_string("fifo").unwrap(), now());
+}
+
+fn alarm() {
+    count_signals(libc::SIGALRM, 0);
+    let mut left = timespec(0);
+    unsafe {
+        libc::alarm(2);
+        assert_eq!(
+            libc::nanosleep(
+                &libc::timespec {
+                    tv_sec: 10,
+                    tv_nsec: 500_000_000
+                },
+                &raw mut left
+            ),
+            -1
+        );
+    }
+    assert_eq!(io::Error::last_os_error().kind(), io::ErrorKind::Interrupted);
+    print!("sleep failed with EINTR at {}, {} left", now(), left.tv_sec);
+    let second = libc::timeval { tv_sec: 1, tv_usec: 0 };
+    unsafe {
+        libc::setitimer(
+            libc::ITIMER_REAL,
+            &libc::itimerval {
+                it_interval: second,
+                it_value: second,
+            },
+            null_mut(),
+        )
+    };
+    thread::sleep(Duration::from_millis(3_500));
+    println!(", {} ticks by {}", SIGNALS.load(Ordering::Relaxed) - 1, now());
+}
+
+fn timerfd() {
+    let mut timer = unsafe { File::from_raw_fd(libc::timerfd_create(libc::CLOCK_MONOTONIC, 0)) };
+    let setting = libc::itimerspec {
+        it_interval: timespec(1),
+        it_value: timespec(2),
+    };
+    unsafe { libc::timerfd_settime(timer.as_raw_fd(), 0, &raw const setting, null_mut()) };
+    let mut ticks = || {
+        let mut count = [0; 8];
+        timer.read_exact(&mut count).unwrap();
+        u64::from_le_bytes(count)
+    };
+    print!("{} at {}", ticks(), now());
+    thread::sleep(Duration::from_millis(3_500));
+    println!(", {} at {}", ticks(), now());
+}
+
+fn posix_timer() {
+    let set = block(libc::SIGRTMIN());
+    unsafe {
+        let (mut event, mut timer, mut info): (libc::sigevent, _, libc::siginfo_t) = (zeroed(), null_mut(), zeroed());
+        (event.sigev_notify, event.sigev_signo) = (libc::SIGEV_SIGNAL, libc::SIGRTMIN());
+        event.sigev_value.sival_ptr = 7 as _;
+        libc::timer_create(libc::CLOCK_MONOTONIC, &raw mut event, &raw mut timer);
+        libc::timer_settime(
+            timer,
+            0,
+            &libc::itimerspec {
+                it_interval: timespec(0),
+                it_value: timespec(4),
+            },
+            null_mut(),
+        );
+        assert_eq!(
+            libc::sigtimedwait(&raw const set, &raw mut info, null()),
+            libc::SIGRTMIN()
+        );
+        print!("signal with value {} at {}", info.si_value().sival_ptr as usize, now());
+        assert_eq!(libc::sigtimedwait(&raw const set, null_mut(), &timespec(2)), -1);
+    }
+    println!(", none by {}", now());
+}
+
+fn signalfd() {
+    let mut signals = unsafe { File::from_raw_fd(libc::signalfd(-1, &block(libc::SIGUSR1), 0)) };
+    fork(|| {
+        sleep(3);
+        unsafe { libc::kill(libc::getppid(), libc::SIGUSR1) };
+        sleep(100);
+        0
+    });
+    assert_eq!(epoll(signals.as_raw_fd(), -1), 1);
+    let mut info = [0; 128];
+    signals.read_exact(&mut info).unwrap();
+    println!("signal {} at {}", info[0], now());
+}
+
+fn restart() {
+    count_signals(libc::SIGALRM, libc::SA_RESTART);
+    let (mut reader, mut writer) = io::pipe().unwrap();
+    after(3, move || writer.write_all(b"x").unwrap());
+    unsafe { libc::alarm(1) };
+    let count = reader.read(&mut [0; 8]).unwrap();
+    assert_eq!(SIGNALS.load(Ordering::Relaxed), 1);
+    println!("read restarted and got {count} byte at {}", now());
+}
+
+fn handles_sigterm() {
+    count_signals(libc::SIGTERM, 0);
+    for _ in 0..3 {
+        thread::spawn(|| {
+            loop {
+                thread::sleep(Duration::from_millis(100))
+            }
+        });
+    }
+    unsafe { libc::pause() };
+    println!("interrupted at {}", now());
+}
+
+fn locks() {
+    let lock_range = |file: &File| {
+        let mut range: libc::flock = unsafe { zeroed() };
+        range.l_type = libc::F_WRLCK as i16;
+        assert_eq!(
+            unsafe { libc::fcntl(file.as_raw_fd(), libc::F_SETLKW, &raw const range) },
+            0
+        );
+    };
+    fork(|| {
+        let (whole, range) = (File::create("whole").unwrap(), File::create("range").unwrap());
+        whole.lock().unwrap();
+        lock_range(&range);
+        sleep(3);
+        drop(whole);
+        sleep(3);
+        0
+    });
+    sleep(1);
+    File::create("whole").unwrap().lock().unwrap();
+    print!("flock at {}", now());
+    lock_range(&File::create("range").unwrap());
+    println!(", fcntl at {}", now());
+}
+
+fn shared_futex() {
+    unsafe {
+        let (protection, flags) = (
+            libc::PROT_READ | libc::PROT_WRITE,
+            libc::MAP_SHARED | libc::MAP_ANONYMOUS,
+        );
+        let semaphore = libc::mmap(null_mut(), 4096, protection, flags, -1, 0).cast();
+        libc::sem_init(semaphore, 1, 0);
+        fork(|| {
+            sleep(4);
+            libc::sem_post(semaphore);
+            sleep(100);
+            0
+        });
+        libc::sem_wait(semaphore);
+    }
+    println!("posted at {}", now());
+}
+
+fn children() {
+    let child = fork(|| {
+        sleep(2);
+        7
+    });
+    print!("exited with {} at {}", wait(child).code().unwrap(), now());
+    let mut child = Command::new("sleep").arg("100").spawn().unwrap();
+    sleep(1);
+    child.kill().unwrap();
+    print!(", killed by {} at {}", child.wait().unwrap().signal().unwrap(), now());
+    let output = Command::new("sh")
+        .args(["-c", "sleep 5; date +%s | cat"])
+        .output()
+        .unwrap();
+    println!(", `sh` printed {}", String::from_utf8_lossy(&output.stdout));
+}
+
+fn stopped_child() {
+    let child = fork(|| {
+        sleep(2);
+        0
+    });
+    sleep(1);
+    unsafe { libc::kill(child, libc::SIGSTOP) };
+    after(9, move || _ = unsafe { libc::kill(child, libc::SIGCONT) });
+    wait(child);
+    println!("the child ended at {}", now());
+}
+
+fn exec_from_thread() {
+    after(100, || ());
+    let executable = std::env::current_exe().unwrap();
+    after(1, || {
+        panic!("{}", Command::new(executable).args(["--program", "sleeps"]).exec())
+    });
+    sleep(100);
+}
+
+fn main_exits_first() {
+    after(2, || {
+        println!("the last thread ended at {}", now());
+        std::process::exit(0);
+    });
+    unsafe { libc::syscall(libc::SYS_exit, 0) };
+}
+
+fn file_times() {
+    let mut file = File::create("file").unwrap();
+    sleep(5);
+    file.write_all(b"x").unwrap();
+    sleep(5);
+    println!(
+        "modified at {}",
+        unix_seconds(fs::metadata("file").unwrap().modified().unwrap())
+    );
+}
+
+fn host() {
+    let mut name = [0_u8; 64];
+    unsafe { libc::gethostname(name.as_mut_ptr().cast(), name.len()) };
+    // Without this feature of the processor, `cpuid` cannot be trapped.
+    let can_hide = unsafe { libc::syscall(libc::SYS_arch_prctl, 0x1011) } == 0;
+    println!(
+        "{} core, load {}, host {}, rdrand {}",
+        thread::available_parallelism().unwrap(),
+        &fs::read_to_string("/proc/loadavg").unwrap()[..4],
+        String::from_utf8_lossy(&name).trim_end_matches('\0'),
+        can_hide && is_x86_feature_detected!("rdrand"),
+    );
+}
+
+fn random() {
+    let (mut from_call, mut from_device) = ([0_u8; 8], [0; 8]);
+    unsafe { libc::getrandom(from_call.as_mut_ptr().cast(), 8, 0) };
+    File::open("/dev/urandom")
+        .unwrap()
+        .read_exact(&mut from_device)
+        .unwrap();
+    let at_start = unsafe { *(libc::getauxval(libc::AT_RANDOM) as *const [u8; 8]) };
+    let [first, second, third] = [from_call, from_device, at_start].map(u64::from_le_bytes);
+    println!("{first} {second} {third} {:p}", Box::new(0));
+}
+
+fn crashes() {
+    unsafe { libc::setrlimit(libc::RLIMIT_CORE, &zeroed()) };
+    after(1, || std::process::abort());
+    sleep(100);
+}
+
+fn busy() {
+    let spin = || {
+        sleep(3);
+        while SIGNALS.load(Ordering::Relaxed) == 0 {
+            std::hint::spin_loop();
+        }
+    };
+    thread::Builder::new()
+        .name("spinner".to_owned())
+        .spawn(spin)
+        .unwrap()
+        .join()
+        .unwrap();
+}
+
+fn unsupported() {
+    assert_eq!(unsafe { libc::msgget(libc::IPC_PRIVATE, 0o600) }, -1);
+    println!("{:?}", io::Error::last_os_error().kind());
+}
+
+fn connects(destinations: &[String]) {
+    let udp = UdpSocket::bind("127.0.0.1:0").unwrap();
+    let errors = [
+        TcpStream::connect(&destinations[0]).unwrap_err(),
+        UnixStream::connect(&destinations[1]).unwrap_err(),
+        udp.send_to(b"x", &destinations[2]).unwrap_err(),
+    ];
+    errors.iter().for_each(|error| print!("{:?} ", error.kind()));
+    // The filter lets this form through.
+    let address: std::net::SocketAddr = destinations[2].parse().unwrap();
+    let (slices, flags) = (
+        [io::IoSlice::new(b"x")],
+        rustix::net::SendFlags::DONTWAIT | rustix::net::SendFlags::NOSIGNAL,
+    );
+    println!(
+        "{}",
+        rustix::net::sendmsg_addr(&udp, &address, &slices, &mut Default::default(), flags).is_err()
+    );
+}
+
+/// Signal 0 only asks whether the process exists.
+fn probes(pid: i32) {
+    unsafe { libc::kill(pid, 0) };
+    println!("{:?}", io::Error::last_os_error().raw_os_error());
+}
