@@ -1,11 +1,11 @@
-//! A client's TCP connection, as frames.
+//! A client's connection, as frames.
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind, IoSlice, Read, Write};
 use std::time::{Duration, Instant};
 
 use bytes::{Buf, Bytes, BytesMut};
-use mio::net::TcpStream;
+use socket2::Socket;
 
 /// Kafka's `socket.request.max.bytes`.
 pub(crate) const MAX_FRAME: usize = 100 << 20;
@@ -18,7 +18,7 @@ const MAX_IN_FLIGHT: usize = 16;
 const MAX_UNSENT: usize = 4 << 20;
 
 pub(crate) struct Connection {
-    pub stream: TcpStream,
+    stream: Socket,
     pub client: usize,
     inbox: BytesMut,
     /// The sizes of the requests that are not finished.
@@ -35,7 +35,7 @@ pub(crate) struct Connection {
 pub(crate) struct Ended(pub Option<String>);
 
 impl Connection {
-    pub fn new(stream: TcpStream, client: usize, now: Instant) -> Connection {
+    pub fn new(stream: Socket, client: usize, now: Instant) -> Connection {
         Connection {
             stream,
             client,

@@ -1,12 +1,14 @@
-//! The real world of `trial serve` and `trial exec`: sockets, the real clock and child processes.
+//! The real world of `trial serve` and `trial exec`: sockets, child processes and their clock.
 //!
-//! One thread, the [`reactor`], owns them all. The world runs on another, inside the simulator, and reaches it through a
-//! [`Paced`] gateway. A [`Recorder`] stores what arrives, and a [`Replayer`] hands that to a world again.
+//! In real time one thread, the [`reactor`], owns them all. The world runs on another, inside the simulator, and reaches
+//! it through a [`Paced`] gateway. In [`virtual_time`] the world's own thread runs the processes under a supervisor. A
+//! [`Recorder`] stores what arrives, and a [`Replayer`] hands that to a world again.
 //!
 //! Internal to Trial: depend on `sim`, which re-exports what is stable.
 #![forbid(unsafe_code)]
 #![expect(clippy::disallowed_types, reason = "this crate is where real time enters a trial")]
 
+mod command;
 mod connection;
 pub mod control;
 mod listener;
@@ -14,9 +16,12 @@ mod pacing;
 mod process;
 mod reactor;
 mod recording;
+mod server;
 mod tail;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+pub mod virtual_time;
 
+pub use command::{Addresses, Command, Echo};
 pub use pacing::Paced;
-pub use process::{Command, Echo};
-pub use reactor::{Addresses, Options, Reactor, Stop};
+pub use reactor::{Options, Reactor, Stop};
 pub use recording::{Header, Recorder, Replayer};

@@ -4,53 +4,22 @@
 //! only Trial holds, and when that closes, for whatever reason, it kills everything that the command has started.
 
 use std::ffi::OsString;
-use std::fs::File;
-use std::io::{self, IsTerminal, Read, Write};
-use std::os::unix::process::{CommandExt, ExitStatusExt};
-use std::path::PathBuf;
-use std::process::{self, Child, ExitStatus, Stdio};
+use std::io::{self, IsTerminal, Read};
+use std::os::unix::process::CommandExt;
+use std::process::{self, Child, Stdio};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 
+use crate::command::{Command, Echo, GRACE, Sink, failure};
 use crate::tail::Tail;
 
 /// The keeper. A daemon leaves the group, so where there is `/proc` it is found by the variable that it inherited.
 const KEEPER: &str = r#"trap '' HUP INT TERM; echo; read _
 for file in $(grep -lszx "$1=1" /proc/[0-9]*/environ); do pid=${file#/proc/}; kill -9 "${pid%/*}"; done
 kill -9 0"#;
-/// How long a process may take to stop before it is killed.
-const GRACE: Duration = Duration::from_secs(15);
-/// Output beyond this size of its file is not kept.
-const MAX_LOG: u64 = 64 << 20;
-
-/// What to run for a client.
-#[derive(Clone, Debug)]
-pub struct Command {
-    /// The name of the client.
-    pub name: String,
-    /// The program and its arguments.
-    pub argv: Vec<OsString>,
-    /// Its working directory, unless it is Trial's.
-    pub directory: Option<PathBuf>,
-    /// The file that its output is appended to.
-    pub log: PathBuf,
-    /// Where else its output goes.
-    pub echo: Echo,
-}
-
-/// Whether a command's output is shown as well as kept.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Echo {
-    /// It is not, and it has no input.
-    No,
-    /// On Trial's own streams.
-    Alike,
-    /// All on stderr.
-    Stderr,
-}
 
 /// One run of a command. Dropping it kills whatever is left of it.
 pub(crate) struct Process {
@@ -65,15 +34,14 @@ pub(crate) struct Process {
 }
 
 impl Process {
-    pub fn spawn(command: &Command, run: u32, variables: &[(&str, String)]) -> io::Result<Process> {
+    pub fn spawn(command: &Command, run: u32, variables: &[(OsString, OsString)]) -> io::Result<Process> {
         static SPAWNED: AtomicU64 = AtomicU64::new(0);
         let marker = format!(
             "TRIAL_CHILD_{}_{}",
             process::id(),
             SPAWNED.fetch_add(1, Ordering::Relaxed)
         );
-        let log = File::options().create(true).append(true).open(&command.log)?;
-        let logs = [log.try_clone()?, log];
+        let sinks = command.sinks()?;
         let mut keeper = process::Command::new("/bin/sh")
             .args(["-c", KEEPER, "trial-keeper", &marker])
             .stdin(Stdio::piped())
@@ -102,27 +70,19 @@ impl Process {
             .spawn()
             .inspect_err(|_| drop(keeper.wait()))?;
 
-        let echoes: [Box<dyn Write + Send>; 2] = match command.echo {
-            Echo::No => [Box::new(io::sink()), Box::new(io::sink())],
-            Echo::Alike => [Box::new(io::stdout()), Box::new(io::stderr())],
-            Echo::Stderr => [Box::new(io::stderr()), Box::new(io::stderr())],
-        };
         let stdout = child.stdout.take().map(|pipe| Box::new(pipe) as Box<dyn Read + Send>);
         let stderr = child.stderr.take().map(|pipe| Box::new(pipe) as Box<dyn Read + Send>);
         let mut process = Process {
             run,
-            tails: Default::default(),
+            tails: sinks.each_ref().map(|sink| sink.tail.clone()),
             child,
             keeper,
             copiers: Vec::new(),
             stop_by: None,
         };
-        let pipes = stdout.into_iter().chain(stderr).zip(process.tails.clone());
-        for ((pipe, tail), (log, echo)) in pipes.zip(logs.into_iter().zip(echoes)) {
+        for (pipe, sink) in stdout.into_iter().chain(stderr).zip(sinks) {
             let copier = thread::Builder::new().stack_size(128 << 10);
-            process
-                .copiers
-                .push(copier.spawn(move || copy(pipe, log, echo, &tail))?);
+            process.copiers.push(copier.spawn(move || copy(pipe, sink))?);
         }
         Ok(process)
     }
@@ -174,27 +134,13 @@ impl Drop for Process {
     }
 }
 
-fn failure(status: ExitStatus) -> Option<String> {
-    match (status.code(), status.signal()) {
-        (Some(0), _) => None,
-        (Some(code), _) => Some(format!("exited with code {code}")),
-        (None, signal) => Some(format!("was ended by signal {}", signal.unwrap_or_default())),
-    }
-}
-
-/// Neither a full disk nor a closed terminal may block the command.
-fn copy(mut pipe: impl Read, mut log: File, mut echo: impl Write, tail: &Tail) {
+fn copy(mut pipe: impl Read, mut sink: Sink) {
     let mut buffer = [0; 16 << 10];
     loop {
-        let output = match pipe.read(&mut buffer) {
-            Ok(count @ 1..) => &buffer[..count],
-            Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
+        match pipe.read(&mut buffer) {
+            Ok(count @ 1..) => sink.write(&buffer[..count]),
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
             _ => return,
-        };
-        tail.push(output);
-        if log.metadata().is_ok_and(|file| file.len() < MAX_LOG) {
-            let _ = log.write_all(output);
         }
-        let _ = echo.write_all(output).and_then(|()| echo.flush());
     }
 }

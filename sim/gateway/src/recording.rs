@@ -10,6 +10,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use sim_history::history::SimTime;
+use sim_world::traced::Line;
 use sim_world::world::external::{Arrival, Emission, Gateway, Site};
 
 use crate::connection::MAX_FRAME;
@@ -55,12 +56,12 @@ impl<G> Recorder<G> {
         })
     }
 
-    /// Ends the recording, and drops the other gateway.
+    /// Ends the recording, and returns the other gateway.
     ///
     /// # Errors
     /// When any of it could not be written.
-    pub fn finish(self) -> io::Result<()> {
-        self.file?.flush()
+    pub fn finish(self) -> io::Result<G> {
+        self.file?.flush().map(|()| self.inner)
     }
 }
 
@@ -94,6 +95,10 @@ impl<G: Gateway> Gateway for Recorder<G> {
 
     fn emit(&mut self, now: SimTime, emission: Emission) {
         self.inner.emit(now, emission);
+    }
+
+    fn take_output(&mut self) -> Vec<Line> {
+        self.inner.take_output()
     }
 }
 

@@ -16,7 +16,7 @@ const MAX_OFFSET: u64 = 50_000_000;
 /// The largest drift of a clock by itself, either way, in parts per billion.
 const MAX_DRIFT: u64 = 50_000;
 /// A drift is a binary fraction, so that no division stands in the way of an event.
-const FRACTION_BITS: u32 = 44;
+pub const FRACTION_BITS: u32 = 44;
 /// Further than any trial goes: 146 years, in nanoseconds.
 const FAR: u64 = 1 << 62;
 
@@ -63,6 +63,13 @@ impl NodeClocks {
             monotonic: Instant(self.monotonic.at(time.0)),
             wall: Timestamp((self.wall.at(time.0) / 1_000_000) as i64),
         }
+    }
+
+    /// The monotonic clock and the wall clock, each as a time, its reading then in nanoseconds since the Unix epoch, and
+    /// its rate with [`FRACTION_BITS`] fractional bits.
+    pub fn lines(&self) -> [(SimTime, u64, u64); 2] {
+        let rate = |clock: Clock| (1_u64 << FRACTION_BITS).saturating_add_signed(clock.drift);
+        [self.monotonic, self.wall].map(|clock| (SimTime(clock.since), clock.shown, rate(clock)))
     }
 
     /// The earliest time at which the monotonic clock shows `instant` or later.

@@ -1,27 +1,24 @@
 //! The thread that owns the sockets, the clock and the processes of one trial.
 
-mod controls;
 mod processes;
-mod sockets;
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, Receiver, Sender, TryRecvError};
 use std::time::{Duration, Instant};
 
-use mio::{Events, Poll, Token, Waker};
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use mio::Waker;
 use sim_history::history::SimTime;
 use sim_world::world::external::{Arrival, Emission};
 
+use crate::command::{Addresses, Command};
 use crate::listener::Listener;
 use crate::pacing::{Paced, Request, Tick};
-use crate::process::Command;
-use controls::Controls;
+use crate::server::{Server, WAKER, raise_file_limit};
 use processes::Processes;
-use sockets::Sockets;
 
 /// The world may run this far ahead of real time, which is the resolution of a poll's timeout.
 const LEAD: Duration = Duration::from_millis(1);
@@ -29,16 +26,6 @@ const LEAD: Duration = Duration::from_millis(1);
 const HOUSEKEEPING: Duration = Duration::from_millis(20);
 /// A world that is later than this has not kept up with real time.
 const MAX_LAG: Duration = Duration::from_secs(1);
-
-const WAKER: Token = Token(0);
-/// The kinds of the other tokens, in their two lowest bits.
-const LISTENER: usize = 1;
-const CONNECTION: usize = 2;
-const CONTROL: usize = 3;
-
-fn token(kind: usize, number: u64) -> Token {
-    Token((number as usize) << 2 | kind)
-}
 
 /// What a trial needs of the real world.
 pub struct Options {
@@ -56,6 +43,8 @@ pub struct Options {
     pub commands: Vec<Option<Command>>,
     /// For `TRIAL_SEED`.
     pub seed: u64,
+    /// For `TRIAL_STATE`.
+    pub state: PathBuf,
     /// Set when the user asks the trial to end.
     pub interrupted: Arc<AtomicBool>,
     /// What that means.
@@ -71,39 +60,12 @@ pub enum Stop {
     Abort,
 }
 
-/// Where a trial listens.
-#[derive(Clone, Debug)]
-pub struct Addresses {
-    /// The advertised host.
-    pub host: String,
-    /// For each client the port of each broker.
-    pub ports: Vec<Vec<u16>>,
-    /// The URL of the control endpoint.
-    pub control: String,
-}
-
-impl Addresses {
-    /// `bootstrap.servers` for a client.
-    #[must_use]
-    pub fn bootstrap(&self, client: usize) -> String {
-        let host = if self.host.contains(':') {
-            format!("[{}]", self.host)
-        } else {
-            self.host.clone()
-        };
-        let servers: Vec<String> = self.ports[client].iter().map(|port| format!("{host}:{port}")).collect();
-        servers.join(",")
-    }
-}
-
 /// The real side of one trial. [`Reactor::run`] it on a thread outside the simulator.
 pub struct Reactor {
-    poll: Poll,
+    server: Server,
     requests: Receiver<Request>,
     ticks: Sender<Tick>,
     addresses: Addresses,
-    sockets: Sockets,
-    controls: Controls,
     processes: Processes,
     interrupted: Option<(Arc<AtomicBool>, Stop)>,
     /// An instant and the trial's time then, once the cluster is ready.
@@ -121,13 +83,7 @@ impl Reactor {
     /// # Errors
     /// When a port is taken.
     pub fn bind(options: Options) -> io::Result<(Reactor, Paced)> {
-        // The usual soft limit of 1,024 files is less than the connections that are allowed.
-        let limit = getrlimit(Resource::Nofile);
-        let current = limit
-            .current
-            .map(|files| files.max(limit.maximum.unwrap_or(u64::MAX).min(65_536)));
-        let _ = setrlimit(Resource::Nofile, Rlimit { current, ..limit });
-
+        raise_file_limit();
         let mut listeners = Vec::new();
         for client in 0..options.commands.len() {
             for broker in 0..options.brokers {
@@ -141,11 +97,7 @@ impl Reactor {
                 listeners.push(Listener::bind(SocketAddr::new(options.bind, port))?);
             }
         }
-        let (poll, mut control) = (
-            Poll::new()?,
-            Listener::bind((Ipv4Addr::LOCALHOST, options.control_port).into())?,
-        );
-        control.set_open(true, poll.registry(), token(CONTROL, 0))?;
+        let control = Listener::bind((Ipv4Addr::LOCALHOST, options.control_port).into())?;
         let ports = listeners
             .chunks(options.brokers as usize)
             .map(|of| of.iter().map(Listener::port).collect());
@@ -155,14 +107,13 @@ impl Reactor {
             control: format!("http://127.0.0.1:{}", control.port()),
         };
         let ((request, requests), (ticks, tick)) = (mpsc::channel(), mpsc::channel());
-        let paced = Paced::new(request, tick, Waker::new(poll.registry(), WAKER)?);
+        let server = Server::new(listeners, options.brokers as usize, control)?;
+        let paced = Paced::new(request, tick, Waker::new(server.registry(), WAKER)?);
         let reactor = Reactor {
-            poll,
+            server,
             requests,
             ticks,
-            sockets: Sockets::new(listeners, options.brokers as usize),
-            controls: Controls::new(control),
-            processes: Processes::new(options.commands, addresses.clone(), options.seed),
+            processes: Processes::new(options.commands, addresses.clone(), options.seed, options.state),
             addresses,
             interrupted: Some((options.interrupted, options.on_interrupt)),
             origin: None,
@@ -185,13 +136,9 @@ impl Reactor {
     /// # Errors
     /// When a port cannot be opened again, or polling fails.
     pub fn run(mut self, mut ready: impl FnMut(&Addresses), mut warn: impl FnMut(&str)) -> io::Result<()> {
-        let (mut events, mut housekeeping) = (Events::with_capacity(256), Instant::now());
+        let mut housekeeping = Instant::now();
         loop {
-            let timeout = self.timeout(housekeeping);
-            match self.poll.poll(&mut events, Some(timeout)) {
-                Err(error) if error.kind() != io::ErrorKind::Interrupted => return Err(error),
-                _ => {}
-            }
+            self.server.wait(self.timeout(housekeeping))?;
             let (now, mut arrivals) = (Instant::now(), Vec::new());
             loop {
                 match self.requests.try_recv() {
@@ -205,22 +152,16 @@ impl Reactor {
                     Err(TryRecvError::Disconnected) => return Ok(()),
                 }
             }
-            let registry = self.poll.registry();
-            for event in &events {
-                let Token(token) = event.token();
-                match token & 3 {
-                    LISTENER => self.sockets.accept(token >> 2, registry, now, &mut arrivals),
-                    CONNECTION => self.sockets.touch(token as u64 >> 2),
-                    CONTROL => self.controls.serve(registry, now, &mut arrivals),
-                    _ => {}
-                }
-            }
-            self.sockets.serve(now, &mut arrivals);
+            self.server.serve(now, &mut arrivals);
             if now >= housekeeping {
                 housekeeping = now + HOUSEKEEPING;
                 self.keep_house(now, &mut arrivals);
             }
-            self.sockets.take_warnings().iter().for_each(|warning| warn(warning));
+            self.server
+                .sockets
+                .take_warnings()
+                .iter()
+                .for_each(|warning| warn(warning));
             self.tick(arrivals);
         }
     }
@@ -234,7 +175,7 @@ impl Reactor {
         let awaited = self
             .awaited
             .map_or(HOUSEKEEPING, |until| until.since(self.time(now) + LEAD));
-        if self.sockets.has_work() {
+        if self.server.sockets.has_work() {
             Duration::ZERO
         } else {
             awaited.min(housekeeping - now)
@@ -254,26 +195,21 @@ impl Reactor {
                 ready(&self.addresses);
                 self.processes.begin(now);
             }
-            Emission::Listening { broker, is_open } => self.sockets.set_open(broker, is_open, self.poll.registry())?,
-            Emission::Finished { connection, response } => self.sockets.finish(connection, response),
-            Emission::Close { connection, reason } => self.sockets.close(connection, reason, now),
             Emission::Process { client, run, order } => self.processes.order(client, run, order, now),
-            Emission::Reply(result) => self.controls.reply(result),
+            other => self.server.carry_out(other, now)?,
         }
         Ok(())
     }
 
     fn keep_house(&mut self, now: Instant, arrivals: &mut Vec<Arrival>) {
-        let registry = self.poll.registry();
-        self.sockets.keep_house(registry, now, arrivals);
-        self.controls.serve(registry, now, arrivals);
+        self.server.keep_house(now, arrivals);
         match self.interrupted.take_if(|(flag, _)| flag.load(Ordering::Relaxed)) {
             Some((_, Stop::Judge)) => self.processes.finish(now),
             Some((_, Stop::Abort)) => arrivals.push(Arrival::Abort("it was interrupted".to_owned())),
             None => {}
         }
         self.processes
-            .report_exits(now, |client| self.sockets.is_connected(client), arrivals);
+            .report_exits(now, |client| self.server.sockets.is_connected(client), arrivals);
     }
 
     /// Lets the world go on if its time has come or anything has arrived.

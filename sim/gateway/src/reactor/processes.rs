@@ -1,22 +1,21 @@
 //! The processes of a trial's clients: orders from the world, and exits back to it.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::path::PathBuf;
+use std::time::Instant;
 
 use rustix::process::Signal;
 use sim_world::world::external::{Arrival, Order};
 
-use super::Addresses;
-use crate::process::{Command, Process};
+use crate::command::{Addresses, Command, LINGER};
+use crate::process::Process;
 use crate::tail::{Tail, last_lines};
-
-/// An exit is reported once the process's connections and output have been read to their ends, or after this long.
-const LINGER: Duration = Duration::from_secs(1);
 
 pub(super) struct Processes {
     commands: Vec<Option<Command>>,
     addresses: Addresses,
     seed: u64,
+    state: PathBuf,
     /// Orders wait here until the cluster is ready.
     early: Option<Vec<(usize, u32, Order)>>,
     running: BTreeMap<usize, Process>,
@@ -33,12 +32,13 @@ struct Exit {
 }
 
 impl Processes {
-    pub fn new(commands: Vec<Option<Command>>, addresses: Addresses, seed: u64) -> Processes {
+    pub fn new(commands: Vec<Option<Command>>, addresses: Addresses, seed: u64, state: PathBuf) -> Processes {
         let has_command = commands.first().is_some_and(Option::is_some);
         Processes {
             commands,
             addresses,
             seed,
+            state,
             early: Some(Vec::from_iter(has_command.then_some((0, 0, Order::Start)))),
             running: BTreeMap::new(),
             dying: Vec::new(),
@@ -89,15 +89,10 @@ impl Processes {
         let failure = match &self.commands[client] {
             None => None,
             Some(command) => {
-                let variables = [
-                    ("KAFKA_BOOTSTRAP_SERVERS", self.addresses.bootstrap(client)),
-                    ("TRIAL_CONTROL", self.addresses.control.clone()),
-                    ("TRIAL_PROGRAM", command.name.clone()),
-                    ("TRIAL_SEED", self.seed.to_string()),
-                ];
+                let variables = command.variables(client, &self.addresses, self.seed, &self.state);
                 match Process::spawn(command, run, &variables) {
                     Ok(process) => return self.dying.extend(self.running.insert(client, process)),
-                    Err(error) => Some(format!("could not start {:?}: {error}", command.argv[0])),
+                    Err(error) => Some(command.start_failure(&error)),
                 }
             }
         };

@@ -18,4 +18,6 @@ section! {
         key("digest", String, Required, "the digest of that trial");
     version: String,
         key("version", String, Required, "the version of Trial that ran it; other versions may give other digests");
+    programs: Option<String>,
+        key("programs", String, Words("none"), "a digest of the files that its real programs executed and read");
 }

@@ -20,4 +20,7 @@ section! {
         key("sim_time", PositiveDuration, Words("twice duration and settle together"), "simulated time altogether");
     memory: u64,
         key("memory", Bytes(1, u64::MAX), Value("\"1GiB\""), "bytes of logs and history");
+    busy: Option<Duration>,
+        key("busy", PositiveDuration, Words("10 s"),
+            "CPU time that a thread of a program in virtual time may use without letting time pass");
 }

@@ -37,6 +37,7 @@ mod seeds;
 mod service;
 mod surroundings;
 mod template;
+mod time;
 mod topic;
 mod traffic;
 mod transactions;
@@ -73,11 +74,12 @@ pub use parse::Cases;
 pub use pipelines::{Guarantee, Match, Pipeline};
 pub use producers::{Backpressure, ProducerGroup, Timestamps};
 pub use profiles::Profile;
-pub use programs::{Command, ProgramGroup};
+pub use programs::{Command, MainCommand, ProgramGroup};
 pub use record_keys::{KeyStrategy, Keys, RecordKeys};
 pub use schedule::{ConsumerStep, ScheduledStep, SeekTarget};
 pub use service::Service;
 pub use template::{Template, TemplateError};
+pub use time::Time;
 pub use topic::Topic;
 pub use transactions::{OnFenced, TransactionalIds, Transactions};
 pub use worker_program::{CommitMode, WorkerProgram};
@@ -156,8 +158,13 @@ section! {
              requests and responses, as real clients are)");
     wall_clock: Option<u64>,
         key("wall_clock", Whole(0, YEAR_2200_MS), Words("2023-11-14 22:13:20 UTC"),
-            "what wall clocks show at time 0, in milliseconds since the Unix epoch; `trial serve` and `trial exec` set \
-             it to the real time");
+            "what wall clocks show at time 0, in milliseconds since the Unix epoch; trials in real time set it to \
+             the host's");
+    time: Option<Time> => value(|value| Time::read(value).map(Some), |time| time.map(Time::write)),
+        key("time", Word(&["real", "virtual"]), Words("`real` for `trial exec`, `virtual` with `--exec`"),
+            "the clock that real programs run on; in virtual time a trial repeats from its seed");
+    directory: Option<String>,
+        key("directory", String, Words("this file's folder"), "the folder that `programs` run in, relative to this file");
     measures: Vec<Measure> => tables(measures::read, measures::write),
         key("measures", Tables(&measures::MEASURE), Value("[]"),
             "metrics that must stay within bounds, such as a lag; a trial in which one does not is `missed`");
@@ -177,6 +184,9 @@ section! {
     programs: Vec<ProgramGroup> => tables(|table| Some(ProgramGroup::read(table)), ProgramGroup::write),
         key("programs", Tables(&programs::PROGRAM), Value("[]"),
             "groups of identical real processes, which only `trial exec` starts");
+    command: Option<MainCommand> => optional(MainCommand::read, MainCommand::write),
+        key("command", Table(&programs::COMMAND), Words("none: the programs run for `duration`"),
+            "a real process whose end is the trial's, such as a test suite; `trial exec FILE -- COMMAND` replaces it");
     pipelines: Vec<Pipeline> => tables(|table| Some(Pipeline::read(table)), Pipeline::write),
         key("pipelines", Tables(&pipelines::PIPELINE), Value("[]"),
             "consume-transform-produce services whose outputs are checked against their inputs");
@@ -217,6 +227,6 @@ impl Scenario {
     /// Whether real clients may take part, and create topics and groups that the file does not declare.
     #[must_use]
     pub fn admits_real_clients(&self) -> bool {
-        self.evidence == Evidence::Wire || !self.programs.is_empty()
+        self.evidence == Evidence::Wire || !self.programs.is_empty() || self.command.is_some()
     }
 }

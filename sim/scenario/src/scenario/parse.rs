@@ -181,6 +181,9 @@ impl Scenario {
                 allow: self.allow.clone(),
                 evidence: self.evidence,
                 wall_clock: self.wall_clock,
+                time: self.time,
+                directory: self.directory.clone(),
+                command: self.command.clone(),
                 ..cases.of(seed).parsed.scenario
             }),
         }

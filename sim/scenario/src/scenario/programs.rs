@@ -1,4 +1,4 @@
-//! `[[programs]]`: real processes, which `trial exec` starts.
+//! `[[programs]]` and `[command]`: real processes, which `trial exec` starts.
 
 use super::clients::CLIENTS_NAME;
 use crate::toml_file::reader::Value;
@@ -23,6 +23,21 @@ section! {
             "a command line for `sh -c`, or a list of the executable and its arguments");
 }
 
+section! {
+    /// The process whose end is the trial's.
+    pub struct MainCommand is COMMAND {
+        name: "command",
+        meaning: "a real process whose end is the trial's; in faults it is `client external`",
+        rules: &[],
+    }
+
+    run: Command => value(Command::read, |command| Some(command.write())),
+        key("run", Either(&[String, NonEmpty(&String)]), Required,
+            "a command line for `sh -c`, or a list of the executable and its arguments");
+    directory: Option<String>,
+        key("directory", String, Words("this file's folder"), "the folder that it runs in, relative to this file");
+}
+
 impl ProgramGroup {
     /// The most instances in one scenario.
     pub const MAX_INSTANCES: u32 = 64;
@@ -30,10 +45,7 @@ impl ProgramGroup {
     /// The executable and its arguments; never empty.
     #[must_use]
     pub fn argv(&self) -> Vec<String> {
-        match &self.command {
-            Command::Shell(line) => vec!["sh".to_owned(), "-c".to_owned(), line.clone()],
-            Command::Argv(argv) => argv.clone(),
-        }
+        self.command.argv()
     }
 }
 
@@ -53,6 +65,15 @@ impl Default for Command {
 }
 
 impl Command {
+    /// The executable and its arguments; never empty.
+    #[must_use]
+    pub fn argv(&self) -> Vec<String> {
+        match self {
+            Command::Shell(line) => vec!["sh".to_owned(), "-c".to_owned(), line.clone()],
+            Command::Argv(argv) => argv.clone(),
+        }
+    }
+
     fn read(value: &Value<'_>) -> Option<Command> {
         const HINT: &str = "write `\"python3 billing.py\"` or `[\"python3\", \"billing.py\"]`";
         let word = |value: &Value<'_>| {

@@ -16,7 +16,7 @@ use super::cluster::Cluster;
 use super::drivers::Drivers;
 use super::event::{self, WorldEvent};
 use super::flows::Flows;
-use super::gateway::External;
+use super::gateway::{Emission, External};
 use super::host::{self, Host};
 use super::kafka_cpu::KafkaCpu;
 use super::network::Network;
@@ -288,6 +288,7 @@ impl<'a> World<'a> {
             WorldEvent::Fork(seed) => {
                 self.seed = seed;
                 self.network.reseed(seed);
+                self.emit(Emission::Fork(seed));
             }
         }
     }

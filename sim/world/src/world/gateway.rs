@@ -10,16 +10,23 @@ use wire::{Catalog, Session};
 
 use super::FiredFault;
 use super::cluster::PartitionState;
+use crate::clocks::NodeClocks;
 use crate::faults::FaultPlan;
 use crate::history::SimTime;
+use crate::traced::Line;
 
 /// The real world as a trial sees it.
 pub trait Gateway {
-    /// Waits for real time to reach `until`. Returns what arrives before that, with its time.
+    /// Waits for the clients' time to reach `until`. Returns what arrives before that, with its time.
     fn next(&mut self, until: SimTime) -> Option<(SimTime, Arrival)>;
 
     /// Takes something to do in the real world.
     fn emit(&mut self, now: SimTime, emission: Emission);
+
+    /// Takes the lines that the programs have printed, if their times are known.
+    fn take_output(&mut self) -> Vec<Line> {
+        Vec::new()
+    }
 }
 
 /// Where real clients connect.
@@ -89,6 +96,10 @@ pub enum Emission {
     Close { connection: u64, reason: Option<String> },
     /// Do something to a `run` of the process of a `client`.
     Process { client: usize, run: u32, order: Order },
+    /// What the `clocks` of a `client` show from now on. Only virtual time can follow them.
+    Clocks { client: usize, clocks: NodeClocks },
+    /// The environment draws from this seed from now on.
+    Fork(u64),
     /// The state after the oldest control request, or why it was refused.
     Reply(Result<State, String>),
 }

@@ -43,7 +43,10 @@ pub(crate) fn bare_scenario(brokers: u32) -> Scenario {
         compare: None,
         evidence: crate::scenario::Evidence::Clients,
         wall_clock: None,
+        time: None,
+        directory: None,
         programs: Vec::new(),
+        command: None,
         pipelines: Vec::new(),
         duration: Duration::from_secs(60),
         settle: Duration::from_secs(60),
@@ -87,6 +90,7 @@ pub(crate) fn bare_scenario(brokers: u32) -> Scenario {
         warm_up: Duration::ZERO,
         measures: Vec::new(),
         limits: Limits {
+            busy: None,
             events: u64::MAX,
             records: u64::MAX,
             sim_time: Duration::from_secs(u64::from(u32::MAX)),

@@ -354,6 +354,7 @@ impl World<'_> {
             node.alarms.rate_changed();
             if let Kind::Client(place) = node.kind {
                 self.station.clients[place].clocks = node.clocks;
+                self.show_clocks(index);
             }
             if self.nodes[index].is_alive() {
                 self.drain(index);

@@ -32,7 +32,16 @@ impl World<'_> {
         let is_disturbed = self.faults.courses.iter().any(|course| course.began.is_some());
         if is_up || is_disturbed || SimTime(self.now) >= SimTime::after(LONGEST_BOOT.min(self.scenario.duration / 2)) {
             (external.is_ready, external.is_paced) = (true, true);
+            (0..self.nodes.len()).for_each(|index| self.show_clocks(index));
             self.emit(Emission::Ready);
+        }
+    }
+
+    /// Passes on the clocks of a node to its real process, if it has one.
+    pub(in crate::world) fn show_clocks(&mut self, index: usize) {
+        if let Some(client) = self.real_client(index) {
+            let clocks = self.nodes[index].clocks;
+            self.emit(Emission::Clocks { client, clocks });
         }
     }
 

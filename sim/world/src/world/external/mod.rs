@@ -134,7 +134,7 @@ impl World<'_> {
         true
     }
 
-    fn emit(&mut self, emission: Emission) {
+    pub(super) fn emit(&mut self, emission: Emission) {
         if let Some(external) = &mut self.external {
             external.gateway.emit(SimTime(self.now), emission);
         }

@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io::{ErrorKind, Read, Write};
 use std::time::{Duration, Instant};
 
-use mio::net::TcpStream;
-use mio::{Interest, Registry};
+use mio::Registry;
 use sim_world::world::external::{Arrival, State};
+use socket2::Socket;
 
 use super::{CONTROL, token};
 use crate::control::{self, MAX_REQUEST};
-use crate::listener::Listener;
+use crate::listener::{Listener, register};
 
 /// Beyond so many, the oldest is closed.
 const MAX_CONNECTIONS: usize = 64;
@@ -25,7 +25,7 @@ pub(super) struct Controls {
 }
 
 struct Exchange {
-    stream: TcpStream,
+    stream: Socket,
     deadline: Instant,
     stage: Stage,
 }
@@ -47,16 +47,9 @@ impl Controls {
     }
 
     pub fn serve(&mut self, registry: &Registry, now: Instant, arrivals: &mut Vec<Arrival>) {
-        while let Some(mut stream) = self.listener.accept() {
+        while let Some(stream) = self.listener.accept() {
             self.opened += 1;
-            if registry
-                .register(
-                    &mut stream,
-                    token(CONTROL, self.opened),
-                    Interest::READABLE | Interest::WRITABLE,
-                )
-                .is_ok()
-            {
+            if register(registry, &stream, token(CONTROL, self.opened)).is_ok() {
                 let (deadline, stage) = (now + TIMEOUT, Stage::Reading(Vec::new()));
                 self.exchanges.insert(
                     self.opened,

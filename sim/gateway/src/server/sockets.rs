@@ -6,12 +6,12 @@ use std::time::Instant;
 
 use broker_core::types::NodeId;
 use bytes::Bytes;
-use mio::{Interest, Registry};
+use mio::Registry;
 use sim_world::world::external::Arrival;
 
 use super::{CONNECTION, LISTENER, token};
 use crate::connection::{Connection, Ended};
-use crate::listener::Listener;
+use crate::listener::{Listener, register};
 
 const MAX_CONNECTIONS: usize = 2_000;
 /// Above this many bytes of requests and responses in all, the connection that holds the most is closed.
@@ -21,7 +21,7 @@ const TURN: usize = 1 << 20;
 /// Reasons for closing connections are reported once each, and at most so many.
 const MAX_WARNINGS: usize = 20;
 
-pub(super) struct Sockets {
+pub(crate) struct Sockets {
     /// By client, and then by broker.
     listeners: Vec<Listener>,
     brokers: usize,
@@ -67,14 +67,11 @@ impl Sockets {
     }
 
     pub fn accept(&mut self, listener: usize, registry: &Registry, now: Instant, arrivals: &mut Vec<Arrival>) {
-        while let Some(mut stream) = self.listeners[listener].accept() {
-            let (connection, interest) = (self.opened, Interest::READABLE | Interest::WRITABLE);
+        while let Some(stream) = self.listeners[listener].accept() {
+            let connection = self.opened;
             if self.connections.len() >= MAX_CONNECTIONS {
                 self.warn(format!("there are already {MAX_CONNECTIONS} connections"));
-            } else if registry
-                .register(&mut stream, token(CONNECTION, connection), interest)
-                .is_ok()
-            {
+            } else if register(registry, &stream, token(CONNECTION, connection)).is_ok() {
                 let (client, broker) = (listener / self.brokers, NodeId((listener % self.brokers) as u32 + 1));
                 self.opened += 1;
                 self.connections

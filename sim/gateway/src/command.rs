@@ -1,0 +1,135 @@
+//! What is run for a client, what it is told, and where its output goes, in either kind of time.
+
+use std::ffi::OsString;
+use std::fs::File;
+use std::io::{self, Write};
+use std::os::unix::process::ExitStatusExt;
+use std::path::{Path, PathBuf};
+use std::process::ExitStatus;
+use std::time::Duration;
+
+use crate::tail::Tail;
+
+/// How long a process may take to stop before it is killed.
+pub(crate) const GRACE: Duration = Duration::from_secs(15);
+/// An exit is reported once the process's connections and output have been read to their ends, or after this long.
+pub(crate) const LINGER: Duration = Duration::from_secs(1);
+/// Output beyond this size of its file is not kept.
+const MAX_LOG: u64 = 64 << 20;
+
+/// What to run for a client.
+#[derive(Clone, Debug)]
+pub struct Command {
+    /// The name of the client.
+    pub name: String,
+    /// The program and its arguments.
+    pub argv: Vec<OsString>,
+    /// Its working directory, unless it is Trial's.
+    pub directory: Option<PathBuf>,
+    /// The file that its output is appended to.
+    pub log: PathBuf,
+    /// Where else its output goes.
+    pub echo: Echo,
+}
+
+/// Whether a command's output is shown as well as kept.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Echo {
+    /// It is not, and it has no input.
+    No,
+    /// On Trial's own streams.
+    Alike,
+    /// All on stderr.
+    Stderr,
+}
+
+/// Where a trial listens.
+#[derive(Clone, Debug)]
+pub struct Addresses {
+    /// The advertised host.
+    pub host: String,
+    /// For each client the port of each broker.
+    pub ports: Vec<Vec<u16>>,
+    /// The URL of the control endpoint.
+    pub control: String,
+}
+
+impl Addresses {
+    /// `bootstrap.servers` for a client.
+    #[must_use]
+    pub fn bootstrap(&self, client: usize) -> String {
+        let host = if self.host.contains(':') {
+            format!("[{}]", self.host)
+        } else {
+            self.host.clone()
+        };
+        let servers: Vec<String> = self.ports[client].iter().map(|port| format!("{host}:{port}")).collect();
+        servers.join(",")
+    }
+}
+
+/// Takes one stream of a command's output.
+pub(crate) struct Sink {
+    log: File,
+    echo: Box<dyn Write + Send>,
+    pub tail: Tail,
+}
+
+impl Command {
+    /// The variables that tell the client about its trial.
+    pub(crate) fn variables(
+        &self,
+        client: usize,
+        addresses: &Addresses,
+        seed: u64,
+        state: &Path,
+    ) -> Vec<(OsString, OsString)> {
+        let variables = [
+            ("KAFKA_BOOTSTRAP_SERVERS", addresses.bootstrap(client).into()),
+            ("TRIAL_CONTROL", addresses.control.clone().into()),
+            ("TRIAL_PROGRAM", self.name.clone().into()),
+            ("TRIAL_SEED", seed.to_string().into()),
+            ("TRIAL_STATE", state.into()),
+        ];
+        variables.map(|(name, value)| (name.into(), value)).into()
+    }
+
+    /// For standard output and standard error.
+    pub(crate) fn sinks(&self) -> io::Result<[Sink; 2]> {
+        let log = File::options().create(true).append(true).open(&self.log)?;
+        let [stdout, stderr]: [Box<dyn Write + Send>; 2] = match self.echo {
+            Echo::No => [Box::new(io::sink()), Box::new(io::sink())],
+            Echo::Alike => [Box::new(io::stdout()), Box::new(io::stderr())],
+            Echo::Stderr => [Box::new(io::stderr()), Box::new(io::stderr())],
+        };
+        Ok([(log.try_clone()?, stdout), (log, stderr)].map(|(log, echo)| Sink {
+            log,
+            echo,
+            tail: Tail::default(),
+        }))
+    }
+
+    pub(crate) fn start_failure(&self, error: &io::Error) -> String {
+        format!("could not start {:?}: {error}", self.argv[0])
+    }
+}
+
+impl Sink {
+    /// Neither a full disk nor a closed terminal may block the command.
+    pub fn write(&mut self, output: &[u8]) {
+        self.tail.push(output);
+        if self.log.metadata().is_ok_and(|file| file.len() < MAX_LOG) {
+            let _ = self.log.write_all(output);
+        }
+        let _ = self.echo.write_all(output).and_then(|()| self.echo.flush());
+    }
+}
+
+/// How a process failed, if it did.
+pub(crate) fn failure(status: ExitStatus) -> Option<String> {
+    match (status.code(), status.signal()) {
+        (Some(0), _) => None,
+        (Some(code), _) => Some(format!("exited with code {code}")),
+        (None, signal) => Some(format!("was ended by signal {}", signal.unwrap_or_default())),
+    }
+}

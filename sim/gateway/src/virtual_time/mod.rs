@@ -1,0 +1,232 @@
+//! Real programs on the world's clock.
+//!
+//! The world asks for the next arrival before each of its events, and that is when programs run: up to the time of the
+//! event, or until they have sent something. Everything happens on the world's thread, so a seed repeats the trial.
+
+mod output;
+mod programs;
+
+use std::collections::VecDeque;
+use std::ffi::OsStr;
+use std::os::fd::AsFd;
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+use std::{fs, io};
+
+use broker_core::digest::digest_of;
+use sim_history::history::SimTime;
+pub use sim_supervisor::{Account, Journal};
+use sim_supervisor::{Event, Supervisor};
+use sim_world::traced::Line;
+use sim_world::world::external::{Arrival, Emission, Gateway};
+use socket2::SockAddr;
+
+use crate::command::{Addresses, Command};
+use crate::listener::Listener;
+use crate::server::{Server, raise_file_limit};
+use programs::Programs;
+
+/// Each trial has all ports to itself. A client's ports for the brokers follow each other, a hundred for each client.
+const CONTROL_PORT: u16 = 20_000;
+const PORTS_PER_CLIENT: u16 = 100;
+/// How often the deadlines of connections and programs are looked at.
+const HOUSEKEEPING: Duration = Duration::from_millis(250);
+
+/// What a trial in virtual time needs.
+pub struct Options {
+    /// How many brokers there are; at most 100.
+    pub brokers: u32,
+    /// What to run for each client. One without a command counts as having exited, except client 0.
+    pub commands: Vec<Option<Command>>,
+    /// Decides the order of threads and the programs' random numbers.
+    pub seed: u64,
+    /// The CPU time that a thread may use without letting time pass.
+    pub busy_limit: Duration,
+    /// Set when the trial has to end at once.
+    pub interrupted: Arc<AtomicBool>,
+}
+
+/// A gateway whose clients run under a supervisor.
+pub struct Supervised {
+    supervisor: Supervisor,
+    server: Server,
+    programs: Programs,
+    addresses: Addresses,
+    /// Time 0, for the server's deadlines. Only differences from it matter.
+    origin: Instant,
+    next_housekeeping: SimTime,
+    interrupted: Arc<AtomicBool>,
+    arrivals: VecDeque<(SimTime, Arrival)>,
+    is_aborted: bool,
+}
+
+impl Supervised {
+    /// Takes over the calling thread, as [`Supervisor::start`] does. The world then has to run on it.
+    ///
+    /// # Errors
+    /// Of the kind `Unsupported` if the host does not allow virtual time.
+    pub fn start(options: Options) -> io::Result<Supervised> {
+        raise_file_limit();
+        let mut supervisor = Supervisor::start(&sim_supervisor::Options {
+            seed: options.seed,
+            busy_limit: options.busy_limit,
+            namespaces: true,
+        })?;
+        let first_ports = (0..options.commands.len() as u16).map(|client| CONTROL_PORT + 1 + client * PORTS_PER_CLIENT);
+        let addresses = Addresses {
+            host: "127.0.0.1".to_owned(),
+            ports: first_ports
+                .map(|first| (first..first + options.brokers as u16).collect())
+                .collect(),
+            control: format!("http://127.0.0.1:{CONTROL_PORT}"),
+        };
+        let mut bind = |port: &u16| {
+            let name = [&[0], &supervisor.claim_port(*port)[..]].concat();
+            Listener::bind_as(&SockAddr::unix(OsStr::from_bytes(&name))?, *port)
+        };
+        let listeners = addresses
+            .ports
+            .iter()
+            .flatten()
+            .map(&mut bind)
+            .collect::<io::Result<_>>()?;
+        let server = Server::new(listeners, options.brokers as usize, bind(&CONTROL_PORT)?)?;
+        Ok(Supervised {
+            programs: Programs::new(options.commands, &addresses, options.seed, &supervisor)?,
+            supervisor,
+            server,
+            addresses,
+            origin: Instant::now(),
+            next_housekeeping: SimTime(0),
+            interrupted: options.interrupted,
+            arrivals: VecDeque::new(),
+            is_aborted: false,
+        })
+    }
+
+    /// Where programs reach it.
+    #[must_use]
+    pub fn addresses(&self) -> &Addresses {
+        &self.addresses
+    }
+
+    /// Whether something else than the scenario has ended the trial, so that it would not repeat.
+    #[must_use]
+    pub fn is_aborted(&self) -> bool {
+        self.is_aborted
+    }
+
+    /// Kills the programs, and moves what they have left in `TRIAL_STATE` to `state`, on the same file system.
+    #[must_use]
+    pub fn finish(mut self, state: &Path) -> Account {
+        let mut account = self.supervisor.finish();
+        account.warnings.extend(self.server.sockets.take_warnings());
+        // The verdict does not depend on it.
+        let _ = fs::rename(self.supervisor.folder().join(programs::STATE), state);
+        account
+    }
+
+    fn now(&self) -> SimTime {
+        SimTime(self.supervisor.now())
+    }
+
+    fn instant(&self) -> Instant {
+        self.origin + Duration::from_nanos(self.supervisor.now())
+    }
+
+    fn serve_ready(&mut self) {
+        if let Err(error) = self.server.wait(Duration::ZERO) {
+            self.abort(format!("failed to poll the sockets: {error}"));
+        }
+        for client in self.server.own_events() {
+            self.programs.read_output(client, &mut self.supervisor);
+        }
+        self.serve(Vec::new());
+    }
+
+    /// Serves the sockets, and queues what arrives after the given `arrivals`.
+    fn serve(&mut self, mut arrivals: Vec<Arrival>) {
+        let instant = self.instant();
+        self.server.serve(instant, &mut arrivals);
+        let sockets = &self.server.sockets;
+        self.programs
+            .report_exits(self.now(), |client| sockets.is_connected(client), &mut arrivals);
+        for arrival in arrivals {
+            if let Arrival::Frame { frame, .. } = &arrival {
+                self.supervisor.note(&"a request to a broker", digest_of(frame));
+            }
+            self.arrivals.push_back((self.now(), arrival));
+        }
+    }
+
+    fn abort(&mut self, reason: String) {
+        self.is_aborted = true;
+        self.arrivals.push_back((self.now(), Arrival::Abort(reason)));
+    }
+
+    /// Runs the programs until something happens. Returns false once the time is `until`.
+    fn step(&mut self, until: SimTime) -> bool {
+        if self.server.sockets.has_work() {
+            self.serve(Vec::new());
+            self.supervisor.touch();
+            return true;
+        }
+        match self
+            .supervisor
+            .run(until.min(self.next_housekeeping).0, self.server.registry().as_fd())
+        {
+            Event::Time if self.now() < self.next_housekeeping => return false,
+            Event::Time => {
+                self.next_housekeeping = self.now() + HOUSEKEEPING;
+                if self.interrupted.load(Ordering::Relaxed) {
+                    self.abort("it was interrupted".to_owned());
+                }
+                self.programs.kill_overdue(&mut self.supervisor);
+                let mut arrivals = Vec::new();
+                self.server.keep_house(self.instant(), &mut arrivals);
+                self.serve(arrivals);
+            }
+            Event::Readable => self.serve_ready(),
+            Event::Exited(program, status) => {
+                self.programs.exited(program, Some(status), &mut self.supervisor);
+                self.serve_ready();
+            }
+            Event::Stuck(reason) => self.abort(reason),
+        }
+        self.supervisor.touch();
+        true
+    }
+}
+
+impl Gateway for Supervised {
+    fn next(&mut self, until: SimTime) -> Option<(SimTime, Arrival)> {
+        while self.arrivals.is_empty() && self.step(until) {}
+        self.arrivals.front().filter(|(time, _)| *time <= until)?;
+        self.arrivals.pop_front()
+    }
+
+    fn emit(&mut self, now: SimTime, emission: Emission) {
+        // The world does not ask while it boots, or while no program is left.
+        self.supervisor.skip_to(now.0);
+        let (supervisor, registry) = (&mut self.supervisor, self.server.registry());
+        match emission {
+            Emission::Ready => self.programs.begin(supervisor, registry),
+            Emission::Process { client, run, order } => self.programs.order(client, run, order, supervisor, registry),
+            Emission::Clocks { client, clocks } => self.programs.set_clocks(client, &clocks, supervisor),
+            Emission::Fork(seed) => self.programs.reseed(seed, supervisor),
+            other => {
+                if let Err(error) = self.server.carry_out(other, self.instant()) {
+                    self.abort(error.to_string());
+                }
+            }
+        }
+        self.supervisor.touch();
+    }
+
+    fn take_output(&mut self) -> Vec<Line> {
+        self.programs.take_lines(&mut self.supervisor)
+    }
+}

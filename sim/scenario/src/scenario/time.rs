@@ -1,0 +1,29 @@
+//! `time`: the clock that real programs run on.
+
+use crate::toml_file::reader::Value;
+use crate::toml_file::writer::text;
+
+/// The clock that real programs run on.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Time {
+    /// The host's. A trial repeats only from its recording.
+    Real,
+    /// The trial's. A trial repeats from its seed.
+    Virtual,
+}
+
+impl Time {
+    pub(super) fn read(value: &Value<'_>) -> Option<Time> {
+        Some(match value.word()? {
+            "virtual" => Time::Virtual,
+            _ => Time::Real,
+        })
+    }
+
+    pub(super) fn write(self) -> String {
+        text(match self {
+            Time::Real => "real",
+            Time::Virtual => "virtual",
+        })
+    }
+}
