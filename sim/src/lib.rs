@@ -138,10 +138,11 @@ pub mod check {
 pub mod scenario {
     pub use sim_scenario::scenario::{
         Backpressure, Bounds, Cases, Cluster, Command, CommitMode, ConsumerGroup, ConsumerStep, Evidence, Expectation,
-        Failure, Fork, Guarantee, Hardware, KeyStrategy, Keys, Limits, Match, Measure, NemesisSpec, Network, OnFenced,
-        Pipeline, ProducerGroup, Profile, ProgramGroup, RecordKeys, Scenario, ScheduledStep, SeekTarget, Service, TOP,
-        Template, Timestamps, Topic, TransactionalIds, Transactions, Weights, WorkerGroup, WorkerProgram, cost,
-        examples, keys, lint, measures, notes, parse, parse_fault, schema, validate, write,
+        Failure, Fork, Guarantee, Hardware, KeyStrategy, Keys, Limits, MainCommand, Match, Measure, NemesisSpec,
+        Network, OnFenced, Pipeline, ProducerGroup, Profile, ProgramGroup, RecordKeys, Scenario, ScheduledStep,
+        SeekTarget, Service, TOP, Template, Time, Timestamps, Topic, TransactionalIds, Transactions, Weights,
+        WorkerGroup, WorkerProgram, cost, examples, keys, lint, measures, notes, parse, parse_fault, schema, validate,
+        write,
     };
 
     pub use crate::load::{files, shipped};

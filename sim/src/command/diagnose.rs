@@ -13,19 +13,21 @@ use serde::Serialize;
 use super::Host;
 use super::args::diagnose::{FailedArgs, ShrinkArgs, WhyArgs};
 use super::exit::Exit;
-use super::identity;
 use super::line::TrialLine;
 use super::plan::{PlanError, load_simulated, needs_exec, one_seed, threads};
-use super::recording::Recording;
+use super::progress::Reporting;
+use super::recording::{Recording, trial_to_exec};
 use super::summary::command;
 use super::verdict::{Occasion, verdict_text};
+use super::virtual_time::{Rerun, VirtualTime};
 use super::voice::Voice;
 use super::wall::{self, Stopwatch};
-use crate::diagnose::{self, DiagnoseError, Shrinking, Trials, files, text};
+use super::{identity, programs};
+use crate::diagnose::{self, DiagnoseError, PROGRAM_RERUNS, RERUNS, Shrinking, Trials, files, text};
 use crate::runner::Outcome;
 use crate::scenario::Scenario;
 use crate::scenario::parse::parse;
-use crate::sweep::executor::Executor;
+use crate::sweep::executor::{Executor, Finished};
 use crate::sweep::keep::{KeepError, Store};
 
 /// With more events than this in the trial, `why` takes minutes.
@@ -36,9 +38,12 @@ enum Error {
     #[error(transparent)]
     Plan(#[from] PlanError),
     #[error(
-        "a trial with real clients cannot be run again with changes\n  hint: read its report, or use `trial replay`"
+        "a trial with real clients cannot be run again with changes, unless its programs run too\n  hint: add `--exec` to run \
+         them in virtual time, or read its report"
     )]
     Recorded,
+    #[error("{0}")]
+    NotDeterministic(String),
     #[error("{0} exists and is not a shrunk file\n  hint: give `--to` a new file")]
     WouldOverwrite(String),
     #[error("failed to write {0}: {1}")]
@@ -68,10 +73,11 @@ pub fn shrink(args: &ShrinkArgs, host: &Host) -> Exit {
         if let Some(to) = &args.to {
             check_target(to, &args.failed.file)?;
         }
-        let (shrinking, wall) = shrink_for(failed.trials, failed.scenario, failed.outcome.seed, args.time)?;
+        let (shrinking, wall) = shrink_for(failed.trials, failed.scenario, failed.outcome().seed, args.time)?;
         voice.remark(format!("\n{}", text::shrunk(&shrinking.shrunk)));
         if let Some(to) = &args.to {
-            let written = whole::write(to, shrinking.shrunk.scenario.as_bytes());
+            let text = programs::relative_to(to, &shrinking.shrunk.scenario, &shrinking.scenario);
+            let written = whole::write(to, text.as_bytes());
             written.map_err(|cause| Error::To(shown(to), cause))?;
         }
         let folder = failed.folder()?;
@@ -85,7 +91,12 @@ pub fn shrink(args: &ShrinkArgs, host: &Host) -> Exit {
         });
         voice.say(format!("\nreport to open: {}", shown(&kept.folder.join(REPORT))));
         let file = args.to.clone().unwrap_or_else(|| kept.folder.join(files::SCENARIO));
-        voice.say(terminal(&command("replay", &file, "", &[])));
+        voice.say(terminal(&command(
+            "replay",
+            &file,
+            programs::exec_flag(failed.scenario),
+            &[],
+        )));
         Ok(())
     })
 }
@@ -93,12 +104,15 @@ pub fn shrink(args: &ShrinkArgs, host: &Host) -> Exit {
 /// Finds what a failure needs, and when it became likely.
 pub fn why(args: &WhyArgs, host: &Host) -> Exit {
     with_failure(&args.failed, host, |failed, voice| {
-        if failed.outcome.events > MANY_EVENTS {
+        if failed.outcome().events > MANY_EVENTS && !args.failed.exec {
             voice.remark("note: this reruns the trial a thousand times or more; `trial shrink` may be quicker");
             voice.flush();
         }
         let stopwatch = Stopwatch::start();
-        let (signature, why) = diagnose::why(failed.trials, failed.scenario, failed.outcome.seed, args.reruns)?;
+        let reruns = args
+            .reruns
+            .unwrap_or(if args.failed.exec { PROGRAM_RERUNS } else { RERUNS });
+        let (signature, why) = diagnose::why(failed.trials, failed.scenario, failed.outcome().seed, reruns)?;
         let wall = stopwatch.elapsed();
         voice.say(format!("\n{}", text::why(&why)));
         let folder = failed.folder()?;
@@ -137,24 +151,29 @@ pub(super) fn shrink_for(
 struct Failed<'a> {
     args: &'a FailedArgs,
     scenario: &'a Scenario,
-    outcome: Outcome,
+    finished: Finished,
     trials: Trials<'a>,
     store: Store,
 }
 
 impl Failed<'_> {
+    fn outcome(&self) -> &Outcome {
+        &self.finished.outcome
+    }
+
     /// The folder with its files, which are written now unless the scenario file is one of them.
     fn folder(&self) -> Result<PathBuf, KeepError> {
-        let folder = self.args.file.parent().filter(|_| self.args.out.is_none());
-        match folder.filter(|folder| is_folder_of(folder, &self.outcome)) {
+        let file = &*self.args.file;
+        let folder = if file.is_dir() { Some(file) } else { file.parent() }.filter(|_| self.args.out.is_none());
+        match folder.filter(|folder| is_folder_of(folder, self.outcome())) {
             Some(folder) => Ok(Path::new(".").join(folder).components().collect()),
-            None => self.store.keep(self.scenario, &self.outcome),
+            None => self.store.keep_finished(self.scenario, &self.finished, true),
         }
     }
 
     fn line<'a>(&self, wall: Duration, folder: Option<&'a Path>) -> Line<'a> {
         Line {
-            trial: TrialLine::of(self.scenario, &self.outcome, wall),
+            trial: TrialLine::of(self.scenario, self.outcome(), wall),
             shrunk: None,
             why: None,
             folder,
@@ -175,17 +194,34 @@ fn with_failure(
             identity::build(),
             terminal(&scenario.name)
         ));
-        with_trials(&host.simulator, threads(args.jobs), |trials| {
+        let programs = args.exec.then(VirtualTime::new).transpose()?;
+        let finished = match &programs {
+            Some(programs) => programs
+                .rerunning(Rerun::Failures)
+                .finished(&scenario, seed, files::wanted()),
+            None => host.simulator.finished(&scenario, seed, files::wanted()),
+        };
+        let reporting = programs.as_ref().map(|programs| Reporting::new(programs, &voice));
+        let executor = reporting
+            .as_ref()
+            .map_or(&host.simulator as &dyn Executor, |reporting| reporting);
+        with_trials(executor, threads(args.jobs), |trials| {
             let failed = Failed {
                 args,
                 scenario: &scenario,
-                outcome: trials.executor.outcome(&scenario, seed, files::wanted()),
+                finished,
                 trials,
                 store,
             };
-            let judgement = &failed.outcome.judgement;
-            voice.say(verdict_text(&scenario, &failed.outcome, Occasion::Replay));
+            let judgement = &failed.outcome().judgement;
+            voice.say(verdict_text(&scenario, failed.outcome(), Occasion::Replay));
             voice.flush();
+            if let Some(difference) = failed.finished.difference() {
+                return Err(Error::NotDeterministic(format!(
+                    "{difference}\n  files: {}",
+                    shown(&failed.folder()?)
+                )));
+            }
             match judgement.cause {
                 Some(_) => work(&failed, &mut voice)?,
                 None => _ = voice.json(&failed.line(Duration::ZERO, None)),
@@ -201,7 +237,7 @@ fn with_failure(
         match error {
             Error::Plan(error) => error.exit(),
             Error::Recorded | Error::WouldOverwrite(_) | Error::To(..) => Exit::Usage,
-            Error::Diagnose(DiagnoseError::NotDeterministic) => Exit::NotDeterministic,
+            Error::NotDeterministic(_) | Error::Diagnose(DiagnoseError::NotDeterministic) => Exit::NotDeterministic,
             Error::Diagnose(_) | Error::Keep(_) => Exit::Internal,
         }
     });
@@ -209,14 +245,20 @@ fn with_failure(
 }
 
 fn load(args: &FailedArgs, host: &Host) -> Result<(Scenario, u64, Store), Error> {
-    if Recording::at(&args.file)?.is_some() {
-        return Err(Error::Recorded);
-    }
-    let scenario = load_simulated(&args.file, &args.overrides)?.scenario;
-    if needs_exec(&scenario) {
-        return Err(Error::Recorded);
-    }
-    let seed = one_seed(args.seed, host.seed_variable.as_deref(), &scenario)?;
+    let (scenario, seed) = if args.exec {
+        let (loaded, seed) = trial_to_exec(&args.file, args.seed, &args.overrides, host)?;
+        (loaded.scenario, seed)
+    } else {
+        if Recording::at(&args.file)?.is_some() {
+            return Err(Error::Recorded);
+        }
+        let scenario = load_simulated(&args.file, &args.overrides)?.scenario;
+        if needs_exec(&scenario) {
+            return Err(Error::Recorded);
+        }
+        let seed = one_seed(args.seed, host.seed_variable.as_deref(), &scenario)?;
+        (scenario, seed)
+    };
     let store = args.out.as_deref().map_or(Store::by_time(wall::now), Store::at);
     if args.out.is_some() {
         store.prepare().map_err(PlanError::from)?;

@@ -30,7 +30,8 @@ pub fn build() -> &'static str {
     })
 }
 
-fn fingerprint(mut file: File) -> io::Result<u64> {
+/// A hash of a file's contents.
+pub fn fingerprint(mut file: File) -> io::Result<u64> {
     const CHUNK: u64 = 1 << 16;
     let (mut hash, mut chunk) = (0, Vec::new());
     while (&mut file).take(CHUNK).read_to_end(&mut chunk)? > 0 {

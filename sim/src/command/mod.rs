@@ -22,6 +22,7 @@ mod meanings;
 mod merge;
 mod overrides;
 mod plan;
+mod programs;
 mod progress;
 mod publish;
 mod quirks;
@@ -37,15 +38,17 @@ mod trial;
 mod vary;
 mod verdict;
 mod verify;
+mod virtual_time;
 mod voice;
 mod wall;
 mod watchdog;
 
+use std::ffi::OsString;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use clap::CommandFactory;
 use clap::error::ErrorKind;
-use clap::{CommandFactory, Parser};
 
 pub use crate::panics::Panic;
 pub use crate::sweep::{Came, Ruled, judge};
@@ -58,6 +61,8 @@ use trial::Simulator;
 /// What the command has from its process.
 struct Host {
     simulator: Simulator,
+    /// What follows `--exec` and `--`.
+    command: Vec<OsString>,
     /// The value of `TRIAL_SEED`.
     seed_variable: Option<String>,
     /// Whether GitHub Actions runs it.
@@ -75,15 +80,8 @@ pub fn main() -> ExitCode {
 /// The command with another runner in the place of [`crate::runner::run`].
 #[must_use]
 pub fn main_with(runner: Runner) -> ExitCode {
-    let seed_variable = std::env::var_os("TRIAL_SEED").map(|seed| seed.to_string_lossy().into_owned());
-    let host = Host {
-        simulator: Simulator(runner),
-        seed_variable,
-        on_github: std::env::var_os("GITHUB_ACTIONS").is_some_and(|value| value == "true"),
-        job_page: std::env::var_os("GITHUB_STEP_SUMMARY").map(PathBuf::from),
-    };
-    let line = match CommandLine::try_parse() {
-        Ok(line) => line,
+    let (line, command) = match CommandLine::parse_with_command(&Vec::from_iter(std::env::args_os())) {
+        Ok(parsed) => parsed,
         Err(error) => {
             // Help and version are answers, not mistakes. Nobody may be left to read them.
             let _ = error.print();
@@ -94,6 +92,14 @@ pub fn main_with(runner: Runner) -> ExitCode {
                 Exit::Usage.into()
             };
         }
+    };
+    let seed_variable = std::env::var_os("TRIAL_SEED").map(|seed| seed.to_string_lossy().into_owned());
+    let host = Host {
+        simulator: Simulator(runner),
+        command,
+        seed_variable,
+        on_github: std::env::var_os("GITHUB_ACTIONS").is_some_and(|value| value == "true"),
+        job_page: std::env::var_os("GITHUB_STEP_SUMMARY").map(PathBuf::from),
     };
     let exit = match &line.verb {
         Verb::Init { path, from, client } => init::init(path, from, client.as_deref()),

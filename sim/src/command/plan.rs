@@ -93,6 +93,21 @@ pub enum PlanError {
     /// `trial exec` has neither a command nor programs.
     #[error("there is nothing to run")]
     NothingToExec,
+    /// `--exec` runs programs in virtual time only.
+    #[error("{} asks for real time, in which a seed does not repeat a trial", reports::escape::printable(.0))]
+    RealTime(String),
+    /// Only its recording repeats such a trial.
+    #[error("the trial ran in real time, so its seed does not repeat it")]
+    RecordedInRealTime,
+    /// The folder of a scenario's programs or command is missing.
+    #[error("`directory` is `{}`, which is not a folder", reports::escape::printable(.0))]
+    Directory(String),
+    /// A command or its folder cannot be written to a scenario file.
+    #[error("`{}` is not valid UTF-8", reports::escape::printable(.0))]
+    NotUnicode(String),
+    /// The host does not allow virtual time. The error has its own hint.
+    #[error("{0}")]
+    Host(std::io::Error),
     /// What is wrong with a recorded trial.
     #[error("failed to replay the recording: {}", reports::escape::printable(.0))]
     Recording(String),
@@ -142,6 +157,11 @@ impl PlanError {
             | PlanError::SeedVariable(..)
             | PlanError::NoSeed
             | PlanError::NothingToExec
+            | PlanError::RealTime(_)
+            | PlanError::RecordedInRealTime
+            | PlanError::Directory(_)
+            | PlanError::NotUnicode(_)
+            | PlanError::Host(_)
             | PlanError::Recording(_)
             | PlanError::Place(_) => Exit::Usage,
         }
@@ -157,7 +177,16 @@ impl PlanError {
             PlanError::SeedVariable(..) => "unset it, or give `--seed`, which goes before it".to_owned(),
             PlanError::NothingToExec => "add `-- COMMAND`, or [[programs]] to the scenario".to_owned(),
             PlanError::NoSeed => "give `--seed N`, or set TRIAL_SEED".to_owned(),
-            PlanError::NeedsExec(_) => "use `trial exec FILE`".to_owned(),
+            PlanError::NeedsExec(_) => {
+                "use `trial exec FILE`, or give `hunt`, `shrink`, `why` or `replay` the flag `--exec`".to_owned()
+            }
+            PlanError::RealTime(_) => "remove `time = \"real\"`, or use `trial exec`".to_owned(),
+            PlanError::RecordedInRealTime => {
+                "replay it without `--exec`, or find the failure again with `trial exec --virtual-time`".to_owned()
+            }
+            PlanError::Directory(_) => "set it to where the programs are, relative to the scenario file".to_owned(),
+            PlanError::NotUnicode(_) => "rename it, or run the trial in real time".to_owned(),
+            PlanError::Host(_) => return format!("error: {self}\n"),
             PlanError::Recording(_) => "give the trial's folder as `serve` or `exec` wrote it".to_owned(),
             PlanError::NoSeeds(_) => "A..B goes from A up to, but not including, B".to_owned(),
             PlanError::NoneSelected { hint, .. } => hint.clone(),
@@ -316,7 +345,7 @@ pub fn one_seed(seed: Option<Seed>, seed_variable: Option<&str>, scenario: &Scen
 
 /// Whether a scenario is about real programs.
 pub fn needs_exec(scenario: &Scenario) -> bool {
-    !scenario.programs.is_empty() || !scenario.pipelines.is_empty()
+    !scenario.programs.is_empty() || !scenario.pipelines.is_empty() || scenario.command.is_some()
 }
 
 /// Reads all scenarios in `paths`, for trials without real clients.

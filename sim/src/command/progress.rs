@@ -1,13 +1,18 @@
 //! How far a run is: a bar on a terminal, a line now and then elsewhere, nothing when quiet.
 
 use core::time::Duration;
+use std::io;
+use std::sync::{Mutex, PoisonError};
 
 use indicatif::{ProgressBar, ProgressStyle};
 use reports::escape::terminal;
 use reports::numbers::{counted, rate};
 
+use super::voice::Voice;
 use super::wall::Stopwatch;
-use crate::runner::Outcome;
+use crate::runner::{Outcome, Wanted};
+use crate::scenario::Scenario;
+use crate::sweep::executor::{Executor, Finished};
 use crate::units::show_count;
 
 /// How often a line is written where there is no terminal.
@@ -115,5 +120,36 @@ impl Progress {
             self.slowest.1,
             self.slowest.0.as_secs_f64(),
         )
+    }
+}
+
+/// An executor that shows how many trials another has run. It writes lines, since results come in between.
+pub struct Reporting<'a> {
+    inner: &'a dyn Executor,
+    progress: Mutex<Progress>,
+}
+
+impl<'a> Reporting<'a> {
+    pub fn new(inner: &'a dyn Executor, voice: &Voice) -> Reporting<'a> {
+        let progress = Mutex::new(Progress::new(None, false, voice.is_quiet()));
+        Reporting { inner, progress }
+    }
+}
+
+impl Executor for Reporting<'_> {
+    fn is_deterministic(&self) -> bool {
+        self.inner.is_deterministic()
+    }
+
+    fn runs_programs(&self) -> bool {
+        self.inner.runs_programs()
+    }
+
+    fn execute(&self, scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> io::Result<Finished> {
+        let finished = self.inner.execute(scenario, seed, wanted)?;
+        let mut progress = self.progress.lock().unwrap_or_else(PoisonError::into_inner);
+        progress.trial(&scenario.name, &finished.outcome, finished.wall);
+        progress.tick(None);
+        Ok(finished)
     }
 }

@@ -1,5 +1,6 @@
 //! Replays a trial of `serve` or `exec` from its folder, without its clients.
 
+use std::ffi::OsString;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -8,16 +9,16 @@ use reports::record::{self, RunRecord};
 use sim_gateway::{Header, Replayer};
 
 use crate::command::exit::Exit;
-use crate::command::identity;
 use crate::command::line::TrialLine;
 use crate::command::overrides::Overrides;
-use crate::command::plan::PlanError;
+use crate::command::plan::{PlanError, one_seed};
 use crate::command::summary::command;
 use crate::command::trial::timed;
 use crate::command::voice::Voice;
+use crate::command::{Host, identity, programs};
 use crate::load::files::{Loaded, load_one};
 use crate::runner::{self, Outcome, Wanted};
-use crate::scenario::Scenario;
+use crate::scenario::{Scenario, Time};
 use crate::sweep::executor::{Executor, Finished};
 use crate::sweep::keep::report_line;
 use crate::sweep::seed::Seed;
@@ -53,6 +54,17 @@ impl Recording {
         let stored = stored.map(|file| record::load(&file)).transpose();
         let stored = stored.map_err(|error| PlanError::Recording(format!("failed to {error}")))?;
         Ok(Some(Recording { folder, header, stored }))
+    }
+
+    /// Its scenario, ready to run the programs again, and the seed to run by default.
+    pub fn load_to_exec(&self, command: &[OsString], overrides: &Overrides) -> Result<(Loaded, Seed), PlanError> {
+        let file = self.folder.join(SCENARIO);
+        if load_one(&file)?.scenario.time != Some(Time::Virtual) {
+            return Err(PlanError::RecordedInRealTime);
+        }
+        let mut loaded = programs::load_to_exec(&file, command, overrides)?;
+        loaded.scenario.name.clone_from(&self.header.scenario);
+        Ok((loaded, Seed(self.header.seed)))
     }
 
     /// Its scenario and seed, which cannot be changed. `--allow` changes only how it is judged.
@@ -149,6 +161,24 @@ impl Recording {
         };
         voice.remark(report_line(&self.folder).unwrap_or_else(draw));
     }
+}
+
+/// The scenario and the seed of one trial with `--exec`. `path` is a scenario file, or the folder of a kept trial.
+pub fn trial_to_exec(
+    path: &Path,
+    seed: Option<Seed>,
+    overrides: &Overrides,
+    host: &Host,
+) -> Result<(Loaded, u64), PlanError> {
+    let (loaded, seed) = match Recording::at(path)? {
+        Some(recording) => {
+            let (loaded, recorded) = recording.load_to_exec(&host.command, overrides)?;
+            (loaded, seed.or(Some(recorded)))
+        }
+        None => (programs::load_to_exec(path, &host.command, overrides)?, seed),
+    };
+    let seed = one_seed(seed, host.seed_variable.as_deref(), &loaded.scenario)?;
+    Ok((loaded, seed))
 }
 
 impl Executor for Recording {

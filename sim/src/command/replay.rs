@@ -13,9 +13,10 @@ use super::line::TrialLine;
 use super::plan::{PlanError, load_simulated, needs_exec, one_seed};
 use super::progress::Progress;
 use super::recorded;
-use super::recording::Recording;
+use super::recording::{Recording, trial_to_exec};
 use super::verdict::{Occasion, verdict_text};
 use super::verify::Again;
+use super::virtual_time::{Rerun, VirtualTime};
 use super::voice::Voice;
 use super::wall::Stopwatch;
 use super::watchdog::Watchdog;
@@ -27,7 +28,7 @@ use crate::observers::journey::RecordSelector;
 use crate::panics;
 use crate::runner::{Outcome, Wanted, follow};
 use crate::scenario::Scenario;
-use crate::sweep::executor::Executor;
+use crate::sweep::executor::{Executor, Finished};
 use crate::sweep::keep::{Store, report_line};
 use crate::sweep::story::story;
 use crate::sweep::summary::Notes;
@@ -46,8 +47,9 @@ pub fn replay(args: &ReplayArgs, host: &Host) -> Exit {
 }
 
 fn open_and_run(args: &ReplayArgs, host: &Host, voice: &mut Voice) -> Result<Exit, PlanError> {
-    let recording = Recording::at(&args.file)?;
+    let recording = if args.exec { None } else { Recording::at(&args.file)? };
     let (loaded, seed) = match &recording {
+        None if args.exec => trial_to_exec(&args.file, args.seed, &args.overrides, host)?,
         Some(recording) => match recording.load(args.seed, &args.overrides) {
             Err(PlanError::Scenario(error)) if recording.has_foreign_verdict() => {
                 voice.report(error.render(voice.terminal));
@@ -68,9 +70,12 @@ fn open_and_run(args: &ReplayArgs, host: &Host, voice: &mut Voice) -> Result<Exi
         Store::at(out).prepare()?;
     }
     let recording = recording.as_ref();
-    let executor: &dyn Executor = match recording {
-        Some(recording) => recording,
-        None => &host.simulator,
+    let programs = args.exec.then(VirtualTime::new).transpose()?;
+    let programs = programs.map(|programs| programs.rerunning(if args.verify { Rerun::All } else { Rerun::None }));
+    let executor: &dyn Executor = match (recording, &programs) {
+        (Some(recording), _) => recording,
+        (None, Some(programs)) => programs,
+        (None, None) => &host.simulator,
     };
     let replay = Replay {
         args,
@@ -142,43 +147,44 @@ impl Replay<'_> {
         }
         let scenario = self.window().case_up_to_end(&self.loaded.scenario, self.seed);
         let stopwatch = Stopwatch::start();
-        let (outcome, is_cut_off) = match self.run_and_print(&scenario, voice) {
+        let (mut finished, is_cut_off) = match self.run_and_print(&scenario, voice) {
             Ok(ran) => ran,
             Err(exit) => return exit,
         };
+        let notes = Notes::of(&self.loaded.scenario, &self.loaded.marks);
+        finished.outcome = finished.outcome.with_notes(&notes.all);
+        let outcome = &finished.outcome;
         // The verdict, the totals and the effect of faults are all statements about a whole trial.
         if let Some(until) = self.args.until
             && outcome.judgement.word != Word::Error
-            && until.locate(last_event(&outcome)).is_gt()
+            && until.locate(last_event(outcome)).is_gt()
         {
             let files = if self.args.out.is_some() { " or files" } else { "" };
             voice.remark(format!("ended at {until} without a verdict{files}"));
             return Exit::AsExpected;
         }
-        let notes = Notes::of(&self.loaded.scenario, &self.loaded.marks);
-        let outcome = outcome.with_notes(&notes.all);
         match self.recording {
             Some(_) if is_cut_off => {
                 voice.say("ended at the wall-time limit without a verdict");
                 return Exit::Inconclusive;
             }
-            Some(recording) if recording.differs_from(&outcome) => {
+            Some(recording) if recording.differs_from(outcome) => {
                 return recording.show_stored(&scenario.quirks, voice);
             }
             _ => {}
         }
-        let line = TrialLine::of(&scenario, &outcome, stopwatch.elapsed());
+        let line = TrialLine::of(&scenario, outcome, stopwatch.elapsed());
         voice.json(&line);
-        let mut exit = self.report(&scenario, &outcome, voice);
+        let mut exit = self.report(&scenario, &finished, voice);
         if self.args.verify {
-            exit = exit.or_worse(self.verify(&line, voice));
+            exit = exit.or_worse(self.verify(&line, &finished, voice));
         }
         exit
     }
 
     /// Runs the trial, and prints the trace or the journey that the flags ask for. Also returns whether the wall-time
     /// limit cut it off.
-    fn run_and_print(&self, scenario: &Scenario, voice: &mut Voice) -> Result<(Outcome, bool), Exit> {
+    fn run_and_print(&self, scenario: &Scenario, voice: &mut Voice) -> Result<(Finished, bool), Exit> {
         let window = self.window();
         let run = |trace: bool, gauge: &Gauge| {
             let wanted = Wanted {
@@ -188,7 +194,7 @@ impl Replay<'_> {
                 gauge: Some(gauge),
                 ..Wanted::default()
             };
-            self.executor.outcome(scenario, self.seed, wanted)
+            self.executor.finished(scenario, self.seed, wanted)
         };
         let followed = Followed::find(scenario, &[], self.seed, self.args.follow.as_deref());
         let subject = match followed.map_err(|error| usage_error(voice, &error))? {
@@ -234,7 +240,8 @@ impl Replay<'_> {
         Ok(())
     }
 
-    fn report(&self, scenario: &Scenario, outcome: &Outcome, voice: &mut Voice) -> Exit {
+    fn report(&self, scenario: &Scenario, finished: &Finished, voice: &mut Voice) -> Exit {
+        let outcome = &finished.outcome;
         let is_whole = outcome.judgement.word != Word::Error;
         if is_whole {
             voice.remark(story(outcome));
@@ -244,7 +251,7 @@ impl Replay<'_> {
             let store = Store::at(out).with_plots(!self.args.no_plots);
             let kept = match self.recording {
                 Some(recording) => store.keep_replay(&self.loaded.scenario, outcome, &recording.folder),
-                None => store.keep(&self.loaded.scenario, outcome),
+                None => store.keep_finished(&self.loaded.scenario, finished, true),
             };
             match kept {
                 Ok(folder) => {
@@ -270,7 +277,22 @@ impl Replay<'_> {
         exit.or_worse(compared)
     }
 
-    fn verify(&self, here: &TrialLine, voice: &mut Voice) -> Exit {
+    fn verify(&self, here: &TrialLine, finished: &Finished, voice: &mut Voice) -> Exit {
+        if let Some(difference) = finished.difference() {
+            voice.say(difference);
+            return Exit::NotDeterministic;
+        }
+        if self.executor.runs_programs() {
+            voice.say(match finished.is_verified {
+                true => format!(
+                    "verified: a second run gave the same {} events, digest {}",
+                    show_count(here.events),
+                    here.digest
+                ),
+                false => "not verified: the trial was cut off".to_owned(),
+            });
+            return Exit::AsExpected;
+        }
         let again = Again {
             file: &self.args.file,
             seed: self.seed,

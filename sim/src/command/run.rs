@@ -163,7 +163,7 @@ impl<'a> Run<'a> {
 
     /// A single trial with real clients shares the terminal with them, and is described in full instead of in a table.
     fn describes_its_trial(&self) -> bool {
-        self.plan.mode == Mode::One && !self.executor.is_deterministic()
+        self.plan.mode == Mode::One && self.executor.runs_programs()
     }
 
     fn is_interrupted(&self) -> bool {
@@ -180,12 +180,12 @@ impl<'a> Run<'a> {
                     .fold(0_u64, |sum, (_, seeds)| sum.saturating_add(seeds.end - seeds.start)),
             ),
         };
-        // Trials in real time are few, so each gets a line instead.
-        let is_real_time = !self.executor.is_deterministic();
+        // Trials of real programs are few, so each gets a line instead.
+        let has_lines = self.executor.runs_programs();
         let progress = Mutex::new(Progress::new(
             total,
             voice.terminal && !plan.plain,
-            voice.is_quiet() || is_real_time,
+            voice.is_quiet() || has_lines,
         ));
         let keeps_first = matches!(plan.mode, Mode::Own | Mode::One);
         let watchdog = Watchdog::new(plan.wall_limit);
@@ -239,7 +239,7 @@ impl<'a> Run<'a> {
             collected.reach.add(&outcome.reached);
             if self.describes_its_trial() {
                 collected.single = Some(finished.outcome);
-            } else if is_real_time {
+            } else if has_lines {
                 voice.remark(terminal(&format!(
                     "seed {}: {}",
                     job.seed,

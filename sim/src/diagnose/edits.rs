@@ -28,8 +28,18 @@ const AMOUNTS: [&str; 9] = [
 const MOMENTS: [&str; 4] = ["at", "start", "stop", "warm_up"];
 
 /// The keys that say what counts as a failure. Changing them would make one up.
-const JUDGING: [&str; 8] = [
-    "settle", "expect", "forbid", "allow", "at_most", "at_least", "measures", "limits",
+const JUDGING: [&str; 11] = [
+    "settle",
+    "expect",
+    "forbid",
+    "allow",
+    "at_most",
+    "at_least",
+    "measures",
+    "limits",
+    "programs",
+    "command",
+    "wall_clock",
 ];
 
 /// Shorter pauses between two moments are left as they are.

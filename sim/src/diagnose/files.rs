@@ -7,7 +7,7 @@ use reports::whole;
 
 use super::{RERUNS, Shrinking, Trials, why};
 use crate::runner::Wanted;
-use crate::sweep::keep::{KeepError, keep_in, redraw};
+use crate::sweep::keep::{KeepError, keep_finished_in, redraw};
 
 /// A longer shrunk trial is not explained unasked, which takes about a thousand reruns.
 const MOST_EVENTS_TO_EXPLAIN: u64 = 20_000;
@@ -44,14 +44,15 @@ pub(crate) fn keep_shrunk(
         scenario,
     } = shrinking;
     let inner = folder.join(SHRUNK_FOLDER);
-    keep_in(
+    keep_finished_in(
         &inner,
         scenario,
-        &trials.executor.outcome(scenario, shrunk.seed, wanted()),
+        &trials.executor.finished(scenario, shrunk.seed, wanted()),
         with_plots,
     )?;
     write(&inner.join(SCENARIO), &shrunk.scenario)?;
     let is_small = shrunk.is_minimal && shrunk.after.events <= MOST_EVENTS_TO_EXPLAIN;
+    let is_small = is_small && !trials.executor.runs_programs();
     let why = is_small.then(|| why(trials, scenario, shrunk.seed, RERUNS));
     let why = why.and_then(Result::ok).map(|(_, why)| why);
     update(&inner, signature, |diagnosis| {

@@ -12,7 +12,7 @@ use super::edits::{self, Pass};
 use super::safeguards::{Control, Scope, has_settled};
 use super::{DiagnoseError, Symptom, Trials, explicit, size};
 use crate::runner::{Outcome, Wanted};
-use crate::scenario::Scenario;
+use crate::scenario::{Failure, Scenario};
 use crate::sweep::pool::in_order;
 use crate::toml_file::writer::quoted;
 
@@ -27,6 +27,11 @@ const FINE: [Pass; 2] = [edits::settings, edits::keys];
 
 /// Rounding and the fine passes get no more seeds than this.
 const FINE_SEEDS: u64 = 4;
+
+/// Trials of real programs take a second or more, so they get fewer seeds, and the passes that remove the most. Their
+/// topics, settings and records stay: a program may fail without those for another reason.
+const PROGRAM_SEEDS: [u64; 2] = [1, 3];
+const PROGRAM_PASSES: [Pass; 3] = [edits::faults, edits::endings, edits::gaps];
 
 /// The result of [`shrink`].
 pub(crate) struct Shrinking {
@@ -101,16 +106,24 @@ pub(crate) fn shrink(
 
 /// The text of the shrunk file.
 fn file(document: &Document, outcome: &Outcome, signature: &str, (name, original_seed): (&str, u64)) -> String {
-    let (seed, digest, version) = (outcome.seed, outcome.digest, env!("CARGO_PKG_VERSION"));
+    let Failure {
+        seed,
+        digest,
+        version,
+        programs,
+        ..
+    } = outcome.failure(signature);
+    let programs = programs.map(|programs| format!("programs = \"{programs}\"\n"));
     let teaches = quoted(&format!("Shrunk from {name}, seed {original_seed}."));
     // A range cannot end after the largest seed.
     let seeds = seed.checked_add(1).map(|end| format!("seeds = \"{seed}..{end}\"\n"));
     format!(
-        "teaches = {teaches}\n{}{}\n[failure]\nseed = {seed}\nsignature = {}\ndigest = \"{digest:016x}\"\n\
-         version = \"{version}\"\n",
+        "teaches = {teaches}\n{}{}\n[failure]\nseed = {seed}\nsignature = {}\ndigest = \"{digest}\"\n\
+         version = \"{version}\"\n{}",
         seeds.unwrap_or_default(),
         document.text(),
         quoted(signature),
+        programs.unwrap_or_default(),
     )
 }
 
@@ -153,7 +166,8 @@ impl Judge<'_> {
         }
         self.scope = Scope::of(&self.symptom, scenario, outcome);
         self.must_settle = has_settled(scenario, outcome);
-        if self.scope != Scope::Everything && self.passes(Control::WithoutFaults, scenario, outcome.seed) {
+        let needs_control = self.scope != Scope::Everything || self.trials.executor.runs_programs();
+        if needs_control && self.passes(Control::WithoutFaults, scenario, outcome.seed) {
             self.control = Some(Control::WithoutFaults);
         }
     }
@@ -196,6 +210,9 @@ struct Search<'a> {
 
 impl Search<'_> {
     fn run(&mut self) {
+        if self.judge.trials.executor.runs_programs() {
+            return self.run_for_programs();
+        }
         let (mut coarse, fine): (Vec<Pass>, &[Pass]) = match self.judge.scope {
             Scope::Everything => (COARSE.to_vec(), &FINE),
             Scope::Timeline => (vec![edits::endings, edits::faults, edits::gaps], &[]),
@@ -213,6 +230,20 @@ impl Search<'_> {
         // Rounding comes last because it may add time. It may also make a fault unnecessary.
         if self.judge.scope == Scope::Everything {
             self.repeat(&[(edits::roundings, FINE_SEEDS), (edits::faults, FINE_SEEDS)]);
+        }
+    }
+
+    fn run_for_programs(&mut self) {
+        let passes = match self.judge.scope {
+            Scope::Removals => &PROGRAM_PASSES[..1],
+            Scope::Everything | Scope::Timeline => &PROGRAM_PASSES,
+        };
+        let [first, more] = PROGRAM_SEEDS;
+        let with_one_seed: Vec<_> = passes.iter().map(|pass| (*pass, first)).collect();
+        self.repeat(&with_one_seed);
+        self.repeat(&[&[(edits::faults as Pass, more)], &with_one_seed[..]].concat());
+        if self.judge.scope == Scope::Everything {
+            self.repeat(&[(edits::roundings, first)]);
         }
     }
 

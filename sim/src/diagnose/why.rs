@@ -17,6 +17,9 @@ use crate::sweep::pool::in_order;
 const SPANS: u32 = 8;
 /// How often the span with the largest rise is halved.
 const HALVINGS: usize = 16;
+/// The same two for real programs.
+const PROGRAM_SPANS: u32 = 4;
+const PROGRAM_HALVINGS: usize = 4;
 /// A span is not halved below this length.
 const SHORTEST_SPAN: Duration = Duration::from_millis(20);
 /// A smaller rise of the chance is no jump.
@@ -131,10 +134,14 @@ impl Reruns<'_> {
         // A failure to recover is found long after the last fault.
         let eventful = failed_at.min(scenario.duration);
         let end = failed_at + Duration::from_micros(1);
-        let times = (0..SPANS).map(|span| eventful * span / SPANS);
+        let (spans, halvings) = match self.trials.executor.runs_programs() {
+            true => (PROGRAM_SPANS, PROGRAM_HALVINGS),
+            false => (SPANS, HALVINGS),
+        };
+        let times = (0..spans).map(|span| eventful * span / spans);
         let times = times.chain((eventful < failed_at).then_some(eventful)).chain([end]);
         let mut chances: BTreeMap<Duration, Chance> = times.map(|time| (time, chance_from(time))).collect();
-        for _ in 0..HALVINGS {
+        for _ in 0..halvings {
             let spans = chances.iter().zip(chances.iter().skip(1));
             let spans = spans.map(|((from, before), (to, after))| (after.share() - before.share(), *from, *to));
             let spans = spans.filter(|(rise, from, to)| *rise >= LEAST_JUMP && *to - *from > SHORTEST_SPAN);

@@ -29,7 +29,7 @@ use mutate::Mutation;
 use crate::faults::PlannedFault;
 use crate::runner::{self, Outcome, Wanted, on_fresh_thread};
 use crate::scenario::write::to_toml;
-use crate::scenario::{Failure, Scenario, cost};
+use crate::scenario::{Scenario, cost};
 use crate::sweep::pool::in_order;
 use crate::sweep::story;
 use crate::sweep::tally::Tally;
@@ -253,12 +253,7 @@ impl Ran {
         let seed = self.outcome.seed;
         let scenario = Scenario {
             seeds: seed..seed + 1,
-            failure: Some(Failure {
-                seed,
-                signature: signature.to_owned(),
-                digest: format!("{:016x}", self.outcome.digest),
-                version: env!("CARGO_PKG_VERSION").to_owned(),
-            }),
+            failure: Some(self.outcome.failure(signature)),
             ..self.scenario.clone()
         };
         Finding {

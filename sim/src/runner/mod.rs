@@ -184,13 +184,18 @@ pub(crate) fn run_real(
     });
     let (report, injected, observers) = external::run(setup(scenario, seed, &plan, wanted), site, gateway, observers);
     plan.extend(injected);
+    let mut observers = observers.finish();
+    let output = gateway.take_output();
+    if let Some(timeline) = &mut observers.timeline {
+        timeline.add_logged(output);
+    }
     conclude(
         scenario,
         Guests::RealClients,
         &names,
         (seed, plan),
         wanted,
-        (report, observers.finish()),
+        (report, observers),
     )
 }
 
@@ -285,6 +290,7 @@ fn conclude(
         reached: reached.unwrap_or_default(),
         record: None,
         timeline: None,
+        programs: None,
     };
     if let Some(series) = series.filter(|_| wanted.record) {
         let record = record::record_of(scenario, &outcome, judged.totals, &report, series);

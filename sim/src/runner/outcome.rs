@@ -1,5 +1,7 @@
 //! How a trial came out: what is known after it, and what follows from that.
 
+use std::path::PathBuf;
+
 use reports::details::Details;
 use reports::escape::terminal;
 use reports::latency::Latencies;
@@ -11,7 +13,7 @@ use crate::faults::FaultPlan;
 use crate::history::At;
 use crate::observers::reached::Reached;
 use crate::panics::Panic;
-use crate::scenario::Scenario;
+use crate::scenario::{Failure, Scenario};
 use crate::verdict::{Finding, Findings, Ruling};
 
 mod judgement;
@@ -77,6 +79,19 @@ pub struct Outcome {
     /// Events and the state of the cluster for the report, if asked for.
     #[doc(hidden)]
     pub timeline: Option<Box<Timeline>>,
+    /// What its real programs consisted of, if it ran in virtual time and that matters.
+    #[doc(hidden)]
+    pub programs: Option<ProgramFiles>,
+}
+
+/// The files that a trial's real programs executed and read.
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+pub struct ProgramFiles {
+    /// Of their contents.
+    pub digest: String,
+    /// The one that was modified last.
+    pub newest: Option<PathBuf>,
 }
 
 impl Outcome {
@@ -149,6 +164,17 @@ impl Outcome {
         self.first_findings().into_iter().map(line).collect()
     }
 
+    /// The `[failure]` table of a file that repeats this trial.
+    pub(crate) fn failure(&self, signature: &str) -> Failure {
+        Failure {
+            seed: self.seed,
+            signature: signature.to_owned(),
+            digest: format!("{:016x}", self.digest),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            programs: self.programs.as_ref().map(|files| files.digest.clone()),
+        }
+    }
+
     /// With the notes on how its scenario's text was read.
     pub(crate) fn with_notes(mut self, notes: &[String]) -> Outcome {
         self.details.notes = notes.to_vec();
@@ -217,6 +243,7 @@ impl Outcome {
             reached: Reached::default(),
             record: None,
             timeline: None,
+            programs: None,
         }
     }
 }

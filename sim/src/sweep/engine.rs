@@ -4,7 +4,7 @@
 //! run a second time, which also tests that it is deterministic. The first failure of each signature is rerun at once,
 //! so that a long sweep has something to look at; the others follow at the end.
 //!
-//! If the executor is not deterministic, nothing is run twice, and every trial keeps its files.
+//! If the executor runs real programs, every trial keeps its files, and the engine runs none twice.
 
 use core::iter;
 use core::ops::ControlFlow;
@@ -78,6 +78,8 @@ pub struct Swept {
     pub error: Option<io::Error>,
     /// The files of kept trials.
     pub folders: BTreeMap<TrialId, PathBuf>,
+    /// The trials that came out otherwise when they were run again.
+    pub unrepeatable: BTreeSet<TrialId>,
     /// How many failed trials have no files because of the limits.
     pub not_kept: u64,
 }
@@ -181,7 +183,7 @@ impl Engine<'_> {
             each(&job, finished, &tally);
             flow
         });
-        if !self.executor.is_deterministic() {
+        if self.executor.runs_programs() {
             return swept;
         }
         self.choose_the_rest(&swept.tallies, &mut reruns);
@@ -205,7 +207,7 @@ impl Engine<'_> {
     }
 
     fn keeps(&self, job: &Job) -> bool {
-        job.keep || !self.executor.is_deterministic()
+        job.keep || self.executor.runs_programs()
     }
 
     fn execute(&self, job: &Job) -> io::Result<Finished> {
@@ -218,19 +220,14 @@ impl Engine<'_> {
     /// Writes the files of a trial if they are wanted, and frees what was recorded for them.
     fn keep(&self, job: &Job, finished: &mut Finished) {
         let outcome = &finished.outcome;
-        let kept = match finished.scratch.take() {
-            _ if !self.keeps(job) => None,
-            Some(scratch) => {
-                // Drawing takes processor time from the trials that run in real time.
-                let with_plots = job.keep || !outcome.judgement.word.is_as_expected();
-                Some(
-                    self.store
-                        .keep_with(&scratch.scenario, outcome, &scratch.folder, with_plots),
-                )
-            }
-            None if outcome.judgement.word == Word::Error => None,
-            None => Some(self.store.keep(self.scenarios[job.scenario], outcome)),
-        };
+        let has_files = self.keeps(job) && (finished.scratch.is_some() || outcome.judgement.word != Word::Error);
+        // Drawing takes longer than most trials in virtual time, and disturbs those in real time.
+        let with_plots = job.keep || !outcome.judgement.word.is_as_expected();
+        let kept = has_files.then(|| {
+            self.store
+                .keep_finished(self.scenarios[job.scenario], finished, with_plots)
+        });
+        finished.scratch = None;
         match kept.transpose() {
             Ok(folder) => finished.folder = folder,
             Err(error) => finished.troubles.push(Trouble::Internal(format!("failed to {error}"))),
@@ -317,6 +314,9 @@ impl Swept {
     /// Takes over the folder and the troubles of a trial, or the reason why it could not be run.
     fn take(&mut self, job: &Job, result: io::Result<Finished>) -> Option<Finished> {
         let mut finished = result.map_err(|error| self.error = Some(error)).ok()?;
+        if finished.difference().is_some() {
+            self.unrepeatable.insert((job.scenario, job.seed));
+        }
         self.troubles.append(&mut finished.troubles);
         if let Some(folder) = &finished.folder {
             self.folders.insert((job.scenario, job.seed), folder.clone());

@@ -13,6 +13,11 @@ pub trait Executor: Sync {
     /// Whether a scenario and a seed always give the same trial. If not, a trial cannot be run again for its files.
     fn is_deterministic(&self) -> bool;
 
+    /// Whether it runs real programs. Their trials take seconds, and leave files that only a run of the programs gives.
+    fn runs_programs(&self) -> bool {
+        false
+    }
+
     /// Runs a trial. A panic inside it is an outcome.
     ///
     /// # Errors
@@ -22,22 +27,21 @@ pub trait Executor: Sync {
     /// Ends the trials that are still running, if they would take long. Nobody needs their outcomes.
     fn cancel(&self) {}
 
-    /// Runs a trial for its outcome alone. One that cannot be run is an internal error.
+    /// Runs a trial. One that cannot be run is an internal error.
+    fn finished(&self, scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> Finished {
+        self.execute(scenario, seed, wanted).unwrap_or_else(|error| {
+            let panic = Panic {
+                place: "the start of a trial".to_owned(),
+                message: error.to_string(),
+                during: None,
+            };
+            Finished::new(Outcome::of_internal_error(seed, &panic), Duration::ZERO)
+        })
+    }
+
+    /// The same for its outcome alone.
     fn outcome(&self, scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> Outcome {
-        match self.execute(scenario, seed, wanted) {
-            Ok(finished) => finished.outcome,
-            Err(error) => {
-                let (place, message) = ("the start of a trial".to_owned(), error.to_string());
-                Outcome::of_internal_error(
-                    seed,
-                    &Panic {
-                        place,
-                        message,
-                        during: None,
-                    },
-                )
-            }
-        }
+        self.finished(scenario, seed, wanted).outcome
     }
 }
 
@@ -60,7 +64,7 @@ pub struct Finished {
     pub scratch: Option<Scratch>,
     /// Whether the wall-time limit ended it. Such a trial cannot be repeated.
     pub is_cut_off: bool,
-    /// Whether it was compared with a second process.
+    /// Whether it was compared with a second run.
     pub is_verified: bool,
     pub troubles: Vec<Trouble>,
     /// Where the engine wrote its files.
@@ -97,6 +101,14 @@ impl Finished {
             troubles: Vec::new(),
             folder: None,
         }
+    }
+
+    /// How a second run of it differed, if one did.
+    pub fn difference(&self) -> Option<&str> {
+        self.troubles.iter().find_map(|trouble| match trouble {
+            Trouble::NotDeterministic(difference) => Some(&**difference),
+            Trouble::Internal(_) => None,
+        })
     }
 }
 

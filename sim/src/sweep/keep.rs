@@ -13,6 +13,7 @@ use reports::{escape, whole};
 use reports_html::index;
 use reports_html::trial::{REPORT, Trial};
 
+use super::executor::Finished;
 use crate::runner::outcome::Outcome;
 use crate::scenario::Scenario;
 use crate::scenario::write::to_toml;
@@ -20,6 +21,8 @@ use crate::verdict::Check;
 
 /// The folder above all runs whose place nobody chose.
 const RUNS: &str = "trial-runs";
+/// The folder of `TRIAL_STATE`, in that of its trial.
+pub(crate) const STATE: &str = "state";
 
 /// Why the files of a trial were not written.
 #[derive(Debug, thiserror::Error)]
@@ -160,13 +163,17 @@ impl Store {
             .map_err(at(place))
     }
 
-    /// Writes the files of a trial, all or none, and returns their folder. What was there before is replaced.
-    ///
-    /// # Errors
-    /// When something cannot be written.
-    pub fn keep(&self, scenario: &Scenario, outcome: &Outcome) -> Result<PathBuf, KeepError> {
-        let unfinished = self.scratch(scenario, outcome.seed)?;
-        self.keep_with(scenario, outcome, &unfinished, true)
+    /// Writes the files of a trial, all or none, with its recording and its programs' output if it has any. Returns their
+    /// folder. What was there before is replaced.
+    pub(crate) fn keep_finished(
+        &self,
+        scenario: &Scenario,
+        finished: &Finished,
+        with_plots: bool,
+    ) -> Result<PathBuf, KeepError> {
+        let unfinished = self.scratch(scenario, finished.outcome.seed)?;
+        let scenario = gather(scenario, finished, &unfinished)?;
+        self.keep_with(scenario, &finished.outcome, &unfinished, with_plots)
     }
 
     /// Keeps the replay of the trial in `recorded`, with its recording and its programs' output.
@@ -199,7 +206,7 @@ impl Store {
     }
 
     /// Adds the usual files to a scratch folder, and gives it its name.
-    pub(crate) fn keep_with(
+    fn keep_with(
         &self,
         scenario: &Scenario,
         outcome: &Outcome,
@@ -260,6 +267,30 @@ pub fn keep_in(folder: &Path, scenario: &Scenario, outcome: &Outcome, with_plots
     commit(written, &unfinished, folder)
 }
 
+/// The same, with the recording and the programs' output if the trial has any.
+pub(crate) fn keep_finished_in(
+    folder: &Path,
+    scenario: &Scenario,
+    finished: &Finished,
+    with_plots: bool,
+) -> Result<(), KeepError> {
+    let scenario = gather(scenario, finished, &scratch_beside(folder)?)?;
+    keep_in(folder, scenario, &finished.outcome, with_plots)
+}
+
+/// Brings the files that a trial's executor wrote to `unfinished`. Returns the scenario as it ran.
+fn gather<'a>(scenario: &'a Scenario, finished: &'a Finished, unfinished: &Path) -> Result<&'a Scenario, KeepError> {
+    let Some(scratch) = &finished.scratch else {
+        return Ok(scenario);
+    };
+    if scratch.folder != unfinished {
+        copy_files(&scratch.folder, unfinished).map_err(at(unfinished))?;
+    }
+    // It is removed only if the programs have left it empty.
+    let _ = fs::remove_dir(unfinished.join(STATE));
+    Ok(&scratch.scenario)
+}
+
 /// Copies the files of a kept trial to `folder`, all or none. What was there before is replaced.
 ///
 /// # Errors
@@ -274,9 +305,11 @@ fn copy_files(from: &Path, to: &Path) -> io::Result<()> {
     for entry in fs::read_dir(from)? {
         let entry = entry?;
         let copy = to.join(entry.file_name());
-        match entry.file_type()?.is_dir() {
-            true => copy_files(&entry.path(), &copy)?,
-            false => _ = fs::copy(entry.path(), copy)?,
+        // Programs may leave sockets and pipes in their state.
+        match entry.file_type()? {
+            kind if kind.is_dir() => copy_files(&entry.path(), &copy)?,
+            kind if kind.is_file() => _ = fs::copy(entry.path(), copy)?,
+            _ => {}
         }
     }
     Ok(())

@@ -7,7 +7,6 @@ use clap::Args;
 
 use super::{Seed, time};
 use crate::command::overrides::Overrides;
-use crate::diagnose::RERUNS;
 
 /// The failed trial.
 #[derive(Args, Debug)]
@@ -17,6 +16,9 @@ pub struct FailedArgs {
     /// The seed: decimal, hex (0x…) or a 40-digit commit id [default: that of a shrunk file]
     #[arg(long, value_name = "SEED")]
     pub seed: Option<Seed>,
+    /// Run the file's real programs, in virtual time, or the command after `--`. Without it, no command of a file is run
+    #[arg(long)]
+    pub exec: bool,
     /// Do not draw the SVG and PNG plots of kept trials, which takes longer than most trials. Reports are still written
     #[arg(long)]
     pub no_plots: bool,
@@ -54,7 +56,7 @@ pub struct ShrinkArgs {
 pub struct WhyArgs {
     #[command(flatten)]
     pub failed: FailedArgs,
-    /// Number of trials for each fault, setting and moment
-    #[arg(long, value_name = "N", default_value_t = RERUNS, value_parser = clap::value_parser!(u32).range(1..=10_000))]
-    pub reruns: u32,
+    /// Number of trials for each fault, setting and moment [default: 32, or 6 with --exec]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000))]
+    pub reruns: Option<u32>,
 }

@@ -20,6 +20,9 @@ pub struct HuntArgs {
     /// Select scenarios, as for `trial run`
     #[arg(short = 'E', long = "filter", value_name = "FILTER")]
     pub filters: Vec<Filter>,
+    /// Run the file's real programs, in virtual time, or the command after `--`. Without it, no command of a file is run
+    #[arg(long)]
+    pub exec: bool,
     /// Search for this long: `10m`
     #[arg(long = "for", value_name = "TIME", value_parser = time)]
     pub time: Option<Duration>,

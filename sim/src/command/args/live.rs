@@ -33,9 +33,16 @@ pub struct ExecArgs {
     /// Run the seeds from A up to, but not including, B, each on ports of its own
     #[arg(long, value_name = "A..B", conflicts_with = "seed")]
     pub seeds: Option<SeedRange>,
-    /// Number of trials to run at once [default: four per core]
+    /// Number of trials to run at once [default: four per core, or one in virtual time]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=256))]
     pub jobs: Option<u16>,
+    /// Run the programs on the trial's clock: time jumps when they all wait, and a seed repeats the trial. Needs Linux
+    /// on x86-64
+    #[arg(long, conflicts_with_all = ["real_time", "bind", "advertise"])]
+    pub virtual_time: bool,
+    /// Run them on the host's clock, even if the file has `time = "virtual"`
+    #[arg(long)]
+    pub real_time: bool,
     #[command(flatten)]
     pub sweep: SweepArgs,
     #[command(flatten)]

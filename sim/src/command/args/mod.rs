@@ -5,6 +5,7 @@ pub mod hunt;
 pub mod live;
 
 use core::time::Duration;
+use std::ffi::OsString;
 use std::path::PathBuf;
 
 use broker_core::config::Quirks;
@@ -32,6 +33,20 @@ pub struct CommandLine {
     /// What to do.
     #[command(subcommand)]
     pub verb: Verb,
+}
+
+impl CommandLine {
+    /// Also returns the command that follows `--exec` and `--`. Without that flag, `--` may come before a file.
+    pub fn parse_with_command(arguments: &[OsString]) -> Result<(CommandLine, Vec<OsString>), clap::Error> {
+        let dashes = arguments.iter().position(|argument| argument == "--");
+        if let Some((own, command)) = dashes.map(|index| arguments.split_at(index))
+            && own.iter().any(|argument| argument == "--exec")
+            && let Ok(line) = CommandLine::try_parse_from(own)
+        {
+            return Ok((line, command[1..].to_vec()));
+        }
+        CommandLine::try_parse_from(arguments).map(|line| (line, Vec::new()))
+    }
 }
 
 /// What to do.
@@ -323,6 +338,9 @@ pub struct ReplayArgs {
     /// The seed: decimal, hex (0x…) or a 40-digit commit id [default: that of a shrunk file]
     #[arg(long, value_name = "SEED")]
     pub seed: Option<Seed>,
+    /// Run the file's real programs, in virtual time, or the command after `--`. Without it, no command of a file is run
+    #[arg(long)]
+    pub exec: bool,
     /// Do not draw the SVG and PNG plots of kept trials, which takes longer than most trials. Reports are still written
     #[arg(long)]
     pub no_plots: bool,

@@ -9,12 +9,13 @@ use reports::run::{RunSummary, SCHEMA_VERSION, ScenarioSummary};
 use reports::whole;
 
 use super::earlier::recheck;
+use super::unrepeatable::Unrepeatable;
 use crate::command::diagnose::{shrink_for, with_trials};
-use crate::command::identity;
 use crate::command::shard::Shard;
 use crate::command::summary::command;
 use crate::command::voice::Voice;
 use crate::command::wall::Stopwatch;
+use crate::command::{identity, programs};
 use crate::diagnose::{Trials, files};
 use crate::hunt::Corpus;
 use crate::hunt::corpus::Finding;
@@ -34,6 +35,7 @@ pub struct Findings<'a> {
     store: &'a Store,
     /// The hunt's folder.
     pub folder: &'a Path,
+    pub unrepeatable: &'a Unrepeatable<'a>,
     /// The signatures whose files are written, each with its scenario.
     written: BTreeSet<(String, String)>,
     /// A warning for each earlier finding that is not one of this hunt, by scenario.
@@ -41,11 +43,17 @@ pub struct Findings<'a> {
 }
 
 impl<'a> Findings<'a> {
-    pub fn new(scenarios: &'a [Loaded], store: &'a Store, folder: &'a Path) -> Findings<'a> {
+    pub fn new(
+        scenarios: &'a [Loaded],
+        store: &'a Store,
+        folder: &'a Path,
+        unrepeatable: &'a Unrepeatable<'a>,
+    ) -> Findings<'a> {
         Findings {
             scenarios,
             store,
             folder,
+            unrepeatable,
             written: BTreeSet::new(),
             earlier: BTreeMap::new(),
         }
@@ -134,6 +142,10 @@ impl<'a> Findings<'a> {
         folders: &mut Folders,
         voice: &mut Voice,
     ) -> Result<(), KeepError> {
+        if let Some(folder) = self.unrepeatable.folder(name, finding.seed) {
+            folders.insert((name.to_owned(), finding.seed), folder);
+            return Ok(());
+        }
         let mut warn = |error: String| {
             voice.report(format!(
                 "warning: a finding in {} is not shrunk: {error}",
@@ -147,11 +159,13 @@ impl<'a> Findings<'a> {
                 return Ok(());
             }
         };
-        let outcome = trials.executor.outcome(&scenario, finding.seed, files::wanted());
+        let finished = trials.executor.finished(&scenario, finding.seed, files::wanted());
         // Mutations of one case share its seed, and so its folder. A panic leaves nothing to write.
         let id = (name.to_owned(), finding.seed);
-        let has_folder = !folders.contains_key(&id) && outcome.judgement.word != Word::Error;
-        let folder = has_folder.then(|| self.store.keep(&scenario, &outcome)).transpose()?;
+        let has_folder = !folders.contains_key(&id) && finished.outcome.judgement.word != Word::Error;
+        let folder = has_folder
+            .then(|| self.store.keep_finished(&scenario, &finished, true))
+            .transpose()?;
         match time.map(|time| shrink_for(trials, &scenario, finding.seed, time)) {
             None => {}
             Some(Err(error)) => warn(error.to_string()),
@@ -182,7 +196,11 @@ impl<'a> Findings<'a> {
             for failure in &mut summary.failures {
                 if let Some(finding) = hunted.findings.get(&failure.signature) {
                     (failure.seed, failure.evidence) = (finding.seed, finding.evidence.clone());
-                    failure.replay = command("replay", &self.file(&scenario.name, &failure.signature), "", &[]);
+                    let file = self.file(&scenario.name, &failure.signature);
+                    failure.replay = match self.unrepeatable.folder(&scenario.name, finding.seed) {
+                        Some(recorded) => command("replay", &recorded, "", &[]),
+                        None => command("replay", &file, programs::exec_flag(scenario), &[]),
+                    };
                 }
             }
             conclude(&mut summary);
@@ -192,7 +210,7 @@ impl<'a> Findings<'a> {
             schema_version: SCHEMA_VERSION,
             build: identity::build().to_owned(),
             scenarios: self.scenarios.iter().filter_map(of_scenario).collect(),
-            not_deterministic: Vec::new(),
+            not_deterministic: self.unrepeatable.differences(),
             shards: shard.map(Shard::numbers).into_iter().collect(),
             missing_shards: Vec::new(),
         }

@@ -2,6 +2,7 @@
 
 mod earlier;
 mod findings;
+mod unrepeatable;
 
 use core::ops::ControlFlow;
 use core::time::Duration;
@@ -17,21 +18,23 @@ use super::args::hunt::HuntArgs;
 use super::exit::Exit;
 use super::line::TrialLine;
 use super::plan::{PlanError, load_all, needs_exec, selected, threads, variable_seed};
-use super::progress::Progress;
+use super::progress::{Progress, Reporting};
 use super::publish::{Publish, PublishError};
+use super::virtual_time::{Rerun, VirtualTime};
 use super::voice::Voice;
 use super::wall::{self, Stopwatch};
 use super::watchdog::Watchdog;
-use super::{Host, identity, summary};
+use super::{Host, identity, programs, summary};
 use crate::hunt::corpus::{CorpusError, FILE, Hunted};
 use crate::hunt::{Corpus, Hunt, Options, Ran};
-use crate::load::files::Loaded;
+use crate::load::files::{self, Loaded};
 use crate::runner::Wanted;
 use crate::scenario::Scenario;
 use crate::sweep::executor::Executor;
 use crate::sweep::failures::Failures;
 use crate::sweep::keep::{KeepError, Store};
 use findings::Findings;
+use unrepeatable::Unrepeatable;
 
 /// How much work an interrupted hunt loses at most, besides its last round.
 const SAVE_EVERY: Duration = Duration::from_secs(30);
@@ -95,7 +98,12 @@ fn run(args: &HuntArgs, host: &Host, voice: &mut Voice) -> Result<Exit, Error> {
         threads: threads(args.jobs),
         is_guided: args.guided,
     };
-    let scenarios = load(args, voice)?;
+    let scenarios = if args.exec {
+        load_programs(args, host)?
+    } else {
+        load(args, voice)?
+    };
+    let programs = args.exec.then(VirtualTime::new).transpose()?;
     let mut corpus = open(args, &scenarios, voice)?;
     let store = args
         .out
@@ -114,11 +122,17 @@ fn run(args: &HuntArgs, host: &Host, voice: &mut Voice) -> Result<Exit, Error> {
     ));
     voice.flush();
 
-    let mut findings = Findings::new(&scenarios, &store, &folder);
-    let executor = &host.simulator;
+    let unrepeatable = Unrepeatable::new(&store);
+    let mut findings = Findings::new(&scenarios, &store, &folder, &unrepeatable);
+    let checking = programs.as_ref().map(|programs| programs.rerunning(Rerun::Failures));
+    let reporting = programs.as_ref().map(|programs| Reporting::new(programs, voice));
+    let (searcher, executor): (&dyn Executor, &dyn Executor) = match checking.as_ref().zip(reporting.as_ref()) {
+        Some((checking, reporting)) => (checking, reporting),
+        None => (&host.simulator, &host.simulator),
+    };
     findings.recheck_earlier(&mut corpus, executor)?;
     let mut hunt = Hunt::new(scenarios.iter().map(|of| &of.scenario).collect(), corpus, options);
-    search(args, executor, &mut hunt, &mut findings, voice)?;
+    search(args, searcher, &mut hunt, &mut findings, voice)?;
     let mut corpus = hunt.corpus;
     let shrink_for = (!args.no_shrink).then_some(args.shrink_for);
     let folders = findings.keep(&mut corpus, executor, options.threads, shrink_for, voice)?;
@@ -129,9 +143,15 @@ fn run(args: &HuntArgs, host: &Host, voice: &mut Voice) -> Result<Exit, Error> {
     // The coverage of a search that was cut short says nothing.
     if !args.fail_fast || failures.first().is_none() {
         report_scenarios(&whole, &corpus, voice);
-        report_coverage(&corpus, voice);
+        // It is that of the cluster, which says little about a program.
+        if !args.exec {
+            report_coverage(&corpus, voice);
+        }
     }
     report_warnings(&whole, voice);
+    for difference in &whole.not_deterministic {
+        voice.report(format!("error: {difference}"));
+    }
     let text = failures.text(|name, seed| folders.get(&(name.to_owned(), seed)).cloned());
     if !text.is_empty() {
         voice.say(format!("\n{text}"));
@@ -156,6 +176,17 @@ fn load(args: &HuntArgs, voice: &mut Voice) -> Result<Vec<Loaded>, PlanError> {
         }
         voice.remark(format!("skipped: {error}"));
     }
+    all.sort_by(|one, other| one.scenario.name.cmp(&other.scenario.name));
+    Ok(all)
+}
+
+/// The same for `--exec`.
+fn load_programs(args: &HuntArgs, host: &Host) -> Result<Vec<Loaded>, PlanError> {
+    let found = files::find(&args.paths)?;
+    let all = found
+        .iter()
+        .map(|found| programs::load_to_exec(&found.path, &host.command, &args.overrides));
+    let mut all = selected(all.collect::<Result<_, _>>()?, &args.filters)?;
     all.sort_by(|one, other| one.scenario.name.cmp(&other.scenario.name));
     Ok(all)
 }
@@ -196,12 +227,25 @@ fn search(
     voice: &mut Voice,
 ) -> Result<(), Error> {
     let progress = Mutex::new(Progress::new(args.trials, voice.terminal, voice.is_quiet()));
-    let watchdog = Watchdog::new(None);
+    let (watchdog, unrepeatable) = (Watchdog::new(None), findings.unrepeatable);
     let trial = |scenario: &Scenario, seed, wanted: Wanted<'_>| {
         let (watched, stopwatch) = (watchdog.watch(scenario, seed, false), Stopwatch::start());
         let gauge = Some(&*watched.gauge);
-        let outcome = executor.outcome(scenario, seed, Wanted { gauge, ..wanted });
-        (outcome, stopwatch.elapsed())
+        // A trial of real programs may turn out not to repeat, so what its files need is collected the first time.
+        let (record, timeline) = (executor.runs_programs(), executor.runs_programs());
+        let mut finished = executor.finished(
+            scenario,
+            seed,
+            Wanted {
+                gauge,
+                record,
+                timeline,
+                ..wanted
+            },
+        );
+        unrepeatable.keep(scenario, &finished);
+        (finished.outcome.record, finished.outcome.timeline) = (None, None);
+        (finished.outcome, stopwatch.elapsed())
     };
     let (started, mut saved, mut trials) = (Stopwatch::start(), Stopwatch::start(), 0);
     let searched = watchdog.patrolled(&progress, || {

@@ -1,24 +1,26 @@
-//! `trial serve` and `trial exec`: trials in real time, with real clients.
+//! `trial serve` and `trial exec`: trials with real clients.
 
 pub mod fault;
 mod trial;
 
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use signal_hook::consts::{SIGINT, SIGTERM};
 use sim_gateway::Echo;
 
-use super::Host;
 use super::args::SweepArgs;
 use super::args::live::{ExecArgs, LiveArgs, ServeArgs};
 use super::exit::Exit;
 use super::plan::{PlanError, RunPlan, plan_live, threads};
 use super::run::{Run, open};
+use super::virtual_time::{Rerun, VirtualTime};
 use super::voice::Voice;
+use super::{Host, programs};
 use crate::load::files::{self, Loaded};
 use crate::runner::outcome::{Guests, Unenforced};
+use crate::scenario::Time;
+use crate::sweep::executor::Executor;
 use crate::sweep::summary::Notes;
 use trial::{Mode, RealTime};
 
@@ -44,7 +46,7 @@ pub fn serve(args: &ServeArgs, host: &Host) -> Exit {
     let mode = Mode::Serve { port, control_port };
     let sweep = SweepArgs::default();
     let plan = || plan_live(loaded?, &args.common, &sweep, None, host.seed_variable.as_deref());
-    run(plan(), mode, &args.common, &sweep, host)
+    run(plan(), Some(mode), Echo::No, &args.common, &sweep, host)
 }
 
 /// Runs a command or the scenario's programs against a cluster.
@@ -55,58 +57,87 @@ pub fn exec(args: &ExecArgs, host: &Host) -> Exit {
         (false, true) => Echo::Stderr,
         (false, false) => Echo::Alike,
     };
-    let directory = args
-        .file
-        .parent()
-        .filter(|folder| folder.is_dir())
-        .map_or(PathBuf::from("."), Path::to_owned);
-    let mode = Mode::Exec {
-        command: &args.command,
-        directory,
-        echo,
-    };
-    // A trial in real time mostly waits.
-    let jobs = args.jobs.map_or_else(|| threads(None) * 4, usize::from);
-    let plan = || {
-        let (loaded, variable) = (files::load_for_real_clients(&args.file)?, host.seed_variable.as_deref());
-        if args.command.is_empty() && loaded.scenario.programs.is_empty() {
-            return Err(PlanError::NothingToExec);
-        }
+    let plan = |jobs_per_core: usize, loaded: Loaded| {
+        let (jobs, variable) = (
+            args.jobs.map_or_else(|| threads(None) * jobs_per_core, usize::from),
+            host.seed_variable.as_deref(),
+        );
         let plan = plan_live(loaded, &args.common, &args.sweep, args.seeds.as_ref(), variable)?;
         Ok(RunPlan {
             jobs: if is_sweep { jobs } else { 1 },
             ..plan
         })
     };
-    run(plan(), mode, &args.common, &args.sweep, host)
+    let loaded = files::load_for_real_clients(&args.file).map_err(PlanError::from);
+    let asks_for_virtual = |loaded: &Loaded| loaded.scenario.time == Some(Time::Virtual) && !args.real_time;
+    if args.virtual_time || loaded.as_ref().is_ok_and(asks_for_virtual) {
+        let plan = programs::load_virtual(&args.file, &args.command).and_then(|mut loaded| {
+            loaded.scenario.time = Some(Time::Virtual);
+            plan(1, loaded)
+        });
+        return run(plan, None, echo, &args.common, &args.sweep, host);
+    }
+    // A trial in real time mostly waits.
+    let plan = loaded.and_then(|loaded| match &loaded.scenario {
+        scenario if args.command.is_empty() && scenario.programs.is_empty() && scenario.command.is_none() => {
+            Err(PlanError::NothingToExec)
+        }
+        _ => {
+            // Its kept scenario must not claim that a seed repeats it.
+            let mut loaded = loaded;
+            loaded.scenario.time = loaded.scenario.time.map(|_| Time::Real);
+            plan(4, loaded)
+        }
+    });
+    let mode = Mode::Exec {
+        command: &args.command,
+        directory: programs::base(&args.file),
+    };
+    run(plan, Some(mode), echo, &args.common, &args.sweep, host)
 }
 
-fn run(plan: Result<RunPlan, PlanError>, mode: Mode<'_>, args: &LiveArgs, sweep: &SweepArgs, host: &Host) -> Exit {
+/// Runs the plan in real time in the given mode, and in virtual time without one.
+fn run(
+    plan: Result<RunPlan, PlanError>,
+    mode: Option<Mode<'_>>,
+    echo: Echo,
+    args: &LiveArgs,
+    sweep: &SweepArgs,
+    host: &Host,
+) -> Exit {
     let mut voice = Voice::new(args.json, sweep.quiet);
-    // A sweep does not resume, because its programs may have changed.
-    let (store, plan) = match plan.and_then(|plan| Ok((open(&plan, false)?.0, plan))) {
-        Ok(prepared) => prepared,
-        Err(error) => {
-            voice.report(error.render(voice.terminal));
-            return voice.end(error.exit());
+    let ran = plan.and_then(|plan| {
+        // A sweep does not resume, because its programs may have changed.
+        let (store, interrupted) = (open(&plan, false)?.0, interruption());
+        for (loaded, _) in &plan.scenarios {
+            warn(loaded, mode.as_ref(), args, &mut voice);
         }
-    };
-    for (loaded, _) in &plan.scenarios {
-        warn(loaded, &mode, args, &mut voice);
-    }
-    let executor = RealTime {
-        args,
-        store: &store,
-        interrupted: interruption(),
-        mode,
-    };
-    let exit = Run::new(plan, &executor, &store, Some(&executor.interrupted)).complete(None, sweep, host, &mut voice);
+        let executor: Box<dyn Executor> = match mode {
+            Some(mode) => Box::new(RealTime {
+                args,
+                store: &store,
+                interrupted: Arc::clone(&interrupted),
+                mode,
+                echo,
+            }),
+            None => {
+                let mut executor = VirtualTime::new()?.rerunning(Rerun::Failures);
+                (executor.echo, executor.interrupted) = (echo, Arc::clone(&interrupted));
+                Box::new(executor)
+            }
+        };
+        Ok(Run::new(plan, &*executor, &store, Some(&interrupted)).complete(None, sweep, host, &mut voice))
+    });
+    let exit = ran.unwrap_or_else(|error| {
+        voice.report(error.render(voice.terminal));
+        error.exit()
+    });
     voice.end(exit)
 }
 
-/// Says what should be known before waiting for a trial in real time.
-fn warn(loaded: &Loaded, mode: &Mode<'_>, args: &LiveArgs, voice: &mut Voice) {
-    if matches!(mode, Mode::Serve { .. }) && !loaded.scenario.programs.is_empty() {
+/// Says what should be known before waiting for a trial.
+fn warn(loaded: &Loaded, mode: Option<&Mode<'_>>, args: &LiveArgs, voice: &mut Voice) {
+    if matches!(mode, Some(Mode::Serve { .. })) && !loaded.scenario.programs.is_empty() {
         voice.report("warning: the scenario's programs are not started; only `trial exec` runs them");
     }
     if !args.bind.is_loopback() {

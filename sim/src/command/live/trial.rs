@@ -1,6 +1,5 @@
 //! The executor of real clients in real time: a trial's ports, processes and recording.
 
-use core::time::Duration;
 use std::ffi::OsString;
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
@@ -8,17 +7,17 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
-use reports::escape::{self, terminal};
-use sim_gateway::{Addresses, Command, Echo, Header, Options, Reactor, Recorder, Stop};
+use reports::escape::terminal;
+use sim_gateway::{Addresses, Echo, Header, Options, Reactor, Recorder, Stop};
 
 use crate::command::args::live::LiveArgs;
 use crate::command::recording::RECORDING;
 use crate::command::trial::timed;
-use crate::command::{identity, wall};
+use crate::command::{identity, programs, wall};
 use crate::runner::{self, Wanted, on_fresh_thread};
 use crate::scenario::Scenario;
 use crate::sweep::executor::{Executor, Finished, Scratch};
-use crate::sweep::keep::Store;
+use crate::sweep::keep::{STATE, Store};
 use crate::world::external::{self, Site};
 
 /// Runs trials with real clients. Each repeats only from its recording.
@@ -27,6 +26,8 @@ pub(super) struct RealTime<'a> {
     pub store: &'a Store,
     pub interrupted: Arc<AtomicBool>,
     pub mode: Mode<'a>,
+    /// Where the command's output is shown.
+    pub echo: Echo,
 }
 
 pub(super) enum Mode<'a> {
@@ -34,17 +35,20 @@ pub(super) enum Mode<'a> {
         port: u16,
         control_port: u16,
     },
-    /// The scenario's programs run in `directory`.
+    /// `directory` is that of the scenario's file.
     Exec {
         command: &'a [OsString],
         directory: PathBuf,
-        echo: Echo,
     },
 }
 
 impl Executor for RealTime<'_> {
     fn is_deterministic(&self) -> bool {
         false
+    }
+
+    fn runs_programs(&self) -> bool {
+        true
     }
 
     fn cancel(&self) {
@@ -57,12 +61,14 @@ impl Executor for RealTime<'_> {
             scenario: Box::new(scenario.case(seed).into_owned()),
         };
         let scenario = &mut *scratch.scenario;
-        raise_limits(scenario);
-        let (reactor, paced) = Reactor::bind(self.options(scenario, seed, &scratch.folder))?;
+        programs::raise_limits(scenario);
+        let state = std::path::absolute(scratch.folder.join(STATE))?;
+        std::fs::create_dir(&state)?;
+        let (reactor, paced) = Reactor::bind(self.options(scenario, seed, &scratch.folder, state))?;
         let site = Site {
             host: reactor.addresses().host.clone(),
             ports: reactor.addresses().ports.clone(),
-            ends_with_duration: matches!(self.mode, Mode::Exec { command: [], .. }),
+            ends_with_duration: matches!(self.mode, Mode::Exec { command: [], .. }) && scenario.command.is_none(),
         };
         // The boot is skipped, so time 0 lies that far in the past.
         let boot = on_fresh_thread(|| external::boot_time(scenario, seed, &site));
@@ -93,7 +99,7 @@ impl Executor for RealTime<'_> {
             let finished = timed(seed, || {
                 runner::run_real(scenario, seed, &header.site, &mut gateway, wanted)
             });
-            let recorded = gateway.finish();
+            let recorded = gateway.finish().map(drop);
             reactor
                 .join()
                 .unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
@@ -107,39 +113,22 @@ impl Executor for RealTime<'_> {
 }
 
 impl RealTime<'_> {
-    fn options(&self, scenario: &Scenario, seed: u64, scratch: &Path) -> Options {
-        let instances = scenario
-            .programs
-            .iter()
-            .flat_map(|group| (1..=group.count).map(move |number| (group, number)));
+    fn options(&self, scenario: &Scenario, seed: u64, scratch: &Path, state: PathBuf) -> Options {
         let (ports, on_interrupt, commands) = match &self.mode {
             Mode::Serve { port, control_port } => {
-                ((*port, *control_port), Stop::Judge, vec![None; instances.count() + 1])
+                let clients = 1 + scenario
+                    .programs
+                    .iter()
+                    .map(|group| group.count as usize)
+                    .sum::<usize>();
+                ((*port, *control_port), Stop::Judge, vec![None; clients])
             }
-            Mode::Exec {
-                command,
-                directory,
-                echo,
-            } => {
-                let command = (!command.is_empty()).then(|| Command {
-                    name: "external".to_owned(),
-                    argv: command.to_vec(),
-                    directory: None,
-                    log: scratch.join("command.log"),
-                    echo: *echo,
-                });
-                let programs = instances.map(|(group, number)| Command {
-                    name: format!("{}/{number}", group.name),
-                    argv: group.argv().into_iter().map(OsString::from).collect(),
-                    directory: Some(directory.clone()),
-                    log: scratch.join(format!("{}-{number}.log", escape::file_name(&group.name))),
-                    echo: Echo::No,
-                });
-                (
-                    (0, 0),
-                    Stop::Abort,
-                    [command].into_iter().chain(programs.map(Some)).collect(),
-                )
+            Mode::Exec { command, directory } => {
+                let mut commands = programs::commands(scenario, directory, scratch, self.echo);
+                if !command.is_empty() {
+                    commands[0] = Some(programs::main_command(command.to_vec(), None, scratch, self.echo));
+                }
+                ((0, 0), Stop::Abort, commands)
             }
         };
         let bind = self.args.bind;
@@ -156,26 +145,9 @@ impl RealTime<'_> {
             brokers: scenario.cluster.brokers,
             commands,
             seed,
+            state,
             interrupted: Arc::clone(&self.interrupted),
             on_interrupt,
         }
-    }
-}
-
-/// The default limits are made for trials of seconds. Those that the scenario has set stay.
-fn raise_limits(scenario: &mut Scenario) {
-    const DAY: Duration = Duration::from_secs(24 * 3600);
-    let empty = crate::load::files::text_for_real_clients("defaults", "").expect("an empty scenario is valid");
-    let (planned, defaults) = (scenario.duration.saturating_add(scenario.settle), empty.scenario.limits);
-    let limits = &mut scenario.limits;
-    for (limit, default, raised) in [
-        (&mut limits.events, defaults.events, 2_000_000_000),
-        (&mut limits.records, defaults.records, 20_000_000),
-        (&mut limits.memory, defaults.memory, 4 << 30),
-    ] {
-        *limit = if *limit == default { raised } else { *limit };
-    }
-    if limits.sim_time == planned.saturating_mul(2) {
-        limits.sim_time = limits.sim_time.max(DAY);
     }
 }

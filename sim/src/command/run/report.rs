@@ -66,6 +66,12 @@ impl Run<'_> {
         if let Some(folder) = swept.folders.get(&(0, outcome.seed)) {
             lines.push(terminal(&format!("files: {}", folder.display())));
             lines.extend(report_line(folder));
+            let shrink = self.shrink_command(swept, &summary.row.scenario, outcome.seed);
+            lines.extend(
+                shrink
+                    .filter(|_| outcome.judgement.failure().is_some())
+                    .map(|shrink| format!("shrink: {shrink}")),
+            );
             lines.push(format!("replay: {}", self.replay(swept, 0, outcome.seed)));
         }
         voice.remark(lines.join("\n"));
@@ -116,7 +122,7 @@ impl Run<'_> {
         ending.extend(
             failures
                 .first()
-                .and_then(|(name, first)| self.shrink_command(name, first.seed)),
+                .and_then(|(name, first)| self.shrink_command(swept, name, first.seed)),
         );
         ending.extend(match failures.first() {
             Some((_, first)) => Some(first.replay.clone()),
@@ -129,9 +135,16 @@ impl Run<'_> {
 
     /// The command that runs a trial again: from its seed, or else from its recording.
     fn replay(&self, swept: &Swept, scenario: usize, seed: u64) -> String {
-        if !self.executor.is_deterministic() {
+        if self.executor.runs_programs() {
+            // The kept scenario has the command, and says what the programs were.
+            let is_repeatable = self.executor.is_deterministic() && !swept.unrepeatable.contains(&(scenario, seed));
+            let flags = if is_repeatable {
+                format!(" --seed {seed} --exec")
+            } else {
+                String::new()
+            };
             let folder = swept.folders.get(&(scenario, seed));
-            return folder.map_or_else(String::new, |folder| command("replay", folder, "", &[]));
+            return folder.map_or_else(String::new, |folder| command("replay", folder, &flags, &[]));
         }
         let file = &self.plan.scenarios[scenario].0.path;
         command(
@@ -156,10 +169,10 @@ impl Run<'_> {
         let ran = swept.tallies.iter().enumerate().filter(|(_, tally)| tally.trials > 0);
         let scenarios = ran.map(|(index, tally)| {
             let (loaded, seeds) = &plan.scenarios[index];
-            let is_complete = match self.executor.is_deterministic() {
-                true => plan.mode != Mode::One && tally.trials == seeds.end - seeds.start,
+            let is_complete = match self.executor.runs_programs() {
+                false => plan.mode != Mode::One && tally.trials == seeds.end - seeds.start,
                 // No seed is known to show it, so the trials that ran must, unless one of them failed.
-                false => tally.failures.is_empty(),
+                true => tally.failures.is_empty(),
             };
             let replay = |seed| self.replay(swept, index, seed);
             ScenarioSummary {
@@ -209,7 +222,12 @@ impl Run<'_> {
         }
         if collected.verified > 0 {
             let verified = counted(collected.verified, "trial");
-            lines.push(format!("{verified} compared with the same in a second process"));
+            let other = if self.executor.runs_programs() {
+                "run"
+            } else {
+                "process"
+            };
+            lines.push(format!("{verified} compared with the same in a second {other}"));
         }
         if plan.reached {
             lines.push(format!("\n{}\n", collected.reach));
@@ -231,7 +249,7 @@ impl Run<'_> {
         let missed = summary
             .scenarios
             .iter()
-            .find(|scenario| self.executor.is_deterministic() && !scenario.row.missing().is_empty())?;
+            .find(|scenario| !self.executor.runs_programs() && !scenario.row.missing().is_empty())?;
         let (loaded, seeds) = &self.plan.scenarios[self.index_of(&missed.row.scenario)?];
         let flags = match self.plan.mode {
             Mode::Sweep => format!(" --seeds {}..{}", seeds.start, seeds.end),

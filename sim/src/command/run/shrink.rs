@@ -15,6 +15,7 @@ use crate::command::voice::Voice;
 use crate::command::wall::Stopwatch;
 use crate::diagnose::files::{SCENARIO, keep_shrunk};
 use crate::scenario::Scenario;
+use crate::sweep::engine::Swept;
 use crate::sweep::failures::Failures;
 use crate::verdict::Word;
 
@@ -76,8 +77,16 @@ impl Run<'_> {
     }
 
     /// The command that shrinks a failure, if its seed repeats it.
-    pub(super) fn shrink_command(&self, scenario: &str, seed: u64) -> Option<String> {
-        let (loaded, _) = &self.plan.scenarios[self.index_of(scenario).filter(|_| self.executor.is_deterministic())?];
+    pub(super) fn shrink_command(&self, swept: &Swept, scenario: &str, seed: u64) -> Option<String> {
+        let index = self.index_of(scenario).filter(|_| self.executor.is_deterministic())?;
+        if self.executor.runs_programs() {
+            let folder = swept
+                .folders
+                .get(&(index, seed))
+                .filter(|_| !swept.unrepeatable.contains(&(index, seed)))?;
+            return Some(command("shrink", folder, &format!(" --seed {seed} --exec"), &[]));
+        }
+        let (loaded, _) = &self.plan.scenarios[index];
         Some(command(
             "shrink",
             &loaded.path,

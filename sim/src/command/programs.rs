@@ -1,0 +1,147 @@
+//! A scenario's real programs: where they run, their commands, and the limits of their trials.
+
+use core::time::Duration;
+use std::ffi::OsString;
+use std::path::{Component, Path, PathBuf};
+
+use reports::escape;
+use sim_gateway::{Command, Echo};
+
+use super::overrides::Overrides;
+use super::plan::{PlanError, needs_exec};
+use crate::faults::target::EXTERNAL;
+use crate::load::files::{self, Loaded};
+use crate::scenario::{self, MainCommand, Scenario, Time};
+
+/// Reads a file whose programs are to run in virtual time. `command` replaces its own.
+///
+/// Its folders become absolute, so that every file that is derived from it runs from wherever it is kept.
+pub fn load_virtual(path: &Path, command: &[OsString]) -> Result<Loaded, PlanError> {
+    let mut loaded = files::load_for_real_clients(path)?;
+    let (base, scenario) = (base(path), &mut loaded.scenario);
+    if !command.is_empty() {
+        let argv = command.iter().map(|word| text(Path::new(word)));
+        scenario.command = Some(MainCommand {
+            run: scenario::Command::Argv(argv.collect::<Result<_, _>>()?),
+            directory: Some(absolute(Path::new("."), None)?),
+        });
+    }
+    if let Some(command) = &mut scenario.command {
+        command.directory = Some(absolute(&base, command.directory.as_deref())?);
+    }
+    if !scenario.programs.is_empty() {
+        scenario.directory = Some(absolute(&base, scenario.directory.as_deref())?);
+    } else if scenario.command.is_none() {
+        return Err(PlanError::NothingToExec);
+    }
+    Ok(loaded)
+}
+
+/// Reads a file for `--exec`.
+pub fn load_to_exec(path: &Path, command: &[OsString], overrides: &Overrides) -> Result<Loaded, PlanError> {
+    let mut loaded = load_virtual(path, command)?;
+    if loaded.scenario.time.replace(Time::Virtual) == Some(Time::Real) {
+        return Err(PlanError::RealTime(loaded.scenario.name));
+    }
+    Ok(overrides.apply(loaded)?)
+}
+
+/// The folder that a file's relative paths start from.
+pub fn base(file: &Path) -> PathBuf {
+    let folder = file.parent().filter(|folder| folder.is_dir());
+    folder.map_or(PathBuf::from("."), Path::to_owned)
+}
+
+fn absolute(base: &Path, directory: Option<&str>) -> Result<String, PlanError> {
+    let path = base.join(directory.unwrap_or("."));
+    let found = path.canonicalize().ok().filter(|path| path.is_dir());
+    text(&found.ok_or_else(|| PlanError::Directory(directory.unwrap_or(".").to_owned()))?)
+}
+
+fn text(path: &Path) -> Result<String, PlanError> {
+    let text = path.to_str().map(str::to_owned);
+    text.ok_or_else(|| PlanError::NotUnicode(path.display().to_string()))
+}
+
+/// The text of a file that is written to `target`, with its folders relative to that, so that it can be committed.
+pub fn relative_to(target: &Path, text: &str, scenario: &Scenario) -> String {
+    let Ok(from) = base(target).canonicalize() else {
+        return text.to_owned();
+    };
+    let command = scenario.command.as_ref().and_then(|command| command.directory.as_ref());
+    let line = |directory: &str| format!("\ndirectory = {}\n", toml::Value::from(directory));
+    scenario
+        .directory
+        .iter()
+        .chain(command)
+        .fold(text.to_owned(), |text, directory| {
+            let to = Path::new(directory);
+            let shared = from
+                .components()
+                .zip(to.components())
+                .take_while(|(one, other)| one == other)
+                .count();
+            let up = from.components().skip(shared).map(|_| Component::ParentDir);
+            let relative: PathBuf = up.chain(to.components().skip(shared)).collect();
+            match relative.to_str() {
+                // Folders that share only the root do not move together.
+                _ if shared < 2 => text,
+                Some("") => text.replace(&line(directory), &line(".")),
+                relative => text.replace(&line(directory), &line(relative.unwrap_or(directory))),
+            }
+        })
+}
+
+/// What to run for each client, of which the first is the command. `base` is the folder of the scenario's file, and
+/// `logs` that for their output.
+pub fn commands(scenario: &Scenario, base: &Path, logs: &Path, echo: Echo) -> Vec<Option<Command>> {
+    let argv = |command: &scenario::Command| command.argv().into_iter().map(OsString::from).collect();
+    let directory = |given: &Option<String>| Some(base.join(given.as_deref().unwrap_or(".")));
+    let command = scenario.command.as_ref();
+    let command = command.map(|command| main_command(argv(&command.run), directory(&command.directory), logs, echo));
+    let instances = scenario
+        .programs
+        .iter()
+        .flat_map(|group| (1..=group.count).map(move |number| (group, number)));
+    let programs = instances.map(|(group, number)| Command {
+        name: format!("{}/{number}", group.name),
+        argv: argv(&group.command),
+        directory: directory(&scenario.directory),
+        log: logs.join(format!("{}-{number}.log", escape::file_name(&group.name))),
+        echo: Echo::No,
+    });
+    [command].into_iter().chain(programs.map(Some)).collect()
+}
+
+pub fn main_command(argv: Vec<OsString>, directory: Option<PathBuf>, logs: &Path, echo: Echo) -> Command {
+    Command {
+        name: EXTERNAL.to_owned(),
+        argv,
+        directory,
+        log: logs.join("command.log"),
+        echo,
+    }
+}
+
+/// The flag that a command line needs to run a scenario, with a space before it.
+pub fn exec_flag(scenario: &Scenario) -> &'static str {
+    if needs_exec(scenario) { " --exec" } else { "" }
+}
+
+/// The default limits are made for trials of seconds. Those that the scenario has set stay.
+pub fn raise_limits(scenario: &mut Scenario) {
+    const DAY: Duration = Duration::from_secs(24 * 3600);
+    let empty = files::text_for_real_clients("defaults", "").expect("an empty scenario is valid");
+    let (planned, defaults) = (scenario.duration.saturating_add(scenario.settle), empty.scenario.limits);
+    let limits = &mut scenario.limits;
+    for (limit, default, raised) in [
+        (&mut limits.events, defaults.events, 2_000_000_000),
+        (&mut limits.records, defaults.records, 20_000_000),
+        (&mut limits.memory, defaults.memory, 4 << 30),
+    ] {
+        *limit = if *limit == default { raised } else { *limit };
+    }
+    if limits.sim_time == planned.saturating_mul(2) {
+        limits.sim_time = limits.sim_time.max(DAY);
+    }
+}

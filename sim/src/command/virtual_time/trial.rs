@@ -1,0 +1,169 @@
+//! One trial in virtual time, and the second run that checks it.
+
+use core::time::Duration;
+use std::io::{self, Write as _};
+use std::path::Path;
+use std::sync::{Arc, PoisonError};
+
+use reports::escape::terminal;
+use sim_gateway::virtual_time::{Account, Options, Supervised};
+use sim_gateway::{Echo, Header, Recorder};
+
+use super::{Rerun, VirtualTime, fingerprint};
+use crate::command::recording::RECORDING;
+use crate::command::wall::Stopwatch;
+use crate::command::{identity, programs};
+use crate::panics;
+use crate::runner::{self, Outcome, Wanted, on_fresh_thread};
+use crate::scenario::Scenario;
+use crate::sweep::executor::{Finished, Scratch, Trouble};
+use crate::sweep::keep::STATE;
+use crate::verdict::Word;
+use crate::world::external::Site;
+
+/// The default of `limits.busy`.
+const BUSY_LIMIT: Duration = Duration::from_secs(10);
+
+struct Run {
+    finished: Finished,
+    account: Account,
+    /// A signal or the watchdog ended it.
+    is_aborted: bool,
+}
+
+pub(super) fn probe() -> io::Result<()> {
+    let options = Options {
+        brokers: 1,
+        commands: vec![None],
+        seed: 0,
+        busy_limit: BUSY_LIMIT,
+        interrupted: Arc::default(),
+    };
+    on_fresh_thread(|| Supervised::start(options).map(drop))
+}
+
+pub(super) fn execute(
+    executor: &VirtualTime,
+    scenario: &Scenario,
+    seed: u64,
+    wanted: Wanted<'_>,
+) -> io::Result<Finished> {
+    let Run {
+        mut finished,
+        account,
+        is_aborted,
+    } = run(executor, scenario, seed, wanted, executor.echo)?;
+    for warning in &account.warnings {
+        if executor
+            .warned
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .insert(warning.clone())
+        {
+            // The trial counts even if nobody reads this.
+            let _ = io::stderr().write_all(format!("warning: {}\n", terminal(warning)).as_bytes());
+        }
+    }
+    let outcome = &mut finished.outcome;
+    outcome.untested.extend_from_slice(&account.warnings);
+    if outcome.judgement.signature.is_some() || scenario.failure.is_some() {
+        outcome.programs = Some(fingerprint::of(&account.inputs));
+    }
+    if is_aborted || outcome.judgement.word == Word::Error || wanted.gauge.is_some_and(|gauge| gauge.reason().is_some())
+    {
+        return Ok(finished);
+    }
+    let failure = outcome.judgement.failure().map(ToString::to_string);
+    if let Some(scratch) = &mut finished.scratch {
+        scratch.scenario.failure = failure.as_ref().map(|signature| outcome.failure(signature));
+    }
+    if executor.rerun == Rerun::All || executor.rerun == Rerun::Failures && failure.is_some() {
+        let second = run(executor, scenario, seed, Wanted::default(), Echo::No)?;
+        finished.is_verified = !second.is_aborted;
+        if let Some(difference) = difference(outcome, &account, &second).filter(|_| !second.is_aborted) {
+            let name = terminal(&scenario.name);
+            finished.troubles.push(Trouble::NotDeterministic(format!(
+                "{name}, seed {seed} is not deterministic: {difference}"
+            )));
+            // Its seed does not repeat it.
+            finished
+                .scratch
+                .iter_mut()
+                .for_each(|scratch| scratch.scenario.failure = None);
+        }
+    }
+    Ok(finished)
+}
+
+fn difference(first: &Outcome, account: &Account, second: &Run) -> Option<String> {
+    let again = &second.finished.outcome;
+    if (first.digest, first.events) == (again.digest, again.events) {
+        return None;
+    }
+    let mut lines = vec![format!(
+        "digest {:016x} ({}), then {:016x} ({}); only its recording repeats it",
+        first.digest, first.judgement.word, again.digest, again.judgement.word
+    )];
+    if let Some(difference) = account.journal.first_difference(&second.account.journal) {
+        lines.push("the first difference:".to_owned());
+        lines.extend(
+            difference
+                .to_string()
+                .lines()
+                .map(|line| format!("  {}", terminal(line))),
+        );
+    }
+    lines.push(
+        "hint: a program depends on something outside the trial, such as a file that an earlier run wrote; keep such \
+         files in $TRIAL_STATE"
+            .to_owned(),
+    );
+    Some(lines.join("\n  "))
+}
+
+fn run(executor: &VirtualTime, scenario: &Scenario, seed: u64, wanted: Wanted<'_>, echo: Echo) -> io::Result<Run> {
+    let stopwatch = Stopwatch::start();
+    let mut scratch = Scratch {
+        folder: tempfile::Builder::new().prefix("trial-files-").tempdir()?.keep(),
+        scenario: Box::new(scenario.case(seed).into_owned()),
+    };
+    programs::raise_limits(&mut scratch.scenario);
+    let Scratch { folder, scenario } = &scratch;
+    let options = Options {
+        brokers: scenario.cluster.brokers,
+        commands: programs::commands(scenario, Path::new("."), folder, echo),
+        seed,
+        busy_limit: scenario.limits.busy.unwrap_or(BUSY_LIMIT),
+        interrupted: Arc::clone(&executor.interrupted),
+    };
+    let version = identity::build().to_owned();
+    // The supervisor takes the thread over, so every file is opened on it.
+    let (outcome, is_aborted, account) = on_fresh_thread(|| -> io::Result<_> {
+        let supervised = Supervised::start(options)?;
+        let site = Site {
+            host: supervised.addresses().host.clone(),
+            ports: supervised.addresses().ports.clone(),
+            ends_with_duration: scenario.command.is_none(),
+        };
+        let header = Header {
+            version,
+            scenario: scenario.name.clone(),
+            seed,
+            site,
+        };
+        let mut gateway = Recorder::create(&folder.join(RECORDING), &header, supervised)?;
+        let ran = panics::catch(|| runner::run_real(scenario, seed, &header.site, &mut gateway, wanted));
+        let supervised = gateway.finish()?;
+        let outcome = ran.unwrap_or_else(|panic| Outcome::of_internal_error(seed, &panic));
+        Ok((outcome, supervised.is_aborted(), supervised.finish(&folder.join(STATE))))
+    })?;
+    let finished = Finished {
+        scratch: Some(scratch),
+        ..Finished::new(outcome, stopwatch.elapsed())
+    };
+    Ok(Run {
+        finished,
+        account,
+        is_aborted,
+    })
+}
