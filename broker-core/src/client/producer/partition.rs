@@ -66,10 +66,6 @@ impl Partition {
         };
         self.id = id;
         self.leader = None;
-        for batch in &mut self.queue {
-            batch.sent_epoch = LeaderEpoch::NONE;
-            batch.retry_at = Instant(0);
-        }
         true
     }
 
@@ -131,7 +127,9 @@ impl Partition {
         }
         batch.attempts += 1;
         batch.is_renumbered = false;
-        batch.sent_epoch = self.leader.map_or(LeaderEpoch::NONE, |(_, epoch)| epoch);
+        if let Some((_, epoch)) = self.leader {
+            batch.sent_epoch = batch.sent_epoch.max(epoch);
+        }
         self.on_wire += 1;
         self.in_flight.push(batch);
     }

@@ -55,6 +55,8 @@ fn what_waits_goes_to_the_new_topic_under_its_numbers() {
     let mut arrived = Vec::new();
     // The first goes alone: the new log does not know the producer.
     for together in [1, 2] {
+        // The second batch has just failed, and backs off.
+        bench.pass(ms(200));
         let mut sent = bench.requests();
         sent.retain(|sent| matches!(sent.body, Request::Produce(_)));
         assert_eq!(sent.len(), together);
@@ -125,4 +127,24 @@ fn ids_that_were_learnt_the_wrong_way_round_are_put_right() {
         sent = learn(&mut bench, Some(TOPIC.0));
     }
     panic!("it keeps to the topic that was deleted");
+}
+
+#[test]
+fn a_new_topic_id_does_not_cut_a_back_off_short() {
+    let config = ProducerConfig {
+        retry_backoff_ms: 10_000,
+        retry_backoff_max_ms: 10_000,
+        ..config()
+    };
+    let mut bench = Bench::warm(config, 1);
+    bench.pass(ms(20_000));
+    bench.send("a");
+    let sent = bench.request();
+    bench.answer(&sent, ErrorCode::UnknownTopicId, None);
+    let is_produce = |sent: &Sent| matches!(sent.body, Request::Produce(_));
+    assert!(!learn(&mut bench, Some(200)).iter().any(is_produce));
+    bench.pass(ms(5_000));
+    assert!(!bench.requests().iter().any(is_produce));
+    bench.pass(ms(8_000));
+    assert!(bench.requests().iter().any(is_produce));
 }
