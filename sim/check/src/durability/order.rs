@@ -149,9 +149,10 @@ impl SendOrder {
         let (partition, sends, nodes) = (site.partition, &site.model.sends, scene.nodes);
         let (may_be_retry, retry) = self.retry(scene, site, send, commit.at);
         let append = || partition.append_of_record(send.uid, site.offset, Some(commit.at));
+        let is_idempotent = partition.ledger.producer_at(site.offset).is_some();
         let ruling = if !may_be_retry {
             Ruling::Violation
-        } else if !commit.idempotent && sends.promise(send).is_some_and(|promise| promise.may_double) {
+        } else if !is_idempotent && sends.promise(send).is_some_and(|promise| promise.may_double) {
             Clause::RetryWithoutIdempotence.into()
         } else if append().is_some_and(|append| partition.began_behind(append.slot as usize, first, append.at)) {
             Clause::ProducerStateDeleted.into()
@@ -186,7 +187,8 @@ impl SendOrder {
         });
         let had_no_ack = matches!(send.outcome, Outcome::Unknown | Outcome::Pending)
             || sends.ack(send).is_some_and(|ack| ack.acks == Acks::None);
-        let ruling = match commit.idempotent {
+        let is_idempotent = partition.ledger.producer_at(site.offset).is_some();
+        let ruling = match is_idempotent {
             false if may_reorder => Clause::InFlightWithoutIdempotence.into(),
             false if had_no_ack => Clause::LateRequest.into(),
             _ => self.ruling(

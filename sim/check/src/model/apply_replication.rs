@@ -175,13 +175,11 @@ impl<'a> Partition {
         } else if log.shares(&ledger.batches, first) {
             let isr = replica.leading.as_ref().map(|leading| leading.maximal_isr);
             for (index, batch) in from(first) {
-                let content = log.records(index);
                 let commit = Commit {
                     at: scene.at,
                     isr: isr.unwrap_or_default(),
-                    idempotent: content.is_none_or(|content| content.producer_id().0 >= 0),
                 };
-                ledger.freeze(*batch, commit, content);
+                ledger.freeze(*batch, commit, log.records(index));
             }
         }
         let committed = first..ledger.batches.len();

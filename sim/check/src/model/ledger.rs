@@ -64,8 +64,6 @@ pub(crate) struct Commit {
     pub at: At,
     /// The maximal ISR then: all of them had it.
     pub isr: ReplicaSet,
-    /// Whether its producer was idempotent.
-    pub idempotent: bool,
 }
 
 /// A committed record.

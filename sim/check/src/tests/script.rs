@@ -377,6 +377,9 @@ pub fn scenario(contract: Contract) -> Scenario {
     let more: &[&str] = if copies { &["retry", "dead"] } else { &[] };
     let topics = ["orders"].iter().chain(more);
     Scenario {
+        time: None,
+        directory: None,
+        command: None,
         programs: Vec::new(),
         pipelines: Vec::new(),
         evidence: crate::scenario::Evidence::Clients,
@@ -484,6 +487,7 @@ pub fn scenario(contract: Contract) -> Scenario {
             records: 1,
             sim_time: ms,
             memory: 1,
+            busy: None,
         },
     }
 }
