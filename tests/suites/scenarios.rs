@@ -85,14 +85,17 @@ fn check_costs_and_faults(folder: PathBuf, trials: &[Value]) -> Result<(), Faile
     {
         let (name, scenario) = (&found.name, files::load(found)?.scenario);
         let mut trials = trials.iter().filter(|trial| trial["scenario"] == **name);
-        let first = trials.clone().find(|trial| trial["seed"] == scenario.seeds.start);
-        let events = first
-            .and_then(|trial| trial["events"].as_u64())
-            .ok_or(format!("{name} did not run"))?;
-        let estimated = estimate(&scenario.case(scenario.seeds.start)).events;
+        // A drawn trial may be far from the rest, such as one with a storm of retries.
+        let cost = |trial: &Value| {
+            let estimated = estimate(&scenario.case(trial["seed"].as_u64()?)).events;
+            Some((estimated, trial["events"].as_u64()?))
+        };
+        let mut costs: Vec<(u64, u64)> = trials.clone().filter_map(cost).collect();
+        costs.sort_by_key(|(estimated, events)| events * 1_000 / (estimated + 1));
+        let &(estimated, events) = costs.get(costs.len() / 2).ok_or(format!("{name} did not run"))?;
         if estimated > 3 * events || events > 3 * estimated {
             errors.push(format!(
-                "{name}: {estimated} events were estimated, and there were {events}"
+                "{name}: {estimated} events were estimated for the median trial, and there were {events}"
             ));
         }
         let has_faults = !scenario.faults.is_empty() || scenario.nemesis.is_some();
