@@ -90,10 +90,11 @@ impl Progress {
             Shown::Lines { last } => {
                 if elapsed.saturating_sub(*last) >= LINE_EVERY && !message.is_empty() {
                     *last = elapsed;
-                    let of = self
-                        .total
-                        .map_or(String::new(), |total| format!("/{}", show_count(total)));
-                    eprintln!("{}{of} trials, {message}", show_count(self.done));
+                    let trials = match self.total {
+                        Some(total) => format!("{}/{} trials", show_count(self.done), show_count(total)),
+                        None => counted(self.done, "trial"),
+                    };
+                    eprintln!("{trials}, {message}");
                 }
             }
             Shown::Bar(bar) => {
@@ -126,13 +127,23 @@ impl Progress {
 /// An executor that shows how many trials another has run. It writes lines, since results come in between.
 pub struct Reporting<'a> {
     inner: &'a dyn Executor,
-    progress: Mutex<Progress>,
+    is_quiet: bool,
+    /// Starts with the first trial, which may be long after this was made.
+    progress: Mutex<Option<Progress>>,
 }
 
 impl<'a> Reporting<'a> {
     pub fn new(inner: &'a dyn Executor, voice: &Voice) -> Reporting<'a> {
-        let progress = Mutex::new(Progress::new(None, false, voice.is_quiet()));
-        Reporting { inner, progress }
+        Reporting {
+            inner,
+            is_quiet: voice.is_quiet(),
+            progress: Mutex::new(None),
+        }
+    }
+
+    fn with_progress(&self, update: impl FnOnce(&mut Progress)) {
+        let mut progress = self.progress.lock().unwrap_or_else(PoisonError::into_inner);
+        update(progress.get_or_insert_with(|| Progress::new(None, false, self.is_quiet)));
     }
 }
 
@@ -146,10 +157,12 @@ impl Executor for Reporting<'_> {
     }
 
     fn execute(&self, scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> io::Result<Finished> {
+        self.with_progress(|_| {});
         let finished = self.inner.execute(scenario, seed, wanted)?;
-        let mut progress = self.progress.lock().unwrap_or_else(PoisonError::into_inner);
-        progress.trial(&scenario.name, &finished.outcome, finished.wall);
-        progress.tick(None);
+        self.with_progress(|progress| {
+            progress.trial(&scenario.name, &finished.outcome, finished.wall);
+            progress.tick(None);
+        });
         Ok(finished)
     }
 }
