@@ -35,7 +35,10 @@ function invoice(order) {
 async function bill({ batch }) {
   const { topic, partition } = batch;
   const offset = String(BigInt(batch.lastOffset()) + 1n);
-  const commit = () => consumer.commitOffsets([{ topic, partition, offset }]);
+  // An error that escapes from here can stop the consumer for good. The next commit covers these orders, or the next
+  // owner bills them again.
+  const commit = () =>
+    consumer.commitOffsets([{ topic, partition, offset }]).catch((error) => console.error(`commit failed: ${error}`));
   const send = () => producer.send({ topic: "invoices", messages: batch.messages.map(invoice) });
   if (commitEarly) {
     await commit(); // The bug: the invoices have not been written yet.
