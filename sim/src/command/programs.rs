@@ -17,7 +17,7 @@ use crate::scenario::{self, MainCommand, Scenario, Time};
 ///
 /// Its folders become absolute, so that every file that is derived from it runs from wherever it is kept.
 pub fn load_virtual(path: &Path, command: &[OsString]) -> Result<Loaded, PlanError> {
-    let mut loaded = files::load_for_real_clients(path)?;
+    let mut loaded = files::load_for_real_clients(path, Some(Time::Virtual))?;
     let (base, scenario) = (base(path), &mut loaded.scenario);
     if !command.is_empty() {
         let argv = command.iter().map(|word| text(Path::new(word)));
@@ -39,11 +39,16 @@ pub fn load_virtual(path: &Path, command: &[OsString]) -> Result<Loaded, PlanErr
 
 /// Reads a file for `--exec`.
 pub fn load_to_exec(path: &Path, command: &[OsString], overrides: &Overrides) -> Result<Loaded, PlanError> {
-    let mut loaded = load_virtual(path, command)?;
-    if loaded.scenario.time.replace(Time::Virtual) == Some(Time::Real) {
+    let loaded = load_virtual(path, command)?;
+    if time_of(path) == Some(Time::Real) {
         return Err(PlanError::RealTime(loaded.scenario.name));
     }
     Ok(overrides.apply(loaded)?)
+}
+
+/// The clock that a file asks for. Its errors are left to whoever loads it next.
+pub fn time_of(path: &Path) -> Option<Time> {
+    files::load_for_real_clients(path, None).ok()?.scenario.time
 }
 
 /// The folder that a file's relative paths start from.

@@ -8,6 +8,8 @@ use super::include::with_included;
 use super::shipped;
 use super::source_file::{canonical, show, unreadable};
 use crate::scenario::Scenario;
+#[cfg(feature = "command")]
+use crate::scenario::Time;
 use crate::scenario::parse::parse_sources;
 use crate::toml_file::error::ScenarioError;
 use crate::toml_file::reader::Marks;
@@ -200,23 +202,24 @@ fn find_one(path: &Path) -> Result<Found, ScenarioError> {
     Ok(one)
 }
 
-/// Reads one file for `serve` or `exec`. Its faults may name topics and groups that real clients create.
+/// Reads one file for `serve` or `exec`. Its faults may name topics and groups that real clients create. `time`
+/// overrides the file's.
 #[cfg(feature = "command")]
-pub(crate) fn load_for_real_clients(path: &Path) -> Result<Loaded, ScenarioError> {
+pub(crate) fn load_for_real_clients(path: &Path, time: Option<Time>) -> Result<Loaded, ScenarioError> {
     let found = find_one(path)?;
-    for_real_clients(&found, with_included(&found.path)?)
+    for_real_clients(&found, with_included(&found.path)?, time)
 }
 
 /// The same for a built-in text.
 #[cfg(feature = "command")]
 pub(crate) fn text_for_real_clients(name: &str, text: &str) -> Result<Loaded, ScenarioError> {
     let (sources, name, path) = (Sources::one(name, text), name.to_owned(), PathBuf::from(name));
-    for_real_clients(&Found { name, path }, sources)
+    for_real_clients(&Found { name, path }, sources, None)
 }
 
 #[cfg(feature = "command")]
-fn for_real_clients(found: &Found, sources: Sources) -> Result<Loaded, ScenarioError> {
-    let parsed = sim_scenario::scenario::parse::parse_for_real_clients(&found.name, sources.clone())?;
+fn for_real_clients(found: &Found, sources: Sources, time: Option<Time>) -> Result<Loaded, ScenarioError> {
+    let parsed = sim_scenario::scenario::parse::parse_for_real_clients(&found.name, sources.clone(), time)?;
     Ok(Loaded {
         path: found.path.clone(),
         sources,

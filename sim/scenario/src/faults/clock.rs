@@ -104,7 +104,11 @@ impl FaultKind for Clock {
     }
 
     fn problems(&self, _: Duration, scenario: &Surroundings) -> Vec<Objection> {
-        let (why, instead) = ("it reads the host's clocks", "change the clocks of brokers instead");
+        if scenario.has_virtual_time {
+            return Vec::new();
+        }
+        let why = "it reads the host's clocks";
+        let instead = "set `time = \"virtual\"`, or change the clocks of brokers instead";
         Objection::of("clock.target", scenario.is_simulated(&self.target, why, instead))
     }
 

@@ -35,6 +35,8 @@ pub struct Surroundings {
     pub programs: Vec<Programs>,
     /// Whether real clients may create topics and groups that the scenario does not declare.
     pub has_real_clients: bool,
+    /// Whether real processes read the trial's clocks.
+    pub has_virtual_time: bool,
     /// The consumer groups of the workers and the pipelines.
     pub groups: Vec<String>,
     /// The services that workers call.

@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use toml::de::DeTable;
 
-use super::reading::{Case, document, read_case};
-use super::{Evidence, Scenario};
+use super::reading::{Case, Imposed, document, read_case};
+use super::{Evidence, Scenario, Time};
 use crate::toml_file::error::{Problem, ScenarioError};
 use crate::toml_file::sources::Sources;
 
@@ -40,30 +40,26 @@ pub fn parse(name: &str, path: &str, text: &str) -> Result<Parsed, ScenarioError
 /// [`ScenarioError::Invalid`] with everything that is wrong.
 #[doc(hidden)]
 pub fn parse_sources(name: &str, sources: Sources, own: &[(String, u32)]) -> Result<Parsed, ScenarioError> {
-    parse_cases(name, sources, own, None)
+    parse_cases(name, sources, own, Imposed::default())
 }
 
 /// Reads a file for `trial serve` or `trial exec`: as if it said `evidence = "wire"`, so that its faults may name topics and
-/// groups that it does not declare.
+/// groups that it does not declare. `time` overrides the file's.
 ///
 /// # Errors
 /// [`ScenarioError::Invalid`] with everything that is wrong.
 #[doc(hidden)]
-pub fn parse_for_real_clients(name: &str, sources: Sources) -> Result<Parsed, ScenarioError> {
-    parse_cases(name, sources, &[], Some(Evidence::Wire))
+pub fn parse_for_real_clients(name: &str, sources: Sources, time: Option<Time>) -> Result<Parsed, ScenarioError> {
+    let evidence = Some(Evidence::Wire);
+    parse_cases(name, sources, &[], Imposed { evidence, time })
 }
 
-fn parse_cases(
-    name: &str,
-    sources: Sources,
-    own: &[(String, u32)],
-    evidence: Option<Evidence>,
-) -> Result<Parsed, ScenarioError> {
+fn parse_cases(name: &str, sources: Sources, own: &[(String, u32)], imposed: Imposed) -> Result<Parsed, ScenarioError> {
     let cases = Cases {
         name: name.to_owned(),
         sources: sources.clone(),
         own: own.to_vec(),
-        evidence,
+        imposed,
         tried: Tried::default(),
     };
     cases
@@ -80,8 +76,7 @@ pub struct Cases {
     sources: Sources,
     /// The programs of a user, by name and number of instances.
     own: Vec<(String, u32)>,
-    /// Overrides the file's `evidence`.
-    evidence: Option<Evidence>,
+    imposed: Imposed,
     tried: Tried,
 }
 
@@ -148,7 +143,7 @@ impl Cases {
     }
 
     fn read(&self, document: &DeTable<'_>, seed: u64) -> Result<Case, Vec<Problem>> {
-        read_case(&self.name, document, &self.own, self.evidence, seed)
+        read_case(&self.name, document, &self.own, self.imposed, seed)
     }
 
     /// The cases of those of `seeds` that can be read, possible or not. The text is parsed at most once.

@@ -3,7 +3,7 @@
 
 use toml::de::DeTable;
 
-use super::{Evidence, Scenario, TOP, keys, validate};
+use super::{Evidence, Scenario, TOP, Time, keys, validate};
 use crate::toml_file::dotted::join_keys;
 use crate::toml_file::draws::{Draws, Numbers, draw};
 use crate::toml_file::error::Problem;
@@ -32,8 +32,14 @@ pub(super) struct Case {
     pub conflicts: Vec<Problem>,
 }
 
-/// Reads the case of `seed` from a [`document`]. `own` are the programs of a user, by name and number of instances; `evidence` overrides
-/// the file's.
+/// The keys that a command overrides. They are set before validation, because they decide which faults are possible.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
+pub(super) struct Imposed {
+    pub evidence: Option<Evidence>,
+    pub time: Option<Time>,
+}
+
+/// Reads the case of `seed` from a [`document`]. `own` are the programs of a user, by name and number of instances.
 ///
 /// # Errors
 /// What is wrong for every seed that draws it.
@@ -41,7 +47,7 @@ pub(super) fn read_case(
     name: &str,
     document: &DeTable<'_>,
     own: &[(String, u32)],
-    evidence: Option<Evidence>,
+    imposed: Imposed,
     seed: u64,
 ) -> Result<Case, Vec<Problem>> {
     let shared = keys::OF_ALL_SEEDS.map(|key| (key, document.get(key).map(|value| value.span()).unwrap_or_default()));
@@ -61,7 +67,8 @@ pub(super) fn read_case(
     let read = Scenario::read(&Table::top(&notes, &document, &TOP));
     let scenario = Scenario {
         name: name.to_owned(),
-        evidence: evidence.unwrap_or(read.evidence),
+        evidence: imposed.evidence.unwrap_or(read.evidence),
+        time: imposed.time.or(read.time),
         ..read
     };
     let (problems, mut marks) = notes.finish();

@@ -52,6 +52,7 @@ impl Scenario {
                 .map(|group| programs(&group.name, group.count))
                 .collect(),
             has_real_clients: self.admits_real_clients(),
+            has_virtual_time: self.time == Some(super::Time::Virtual),
             groups: groups.collect(),
             services: self.services.iter().map(|service| service.name.clone()).collect(),
             transaction_partitions: self.cluster.config.transaction_state_log_num_partitions,

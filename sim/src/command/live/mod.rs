@@ -38,7 +38,7 @@ hardware = { cpu_per_request = "0s", cpu_per_byte = "0s", fsync = "0s", nic = "1
 /// Serves a cluster until it is interrupted.
 pub fn serve(args: &ServeArgs, host: &Host) -> Exit {
     let loaded = match &args.file {
-        Some(file) => files::load_for_real_clients(file),
+        Some(file) => files::load_for_real_clients(file, None),
         None => files::text_for_real_clients("serve", DEFAULT_SCENARIO),
     };
     let default_control = if args.port == BROKER_PORT { CONTROL_PORT } else { 0 };
@@ -68,27 +68,22 @@ pub fn exec(args: &ExecArgs, host: &Host) -> Exit {
             ..plan
         })
     };
-    let loaded = files::load_for_real_clients(&args.file).map_err(PlanError::from);
-    let asks_for_virtual = |loaded: &Loaded| loaded.scenario.time == Some(Time::Virtual) && !args.real_time;
-    if args.virtual_time || loaded.as_ref().is_ok_and(asks_for_virtual) {
-        let plan = programs::load_virtual(&args.file, &args.command).and_then(|mut loaded| {
-            loaded.scenario.time = Some(Time::Virtual);
-            plan(1, loaded)
-        });
+    let time = programs::time_of(&args.file);
+    if args.virtual_time || time == Some(Time::Virtual) && !args.real_time {
+        let plan = programs::load_virtual(&args.file, &args.command).and_then(|loaded| plan(1, loaded));
         return run(plan, None, echo, &args.common, &args.sweep, host);
     }
-    // A trial in real time mostly waits.
-    let plan = loaded.and_then(|loaded| match &loaded.scenario {
-        scenario if args.command.is_empty() && scenario.programs.is_empty() && scenario.command.is_none() => {
-            Err(PlanError::NothingToExec)
-        }
-        _ => {
-            // Its kept scenario must not claim that a seed repeats it.
-            let mut loaded = loaded;
-            loaded.scenario.time = loaded.scenario.time.map(|_| Time::Real);
-            plan(4, loaded)
-        }
-    });
+    // Its kept scenario must not claim that a seed repeats it.
+    let loaded = files::load_for_real_clients(&args.file, time.map(|_| Time::Real));
+    let plan = loaded
+        .map_err(PlanError::from)
+        .and_then(|loaded| match &loaded.scenario {
+            scenario if args.command.is_empty() && scenario.programs.is_empty() && scenario.command.is_none() => {
+                Err(PlanError::NothingToExec)
+            }
+            // A trial in real time mostly waits.
+            _ => plan(4, loaded),
+        });
     let mode = Mode::Exec {
         command: &args.command,
         directory: programs::base(&args.file),
