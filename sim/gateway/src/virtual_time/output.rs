@@ -72,7 +72,7 @@ impl Stream {
             lines.push(Line {
                 step: 0,
                 time: format!("{}.{:06}s", micros / 1_000_000, micros % 1_000_000),
-                node: format!("client {name}"),
+                node: name.to_owned(),
                 text: format!("prints: {text}"),
             });
         }
