@@ -77,6 +77,8 @@ fn main() -> ExitCode {
         live::routes::TESTS,
         live::rskafka::TESTS,
         live::sweeps::TESTS,
+        #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+        live::virtual_time::TESTS,
     ];
     let trials = rooms.into_iter().flatten().map(|(name, test)| {
         Trial::test(*name, move || {

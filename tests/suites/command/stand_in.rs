@@ -116,6 +116,7 @@ pub fn run(scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> Outcome {
             .record
             .then(|| record(scenario, seed, judgement.word, &measures, digest)),
         timeline: None,
+        programs: None,
         judgement,
         verdict,
         findings,

@@ -22,6 +22,10 @@ pub fn run(mode: &str) -> ! {
                 }
                 _ => 1,
             };
+            if mode == "commits-early" {
+                assert_eq!(coordinator.commit("billing", None, "orders", next + 1), 0);
+                std::thread::sleep(std::time::Duration::from_millis(40));
+            }
             for _ in 0..copies {
                 broker.produce("invoices", -1, &batch(&[&order])).unwrap();
             }

@@ -22,7 +22,7 @@ pub const TESTS: &[(&str, Test)] = tests![
 ];
 
 /// Writes `billing.toml`, whose program is [`super::billing`].
-fn billing(place: &Place, mode: &str, guarantee: &str, more: &str) {
+pub(super) fn billing(place: &Place, mode: &str, guarantee: &str, more: &str) {
     let executable = serde_json::to_string(&std::env::current_exe().unwrap()).unwrap();
     let text = format!(
         r#"duration = "5s"

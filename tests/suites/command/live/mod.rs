@@ -11,6 +11,8 @@ pub mod recorded;
 pub mod routes;
 pub mod rskafka;
 pub mod sweeps;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+pub mod virtual_time;
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;

@@ -1,0 +1,194 @@
+//! Real programs in virtual time: `exec --virtual-time`, and `--exec` of the other commands.
+
+use std::fs;
+use std::io::ErrorKind;
+use std::net::TcpListener;
+use std::process::Stdio;
+
+use super::exec::billing;
+use super::{eventually, real};
+use crate::Test;
+use crate::place::{Place, Said};
+
+pub const TESTS: &[(&str, Test)] = tests![
+    a_seed_repeats_a_trial_with_its_output,
+    a_command_waits_in_virtual_time_and_injects_faults,
+    a_clock_fault_reaches_a_program,
+    a_hunt_finds_shrinks_and_explains_a_programs_bug,
+    without_exec_no_command_of_a_file_runs,
+    a_changed_program_is_reported_as_changed,
+    a_failure_that_differs_in_a_second_run_claims_no_seed,
+    a_busy_loop_is_inconclusive,
+    a_connection_to_the_outside_is_refused_and_named,
+    no_supervised_process_outlives_a_kill_9,
+];
+
+const ONE_BROKER: &str = "cluster = { brokers = 1 }\n";
+
+/// Runs a shell script as the command of `scenario.toml`.
+fn exec(place: &Place, scenario: &str, script: &str) -> Said {
+    place.write("scenario.toml", scenario);
+    Said::by(real(place, "exec scenario.toml --virtual-time --out out -- bash -c").arg(script))
+}
+
+fn a_seed_repeats_a_trial_with_its_output(place: &Place) {
+    let faults = r#"faults = [{ at = "3s", pause = "client billing/1", for = "300ms" }, { at = "4s", kill = "client billing/1", for = "300ms" }]"#;
+    billing(place, "correct", "at-least-once", faults);
+    let sweep = |out: &str, jobs: u32| {
+        let line = format!("exec billing.toml --virtual-time --seeds 0..2 --jobs {jobs} --out {out} --json");
+        let trials = place.real(&line).ended(0).json();
+        assert!(trials.iter().all(|trial| trial["faults_fired"] == 2), "{trials:?}");
+        let log = |seed| place.text(&format!("{out}/billing/{seed}/billing-1.log"));
+        [0, 1].map(|seed| (trials[seed]["digest"].clone(), log(seed)))
+    };
+    let first = sweep("first", 1);
+    assert_eq!(first, sweep("second", 2));
+    assert_ne!(first[0].0, first[1].0);
+    assert_eq!(first[0].1.matches("starts at offset").count(), 2, "{}", first[0].1);
+    for line in ["replay first/billing/1 --json", "replay first/billing/1 --exec --json"] {
+        assert_eq!(place.real(line).ended(0).json()[0]["digest"], first[1].0, "{line}");
+    }
+    assert!(
+        place
+            .text("first/billing/0/timeline.json")
+            .contains("billing/1 starts at offset 0")
+    );
+}
+
+fn a_command_waits_in_virtual_time_and_injects_faults(place: &Place) {
+    let trial = std::env::current_exe().unwrap();
+    let script = format!(
+        "'{}' fault 'kill broker 2' && start=$(date +%s) && sleep 300 && echo slept $(($(date +%s) - start)) s",
+        trial.display()
+    );
+    let said = exec(place, "duration = \"1h\"", &script).ended(0);
+    said.prints("slept 300 s").prints("1 of 1 faults took effect");
+}
+
+fn a_clock_fault_reaches_a_program(place: &Place) {
+    let programs =
+        r#"programs = [{ name = "job", command = "start=$(date +%s); sleep 10; echo $(($(date +%s) - start))" }]"#;
+    let fault = r#"faults = [{ at = "5s", clock = { target = "client job/1", jump = "1h" } }]"#;
+    place.write(
+        "job.toml",
+        &format!("duration = \"20s\"\n{ONE_BROKER}{programs}\n{fault}"),
+    );
+    place.real("exec job.toml --virtual-time --out out").ended(0);
+    assert_eq!(place.text("out/job/0/job-1.log"), "3610\n");
+    place
+        .real("exec job.toml --out out")
+        .ended(64)
+        .prints("time = \"virtual\"");
+}
+
+fn a_hunt_finds_shrinks_and_explains_a_programs_bug(place: &Place) {
+    let nemesis =
+        r#"nemesis = { start = "2s", interval = "500ms", duration = "200ms", weights = { kill_worker = 1 } }"#;
+    billing(place, "commits-early", "at-least-once", nemesis);
+    let said = place
+        .real("hunt billing.toml --exec --trials 20 --fail-fast --out out")
+        .ended(1);
+    said.prints("missing-output");
+    let finding = fs::read_dir(place.0.join("out/findings"))
+        .unwrap()
+        .next()
+        .unwrap()
+        .unwrap()
+        .path();
+    let small = fs::read_to_string(&finding).unwrap();
+    assert_eq!(small.matches("[[faults]]").count(), 1, "{small}");
+    let finding = finding.display();
+    let replayed = place.real(&format!("replay {finding} --exec")).ended(1);
+    replayed.prints("reproduced: the same signature and digest");
+    let explained = place.real(&format!("why {finding} --exec --out why")).ended(1);
+    explained.prints("kill client billing/1");
+}
+
+fn without_exec_no_command_of_a_file_runs(place: &Place) {
+    let programs = r#"programs = [{ name = "job", command = "touch ran" }]"#;
+    place.write(
+        "job.toml",
+        &format!("duration = \"3s\"\ntime = \"virtual\"\n{programs}"),
+    );
+    for (command, exit) in [
+        ("hunt --trials 1", 4),
+        ("shrink --seed 0", 64),
+        ("why --seed 0", 64),
+        ("replay --seed 0", 4),
+    ] {
+        place.real(&format!("{command} job.toml")).ended(exit).prints("--exec");
+    }
+    assert!(!place.0.join("ran").exists());
+    place.real("replay job.toml --seed 0 --exec").ended(0);
+    assert!(place.0.join("ran").exists());
+}
+
+fn a_changed_program_is_reported_as_changed(place: &Place) {
+    place.write("job.sh", "sleep 1; exit 1");
+    place.write("job.toml", &format!("{ONE_BROKER}command = {{ run = \"sh job.sh\" }}"));
+    place
+        .real("shrink job.toml --seed 0 --exec --to small/job.toml --out out")
+        .ended(1);
+    assert!(place.text("small/job.toml").contains("directory = \"..\""));
+    let replay = || place.real("replay small/job.toml --exec");
+    replay().ended(1).prints("reproduced: the same signature and digest");
+    place.write("job.sh", "sleep 1; exit 0");
+    replay()
+        .ended(0)
+        .prints("fixed for this seed: the programs have changed")
+        .prints("job.sh");
+}
+
+fn a_failure_that_differs_in_a_second_run_claims_no_seed(place: &Place) {
+    let script = |file: &str| format!("echo run >>{file}; sleep $(wc -l <{file}); exit 1");
+    let said = exec(place, ONE_BROKER, &script("runs")).ended(3);
+    said.prints("is not deterministic")
+        .prints("the first difference")
+        .prints("command-failed");
+    assert!(!said.out.contains("--seed"), "{}", said.out);
+    place.real("replay out/scenario/0").ended(1);
+
+    // Each run has a state folder of its own.
+    exec(place, ONE_BROKER, &script("$TRIAL_STATE/runs"))
+        .ended(1)
+        .prints("--seed 0 --exec");
+}
+
+fn a_busy_loop_is_inconclusive(place: &Place) {
+    let scenario = format!("{ONE_BROKER}limits = {{ busy = \"500ms\" }}");
+    let said = exec(place, &scenario, "while :; do :; done").ended(2);
+    said.prints("thread 1 of external (bash) is in a busy loop");
+}
+
+fn a_connection_to_the_outside_is_refused_and_named(place: &Place) {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    listener.set_nonblocking(true).unwrap();
+    let port = listener.local_addr().unwrap().port();
+    let said = exec(place, ONE_BROKER, &format!("exec 3<>/dev/tcp/127.0.0.1/{port}")).ended(1);
+    said.prints(&format!("127.0.0.1:{port}"))
+        .prints("as one of the programs");
+    assert_eq!(listener.accept().unwrap_err().kind(), ErrorKind::WouldBlock);
+}
+
+fn no_supervised_process_outlives_a_kill_9(place: &Place) {
+    // A process id means nothing outside the trial's namespace, so the processes are found by their folder.
+    let folder = place.0.join("programs");
+    let count = || {
+        let processes = fs::read_dir("/proc").unwrap().flatten();
+        processes
+            .filter(|process| fs::read_link(process.path().join("cwd")).is_ok_and(|cwd| cwd == folder))
+            .count()
+    };
+    let programs =
+        r#"programs = [{ name = "job", command = "sleep 99999 & setsid sleep 99999 & sleep 1; while :; do :; done" }]"#;
+    place.write(
+        "programs/job.toml",
+        &format!("{ONE_BROKER}limits = {{ busy = \"10m\" }}\n{programs}"),
+    );
+    let mut command = real(place, "exec programs/job.toml --virtual-time --out out");
+    let mut trial = command.env("TMPDIR", &place.0).stdout(Stdio::null()).spawn().unwrap();
+    eventually("all have started", || (count() >= 3).then_some(()));
+    trial.kill().unwrap();
+    trial.wait().unwrap();
+    eventually("all are gone", || (count() == 0).then_some(()));
+}
