@@ -8,7 +8,7 @@ installed=$root/target/interop
 TRIAL=$(realpath "${TRIAL:-$root/target/release/trial}")
 [[ -x $TRIAL ]] || { echo "$TRIAL is missing: run \`cargo build --release\`, or set TRIAL" >&2 && exit 64; }
 export TRIAL
-export PATH=$installed/python/bin:$PATH:$installed/openjdk/bin:$installed/maven/bin:$installed/nodejs/bin
+export PATH=$installed/python/bin:$PATH:$installed/openjdk/bin:$installed/maven/bin:$installed/nodejs/bin:$installed/go/bin
 export PYTHONPATH=$interop:$root/tests/kafka PYTHONPYCACHEPREFIX=$installed/pycache
 export NODE_PATH=$installed/node/node_modules
 export MAVEN_OPTS="-Xmx256m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC"

@@ -49,6 +49,8 @@ def test_a_group_resumes_after_a_leader_kill(server):
         assert producer.send("orders", b"after", partition=0).get(PATIENCE).offset == 1
         assert server.leader("orders", 0) != old_leader
     with consumer(server) as second:
+        # If kafka-python joins before it has the topic's metadata, it assigns itself nothing.
+        eventually(lambda: second.partitions_for_topic("orders"))
         assert receive(second, 1)[0].value == b"after"
         assert second.committed(TopicPartition("orders", 0)) == 1
 
