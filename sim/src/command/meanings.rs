@@ -151,6 +151,7 @@ real clients: any Kafka client can connect to a trial that runs in real time
   trial serve [FILE]            prints `bootstrap.servers=…`, and judges the traffic after Ctrl-C
   trial exec FILE -- COMMAND    runs a command, or the file's `programs`, with KAFKA_BOOTSTRAP_SERVERS set
   trial fault 'kill broker 1'   injects a fault into either
+  With `--virtual-time`, `exec` is faster and repeats from its seed. See docs/virtual-time.md.
   Topics are created on demand for real clients, but not for simulated ones. See docs/real-clients.md.
 ";
 
