@@ -40,7 +40,8 @@ table! {
     SYS_epoll_wait | SYS_epoll_pwait | SYS_epoll_pwait2 => polls::epoll_wait,
 
     SYS_read | SYS_readv | SYS_preadv2 | SYS_recvfrom | SYS_recvmsg => transfers::read,
-    SYS_write | SYS_writev | SYS_pwritev2 | SYS_sendto | SYS_sendmsg => transfers::write,
+    SYS_write | SYS_writev | SYS_pwritev2 => transfers::write,
+    SYS_sendto | SYS_sendmsg => network::send,
     SYS_sendfile | SYS_splice | SYS_tee | SYS_sendmmsg | SYS_recvmmsg => transfers::bulk,
 
     SYS_socket => network::socket,

@@ -240,7 +240,7 @@ fn refuse_outside(supervisor: &mut Supervisor, call: &Call, address: SocketAddrV
 }
 
 /// Refuses a destination outside the trial. Returns true if the call has none at all.
-pub(super) fn check_destination(supervisor: &mut Supervisor, call: &Call, address: u64, length: u64) -> Result<bool> {
+fn check_destination(supervisor: &mut Supervisor, call: &Call, address: u64, length: u64) -> Result<bool> {
     if address == 0 || length as u32 == 0 {
         return Ok(true);
     }
@@ -364,4 +364,18 @@ fn unix_name(call: &Call, name: &[u8]) -> Option<UnixName> {
         device: file.st_dev,
         inode: file.st_ino,
     })
+}
+
+/// `sendto` and `sendmsg`. Without a destination and control messages, they are plain writes.
+pub(super) fn send(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step> {
+    let is_plain = if call.number == libc::SYS_sendto {
+        check_destination(supervisor, call, call.args[4], call.args[5])?
+    } else {
+        let [name, name_length, _, _, _, control_length] = call.tracee().read_words(call.args[1])?;
+        check_destination(supervisor, call, name, name_length)? && control_length == 0
+    };
+    match is_plain {
+        true => transfers::write(supervisor, call),
+        false => transfers::bulk(supervisor, call),
+    }
 }

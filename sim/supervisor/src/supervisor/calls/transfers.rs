@@ -8,7 +8,7 @@ use rustix::io::{Errno, Result};
 use rustix::net::sockopt::{Timeout, socket_timeout};
 use rustix::net::{RecvFlags, SendFlags, recv, send};
 
-use super::{host, network};
+use super::host;
 use crate::clock::{MICROSECOND, MILLISECOND};
 use crate::supervisor::Supervisor;
 use crate::supervisor::call::{Call, Descriptor, Step, Wait};
@@ -119,17 +119,6 @@ fn receive_all(call: &mut Call) -> Result<Step> {
 
 /// The kernel would block until everything is written, so the supervisor writes as much as fits each time.
 pub(super) fn write(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step> {
-    let is_plain = match call.number {
-        libc::SYS_sendto => network::check_destination(supervisor, call, call.args[4], call.args[5])?,
-        libc::SYS_sendmsg => {
-            let [name, name_length, _, _, _, control_length] = call.tracee().read_words(call.args[1])?;
-            network::check_destination(supervisor, call, name, name_length)? && control_length == 0
-        }
-        _ => true,
-    };
-    if !is_plain {
-        return bulk(supervisor, call);
-    }
     if !matches!(classify(supervisor, call, PollFlags::OUT)?, Target::Blocking) {
         return Ok(Step::Pass);
     }
