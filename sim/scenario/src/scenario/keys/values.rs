@@ -51,6 +51,16 @@ pub const VALUES: &[NamedValue] = &[
         "checks see only the clients' requests and responses, as with real clients; faults may name topics and groups that the file does not declare",
     ),
     value(
+        "time",
+        "real",
+        "programs run on the host's clock, and only the recording repeats a trial",
+    ),
+    value(
+        "time",
+        "virtual",
+        "programs run on the trial's clock, and the seed repeats a trial",
+    ),
+    value(
         "pipelines.guarantee",
         "at-least-once",
         "every input record has one result or more",
