@@ -323,7 +323,7 @@ fn every_word_behind_a_key_is_explained() {
         let example = line(&text, "example:");
         assert!(example.contains(&format!("\"{word}\"")), "{example}");
         match *key {
-            "expect" | "evidence" => is_read(&with("", example)),
+            "expect" | "evidence" | "time" => is_read(&with("", example)),
             "pipelines.guarantee" => {
                 let pipeline = format!(r#"input = "orders", outputs = ["out"], match = "key", {example}"#);
                 let topic = "[[topics]]\nname = \"out\"\n";
