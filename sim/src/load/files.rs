@@ -219,7 +219,7 @@ pub(crate) fn text_for_real_clients(name: &str, text: &str) -> Result<Loaded, Sc
 
 #[cfg(feature = "command")]
 fn for_real_clients(found: &Found, sources: Sources, time: Option<Time>) -> Result<Loaded, ScenarioError> {
-    let parsed = sim_scenario::scenario::parse::parse_for_real_clients(&found.name, sources.clone(), time)?;
+    let parsed = sim_scenario::scenario::parse::parse_with_time(&found.name, sources.clone(), time)?;
     Ok(Loaded {
         path: found.path.clone(),
         sources,
