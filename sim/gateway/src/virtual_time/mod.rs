@@ -18,7 +18,7 @@ use std::{fs, io};
 
 use broker_core::digest::digest_of;
 use sim_history::history::SimTime;
-pub use sim_supervisor::{Account, Journal};
+pub use sim_supervisor::Account;
 use sim_supervisor::{Event, Supervisor};
 use sim_world::traced::Line;
 use sim_world::world::external::{Arrival, Emission, Gateway};

@@ -40,7 +40,6 @@ pub enum Stop {
 pub struct Tracer {
     /// Stops that were reported while another thread was waited for. An end stays until it is forgotten.
     reported: BTreeMap<Tracee, Stop>,
-    pub stops: u64,
 }
 
 impl Tracer {
@@ -60,7 +59,6 @@ impl Tracer {
                 Err(Errno::INTR) => continue,
                 Err(_) => return Stop::Ended(ExitStatus::from_raw(libc::SIGKILL)),
             };
-            self.stops += 1;
             if reporter == tracee && !matches!(stop, Stop::Ended(_)) {
                 return stop;
             }

@@ -75,8 +75,6 @@ pub struct Account {
     pub inputs: BTreeSet<PathBuf>,
     /// What they were refused, a sentence each.
     pub warnings: Vec<String>,
-    /// How often a thread stopped.
-    pub stops: u64,
 }
 
 /// Runs programs in virtual time.
@@ -269,7 +267,6 @@ impl Supervisor {
             journal: std::mem::take(&mut self.journal),
             inputs: self.files.take_inputs(&self.launcher.folder),
             warnings: std::mem::take(&mut self.warnings),
-            stops: self.tracer.stops,
         }
     }
 
