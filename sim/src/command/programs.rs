@@ -46,7 +46,7 @@ pub fn load_to_exec(path: &Path, command: &[OsString], overrides: &Overrides) ->
     Ok(overrides.apply(loaded)?)
 }
 
-/// The clock that a file asks for. Its errors are left to whoever loads it next.
+/// The clock that a file asks for. `None` for an invalid file too: loading it reports the error.
 pub fn time_of(path: &Path) -> Option<Time> {
     files::load_for_real_clients(path, None).ok()?.scenario.time
 }

@@ -27,7 +27,7 @@ const AMOUNTS: [&str; 9] = [
 /// The keys that hold a moment of the trial.
 const MOMENTS: [&str; 4] = ["at", "start", "stop", "warm_up"];
 
-/// The keys that say what counts as a failure. Changing them would make one up.
+/// The keys that say what is tested, and what counts as a failure. Changing them would make one up.
 const JUDGING: [&str; 11] = [
     "settle",
     "expect",

@@ -183,7 +183,7 @@ section! {
         key("services", Tables(&service::SERVICE), Value("[]"), "what the workers call besides the cluster");
     programs: Vec<ProgramGroup> => tables(|table| Some(ProgramGroup::read(table)), ProgramGroup::write),
         key("programs", Tables(&programs::PROGRAM), Value("[]"),
-            "groups of identical real processes, which only `trial exec` starts");
+            "groups of identical real processes, which only `trial exec` and `--exec` start");
     command: Option<MainCommand> => optional(MainCommand::read, MainCommand::write),
         key("command", Table(&programs::COMMAND), Words("none: the programs run for `duration`"),
             "a real process whose end is the trial's, such as a test suite; `trial exec FILE -- COMMAND` replaces it");

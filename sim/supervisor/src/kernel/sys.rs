@@ -156,7 +156,10 @@ pub fn isolate_descriptors() -> Result<()> {
 }
 
 pub fn cpuid(leaf: u32, subleaf: u32) -> CpuidResult {
-    #[allow(unused_unsafe, reason = "older compilers need it")]
+    #[allow(
+        unused_unsafe,
+        reason = "the intrinsic is unsafe in Rust 1.91, and safe in later releases"
+    )]
     // SAFETY: every x86-64 processor has the instruction.
     unsafe {
         __cpuid_count(leaf, subleaf)

@@ -181,7 +181,7 @@ pub(super) fn listen(supervisor: &mut Supervisor, call: &mut Call) -> Result<Ste
         let port = supervisor.network.bind_ephemeral(&socket)?;
         supervisor.network.served.insert(port);
     }
-    // A client learns the credentials of whoever made this call.
+    // The program makes this call itself, because clients get the caller's credentials from `SO_PEERCRED`.
     supervisor
         .make(call, call.args_with(1, BACKLOG as u64))
         .map(Step::Return)
