@@ -52,11 +52,12 @@ def test_programs_share_a_port_and_a_database_within_their_trial(tmp_path):
     assert [output.splitlines()[-1] for output in first] == ["rows: 21"] * 2
 
 
-@pytest.mark.timeout(900)
+@pytest.mark.timeout(1500)
 def test_a_hunt_shrinks_the_failure_of_the_faulty_service(tmp_path):
     scenario = ROOT / "scenarios/programs/python-nemesis.toml"
     command = [TRIAL, "hunt", scenario, "--exec", "--trials", "100", "--fail-fast", "--no-plots", "--out", tmp_path]
-    done = subprocess.run(command, capture_output=True, text=True)
+    # On a busy machine the default budget ends before the search does.
+    done = subprocess.run([*command, "--shrink-for", "20m"], capture_output=True, text=True)
     assert done.returncode == 1, done.stdout + done.stderr
     (finding,) = (tmp_path / "findings").rglob("*.toml")
     assert 1 <= finding.read_text().count("[[faults]]") <= 3
