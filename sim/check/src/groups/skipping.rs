@@ -13,6 +13,7 @@ use crate::history::{At, Uid};
 use crate::model::blame;
 use crate::model::groups::coordinators::Term;
 use crate::model::groups::copies::Copied;
+use crate::model::groups::offsets::OffsetCommit;
 use crate::model::groups::work::Flags;
 use crate::model::groups::{Group, commit_of};
 use crate::model::witness::{Evidence, Line};
@@ -88,8 +89,17 @@ impl Rule for SkippedProcessing {
         if clause == Some(Clause::CommitBeforeForwarding) {
             return;
         }
-        // So may the previous one, which was not judged if the group had not started on the new partition.
-        let previous = group.offsets.of(partition).last().filter(|_| clause.is_none());
+        // So may the previous one, which was not judged if the group had not started on the new partition. A commit that
+        // was lost with its coordinator did not replace it.
+        let stands = |commit: &&OffsetCommit| {
+            commit.stored_at.is_none() || commit.is_on(model, scene.node) || commit.is_replicated(model)
+        };
+        let previous = group
+            .offsets
+            .of(partition)
+            .iter()
+            .rfind(stands)
+            .filter(|_| clause.is_none());
         let inherited = previous.and_then(|commit| commit.offset.filter(|end| is_inherited(*end, Some(commit.at))));
         let (below, rest): (Vec<_>, Vec<_>) = unfinished.into_iter().partition(|record| Some(record.0) < inherited);
         for (unfinished, clause) in [(below, Some(Clause::RecreatedTopic)), (rest, clause)] {

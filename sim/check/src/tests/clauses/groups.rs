@@ -150,6 +150,16 @@ pub(super) fn membership() -> Vec<Pair> {
         group(AFTER, &format!("{DONE}; {OLD_POSITION}"))
             .allows(Clause::RecreatedTopic, Check::SkippedProcessing)
             .unless("w1 commits n", "wait 10; tick; wait 1; w1 commits n"),
+        // The new owner's commit replaced the old position for good.
+        group(
+            AFTER,
+            &format!("{DONE}; {OLD_POSITION}").replace(
+                "wait 10",
+                "w2 asks n 0; w2 taken n 0 2 is uncommitted; 2 coordinates; wait 10",
+            ),
+        )
+        .allows(Clause::RecreatedTopic, Check::SkippedProcessing)
+        .unless(" is uncommitted", ""),
         // The coordinator was loaded when the topic was deleted.
         group(
             AFTER,
