@@ -16,6 +16,9 @@ const EVENTS_A_SECOND: f64 = 500_000.0;
 /// Events of a request that writes to three replicas.
 const REPLICATED_WRITE: f64 = 7.0;
 
+/// Events of each node while the cluster starts and settles, which is much of a short trial.
+const BOOT: f64 = 200.0;
+
 /// What one trial takes.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub struct Cost {
@@ -51,7 +54,7 @@ pub fn estimate(scenario: &Scenario) -> Cost {
         f64::from(group.count.min(partitions)) * brokers.min(f64::from(partitions)) * 2.0 / wait
     });
     let clients = idle_readers.sum::<f64>() + workers * (brokers * 4.0 + 2.0);
-    let mut events = time * (at_rest + clients);
+    let mut events = nodes * BOOT + time * (at_rest + clients);
     for group in &scenario.producers {
         let stop = group.stop.unwrap_or(scenario.duration).min(scenario.duration);
         let span = stop.saturating_sub(group.start).as_secs_f64();
