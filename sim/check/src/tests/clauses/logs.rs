@@ -13,10 +13,9 @@ const LOOSE_UNCLEAN: Contract = Contract {
     ..UNCLEAN
 };
 
-/// Two reordered batches are lost in an unclean election, and come back in the next.
-const RETURNING: &str =
-    "send a b; isr 1; 1 adopts 1; commit b; commit a; ok b@0 a@1; kill 1; elect 2 isr 2; 2 leads; kill 2
-    start 1; 1 recovers; elect 1 isr 1; 1 leads; 1 hw 2";
+const REORDERED: &str = "send a b; isr 1; 1 adopts 1; commit b; commit a; ok b@0 a@1";
+/// The batches are lost in an unclean election, and come back in the next.
+const RETURNING: &str = "kill 1; elect 2 isr 2; 2 leads; kill 2; start 1; 1 recovers; elect 1 isr 1; 1 leads; 1 hw 2";
 const ACKED_BY_LEADER: &str = "send a; 1 appends a; 1 answers 1 0-0; ok acks=1 a@0";
 const COMMITTED: &str = "send a b; commit a; commit b; ok a@0 b@1";
 /// All replicas lose what follows the first record.
@@ -144,8 +143,9 @@ pub(super) fn producers() -> Vec<Pair> {
             .allows(Clause::InFlightWithoutIdempotence, Check::NonmonotonicSend)
             .unless_under(Kind::Script(ONE_IN_FLIGHT)),
         // The batches are committed again, when their leader no longer shows their records.
-        script(LOOSE_UNCLEAN, RETURNING)
+        script(LOOSE_UNCLEAN, &format!("{REORDERED}; {RETURNING}"))
             .allows(Clause::InFlightWithoutIdempotence, Check::NonmonotonicSend)
+            .unless(RETURNING, "")
             .unless_under(Kind::Script(UNCLEAN)),
         script(ONE_IN_FLIGHT, "send a b; unknown a; commit b; commit a; ok b@0")
             .allows(Clause::LateRequest, Check::NonmonotonicSend)
