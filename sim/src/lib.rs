@@ -115,7 +115,7 @@ pub mod trial {
 
 // Internals. They keep the paths under which they were released.
 #[doc(hidden)]
-pub use observers::{journey, metrics, reached};
+pub use observers::{journey, metrics, observation, reached};
 #[doc(hidden)]
 pub use runner::outcome;
 #[doc(hidden)]
@@ -131,18 +131,18 @@ pub use sweep::capacity;
 
 #[doc(hidden)]
 pub mod check {
-    pub use sim_check::{Checks, Contract, Derived, Finish, Judged, RULES, RuleInfo, Tier, TopicContract};
+    pub use sim_check::{Checks, Contract, Derived, Finish, Judged, RULES, RuleInfo, Tier, TopicContract, id_of};
 }
 
 #[doc(hidden)]
 pub mod scenario {
     pub use sim_scenario::scenario::{
         Backpressure, Bounds, Cases, Cluster, Command, CommitMode, ConsumerGroup, ConsumerStep, Evidence, Expectation,
-        Failure, Fork, Guarantee, Hardware, KeyStrategy, Keys, Limits, MainCommand, Match, Measure, NemesisSpec,
-        Network, OnFenced, Pipeline, ProducerGroup, Profile, ProgramGroup, RecordKeys, Scenario, ScheduledStep,
-        SeekTarget, Service, TOP, Template, Time, Timestamps, Topic, TransactionalIds, Transactions, Weights,
-        WorkerGroup, WorkerProgram, cost, examples, keys, lint, measures, notes, parse, parse_fault, schema, validate,
-        write,
+        Failure, Filter, Fork, Guarantee, Hardware, KeyStrategy, Keys, Limits, MainCommand, Match, Measure,
+        NemesisSpec, Network, OddRecords, OnFenced, OutputOrder, Pipeline, ProducerGroup, Profile, ProgramGroup, Query,
+        Ready, RecordKeys, Restart, Scenario, ScheduledStep, SeekTarget, Service, TOP, Template, Time, Timestamps,
+        Topic, TransactionalIds, Transactions, Weights, WorkerGroup, WorkerProgram, cost, examples, keys, lint,
+        measures, notes, parse, parse_fault, samples, schema, validate, write,
     };
 
     pub use crate::load::{files, shipped};

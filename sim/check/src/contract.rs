@@ -38,6 +38,8 @@ pub struct Contract {
     pub is_from_wire: bool,
     /// The nodes of real processes: first that of the command or the clients of `serve`, then those of the programs.
     pub real_clients: Vec<NodeId>,
+    /// Those of them that are started again when they fail.
+    pub restarting: Vec<NodeId>,
     /// What programs promise to do with their inputs.
     pub pipelines: Vec<Pipeline>,
     /// What wall clocks show at time 0, in epoch milliseconds, unless it is the default.
@@ -94,6 +96,7 @@ impl Contract {
             is_from_wire,
             pipelines: scenario.pipelines.clone(),
             real_clients: Vec::new(),
+            restarting: Vec::new(),
             wall_clock: scenario.wall_clock,
             names: names.clone(),
             has_user_programs: false,

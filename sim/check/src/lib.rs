@@ -67,6 +67,8 @@ use rules::Rules;
 
 pub use contract::{Contract, TopicContract};
 pub use model::external::Derived;
+#[doc(hidden)]
+pub use model::external::ids::id_of;
 pub use rule::Tier;
 pub use rules::{RULES, RuleInfo};
 
@@ -217,6 +219,7 @@ impl Checks {
 
     /// Something affected a node, or ended.
     fn environment_changed(&mut self, at: At, node: NodeId, event: &Environment) {
+        self.model.external.environment_changed(at, node, event);
         let Some(loss) = self.nodes.environment_changed(at, node, event) else {
             return;
         };

@@ -207,4 +207,5 @@ rules! {
     skips: external::consumers::Skips,
     resets: external::consumers::Resets,
     programs: external::progress::Programs,
+    rebalance_storms: external::storms::RebalanceStorms,
 }

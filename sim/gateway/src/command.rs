@@ -8,7 +8,9 @@ use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 use std::time::Duration;
 
-use crate::tail::Tail;
+use sim_world::world::external::Arrival;
+
+use crate::tail::{Tail, last_lines};
 
 /// How long a process may take to stop before it is killed.
 pub(crate) const GRACE: Duration = Duration::from_secs(15);
@@ -16,6 +18,8 @@ pub(crate) const GRACE: Duration = Duration::from_secs(15);
 pub(crate) const LINGER: Duration = Duration::from_secs(1);
 /// Output beyond this size of its file is not kept.
 const MAX_LOG: u64 = 64 << 20;
+/// The most that a source or a sink may print.
+const MAX_LISTING: usize = 16 << 20;
 
 /// What to run for a client.
 #[derive(Clone, Debug)]
@@ -30,6 +34,19 @@ pub struct Command {
     pub log: PathBuf,
     /// Where else its output goes.
     pub echo: Echo,
+    /// What the world is told about its output.
+    pub watch: Watch,
+}
+
+/// What the world is told about a command's output.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Watch {
+    /// Its last lines, if it fails.
+    Failure,
+    /// Also that it has printed this text.
+    Text(String),
+    /// Also all of its standard output.
+    Listing,
 }
 
 /// Whether a command's output is shown as well as kept.
@@ -102,11 +119,31 @@ impl Command {
             Echo::Alike => [Box::new(io::stdout()), Box::new(io::stderr())],
             Echo::Stderr => [Box::new(io::stderr()), Box::new(io::stderr())],
         };
-        Ok([(log.try_clone()?, stdout), (log, stderr)].map(|(log, echo)| Sink {
-            log,
-            echo,
-            tail: Tail::default(),
-        }))
+        let first = match self.watch {
+            Watch::Listing => Tail::keeping(MAX_LISTING + 1),
+            Watch::Failure | Watch::Text(_) => Tail::default(),
+        };
+        let streams = [(log.try_clone()?, stdout, first), (log, stderr, Tail::default())];
+        Ok(streams.map(|(log, echo, tail)| Sink { log, echo, tail }))
+    }
+
+    /// Whether it has printed the text that the world waits for.
+    pub(crate) fn has_announced(&self, tails: &[Tail; 2]) -> bool {
+        matches!(&self.watch, Watch::Text(text) if tails.iter().any(|tail| tail.contains(text)))
+    }
+
+    /// What the world is told when a run has ended. `failure` is its first line.
+    pub(crate) fn exit(&self, client: usize, run: u32, failure: Option<String>, tails: &[Tail; 2]) -> Vec<Arrival> {
+        let mut failure = failure.map(|how| [vec![how], last_lines(tails)].concat().join("\n"));
+        let mut arrivals = Vec::new();
+        if self.watch == Watch::Listing && failure.is_none() {
+            match listing(tails[0].take()) {
+                Ok(output) => arrivals.push(Arrival::Printed { client, run, output }),
+                Err(why) => failure = Some(why),
+            }
+        }
+        arrivals.push(Arrival::Exited { client, run, failure });
+        arrivals
     }
 
     pub(crate) fn start_failure(&self, error: &io::Error) -> String {
@@ -123,6 +160,22 @@ impl Sink {
         }
         let _ = self.echo.write_all(output).and_then(|()| self.echo.flush());
     }
+}
+
+fn listing(output: Vec<u8>) -> Result<String, String> {
+    if output.len() > MAX_LISTING {
+        return Err(format!(
+            "printed more than {} MiB; print only the ids",
+            MAX_LISTING >> 20
+        ));
+    }
+    String::from_utf8(output).map_err(|error| {
+        let valid = &error.as_bytes()[..error.utf8_error().valid_up_to()];
+        format!(
+            "printed text that is not UTF-8, in line {}",
+            valid.split(|byte| *byte == b'\n').count()
+        )
+    })
 }
 
 /// How a process failed, if it did.

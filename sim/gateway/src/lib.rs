@@ -21,7 +21,7 @@ mod tail;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 pub mod virtual_time;
 
-pub use command::{Addresses, Command, Echo};
+pub use command::{Addresses, Command, Echo, Watch};
 pub use pacing::Paced;
 pub use reactor::{Options, Reactor, Stop};
 pub use recording::{Header, Recorder, Replayer};

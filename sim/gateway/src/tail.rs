@@ -1,6 +1,6 @@
-//! The last lines that a process printed, for the finding about its failure.
+//! The end of what a process has printed.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// How many bytes of a stream are kept: enough for a long stack trace and the message above it.
 const KEPT: usize = 32 << 10;
@@ -8,27 +8,56 @@ const LINES: usize = 6;
 const COLUMNS: usize = 200;
 
 /// The end of one stream.
-#[derive(Clone, Default)]
-pub(crate) struct Tail(Arc<Mutex<Vec<u8>>>);
+#[derive(Clone)]
+pub(crate) struct Tail {
+    bytes: Arc<Mutex<Vec<u8>>>,
+    /// At least this many of the last bytes are kept.
+    kept: usize,
+}
+
+impl Default for Tail {
+    fn default() -> Tail {
+        Tail::keeping(KEPT)
+    }
+}
 
 impl Tail {
+    pub fn keeping(kept: usize) -> Tail {
+        Tail {
+            bytes: Arc::default(),
+            kept,
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Vec<u8>> {
+        self.bytes.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub fn contains(&self, text: &str) -> bool {
+        String::from_utf8_lossy(&self.lock()).contains(text)
+    }
+
+    pub fn take(&self) -> Vec<u8> {
+        std::mem::take(&mut self.lock())
+    }
+
     pub fn push(&self, output: &[u8]) {
-        let mut bytes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut bytes = self.lock();
         bytes.extend_from_slice(output);
-        if bytes.len() > 2 * KEPT {
-            let surplus = bytes.len() - KEPT;
+        if bytes.len() > 2 * self.kept {
+            let surplus = bytes.len() - self.kept;
             bytes.drain(..surplus);
         }
     }
 
     /// Whether nobody is going to add to it.
     pub fn is_complete(&self) -> bool {
-        Arc::strong_count(&self.0) == 1
+        Arc::strong_count(&self.bytes) == 1
     }
 
     /// The newest first. The stack frames of Java and JavaScript would push out the message, which comes before them.
     fn lines(&self) -> Vec<String> {
-        let bytes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let bytes = self.lock();
         let is_frame = |line: &str| {
             line.starts_with([' ', '\t']) && ["at ", "... "].iter().any(|start| line.trim_start().starts_with(start))
         };

@@ -523,13 +523,29 @@ pub enum Environment {
     HostLagged(Duration),
     /// A real process has failed, as in "exited with code 1". Any further lines are the last that it printed.
     Failed(String),
+    /// The source or the sink of a pipeline was read.
+    Listed(Box<Listing>),
+}
+
+/// What the source or the sink of a pipeline printed.
+#[derive(Clone, PartialEq, Eq, Debug, Hash)]
+pub struct Listing {
+    /// The pipeline's index in the scenario.
+    pub pipeline: usize,
+    /// Otherwise it is the sink.
+    pub is_source: bool,
+    /// Its standard output, or how it failed.
+    pub output: Result<String, String>,
 }
 
 impl Environment {
-    /// Whether it only gives the checks the details of a fault. Traces and the histories of users leave it out.
+    /// Whether it only gives the checks details. Traces and the histories of users leave it out.
     #[must_use]
     pub fn is_detail(&self) -> bool {
-        matches!(self, Environment::FaultTargets(_) | Environment::ClockChanged(_))
+        matches!(
+            self,
+            Environment::FaultTargets(_) | Environment::ClockChanged(_) | Environment::Listed(_)
+        )
     }
 }
 

@@ -5,19 +5,23 @@ use std::ffi::OsString;
 use std::path::{Component, Path, PathBuf};
 
 use reports::escape;
-use sim_gateway::{Command, Echo};
+use sim_gateway::{Command, Echo, Watch};
 
 use super::overrides::Overrides;
 use super::plan::{PlanError, needs_exec};
 use crate::faults::target::EXTERNAL;
 use crate::load::files::{self, Loaded};
-use crate::scenario::{self, MainCommand, Scenario, Time};
+use crate::scenario::{self, MainCommand, Query, Ready, Scenario, Time};
 
 /// Reads a file whose programs are to run in virtual time. `command` replaces its own.
-///
-/// Its folders become absolute, so that every file that is derived from it runs from wherever it is kept.
 pub fn load_virtual(path: &Path, command: &[OsString]) -> Result<Loaded, PlanError> {
-    let mut loaded = files::load_for_real_clients(path, Some(Time::Virtual))?;
+    load_in(Time::Virtual, path, command)
+}
+
+/// The same in either time. Its folders become absolute, so that every file that is derived from it runs from wherever it
+/// is kept.
+pub fn load_in(time: Time, path: &Path, command: &[OsString]) -> Result<Loaded, PlanError> {
+    let mut loaded = files::load_for_real_clients(path, Some(time))?;
     let (base, scenario) = (base(path), &mut loaded.scenario);
     if !command.is_empty() {
         let argv = command.iter().map(|word| text(Path::new(word)));
@@ -29,9 +33,10 @@ pub fn load_virtual(path: &Path, command: &[OsString]) -> Result<Loaded, PlanErr
     if let Some(command) = &mut scenario.command {
         command.directory = Some(absolute(&base, command.directory.as_deref())?);
     }
-    if !scenario.programs.is_empty() {
+    if !scenario.programs.is_empty() || scenario.queries().next().is_some() {
         scenario.directory = Some(absolute(&base, scenario.directory.as_deref())?);
-    } else if scenario.command.is_none() {
+    }
+    if scenario.programs.is_empty() && scenario.command.is_none() {
         return Err(PlanError::NothingToExec);
     }
     Ok(loaded)
@@ -80,21 +85,23 @@ pub fn relative_to(target: &Path, text: &str, scenario: &Scenario) -> String {
         .iter()
         .chain(command)
         .fold(text.to_owned(), |text, directory| {
-            let to = Path::new(directory);
-            let shared = from
-                .components()
-                .zip(to.components())
-                .take_while(|(one, other)| one == other)
-                .count();
-            let up = from.components().skip(shared).map(|_| Component::ParentDir);
-            let relative: PathBuf = up.chain(to.components().skip(shared)).collect();
-            match relative.to_str() {
-                // Folders that share only the root do not move together.
-                _ if shared < 2 => text,
+            match relative(&from, Path::new(directory)).as_deref().and_then(Path::to_str) {
+                None => text,
                 Some("") => text.replace(&line(directory), &line(".")),
-                relative => text.replace(&line(directory), &line(relative.unwrap_or(directory))),
+                Some(relative) => text.replace(&line(directory), &line(relative)),
             }
         })
+}
+
+/// The way from a folder to a path, both canonical. `None` if they share only the root, and so do not move together.
+pub fn relative(from: &Path, to: &Path) -> Option<PathBuf> {
+    let shared = from
+        .components()
+        .zip(to.components())
+        .take_while(|(one, other)| one == other)
+        .count();
+    let up = from.components().skip(shared).map(|_| Component::ParentDir);
+    (shared >= 2).then(|| up.chain(to.components().skip(shared)).collect())
 }
 
 /// What to run for each client, of which the first is the command. `base` is the folder of the scenario's file, and
@@ -104,18 +111,54 @@ pub fn commands(scenario: &Scenario, base: &Path, logs: &Path, echo: Echo) -> Ve
     let directory = |given: &Option<String>| Some(base.join(given.as_deref().unwrap_or(".")));
     let command = scenario.command.as_ref();
     let command = command.map(|command| main_command(argv(&command.run), directory(&command.directory), logs, echo));
-    let instances = scenario
-        .programs
-        .iter()
-        .flat_map(|group| (1..=group.count).map(move |number| (group, number)));
-    let programs = instances.map(|(group, number)| Command {
-        name: format!("{}/{number}", group.name),
-        argv: argv(&group.command),
+    let of = |name: String, log: String, command, watch| Command {
+        name,
+        argv: argv(command),
         directory: directory(&scenario.directory),
-        log: logs.join(format!("{}-{number}.log", escape::file_name(&group.name))),
+        log: logs.join(format!("{log}.log")),
         echo: Echo::No,
+        watch,
+    };
+    let names: Vec<(String, String)> = scenario
+        .instances()
+        .map(|(group, number)| {
+            (
+                format!("{}/{number}", group.name),
+                format!("{}-{number}", escape::file_name(&group.name)),
+            )
+        })
+        .collect();
+    let programs = scenario
+        .instances()
+        .zip(names.clone())
+        .map(|((group, _), (name, log))| {
+            let watch = match &group.ready {
+                Some(Ready::Output(text)) => Watch::Text(text.clone()),
+                _ => Watch::Failure,
+            };
+            of(name, log, &group.command, watch)
+        });
+    let queries = scenario.queries().map(|(query, command)| {
+        let listing = |role: &str, pipeline: usize| {
+            of(
+                role.to_owned(),
+                format!("{role}.{}", pipeline + 1),
+                command,
+                Watch::Listing,
+            )
+        };
+        match query {
+            Query::Ready(instance) => of(
+                names[instance].0.clone(),
+                format!("{}.ready", names[instance].1),
+                command,
+                Watch::Failure,
+            ),
+            Query::Source(pipeline) => listing("source", pipeline),
+            Query::Sink(pipeline) => listing("sink", pipeline),
+        }
     });
-    [command].into_iter().chain(programs.map(Some)).collect()
+    [command].into_iter().chain(programs.chain(queries).map(Some)).collect()
 }
 
 pub fn main_command(argv: Vec<OsString>, directory: Option<PathBuf>, logs: &Path, echo: Echo) -> Command {
@@ -125,6 +168,7 @@ pub fn main_command(argv: Vec<OsString>, directory: Option<PathBuf>, logs: &Path
         directory,
         log: logs.join("command.log"),
         echo,
+        watch: Watch::Failure,
     }
 }
 

@@ -80,11 +80,7 @@ impl Recording {
         }
         let mut loaded = load_one(&self.folder.join(SCENARIO))?;
         let scenario = &mut loaded.scenario;
-        let clients = 1 + scenario
-            .programs
-            .iter()
-            .map(|group| group.count as usize)
-            .sum::<usize>();
+        let clients = 1 + scenario.instances().count() + scenario.queries().count();
         if site.ports.len() != clients || !scenario.is_judged_from_wire() {
             return refuse(format!("{SCENARIO} is not the scenario that it was recorded with"));
         }

@@ -11,6 +11,8 @@
 
 pub mod corpus;
 pub mod coverage;
+#[doc(hidden)]
+pub mod derived;
 mod envelope;
 mod mutate;
 
@@ -23,6 +25,7 @@ use broker_core::random::Random;
 pub use corpus::Corpus;
 use corpus::{Case, Finding};
 use coverage::Moment;
+use derived::{Derived, Search};
 use envelope::Envelope;
 use mutate::Mutation;
 
@@ -68,6 +71,8 @@ pub type RunTrial<'a> = &'a (dyn Fn(&Scenario, u64, Wanted<'_>) -> (Outcome, Dur
 pub struct Hunt<'a> {
     sources: Vec<Source<'a>>,
     options: Options,
+    /// Shards take turns at the trials of a search.
+    shard: (u64, u64),
     /// What it has learned and found.
     pub corpus: Corpus,
 }
@@ -80,6 +85,8 @@ struct Source<'a> {
     /// The cost of its trials, less discounts. The scenario with the least is next.
     charged: u64,
     donors: VecDeque<PlannedFault>,
+    /// With it, every trial is derived.
+    search: Option<&'a Search>,
 }
 
 /// A trial of a hunt.
@@ -92,6 +99,9 @@ pub struct Ran {
     pub wall: Duration,
     /// False if the seed gives the same trial with the scenario's own file.
     pub is_mutated: bool,
+    /// Its faults, if a search has derived them.
+    #[doc(hidden)]
+    pub derived: Option<Derived>,
     source: usize,
     envelope: Envelope,
 }
@@ -114,12 +124,23 @@ impl<'a> Hunt<'a> {
                 estimate: cost::estimate(scenario).events.saturating_add(START_COST),
                 charged: 0,
                 donors: VecDeque::new(),
+                search: None,
             }
         };
         Hunt {
             sources: scenarios.into_iter().map(source).collect(),
             options,
+            shard: (0, 1),
             corpus,
+        }
+    }
+
+    /// Takes the trials of each scenario from its search, if it has one. This hunt is `shard` m of n, with m from 0.
+    #[doc(hidden)]
+    pub fn derive(&mut self, searches: &'a [Option<Search>], shard: (u64, u64)) {
+        self.shard = shard;
+        for (source, search) in self.sources.iter_mut().zip(searches) {
+            source.search = search.as_ref();
         }
     }
 
@@ -127,9 +148,20 @@ impl<'a> Hunt<'a> {
     /// trial at which it does so is the last that counts.
     pub fn round<B>(&mut self, run: RunTrial<'_>, mut each: impl FnMut(&Ran) -> ControlFlow<B>) -> ControlFlow<B> {
         let (mut done, mut end) = (Vec::new(), ControlFlow::Continue(()));
-        let jobs = self.schedule().into_iter().zip(self.corpus.position..);
-        let work = |(source, position): &(usize, u64)| self.run(*source, *position, run);
-        in_order(self.options.threads, jobs, work, |_, ran| {
+        let trials = |source: &Source<'_>| self.corpus.scenarios[&source.scenario.name].tally.trials;
+        let mut numbers: Vec<u64> = self.sources.iter().map(trials).collect();
+        let numbered = |source: usize| {
+            numbers[source] += 1;
+            (source, numbers[source] - 1)
+        };
+        let jobs: Vec<_> = self
+            .schedule()
+            .into_iter()
+            .map(numbered)
+            .zip(self.corpus.position..)
+            .collect();
+        let work = |((source, number), position): &((usize, u64), u64)| self.run(*source, *number, *position, run);
+        in_order(self.options.threads, jobs.into_iter(), work, |_, ran| {
             end = each(&ran);
             done.push(ran);
             match end {
@@ -155,14 +187,20 @@ impl<'a> Hunt<'a> {
         (0..size).map(next).collect()
     }
 
-    fn run(&self, source: usize, position: u64, run: RunTrial<'_>) -> Ran {
+    /// The trial is the `number`th of its scenario, and at `position` in the whole hunt.
+    fn run(&self, source: usize, number: u64, position: u64, run: RunTrial<'_>) -> Ran {
         let Options { seed, shard, .. } = self.options;
         let mut random = Random::new(seed, &format!("hunt {shard} {position}"));
         let drawn_seed = random.below(SEEDS);
-        let mutated = self.mutate(&self.sources[source], &mut random);
-        let (scenario, seed, envelope) = match mutated {
-            Some((scenario, seed, envelope)) => (scenario, seed, Some(envelope)),
-            None => (
+        let search = self.sources[source].search;
+        let derived = search.map(|search| search.trial(number * self.shard.1 + self.shard.0, &mut random));
+        let mutated = search
+            .is_none()
+            .then(|| self.mutate(&self.sources[source], &mut random));
+        let (scenario, seed, envelope) = match (&derived, mutated.flatten()) {
+            (Some(derived), _) => (derived.scenario.clone(), drawn_seed, None),
+            (None, Some((scenario, seed, envelope))) => (scenario, seed, Some(envelope)),
+            (None, None) => (
                 self.sources[source].scenario.case(drawn_seed).into_owned(),
                 drawn_seed,
                 None,
@@ -174,7 +212,8 @@ impl<'a> Hunt<'a> {
         };
         let (outcome, wall) = run(&scenario, seed, wanted);
         Ran {
-            is_mutated: envelope.is_some(),
+            is_mutated: envelope.is_some() || derived.is_some(),
+            derived,
             envelope: envelope.unwrap_or_else(|| Envelope::of(&scenario, &outcome.plan)),
             scenario,
             outcome,
@@ -223,7 +262,7 @@ impl<'a> Hunt<'a> {
         if let Some(signature) = ran.signature() {
             let finding = hunted.findings.entry(signature.to_owned());
             finding.or_insert_with(|| ran.finding(signature));
-        } else if !new.is_empty() {
+        } else if !new.is_empty() && ran.derived.is_none() {
             hunted.cases.push(ran.into_case(new));
         }
     }

@@ -5,6 +5,7 @@ use std::fs::{self, FileType};
 use std::path::{Component, Path, PathBuf};
 
 use super::include::with_included;
+use super::samples::with_samples;
 use super::shipped;
 use super::source_file::{canonical, show, unreadable};
 use crate::scenario::Scenario;
@@ -177,6 +178,7 @@ impl Survey {
 pub fn load(found: &Found) -> Result<Loaded, ScenarioError> {
     let sources = with_included(&found.path)?;
     let parsed = parse_sources(&found.name, sources.clone(), &[])?;
+    let parsed = with_samples(&found.path, &sources, parsed)?;
     Ok(Loaded {
         path: found.path.clone(),
         sources,
@@ -220,6 +222,7 @@ pub(crate) fn text_for_real_clients(name: &str, text: &str) -> Result<Loaded, Sc
 #[cfg(feature = "command")]
 fn for_real_clients(found: &Found, sources: Sources, time: Option<Time>) -> Result<Loaded, ScenarioError> {
     let parsed = sim_scenario::scenario::parse::parse_with_time(&found.name, sources.clone(), time)?;
+    let parsed = with_samples(&found.path, &sources, parsed)?;
     Ok(Loaded {
         path: found.path.clone(),
         sources,

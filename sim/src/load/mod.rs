@@ -2,6 +2,7 @@
 
 pub mod files;
 mod include;
+mod samples;
 pub mod shipped;
 mod source_file;
 #[cfg(test)]

@@ -477,7 +477,10 @@ impl Metrics {
             Environment::Paused => self.hold(time, node, Held::Paused),
             // A program that has done its work is no trouble, nor is damage that nobody has read.
             Environment::Ended | Environment::BatchDamaged { .. } => {}
-            Environment::FaultTargets(_) | Environment::ClockChanged(_) | Environment::HostLagged(_) => {}
+            Environment::FaultTargets(_)
+            | Environment::ClockChanged(_)
+            | Environment::HostLagged(_)
+            | Environment::Listed(_) => {}
             Environment::FaultBegan(what, _) => self.hold(time, node, Held::Fault(what.clone())),
             // Whatever stopped a process, it is over once the process runs; faults around it are not.
             Environment::Started => self.release(time, |held_node, held| {

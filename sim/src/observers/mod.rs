@@ -3,5 +3,6 @@
 pub(crate) mod causes;
 pub mod journey;
 pub mod metrics;
+pub mod observation;
 pub mod reached;
 pub(crate) mod timeline;

@@ -9,12 +9,15 @@ use bytes::Bytes;
 use super::fan_out::FanOut;
 use crate::check::Derived;
 use crate::history::{At, Entry, FIRST_CLIENT, Link, Neglect, Observer, Traffic};
+use crate::observers::observation::Observation;
 
 /// Replaces what clients report of themselves with the history that the checks derive from their traffic.
 pub(super) struct FromWire {
     observers: FanOut,
     /// The numbers of the connections between servers. Observers see only these, and expect no gaps in their numbers.
     server_links: Vec<usize>,
+    /// In a trial with real clients.
+    pub observation: Option<Observation>,
 }
 
 fn is_server(node: NodeId) -> bool {
@@ -26,6 +29,7 @@ impl FromWire {
         FromWire {
             observers,
             server_links: Vec::new(),
+            observation: None,
         }
     }
 
@@ -52,6 +56,9 @@ impl FromWire {
 impl Observer for FromWire {
     fn fact(&mut self, at: At, node: NodeId, event: &Event) {
         if is_server(node) {
+            self.observation
+                .iter_mut()
+                .for_each(|observation| observation.fact(event));
             self.observers.checks.server_fact(at, node, event);
             self.observers.fact(at, node, event);
             self.pass_on_derived();
@@ -60,6 +67,9 @@ impl Observer for FromWire {
 
     /// The world only writes the events of the environment in such a trial.
     fn entry(&mut self, entry: &Entry) {
+        self.observation
+            .iter_mut()
+            .for_each(|observation| observation.entry(entry));
         self.observers.entry(entry);
         self.pass_on_derived();
     }
@@ -74,6 +84,9 @@ impl Observer for FromWire {
         }
         if let Some(timeline) = &mut self.observers.timeline {
             timeline.traffic(at, link, traffic);
+        }
+        if let (Some(observation), Traffic::Asked(_, request)) = (&mut self.observation, traffic) {
+            observation.asked(at, link.client, request);
         }
         self.observers.checks.client_traffic(at, link, traffic);
         self.pass_on_derived();

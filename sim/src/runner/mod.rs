@@ -17,6 +17,7 @@ use crate::nemesis;
 use crate::observers::causes::Causes;
 use crate::observers::journey::{Journey, NoSuchRecord, RecordSelector, Station};
 use crate::observers::metrics::{Length, Metrics, Timer};
+use crate::observers::observation::Observation;
 use crate::observers::reached::Reached;
 use crate::observers::timeline::Recorder;
 use crate::program::OwnProgram;
@@ -178,25 +179,33 @@ pub(crate) fn run_real(
     let (mut plan, names) = (nemesis::plan(scenario, seed), external::names(scenario));
     let mut contract = Contract::of(scenario, &names);
     contract.real_clients = external::real_clients(scenario);
-    let observers = FromWire::new(FanOut {
+    let instances = scenario.instances().zip(&contract.real_clients[1..]);
+    contract.restarting = instances
+        .filter(|((group, _), _)| group.restarts())
+        .map(|(_, node)| *node)
+        .collect();
+    let mut observers = FromWire::new(FanOut {
         checks: Checks::of(&contract),
         ..observers(scenario, Own::NONE, names.clone(), wanted)
     });
-    let (report, injected, observers) = external::run(setup(scenario, seed, &plan, wanted), site, gateway, observers);
+    let real = names.iter().filter(|(node, _)| contract.real_clients.contains(node));
+    observers.observation = Some(Observation::of(
+        real.map(|(node, name)| (*node, name.clone())).collect(),
+    ));
+    let (report, injected, mut observers) =
+        external::run(setup(scenario, seed, &plan, wanted), site, gateway, observers);
     plan.extend(injected);
+    let observation = observers.observation.take().map(Box::new);
     let mut observers = observers.finish();
     let output = gateway.take_output();
     if let Some(timeline) = &mut observers.timeline {
         timeline.add_logged(output);
     }
-    conclude(
-        scenario,
-        Guests::RealClients,
-        &names,
-        (seed, plan),
-        wanted,
-        (report, observers),
-    )
+    let ran = (report, observers);
+    Outcome {
+        observation,
+        ..conclude(scenario, Guests::RealClients, &names, (seed, plan), wanted, ran)
+    }
 }
 
 /// Judges a trial that has run.
@@ -291,6 +300,8 @@ fn conclude(
         record: None,
         timeline: None,
         programs: None,
+        fired: report.faults.iter().map(|fault| fault.fired).collect(),
+        observation: None,
     };
     if let Some(series) = series.filter(|_| wanted.record) {
         let record = record::record_of(scenario, &outcome, judged.totals, &report, series);

@@ -11,6 +11,7 @@ use reports_html::timeline::Timeline;
 use super::own_checks::panic_finding;
 use crate::faults::FaultPlan;
 use crate::history::At;
+use crate::observers::observation::Observation;
 use crate::observers::reached::Reached;
 use crate::panics::Panic;
 use crate::scenario::{Failure, Scenario};
@@ -82,6 +83,12 @@ pub struct Outcome {
     /// What its real programs consisted of, if it ran in virtual time and that matters.
     #[doc(hidden)]
     pub programs: Option<ProgramFiles>,
+    /// Whether each fault of the plan took effect.
+    #[doc(hidden)]
+    pub fired: Vec<bool>,
+    /// What its real clients did.
+    #[doc(hidden)]
+    pub observation: Option<Box<Observation>>,
 }
 
 /// The files that a trial's real programs executed and read.
@@ -244,6 +251,8 @@ impl Outcome {
             record: None,
             timeline: None,
             programs: None,
+            fired: Vec::new(),
+            observation: None,
         }
     }
 }

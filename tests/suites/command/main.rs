@@ -79,6 +79,8 @@ fn main() -> ExitCode {
         live::sweeps::TESTS,
         #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
         live::virtual_time::TESTS,
+        #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+        live::services::TESTS,
     ];
     let trials = rooms.into_iter().flatten().map(|(name, test)| {
         Trial::test(*name, move || {

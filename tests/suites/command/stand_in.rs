@@ -117,6 +117,8 @@ pub fn run(scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> Outcome {
             .then(|| record(scenario, seed, judgement.word, &measures, digest)),
         timeline: None,
         programs: None,
+        fired: Vec::new(),
+        observation: None,
         judgement,
         verdict,
         findings,

@@ -1,5 +1,7 @@
 //! What clients have left to do, as far as the wire shows it. A trial does not settle until they have done it.
 
+use core::time::Duration;
+
 use broker_core::config::IsolationLevel;
 use broker_core::types::NodeId;
 
@@ -7,6 +9,9 @@ use crate::deadline::slack;
 use crate::history::At;
 use crate::model::external::{Claim, Pipelined};
 use crate::model::{Model, Nodes};
+
+/// How long a service has at least to write what its source lists, even if `settle` is used up.
+const AFTER_SOURCE: Duration = Duration::from_secs(10);
 
 /// Something that a client has yet to do.
 pub(super) struct Task {
@@ -20,19 +25,40 @@ pub(crate) fn waits(model: &Model, nodes: &Nodes, now: At) -> Vec<String> {
     let mut waits: Vec<String> = unconsumed(model, nodes).into_iter().map(|task| task.text).collect();
     // Programs may commit or flush only when they shut down, so they get the chance once `settle` is used up.
     let has_time = |healed: At| now.time.since(healed.time) + slack::TIMER < model.contract.settle;
-    if model.external.healed.is_none_or(has_time) {
+    let has_time = model.external.healed.is_none_or(has_time);
+    for pipeline in model.external.pipelines.iter().filter(|_| is_any_running(model, nodes)) {
+        let may_follow = match (&pipeline.source, &pipeline.spec.sink) {
+            (_, Some(_)) => has_time && is_unread(model, pipeline),
+            (Some(Ok(read)), None) => {
+                !pipeline.open.is_empty() && (has_time || now.time.since(read.time) < AFTER_SOURCE)
+            }
+            _ => has_time && !pipeline.open.is_empty() && pipeline.may_relay(model),
+        };
+        waits
+            .extend(may_follow.then(|| format!("the pipeline from {} may write more outputs", pipeline.spec.origin())));
+    }
+    if has_time {
         waits.extend(
             uncommitted(model, nodes, |node| nodes.is_up(node))
                 .into_iter()
                 .map(|task| task.text),
         );
-        let pipelines = model.external.pipelines.iter().filter(|_| is_any_running(model, nodes));
-        let relayed = pipelines.filter(|pipeline| !pipeline.open.is_empty() && pipeline.may_relay(model));
-        waits.extend(
-            relayed.map(|pipeline| format!("the pipeline from {} may write more outputs", pipeline.spec.input)),
-        );
     }
     waits
+}
+
+/// Whether an input partition has records that no program has received. A service with a sink may keep its offsets there.
+fn is_unread(model: &Model, pipeline: &Pipelined) -> bool {
+    pipeline.input_partitions(model).any(|partition| {
+        let cursors = model.external.reads.cursors(partition.id);
+        let positions = cursors
+            .filter(|(node, _)| model.contract.is_under_test(*node))
+            .map(|(_, cursor)| cursor.position);
+        !partition.is_drained(
+            positions.max().flatten().unwrap_or_default(),
+            IsolationLevel::ReadCommitted,
+        )
+    })
 }
 
 fn is_any_running(model: &Model, nodes: &Nodes) -> bool {
@@ -77,6 +103,7 @@ pub(super) fn unconsumed(model: &Model, nodes: &Nodes) -> Vec<Task> {
             external
                 .pipelines
                 .iter()
+                .filter(|pipeline| pipeline.spec.sink.is_none())
                 .filter_map(|pipeline| unanswered(model, nodes, pipeline, &claims)),
         );
     }

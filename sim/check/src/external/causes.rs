@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use broker_core::protocol::{ApiKey, CoordinatorType, ErrorCode, Request, Response};
 use broker_core::types::{NodeId, Offset};
 
-use crate::history::At;
+use crate::history::{At, Uid};
 use crate::model::names::error_text;
 use crate::model::witness::Line;
 use crate::model::{Model, Partition, Scene};
@@ -70,11 +70,11 @@ impl Causes {
     }
 }
 
-/// The last record that the scene's process received, and the one that it most likely failed at.
+/// The record that the scene's process most likely failed at, and lines about it and the last one that it received.
 ///
 /// Clients fetch ahead, so that may be any record which it has not committed. A tombstone or a record that its pipeline
 /// cannot read stands out, and otherwise it is the oldest.
-pub(super) fn last_records(scene: &Scene<'_>, model: &Model) -> Vec<Line> {
+pub(super) fn last_records(scene: &Scene<'_>, model: &Model) -> (Option<Uid>, Vec<Line>) {
     let (external, name) = (&model.external, scene.name());
     let cursors = external
         .reads
@@ -105,6 +105,7 @@ pub(super) fn last_records(scene: &Scene<'_>, model: &Model) -> Vec<Line> {
         .filter(|(.., send)| is_odd(send.uid))
         .min_by_key(|(.., send)| send.uid);
     let suspect = suspect.or_else(|| uncommitted.min_by_key(|(.., send)| send.uid));
+    let uid = suspect.map(|(.., send)| send.uid);
     let last = deliveries
         .max_by_key(|(_, (_, at))| *at)
         .and_then(|(partition, (next, at))| {
@@ -119,6 +120,8 @@ pub(super) fn last_records(scene: &Scene<'_>, model: &Model) -> Vec<Line> {
         let (at, partition, offset, send) = record?;
         let kind = if external.sends.tombstones.contains(&send.uid) {
             "a tombstone"
+        } else if is_odd(send.uid) {
+            "an unreadable record"
         } else {
             "the record"
         };
@@ -129,5 +132,5 @@ pub(super) fn last_records(scene: &Scene<'_>, model: &Model) -> Vec<Line> {
         );
         Some(Line { at, text })
     });
-    lines.collect()
+    (uid, lines.collect())
 }

@@ -9,6 +9,7 @@ use broker_core::types::NodeId;
 
 use super::backlog::{self, Task};
 use super::causes::{self, Causes};
+use super::crashes::{CRASHES, CrashLoops, SHAPE};
 use crate::Finish;
 use crate::history::{At, Entry, Environment, What};
 use crate::model::external::Claim;
@@ -23,10 +24,13 @@ const AFTER_FAULTS: Duration = Duration::from_secs(30);
 /// The same in a trial without any. While a broker is down, it has both.
 const WITHOUT_FAULTS: Duration = Duration::from_secs(10);
 
-/// command-failed and stalled-consumer.
+/// command-failed, crash-loop and stalled-consumer.
 #[derive(Default)]
 pub(crate) struct Programs {
     causes: Causes,
+    crash_loops: CrashLoops,
+    /// The last failure of a program that is restarted.
+    last_failure: Option<Line>,
     had_faults: bool,
     /// The nodes that were killed or stopped, and refuse connections. Clients notice that at once.
     refusing: BTreeSet<NodeId>,
@@ -61,7 +65,7 @@ impl Rule for Programs {
             Environment::Failed(failure) => self.report_failure(scene, model, failure),
             Environment::HostLagged(lag) => self.lag = self.lag.max(*lag),
             Environment::Started => _ = self.refusing.remove(&scene.node),
-            Environment::Healed | Environment::Ended => {}
+            Environment::Healed | Environment::Ended | Environment::Listed(_) => {}
             _ => self.had_faults = true,
         }
         if matches!(event, Environment::Killed | Environment::Ended) && model.brokers.contains_key(&scene.node) {
@@ -109,6 +113,10 @@ impl Rule for Programs {
             .time
             .since(healed.max(last_progress(model).unwrap_or_default()).time);
         let is_service = |node| nodes.is_up(node) || contract.real_clients.contains(&node) && contract.is_service(node);
+        if let Some(mut evidence) = self.crash_loops.unresolved(model) {
+            evidence.text += "; that happened twice, and the record was never committed";
+            return self.blame(scene, Check::CrashLoop, SHAPE, evidence);
+        }
         if let Some(task) = backlog::unconsumed(model, nodes).first() {
             if idle >= self.patience(scene, model) {
                 return self.report_stall(scene, model, "a program stopped consuming", task);
@@ -171,9 +179,9 @@ impl Programs {
                 .get(&(claim.group.clone(), claim.partition));
             commit.map_or(claim.since, |(_, at)| *at)
         };
-        let causes = self
-            .causes
-            .of_stall(scene, is_meant, claims.map(last_commit).min().unwrap_or_default());
+        let since = claims.map(last_commit).min().unwrap_or_default();
+        let failure = self.last_failure.clone().filter(|failure| failure.at >= since);
+        let causes = Vec::from_iter(failure.into_iter().chain(self.causes.of_stall(scene, is_meant, since)));
         let cause = causes.first().map(|cause| format!("; {}", cause.text));
         Evidence::from(task.text.clone() + &cause.unwrap_or_default()).and(causes)
     }
@@ -195,7 +203,7 @@ impl Programs {
             true => scene.name().to_string(),
             false => "the command".to_owned(),
         };
-        let (mut lines, records, at) = (failure.lines(), causes::last_records(scene, model), scene.at);
+        let (mut lines, (suspect, records), at) = (failure.lines(), causes::last_records(scene, model), scene.at);
         let mut text = format!("{name} {}", lines.next().unwrap_or_default());
         text.extend(
             lines
@@ -209,7 +217,18 @@ impl Programs {
             text: format!("{name} printed: {line}"),
         });
         let evidence = Evidence::from(text).and(records).and(printed);
-        self.blame(scene, Check::CommandFailed, "a command failed", evidence);
+        if !model.contract.restarting.contains(&scene.node) {
+            return self.blame(scene, Check::CommandFailed, "a command failed", evidence);
+        }
+        self.had_faults = true;
+        self.last_failure = Some(Line {
+            at,
+            text: evidence.text.clone(),
+        });
+        if let Some(mut evidence) = self.crash_loops.failed(scene, model, suspect, evidence) {
+            evidence.text += &format!("; that happened {CRASHES} times in a row");
+            self.blame(scene, Check::CrashLoop, SHAPE, evidence);
+        }
     }
 
     fn blame(&mut self, scene: &mut Scene<'_>, check: Check, shape: &str, evidence: Evidence) {

@@ -65,7 +65,10 @@ impl Disturbances {
     pub fn apply(&mut self, at: At, node: NodeId, event: &Environment) {
         let of_node = |open: &Disturbance| !matches!(open.cause, Cause::Fault(..)) && open.nodes == Some(vec![node]);
         let cause = match event {
-            Environment::Healed | Environment::ClockChanged(_) | Environment::HostLagged(_) => return,
+            Environment::Healed
+            | Environment::ClockChanged(_)
+            | Environment::HostLagged(_)
+            | Environment::Listed(_) => return,
             Environment::FaultBegan(name, effect) => {
                 return self.begin(at, Cause::Fault(name.clone(), effect.clone()), None);
             }

@@ -174,6 +174,7 @@ impl Nodes {
             | Environment::FaultTargets(_)
             | Environment::FaultEnded(_)
             | Environment::HostLagged(_)
+            | Environment::Listed(_)
             | Environment::Healed => return None,
         };
         let node = self.affected.entry(node).or_default();

@@ -19,7 +19,7 @@ use crate::rule::{Rule, Tier};
 use crate::scenario::Guarantee;
 use crate::verdict::{Check, Clause, Count, Ruling};
 
-/// missing-output, duplicate-output, exactly-once-count, exactly-once-order, and aborted-read for an input.
+/// missing-output, duplicate-output, invented-output, output-order, exactly-once-count, exactly-once-order, and aborted-read for an input.
 #[derive(Default)]
 pub(crate) struct Outputs {
     /// What could not be checked.
@@ -54,6 +54,11 @@ trait Service: Sized {
 
     /// The subject of a sentence about an input, and what happened to it.
     fn describe_input(&self, input: &Self::Input) -> Evidence;
+
+    /// How it came about that an input has too few or too many outputs, in whole sentences.
+    fn explain(&self, _input: &Self::Input, _matched: &Matched<Self>) -> Option<String> {
+        None
+    }
 
     /// When an output was made, and a sentence that says so.
     fn describe_output(&self, output: &Self::Output) -> Line;
@@ -218,6 +223,11 @@ fn evidence<S: Service>(service: &S, input: &S::Input, matched: &Matched<S>) -> 
         1 => format!(" has {outputs}"),
         count => format!(" is one of {count} inputs with that id, which have {outputs} between them"),
     };
+    evidence.text.extend(
+        service
+            .explain(input, matched)
+            .map(|explanation| format!(". {explanation}")),
+    );
     evidence.and(matched.outputs.iter().rev().take(4).map(|(output, fate)| {
         let mut line = service.describe_output(output);
         line.text += fate.words();

@@ -781,9 +781,17 @@ fn every_check_has_a_story() {
     let finds: Vec<&str> = stories.collect();
     for check in Check::ALL {
         let name = check.id();
-        // Users' code and real clients take part in whole trials only: see the suites `own_trials` and `command::live`.
-        let is_of_user = matches!(check, Check::Own | Check::Panic | Check::CommandFailed);
-        if is_of_user || check == &Check::UndeliveredCommit || name.ends_with("-output") {
+        // Users' code and real clients take part in whole trials only: see the suites `own_trials` and `command::live`,
+        // and `test_search.py` for a rebalance storm.
+        let is_of_user = matches!(
+            check,
+            Check::Own | Check::Panic | Check::CommandFailed | Check::CrashLoop
+        );
+        let is_from_wire = matches!(
+            check,
+            Check::UndeliveredCommit | Check::OutputOrder | Check::RebalanceStorm
+        );
+        if is_of_user || is_from_wire || name.ends_with("-output") {
             continue;
         }
         let is_caught = match check {

@@ -423,6 +423,10 @@ pub fn scenario(contract: Contract) -> Scenario {
         topics: topics.map(|name| topic(name, contract)).collect(),
         producers: vec![ProducerGroup {
             value: None,
+            values: Vec::new(),
+            values_file: None,
+            id_field: None,
+            odd: None,
             header_values: Vec::new(),
             name: "p".to_owned(),
             count: 1,

@@ -1,15 +1,15 @@
 //! The processes of a trial's clients: orders from the world, and exits back to it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Instant;
 
 use rustix::process::Signal;
 use sim_world::world::external::{Arrival, Order};
 
-use crate::command::{Addresses, Command, LINGER};
+use crate::command::{Addresses, Command, LINGER, Watch};
 use crate::process::Process;
-use crate::tail::{Tail, last_lines};
+use crate::tail::Tail;
 
 pub(super) struct Processes {
     commands: Vec<Option<Command>>,
@@ -19,6 +19,8 @@ pub(super) struct Processes {
     /// Orders wait here until the cluster is ready.
     early: Option<Vec<(usize, u32, Order)>>,
     running: BTreeMap<usize, Process>,
+    /// The clients whose readiness has been reported.
+    announced: BTreeSet<usize>,
     dying: Vec<Process>,
     exits: Vec<Exit>,
 }
@@ -33,13 +35,13 @@ struct Exit {
 
 impl Processes {
     pub fn new(commands: Vec<Option<Command>>, addresses: Addresses, seed: u64, state: PathBuf) -> Processes {
-        let has_command = commands.first().is_some_and(Option::is_some);
         Processes {
             commands,
             addresses,
             seed,
             state,
-            early: Some(Vec::from_iter(has_command.then_some((0, 0, Order::Start)))),
+            early: Some(Vec::new()),
+            announced: BTreeSet::new(),
             running: BTreeMap::new(),
             dying: Vec::new(),
             exits: Vec::new(),
@@ -87,6 +89,7 @@ impl Processes {
 
     fn start(&mut self, client: usize, run: u32, at: Instant) {
         let failure = match &self.commands[client] {
+            None if client == 0 => return,
             None => None,
             Some(command) => {
                 let variables = command.variables(client, &self.addresses, self.seed, &self.state);
@@ -106,6 +109,13 @@ impl Processes {
     }
 
     pub fn report_exits(&mut self, now: Instant, is_connected: impl Fn(usize) -> bool, arrivals: &mut Vec<Arrival>) {
+        for (&client, process) in &self.running {
+            let has_announced = |command: &Command| command.has_announced(&process.tails);
+            if !self.announced.contains(&client) && self.commands[client].as_ref().is_some_and(has_announced) {
+                self.announced.insert(client);
+                arrivals.push(Arrival::Announced { client });
+            }
+        }
         let exited = self.running.extract_if(.., |&client, process| {
             let (run, at) = (process.run, now);
             let exit = process.exit(now).map(|failure| Exit {
@@ -119,20 +129,30 @@ impl Processes {
         });
         self.dying.extend(exited.map(|(_, process)| process));
         self.dying.retain_mut(|process| !process.is_gone());
+        let is_listing = |exit: &Exit| {
+            self.commands[exit.client]
+                .as_ref()
+                .is_some_and(|command| command.watch == Watch::Listing)
+        };
         let is_read = |exit: &Exit| {
-            !is_connected(exit.client) && (exit.failure.is_none() || exit.tails.iter().all(Tail::is_complete))
+            let needs_output = exit.failure.is_some() || is_listing(exit);
+            !is_connected(exit.client) && (!needs_output || exit.tails.iter().all(Tail::is_complete))
         };
         let due = self
             .exits
-            .extract_if(.., |exit| is_read(exit) || exit.at + LINGER < now);
-        arrivals.extend(due.map(|exit| {
-            Arrival::Exited {
-                client: exit.client,
-                run: exit.run,
-                failure: exit
-                    .failure
-                    .map(|how| [vec![how], last_lines(&exit.tails)].concat().join("\n")),
+            .extract_if(.., |exit| is_read(exit) || !is_listing(exit) && exit.at + LINGER < now);
+        for Exit {
+            client,
+            run,
+            failure,
+            tails,
+            ..
+        } in due
+        {
+            match &self.commands[client] {
+                Some(command) => arrivals.extend(command.exit(client, run, failure, &tails)),
+                None => arrivals.push(Arrival::Exited { client, run, failure }),
             }
-        }));
+        }
     }
 }

@@ -186,6 +186,7 @@ impl Supervised {
                 }
                 self.programs.kill_overdue(&mut self.supervisor);
                 let mut arrivals = Vec::new();
+                self.programs.report_announcements(&mut arrivals);
                 self.server.keep_house(self.instant(), &mut arrivals);
                 self.serve(arrivals);
             }

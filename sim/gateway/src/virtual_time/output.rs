@@ -25,6 +25,8 @@ pub(super) struct Stream {
     pub sink: Sink,
     /// The beginning of a line that is not complete yet.
     line: Vec<u8>,
+    /// Whether the report gets its lines.
+    is_shown: bool,
 }
 
 /// The lines of all programs, in the order in which they were printed.
@@ -46,7 +48,12 @@ impl Stream {
             pipe: pipe.into(),
             sink,
             line: Vec::new(),
+            is_shown: true,
         })
+    }
+
+    pub fn shown(self, is_shown: bool) -> Stream {
+        Stream { is_shown, ..self }
     }
 
     /// Takes what the program `name` has written.
@@ -67,7 +74,7 @@ impl Stream {
 
     pub fn end_line(&mut self, name: &str, lines: &mut Lines, supervisor: &Supervisor) {
         let text = String::from_utf8_lossy(self.line.trim_ascii_end());
-        if !text.is_empty() {
+        if self.is_shown && !text.is_empty() {
             let micros = supervisor.now() / 1_000;
             lines.push(Line {
                 step: 0,

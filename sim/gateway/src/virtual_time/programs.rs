@@ -16,8 +16,8 @@ use sim_world::traced::Line;
 use sim_world::world::external::{Arrival, Order};
 
 use super::output::{Lines, Stream};
-use crate::command::{Addresses, Command, GRACE, LINGER, failure};
-use crate::tail::last_lines;
+use crate::command::{Addresses, Command, GRACE, LINGER, Watch, failure};
+use crate::tail::Tail;
 
 /// The folders of `TRIAL_STATE` and `TMPDIR`, in the supervisor's.
 pub(super) const STATE: &str = "state";
@@ -54,6 +54,8 @@ struct Client {
     command: Option<(Command, Launch)>,
     clocks: Clocks,
     running: Option<Run>,
+    /// Whether its readiness has been reported.
+    has_announced: bool,
 }
 
 struct Run {
@@ -62,6 +64,12 @@ struct Run {
     streams: [Stream; 2],
     /// When it is killed, once it has been asked to stop.
     stop_by: Option<SimTime>,
+}
+
+impl Run {
+    fn tails(&self) -> [Tail; 2] {
+        self.streams.each_ref().map(|stream| stream.sink.tail.clone())
+    }
 }
 
 /// Trial's own environment, less what would make two runs differ.
@@ -98,7 +106,6 @@ impl Programs {
             environment(supervisor.inner_folder()),
             supervisor.inner_folder().join(STATE),
         );
-        let has_command = commands.first().is_some_and(Option::is_some);
         let clients = commands.into_iter().enumerate().map(|(client, command)| Client {
             command: command.map(|command| {
                 let variables = command.variables(client, addresses, seed, &state);
@@ -115,11 +122,12 @@ impl Programs {
                 wall: Clock::starting_at(EPOCH),
             },
             running: None,
+            has_announced: false,
         });
         Ok(Programs {
             clients: clients.collect(),
             seed,
-            early: Some(Vec::from_iter(has_command.then_some((0, 0, Order::Start)))),
+            early: Some(Vec::new()),
             exits: Vec::new(),
             lines: Lines::default(),
         })
@@ -162,11 +170,12 @@ impl Programs {
         if let Some(early) = &mut self.early {
             return early.push((client, number, order));
         }
-        let now = SimTime(supervisor.now());
+        let (now, has_no_command) = (SimTime(supervisor.now()), self.clients[client].command.is_none());
         match (
             order,
             self.clients[client].running.as_mut().filter(|run| run.number == number),
         ) {
+            (Order::Start, _) if client == 0 && has_no_command => {}
             (Order::Start, _) => {
                 self.end(client, supervisor);
                 if let Err(failure) = self.start(client, number, supervisor, registry) {
@@ -202,6 +211,7 @@ impl Programs {
             command,
             clocks,
             running,
+            ..
         } = &mut self.clients[client];
         let (command, launch) = command.as_ref().ok_or(None)?;
         let seed = Random::new(self.seed, &format!("program {} run {number}", command.name)).next_u64();
@@ -212,7 +222,7 @@ impl Programs {
                 number,
                 program,
                 streams: [
-                    Stream::new(stdout, stdout_sink, client, registry)?,
+                    Stream::new(stdout, stdout_sink, client, registry)?.shown(command.watch != Watch::Listing),
                     Stream::new(stderr, stderr_sink, client, registry)?,
                 ],
                 stop_by: None,
@@ -241,16 +251,14 @@ impl Programs {
             return;
         };
         let run = self.end(client, supervisor).expect("it is running");
-        let failure = status.and_then(failure).filter(|_| run.stop_by.is_none()).map(|how| {
-            let tails = run.streams.each_ref().map(|stream| stream.sink.tail.clone());
-            [vec![how], last_lines(&tails)].concat().join("\n")
-        });
-        let exit = Arrival::Exited {
-            client,
-            run: run.number,
-            failure,
-        };
-        self.exits.push((SimTime(supervisor.now()) + LINGER, exit));
+        let failure = status.and_then(failure).filter(|_| run.stop_by.is_none());
+        let (command, _) = self.clients[client].command.as_ref().expect("it was running");
+        let (arrivals, deadline) = (
+            command.exit(client, run.number, failure, &run.tails()),
+            SimTime(supervisor.now()) + LINGER,
+        );
+        self.exits
+            .extend(arrivals.into_iter().map(|arrival| (deadline, arrival)));
     }
 
     pub fn kill_overdue(&mut self, supervisor: &mut Supervisor) {
@@ -261,8 +269,24 @@ impl Programs {
         }
     }
 
+    pub fn report_announcements(&mut self, arrivals: &mut Vec<Arrival>) {
+        for (index, client) in self
+            .clients
+            .iter_mut()
+            .enumerate()
+            .filter(|(_, client)| !client.has_announced)
+        {
+            if let (Some((command, _)), Some(run)) = (&client.command, &client.running)
+                && command.has_announced(&run.tails())
+            {
+                client.has_announced = true;
+                arrivals.push(Arrival::Announced { client: index });
+            }
+        }
+    }
+
     pub fn report_exits(&mut self, now: SimTime, is_connected: impl Fn(usize) -> bool, arrivals: &mut Vec<Arrival>) {
-        let is_read = |exit: &Arrival| matches!(exit, Arrival::Exited { client, .. } if !is_connected(*client));
+        let is_read = |exit: &Arrival| !matches!(exit, Arrival::Exited { client, .. } if is_connected(*client));
         let due = self
             .exits
             .extract_if(.., |(deadline, exit)| *deadline <= now || is_read(exit));

@@ -199,6 +199,10 @@ checks! {
     CommandFailed = "command-failed", Times: "the command or a program of `trial exec` exited with an error";
     TimedOutTransaction = "timed-out-txn", Transactions: "a producer that no fault held up left a transaction open for longer \
         than transaction.timeout.ms, and its coordinator aborted it";
+    InventedOutput = "invented-output", Records: "a sink has a row that matches no input, or an input that a pipeline's filter drops has an output";
+    OutputOrder = "output-order", Records: "the outputs of a pipeline are not in the order of their inputs, even if repeated ones are left out";
+    CrashLoop = "crash-loop", Times: "a program is restarted and keeps failing at the same record, or at its start, although no fault is active";
+    RebalanceStorm = "rebalance-storm", Groups: "members of a group keep leaving and rejoining, although no fault is active and no program restarts";
 }
 
 impl Check {

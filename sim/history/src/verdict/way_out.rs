@@ -16,6 +16,9 @@ impl Check {
             Check::MissingOutput => {
                 "commit an input only after its output has been acknowledged, and produce with acks=all"
             }
+            Check::OutputOrder => "process the records of a key one at a time, and produce with idempotence",
+            Check::CrashLoop => "skip a record that cannot be processed, or send it to a dead-letter topic",
+            Check::RebalanceStorm => "keep one consumer open, and poll it within max.poll.interval.ms",
             Check::TimedOutTransaction => "commit more often, or raise transaction.timeout.ms",
             Check::UndeliveredCommit => "commit the offset after the last record that was processed",
             Check::CommandFailed => "its output is in the trial's folder",

@@ -46,6 +46,15 @@ pub struct AlterConfig {
 }
 
 impl AlterConfig {
+    /// Sets a topic's `min.insync.replicas`.
+    #[must_use]
+    pub fn min_insync_replicas(topic: &str, replicas: u16) -> AlterConfig {
+        AlterConfig {
+            topic: topic.to_owned(),
+            config: toml::Table::from_iter([("min.insync.replicas".to_owned(), i64::from(replicas).into())]),
+        }
+    }
+
     /// Each key with its value, as in a properties file.
     fn properties(&self) -> impl Iterator<Item = (String, String)> {
         let plain = |value: &toml::Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);

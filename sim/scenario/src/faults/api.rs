@@ -14,7 +14,7 @@ pub(super) fn named(name: &str) -> Option<ApiKey> {
 }
 
 /// Reads the name of an API.
-pub(super) fn read(value: &Value<'_>) -> Option<ApiKey> {
+pub(crate) fn read(value: &Value<'_>) -> Option<ApiKey> {
     let name = value.text()?;
     let found = named(name);
     if found.is_none() {

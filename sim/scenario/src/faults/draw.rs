@@ -121,6 +121,24 @@ impl Draw<'_> {
         self.one_way_of(APIS.into_iter().filter_map(talk).collect())
     }
 
+    /// The same between a real program and the brokers. Nobody knows yet which APIs it uses.
+    #[must_use]
+    pub fn program_messages(&self) -> Option<Messages> {
+        const APIS: [ApiKey; 9] = [
+            ApiKey::Produce,
+            ApiKey::Produce,
+            ApiKey::Produce,
+            ApiKey::Fetch,
+            ApiKey::Heartbeat,
+            ApiKey::OffsetCommit,
+            ApiKey::OffsetCommit,
+            ApiKey::TxnOffsetCommit,
+            ApiKey::EndTxn,
+        ];
+        let program = self.program(self.scenario.programs.iter())?;
+        self.one_way_of(APIS.map(|api| (program.clone(), Target::All, api)).into())
+    }
+
     /// Somebody who sends requests of an API for transactions, if the scenario has any.
     fn transactional_sender(&self, api: ApiKey) -> Option<Target> {
         let Surroundings {

@@ -32,6 +32,15 @@ pub const ENTRY: Entry = Entry {
             of: Victims::Nodes,
             draw: |draw| draw.transaction_messages().map(|messages| Drop(messages).into()),
         },
+        Drawn {
+            weight: weight(
+                "drop_program",
+                "0",
+                "like `drop`, for the records, commits and transactions of a real program",
+            ),
+            of: Victims::Others,
+            draw: |draw| draw.program_messages().map(|messages| Drop(messages).into()),
+        },
     ],
 };
 

@@ -30,6 +30,15 @@ pub const ENTRY: Entry = Entry {
             of: Victims::Nodes,
             draw: |draw| draw.transaction_messages().map(|messages| Hold(messages).into()),
         },
+        Drawn {
+            weight: weight(
+                "hold_program",
+                "0",
+                "like `hold`, for the records, commits and transactions of a real program",
+            ),
+            of: Victims::Others,
+            draw: |draw| draw.program_messages().map(|messages| Hold(messages).into()),
+        },
     ],
 };
 

@@ -5,7 +5,7 @@
 //! for each; parsing, `explain`, the JSON Schema, lint and the weights of the nemesis follow from it. Faults act through
 //! the [`Primitives`] of a world, and know of a scenario only its [`Surroundings`].
 
-mod api;
+pub(crate) mod api;
 mod draw;
 mod ends;
 mod failing_disk;

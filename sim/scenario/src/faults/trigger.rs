@@ -5,7 +5,7 @@ use core::fmt;
 use broker_core::protocol::ApiKey;
 use broker_core::trace::TransactionPhase;
 
-use super::{Surroundings, api, surroundings::Wrong};
+use super::{Surroundings, Target, api, surroundings::Wrong};
 use crate::toml_file::keys::Form;
 use crate::toml_file::reader::Value;
 
@@ -47,6 +47,10 @@ pub enum Counted {
     Transactions(TransactionPhase),
     /// Transaction markers that the leader of a partition has appended.
     Markers(String, i32),
+    /// Requests of an API that one client has sent.
+    RequestsOf(ApiKey, String),
+    /// Responses of an API that one client has received.
+    ResponsesTo(ApiKey, String),
 }
 
 const PHASES: [TransactionPhase; 6] = [
@@ -59,7 +63,7 @@ const PHASES: [TransactionPhase; 6] = [
 ];
 
 /// Every trigger with an example.
-pub const TRIGGERS: [(&str, &str); 13] = [
+pub const TRIGGERS: [(&str, &str); 15] = [
     (
         "high_watermark(orders/0) >= 500",
         "this many records of a partition are committed",
@@ -105,6 +109,14 @@ pub const TRIGGERS: [(&str, &str); 13] = [
         "this many requests of an API were sent since then, by anybody; the last is still on its way",
     ),
     (
+        "requests(Produce, billing/1) >= 1",
+        "the same for the requests of one client",
+    ),
+    (
+        "responses(Fetch, billing/1) >= 1",
+        "a client has received this many responses of an API since then",
+    ),
+    (
         "transactions(PrepareCommit) >= 1",
         "coordinators have written this state this many times since then: `Empty`, `Ongoing` (for each addition of \
          partitions), `PrepareCommit`, `PrepareAbort`, `CompleteCommit` or `CompleteAbort`; the last is not yet replicated",
@@ -118,7 +130,7 @@ pub const TRIGGERS: [(&str, &str); 13] = [
 /// How a trigger is written.
 pub const FORM: Form = Form {
     words: "what happened before, such as `elections(orders/0) >= 1`",
-    pattern: r"^\s*((high_watermark|elections|isr_changes|segments|truncations|cleanings|markers)\(\s*\S+/\+?[0-9]+\s*\)|(rebalances|lag)\(\s*[^\s()]+\s*\)|transactions\(\s*(Empty|Ongoing|(Prepare|Complete)(Commit|Abort))\s*\)|requests\(\s*[A-Za-z]+\s*\)|(votes|controllers)\(\s*\))\s*>=\s*\+?0*[1-9][0-9]*\s*$",
+    pattern: r"^\s*((high_watermark|elections|isr_changes|segments|truncations|cleanings|markers)\(\s*\S+/\+?[0-9]+\s*\)|(rebalances|lag)\(\s*[^\s()]+\s*\)|transactions\(\s*(Empty|Ongoing|(Prepare|Complete)(Commit|Abort))\s*\)|requests\(\s*[A-Za-z]+\s*\)|(requests|responses)\(\s*[A-Za-z]+\s*,\s*[^\s()]+\s*\)|(votes|controllers)\(\s*\))\s*>=\s*\+?0*[1-9][0-9]*\s*$",
 };
 
 impl fmt::Display for Trigger {
@@ -135,6 +147,8 @@ impl fmt::Display for Trigger {
             Counted::Controllers => f.write_str("controllers()")?,
             Counted::Votes => f.write_str("votes()")?,
             Counted::Requests(api) => write!(f, "requests({api:?})")?,
+            Counted::RequestsOf(api, client) => write!(f, "requests({api:?}, {client})")?,
+            Counted::ResponsesTo(api, client) => write!(f, "responses({api:?}, {client})")?,
             Counted::Transactions(phase) => write!(f, "transactions({phase:?})")?,
             Counted::Markers(topic, partition) => write!(f, "markers({topic}/{partition})")?,
         }
@@ -156,6 +170,11 @@ impl Trigger {
             is_name.then(|| (topic.to_owned(), i32::from(partition)))
         };
         let group = || (!of.is_empty() && !of.contains(['(', ')', ' ', '\t'])).then(|| of.to_owned());
+        let of_client = || {
+            let (api, client) = of.split_once(',').map(|(api, client)| (api.trim(), client.trim()))?;
+            let is_name = !client.is_empty() && !client.contains(['(', ')', ' ', '\t']);
+            Some((api::named(api).filter(|_| is_name)?, client.to_owned()))
+        };
         let counted = match name {
             "high_watermark" => partition().map(|(topic, partition)| Counted::HighWatermark(topic, partition)),
             "elections" => partition().map(|(topic, partition)| Counted::Elections(topic, partition)),
@@ -167,6 +186,8 @@ impl Trigger {
             "lag" => group().map(Counted::Lag),
             "controllers" if of.is_empty() => Some(Counted::Controllers),
             "votes" if of.is_empty() => Some(Counted::Votes),
+            "requests" if of.contains(',') => of_client().map(|(api, client)| Counted::RequestsOf(api, client)),
+            "responses" => of_client().map(|(api, client)| Counted::ResponsesTo(api, client)),
             "requests" => api::named(of).map(Counted::Requests),
             "transactions" => PHASES
                 .into_iter()
@@ -211,6 +232,9 @@ impl Trigger {
                 .and(scenario.partition_exists(topic, *partition)),
             Counted::Transactions(_) => scenario.transactions_exist(),
             Counted::Rebalances(group) | Counted::Lag(group) => scenario.group_exists(group),
+            Counted::RequestsOf(_, client) | Counted::ResponsesTo(_, client) => {
+                scenario.target_exists(&Target::Client(client.clone()))
+            }
             Counted::Controllers | Counted::Votes | Counted::Requests(_) => Ok(()),
         }
     }
@@ -241,6 +265,8 @@ mod tests {
             "lag() >= 1",
             "requests() >= 1",
             "requests(Join) >= 1",
+            "requests(Fetch, ) >= 1",
+            "responses(Fetch) >= 1",
             "transactions(Committed) >= 1",
             "leaders(orders/0) >= 1",
         ] {

@@ -14,11 +14,13 @@ pub mod examples;
 mod expectation;
 mod failure;
 mod faults;
+mod filter;
 mod hardware;
 mod injected;
 pub mod keys;
 mod limits;
 pub mod lint;
+mod matching;
 pub mod measures;
 mod nemesis;
 pub mod notes;
@@ -27,10 +29,12 @@ mod pipelines;
 mod producers;
 mod profiles;
 mod programs;
+mod queries;
 mod quirks;
 mod reading;
 mod record_keys;
 mod sample;
+pub mod samples;
 mod schedule;
 pub mod schema;
 mod seeds;
@@ -65,16 +69,19 @@ pub use consumers::ConsumerGroup;
 pub use evidence::Evidence;
 pub use expectation::{Bounds, Expectation};
 pub use failure::Failure;
+pub use filter::Filter;
 pub use hardware::{Hardware, Network};
 pub use injected::parse_fault;
 pub use limits::Limits;
+pub use matching::Match;
 pub use measures::Measure;
 pub use nemesis::{NemesisSpec, Weights};
 pub use parse::Cases;
-pub use pipelines::{Guarantee, Match, Pipeline};
-pub use producers::{Backpressure, ProducerGroup, Timestamps};
+pub use pipelines::{Guarantee, OutputOrder, Pipeline};
+pub use producers::{Backpressure, OddRecords, ProducerGroup, Timestamps};
 pub use profiles::Profile;
-pub use programs::{Command, MainCommand, ProgramGroup};
+pub use programs::{Command, MainCommand, ProgramGroup, Ready, Restart};
+pub use queries::Query;
 pub use record_keys::{KeyStrategy, Keys, RecordKeys};
 pub use schedule::{ConsumerStep, ScheduledStep, SeekTarget};
 pub use service::Service;
@@ -192,7 +199,10 @@ section! {
             "consume-transform-produce services whose outputs are checked against their inputs");
     faults: Vec<PlannedFault> => tables(faults::read, faults::write),
         key("faults", Tables(&FAULT), Value("[]"), "faults at fixed times");
-    nemesis: Option<NemesisSpec> => optional(|table| NemesisSpec::read(table, duration), |spec| spec.write(duration)),
+    nemesis: Option<NemesisSpec> => optional(
+        |table| NemesisSpec::read(table, duration, !programs.is_empty()),
+        |spec| spec.write(duration, !programs.is_empty()),
+    ),
         key("nemesis", Table(&nemesis::NEMESIS), Words("none: only the fixed faults"), "faults drawn from the seed");
     limits: Limits => table(|table| Limits::read(table, duration + settle), |limits| limits.write(duration + settle)),
         key("limits", Table(&limits::LIMITS), Value("{}"), "where a trial is cut off and called inconclusive");
@@ -221,7 +231,7 @@ impl Scenario {
     pub fn is_judged_from_wire(&self) -> bool {
         self.admits_real_clients()
             || !self.pipelines.is_empty()
-            || self.producers.iter().any(|group| group.value.is_some())
+            || self.producers.iter().any(ProducerGroup::has_templates)
     }
 
     /// Whether real clients may take part, and create topics and groups that the file does not declare.

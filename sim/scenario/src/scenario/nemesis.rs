@@ -12,7 +12,11 @@ use crate::toml_file::writer::Written;
 
 section! {
     /// How the nemesis behaves.
-    pub struct NemesisSpec(whole: Duration) is NEMESIS { name: "nemesis", meaning: "faults drawn from the seed", rules: &[] }
+    pub struct NemesisSpec(whole: Duration, has_programs: bool) is NEMESIS {
+        name: "nemesis",
+        meaning: "faults drawn from the seed",
+        rules: &[],
+    }
 
     start: Duration => plain().or(default_start(whole)),
         key("start", Duration, Value("\"5s\""),
@@ -33,8 +37,10 @@ section! {
         key("recoverable", Boolean, Value("false"),
             "every drawn fault is `recoverable`: it is left out unless the cluster has recovered from everything before \
              it, so that whatever was once in sync always has an intact replica");
-    weights: Weights => value(Weights::read, |weights| Some(weights.write().inline())),
-        key("weights", Table(&WEIGHTS), Value("{}"), "how often each kind of fault is drawn");
+    weights: Weights => value(Weights::read, |weights| Some(weights.write().inline()))
+        .or(Weights::by_default(has_programs)),
+        key("weights", Table(&WEIGHTS), Value("{}"),
+            "how often each kind of fault is drawn. Without it, two thirds of the faults go to the `programs`, if there are any");
 }
 
 /// A short scenario would be over before its first fault.
@@ -56,6 +62,19 @@ impl Default for Weights {
 }
 
 impl Weights {
+    fn by_default(has_programs: bool) -> Weights {
+        let mut weights = Weights::default();
+        for (weight, drawn) in weights.0.iter_mut().zip(DRAWN).filter(|_| has_programs) {
+            *weight += match drawn.weight.name {
+                "kill_worker" | "restart_worker" | "drop_program" => 4,
+                "stop_worker" | "pause_worker" => 3,
+                "hold_program" => 2,
+                _ => 0,
+            };
+        }
+        weights
+    }
+
     /// All together.
     #[must_use]
     pub fn total(&self) -> u64 {

@@ -178,7 +178,7 @@ impl Scenario {
     pub fn case(&self, seed: u64) -> Cow<'_, Scenario> {
         match &self.cases {
             None => Cow::Borrowed(self),
-            Some(cases) => Cow::Owned(Scenario {
+            Some(cases) => Cow::Owned(self.with_samples_in(Scenario {
                 name: self.name.clone(),
                 quirks: self.quirks.clone(),
                 quirk_set: self.quirk_set,
@@ -189,7 +189,17 @@ impl Scenario {
                 directory: self.directory.clone(),
                 command: self.command.clone(),
                 ..cases.of(seed).parsed.scenario
-            }),
+            })),
         }
+    }
+
+    /// A case is read from the text alone, without the files of `values_file`.
+    fn with_samples_in(&self, mut case: Scenario) -> Scenario {
+        for (group, loaded) in case.producers.iter_mut().zip(&self.producers) {
+            if group.values_file.is_some() && loaded.values_file.is_none() {
+                group.take_samples(loaded.values.clone());
+            }
+        }
+        case
     }
 }

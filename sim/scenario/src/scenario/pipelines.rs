@@ -2,33 +2,53 @@
 
 use core::fmt;
 
-use crate::toml_file::keys::Form;
-use crate::toml_file::reader::Value;
-use crate::toml_file::section::{section, value};
+use super::filter::{FILTER, Filter};
+use super::matching::{MATCH, Match};
+use super::programs::Command;
+use crate::toml_file::keys::Rule;
+use crate::toml_file::reader::{Table, Value};
+use crate::toml_file::section::{optional, section, together, value};
 use crate::toml_file::writer::{text, texts};
 
-const MATCH: Form = Form {
-    words: "`key`, `header:NAME` or `json:FIELD.PATH`",
-    pattern: r"^(key|header:[\s\S]+|json:[^.]+(\.[^.]+)*)$",
-};
-
 section! {
-    /// A service that reads one topic and writes a result for each record to others.
+    /// A service that has a result for each of its inputs.
     pub struct Pipeline is PIPELINE {
         name: "pipelines",
-        meaning: "a service that reads one topic and writes a result for each record to others",
-        rules: &[],
+        meaning: "a service that has a result for each of its inputs",
+        rules: &[
+            Rule::ExactlyOne(&["input", "source"]),
+            Rule::AtLeastOne(&["outputs", "sink"]),
+            Rule::Excludes("source", &["filter", "order"]),
+        ],
     }
 
-    input: String,
-        key("input", String, Required, "the topic that it reads");
-    outputs: Vec<String> => value(read_outputs, |outputs| Some(texts(outputs))),
-        key("outputs", NonEmpty(&String), Required,
-            "the topics that it writes; a result in any of them counts, so a dead-letter topic belongs here");
-    matches: Match => value(Match::read, |matches| Some(text(&matches.to_string()))),
+    /// Empty with a `source`.
+    input: String => together(read_input, |input: &String, written| {
+        written.put_some("input", (!input.is_empty()).then(|| text(input)));
+    }),
+        key("input", String, Words("none: it or `source` must be given"), "the topic that it reads");
+    source: Option<Command> => value(read_command, |command| command.as_ref().map(Command::write)),
+        key("source", Either(&[String, NonEmpty(&String)]), Words("none"),
+            "instead of `input`, a command that prints the ids that the service has accepted, as JSON Lines, CSV or one a \
+             line. Each is owed a result");
+    outputs: Vec<String> => together(read_outputs, |outputs: &Vec<String>, written| {
+        written.put_some("outputs", write_topics(outputs));
+    }),
+        key("outputs", NonEmpty(&String), Words("none: it or `sink` must be given"),
+            "the topics that it writes; a result in any of them counts");
+    sink: Option<Command> => value(read_command, |command| command.as_ref().map(Command::write)),
+        key("sink", Either(&[String, NonEmpty(&String)]), Words("none"),
+            "a command that prints what the service has stored, as JSON Lines, CSV or one id a line. Each row is a result");
+    dead_letters: Vec<String> => value(read_topics, |topics| write_topics(topics)),
+        key("dead_letters", NonEmpty(&String), Words("none"),
+            "the topics for inputs that it gives up on. A dead letter counts as a result, and need not be in order");
+    matches: Match => value(Match::read, |matches| Some(matches.write())),
         key("match", Form(&MATCH), Required,
-            "what an input record and its result have in common: the `key`, a header (`header:order-id`), or a field \
-             of a JSON value (`json:order.id`)");
+            "what an input and its result have in common: the `key`, the whole `value`, a header (`header:order-id`), or \
+             a field of a JSON value (`json:order.id`)");
+    output_match: Option<Match> => value(|value| Match::read(value).map(Some), |matches| matches.as_ref().map(Match::write)),
+        key("output_match", Form(&MATCH), Words("as `match`"),
+            "where a result has that id, if not in the same place. `json:NAME` also names a column of the sink");
     guarantee: Guarantee => value(Guarantee::read, |guarantee| Some(text(&guarantee.to_string()))),
         key("guarantee", Word(&["at-least-once", "at-most-once", "exactly-once"]), Value("\"at-least-once\""),
             "how many results each input record must have");
@@ -37,56 +57,92 @@ section! {
     merges: Option<bool>,
         key("merges", Boolean, Words("false"),
             "one result may stand for all input records with the same id, as in an aggregation or a deduplication");
+    order: Option<OutputOrder> => value(|value| OutputOrder::read(value).map(Some), |order| order.map(OutputOrder::write)),
+        key("order", Word(&["key", "partition"]), Words("any order"),
+            "which inputs must have their results in order. Repeated results may come in between");
+    filter: Option<Filter> => optional(Filter::read, Filter::write),
+        key("filter", Table(&FILTER), Words("none: every input is owed a result"), "which inputs have a result; the others must have none");
 }
 
-fn read_outputs(value: &Value<'_>) -> Option<Vec<String>> {
+impl Pipeline {
+    /// Where a result has the id of its input.
+    #[must_use]
+    pub fn result_match(&self) -> &Match {
+        self.output_match.as_ref().unwrap_or(&self.matches)
+    }
+
+    /// Its input in a sentence: the topic, or `its source`.
+    #[must_use]
+    pub fn origin(&self) -> &str {
+        if self.source.is_some() {
+            "its source"
+        } else {
+            &self.input
+        }
+    }
+}
+
+fn read_input(table: &Table<'_>) -> Option<String> {
+    let Some(source) = table.get("source") else {
+        return Some(table.required("input")?.text()?.to_owned());
+    };
+    for (other, _) in table.given(&["input", "filter", "order"]) {
+        let hint = format!("remove one; `{other}` is for a service that reads a topic");
+        source.problem(format!("`source` and `{other}` exclude each other"), hint);
+    }
+    None
+}
+
+fn read_outputs(table: &Table<'_>) -> Option<Vec<String>> {
+    match table.get("sink") {
+        Some(_) => read_topics(&table.get("outputs")?),
+        None => read_topics(&table.required("outputs")?),
+    }
+}
+
+fn read_command(value: &Value<'_>) -> Option<Option<Command>> {
+    Command::read(value).map(Some)
+}
+
+fn write_topics(topics: &[String]) -> Option<String> {
+    (!topics.is_empty()).then(|| texts(topics))
+}
+
+fn read_topics(value: &Value<'_>) -> Option<Vec<String>> {
     let listed = value.list()?;
     if listed.is_empty() {
-        let hint = "write at least one: `outputs = [\"invoices\"]`";
-        value.problem("`outputs` names no topic", hint);
+        let key = value.name();
+        value.problem(
+            format!("`{key}` names no topic"),
+            format!("write at least one: `{key} = [\"invoices\"]`"),
+        );
         return None;
     }
     listed.iter().map(|topic| Some(topic.text()?.to_owned())).collect()
 }
 
-/// What an input record and its result have in common.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub enum Match {
-    /// The key.
-    #[default]
+/// Which inputs must have their results in order.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum OutputOrder {
+    /// Those with the same key in one partition.
     Key,
-    /// The value of the header with this name.
-    Header(String),
-    /// The field at this path in a JSON value; the path is never empty.
-    Json(Vec<String>),
+    /// All of one partition.
+    Partition,
 }
 
-impl Match {
-    fn read(value: &Value<'_>) -> Option<Match> {
-        let text = value.text()?;
-        match text.split_once(':') {
-            None if text == "key" => Some(Match::Key),
-            Some(("header", name)) if !name.is_empty() => Some(Match::Header(name.to_owned())),
-            Some(("json", path)) if !path.split('.').any(str::is_empty) => {
-                Some(Match::Json(path.split('.').map(str::to_owned).collect()))
-            }
-            _ => {
-                let hint = "write `\"key\"`, `\"header:order-id\"` or `\"json:order.id\"`";
-                value.problem(format!("records cannot be matched by `{text}`"), hint);
-                None
-            }
-        }
+impl OutputOrder {
+    fn read(value: &Value<'_>) -> Option<OutputOrder> {
+        Some(match value.word()? {
+            "key" => OutputOrder::Key,
+            _ => OutputOrder::Partition,
+        })
     }
-}
 
-impl fmt::Display for Match {
-    /// As in a scenario file: `json:order.id`.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Match::Key => f.write_str("key"),
-            Match::Header(name) => write!(f, "header:{name}"),
-            Match::Json(path) => write!(f, "json:{}", path.join(".")),
-        }
+    fn write(self) -> String {
+        text(match self {
+            OutputOrder::Key => "key",
+            OutputOrder::Partition => "partition",
+        })
     }
 }
 

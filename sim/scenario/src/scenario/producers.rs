@@ -11,15 +11,19 @@ use super::topic::Topic;
 use super::transactions::{self, Transactions};
 use crate::toml_file::keys::Rule;
 use crate::toml_file::reader::Table;
-use crate::toml_file::section::{optional, section, settings, together, value as binding};
-use crate::toml_file::writer::{Written, text, texts};
+use crate::toml_file::section::{Field as _, optional, section, settings, together, value as binding};
+use crate::toml_file::writer::{Written, list, quoted, text, texts};
 
 section! {
     /// Equal producers.
     pub struct ProducerGroup(all: &[Topic]) is PRODUCER {
         name: "producers",
         meaning: "a group of identical producers",
-        rules: &[Rule::ExactlyOne(&["topic", "topics"])],
+        rules: &[
+            Rule::ExactlyOne(&["topic", "topics"]),
+            Rule::Excludes("value", &["values", "values_file"]),
+            Rule::Excludes("values", &["values_file"]),
+        ],
     }
 
     name: String,
@@ -43,6 +47,18 @@ section! {
             "a template for values that real programs can parse, instead of `record_size`: `${id}` is the record's \
              unique number, `${key}` its key, `${time}` the time in epoch milliseconds, `${random}` a number from 0 to \
              9999, and `$$` a dollar sign. Clients are then judged from the wire");
+    values: Vec<Template> => together(read_values, |values: &Vec<Template>, written| {
+        let quoted = values.iter().map(|value| quoted(&value.to_string()));
+        written.put_some("values", (!values.is_empty()).then(|| list(quoted)));
+    }),
+        key("values", NonEmpty(&String), Words("none"), "several templates like `value`, which are used in turn");
+    /// Loading a scenario replaces it with `values`.
+    values_file: Option<String>,
+        key("values_file", String, Words("none"),
+            "a JSON Lines file of at most 256 KiB, relative to this file, whose lines are the values in turn");
+    id_field: Option<String>,
+        key("id_field", String, Words("none: the lines are sent as they are"),
+            "the field of those lines that is replaced with the record's unique number: `order.id`");
     keys: RecordKeys => binding(RecordKeys::read_value, |keys| Some(keys.write_value())).or(default_keys(&topics, all)),
         key("keys", Either(&[Word(&["none"]), Table(&KEYS)]), Value("\"none\""),
             "how keys are drawn; a compacted topic needs them, and defaults to 1,000 uniform ones");
@@ -55,6 +71,8 @@ section! {
         key("timestamps", Table(&TIMESTAMPS), Words("the time of the send"), "what the records' timestamps are");
     tombstones: f64,
         key("tombstones", Probability, Value("0"), "the share of records without a value, 0 to 1; they need keys");
+    odd: Option<OddRecords> => optional(OddRecords::read, OddRecords::write),
+        key("odd", Table(&ODD), Words("none"), "other records that production sends, for producers with templates");
     backpressure: Option<Backpressure> => optional(Backpressure::read, Backpressure::write),
         key("backpressure", Table(&BACKPRESSURE), Words("none: they never look at their readers"),
             "sends less while the readers are behind");
@@ -77,6 +95,27 @@ impl ProducerGroup {
         transactions::numbered(&self.config, number)
     }
 
+    /// The templates of its values, which are used in turn. Without any, values have Trial's marker.
+    #[must_use]
+    pub fn templates(&self) -> &[Template] {
+        if self.values.is_empty() {
+            self.value.as_slice()
+        } else {
+            &self.values
+        }
+    }
+
+    /// Whether its values are made for real programs.
+    #[must_use]
+    pub fn has_templates(&self) -> bool {
+        !self.templates().is_empty() || self.values_file.is_some()
+    }
+
+    /// Replaces `values_file` with its content.
+    pub fn take_samples(&mut self, values: Vec<Template>) {
+        (self.values, self.values_file, self.id_field) = (values, None, None);
+    }
+
     /// How long before its send the timestamp of a record may be.
     #[must_use]
     pub fn behind(&self) -> Duration {
@@ -84,6 +123,24 @@ impl ProducerGroup {
             .as_ref()
             .map_or(Duration::ZERO, |timestamps| timestamps.behind)
     }
+}
+
+section! {
+    /// The shares of unusual records.
+    pub struct OddRecords is ODD {
+        name: "producers.odd",
+        meaning: "the share of each kind of unusual record, 0 to 1",
+        rules: &[],
+    }
+
+    missing_keys: f64,
+        key("missing_keys", Probability, Value("0"), "records without a key");
+    duplicates: f64,
+        key("duplicates", Probability, Value("0"), "copies of the previous record, as after an upstream retry");
+    unparsable: f64,
+        key("unparsable", Probability, Value("0"), "values that are cut in half, empty, or not UTF-8");
+    large: f64,
+        key("large", Probability, Value("0"), "values that are padded to 990,000 bytes, just below the default limits");
 }
 
 section! {
@@ -120,6 +177,34 @@ fn default_keys(topics: &[String], all: &[Topic]) -> RecordKeys {
         true => Keys::Uniform { count: 1_000 }.into(),
         false => Keys::None.into(),
     }
+}
+
+/// `values`, and the conflicts among the keys that give values.
+fn read_values(table: &Table<'_>) -> Option<Vec<Template>> {
+    let given = table.given(&["value", "values", "values_file"]);
+    if let [(first, _), (second, _), ..] = given[..] {
+        table
+            .get(second)?
+            .problem(format!("`{first}` and `{second}` exclude each other"), "remove one");
+    }
+    if let Some(field) = table.get("id_field").filter(|_| table.get("values_file").is_none()) {
+        field.problem(
+            "`id_field` is a field of `values_file`, which is missing",
+            "in a template, write `${id}`",
+        );
+    }
+    if let Some(odd) = table.get("odd").filter(|_| given.is_empty()) {
+        odd.problem(
+            "odd records are for real programs, and need a template",
+            "add `value = '{\"id\": ${id}}'`",
+        );
+    }
+    let values = table.get("values")?;
+    let listed = values.list()?;
+    if listed.is_empty() {
+        values.problem("`values` has no template", "write at least one, or remove it");
+    }
+    listed.iter().map(Template::read).collect()
 }
 
 /// `topic`, or `topics`.

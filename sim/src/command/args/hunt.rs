@@ -9,6 +9,7 @@ use super::{PublishArgs, Seed, time};
 use crate::command::filter::Filter;
 use crate::command::overrides::Overrides;
 use crate::command::shard::Shard;
+use crate::hunt::derived::Odd;
 
 /// `trial hunt`
 #[derive(Args, Debug)]
@@ -20,9 +21,16 @@ pub struct HuntArgs {
     /// Select scenarios, as for `trial run`
     #[arg(short = 'E', long = "filter", value_name = "FILTER")]
     pub filters: Vec<Filter>,
-    /// Run the file's real programs, in virtual time, or the command after `--`. Without it, no command of a file is run
+    /// Run the file's real programs, in virtual time, or the command after `--`. If the file has no faults, they are
+    /// derived from the programs' traffic. Without this flag, no command of a file is run
     #[arg(long)]
     pub exec: bool,
+    /// Run the programs on the host's clock. A failure is then rerun several times instead of shrunk
+    #[arg(long, requires = "exec")]
+    pub real_time: bool,
+    /// Also send what production sends: all of these kinds, or those given
+    #[arg(long, requires = "exec", value_name = "KINDS", num_args = 0.., require_equals = true, value_delimiter = ',')]
+    pub odd_inputs: Option<Vec<Odd>>,
     /// Search for this long: `10m`
     #[arg(long = "for", value_name = "TIME", value_parser = time)]
     pub time: Option<Duration>,
@@ -35,7 +43,7 @@ pub struct HuntArgs {
     /// Run shard m of n, which has the whole budget and other trials than the rest; `trial merge` combines the shards
     #[arg(long, value_name = "m/n")]
     pub shard: Option<Shard>,
-    /// Number of trials to run in parallel [default: the number of cores]
+    /// Number of trials to run in parallel [default: the number of cores, or four times that in real time]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub jobs: Option<u16>,
     /// Spend half of the trials on mutations of cases that reached something new, rather than all on new seeds

@@ -64,6 +64,15 @@ pub enum Verb {
         /// Whose names and defaults the files of producers and consumers have [default: by the names that they use]
         #[arg(long, requires = "from", value_parser = Client::NAMES, ignore_case = true)]
         client: Option<String>,
+        /// Run the service after `--` a few times, and write a scenario with its topics, its program and its pipeline
+        #[arg(long, conflicts_with = "from")]
+        exec: bool,
+        /// Send it the records of this JSON Lines file [default: records with guessed fields]
+        #[arg(long, requires = "exec", value_name = "FILE")]
+        records: Option<PathBuf>,
+        /// Run it on the host's clock, as a service needs that uses an outside database
+        #[arg(long, requires = "exec")]
+        real_time: bool,
     },
     /// Run scenario files, or all scenarios in folders
     Run(RunArgs),

@@ -324,7 +324,13 @@ fn every_word_behind_a_key_is_explained() {
         assert!(example.contains(&format!("\"{word}\"")), "{example}");
         match *key {
             "expect" | "evidence" | "time" => is_read(&with("", example)),
-            "pipelines.guarantee" => {
+            "programs.restart" => {
+                is_read(&with(
+                    "",
+                    &format!(r#"programs = [{{ name = "job", command = "job", {example} }}]"#),
+                ));
+            }
+            "pipelines.guarantee" | "pipelines.order" => {
                 let pipeline = format!(r#"input = "orders", outputs = ["out"], match = "key", {example}"#);
                 let topic = "[[topics]]\nname = \"out\"\n";
                 is_read(&(with("", &format!("pipelines = [{{ {pipeline} }}]")) + topic));

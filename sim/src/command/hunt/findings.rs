@@ -1,5 +1,6 @@
 //! The files of a hunt's findings, their shrinking, and the summary that names them.
 
+use core::ops::ControlFlow;
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -16,15 +17,22 @@ use crate::command::summary::command;
 use crate::command::voice::Voice;
 use crate::command::wall::Stopwatch;
 use crate::command::{identity, programs};
-use crate::diagnose::{Trials, files};
+use crate::diagnose::{Shrinking, Trials, files};
 use crate::hunt::Corpus;
 use crate::hunt::corpus::Finding;
 use crate::load::files::Loaded;
+use crate::runner::Wanted;
 use crate::scenario::parse::parse;
 use crate::sweep::executor::Executor;
 use crate::sweep::keep::{KeepError, Store};
+use crate::sweep::pool::in_order;
+use crate::sweep::story;
 use crate::sweep::summary::{Notes, conclude, summarize};
 use crate::verdict::{Word, readable};
+
+const SHOWN_FAULTS: usize = 8;
+const REAL_TIME_RERUNS: u64 = 4;
+const RERUN_LINE: &str = "\nin real time, it came back in ";
 
 /// The folders of kept trials, by scenario and seed.
 type Folders = BTreeMap<(String, u64), PathBuf>;
@@ -40,6 +48,55 @@ pub struct Findings<'a> {
     written: BTreeSet<(String, String)>,
     /// A warning for each earlier finding that is not one of this hunt, by scenario.
     earlier: BTreeMap<&'a str, Notes>,
+}
+
+/// Runs a failure of real time again, and adds to its evidence how often it came back.
+fn rerun(executor: &dyn Executor, threads: usize, (name, signature): (&str, &str), finding: &mut Finding) {
+    let Ok(parsed) = parse(name, name, &finding.scenario) else {
+        return;
+    };
+    // The files of a running trial are named after its seed, so each gets another.
+    let run = |offset: &u64| executor.outcome(&parsed.scenario, finding.seed + offset, Wanted::default());
+    let mut count = 0;
+    in_order(threads, 1..=REAL_TIME_RERUNS, run, |_, outcome| {
+        count += u64::from(outcome.judgement.signature.as_deref() == Some(signature));
+        ControlFlow::Continue(())
+    });
+    let first = finding.evidence.split(RERUN_LINE).next().unwrap_or_default();
+    finding.evidence = format!("{first}{RERUN_LINE}{count} of {REAL_TIME_RERUNS} reruns");
+}
+
+/// The evidence of a shrunk trial and its faults, which is what the author of a program needs.
+fn describe(executor: &dyn Executor, shrinking: &Shrinking) -> String {
+    let outcome = executor.outcome(&shrinking.scenario, shrinking.shrunk.seed, files::wanted());
+    let mut lines = vec![story::evidence(&outcome)];
+    if outcome.plan.is_empty() {
+        lines.push("it needs no fault".to_owned());
+    } else {
+        lines.push("faults and failures:".to_owned());
+        let bands = outcome
+            .record
+            .iter()
+            .flat_map(|record| &record.faults)
+            .take(SHOWN_FAULTS);
+        lines.extend(bands.map(|band| terminal(&format!("  {:.3} to {:.3} s  {}", band.from, band.to, band.name))));
+    }
+    // The advice is about consumed records.
+    let has_source = shrinking
+        .scenario
+        .pipelines
+        .iter()
+        .any(|pipeline| pipeline.source.is_some());
+    let advice = outcome
+        .judgement
+        .failure()
+        .and_then(|failure| failure.check()?.way_out());
+    lines.extend(
+        advice
+            .filter(|advice| !has_source && !lines[0].contains(advice))
+            .map(|advice| format!("hint: {advice}")),
+    );
+    lines.join("\n")
 }
 
 impl<'a> Findings<'a> {
@@ -125,6 +182,9 @@ impl<'a> Findings<'a> {
             let finding = finding.expect("it was written from the corpus");
             let time = budget.filter(|_| finding.shrunk.is_none());
             let time = time.map(|budget| budget.saturating_sub(stopwatch.elapsed()) / (first.len() - index) as u32);
+            if !executor.is_deterministic() {
+                rerun(executor, threads, (name, signature), finding);
+            }
             with_trials(executor, threads, |trials| {
                 self.keep_one(trials, (name, finding), time, &mut folders, voice)
             })?;
@@ -159,6 +219,9 @@ impl<'a> Findings<'a> {
                 return Ok(());
             }
         };
+        if !trials.executor.is_deterministic() {
+            return Ok(());
+        }
         let finished = trials.executor.finished(&scenario, finding.seed, files::wanted());
         // Mutations of one case share its seed, and so its folder. A panic leaves nothing to write.
         let id = (name.to_owned(), finding.seed);
@@ -172,6 +235,9 @@ impl<'a> Findings<'a> {
             Some(Ok((shrinking, _))) => {
                 if let Some(folder) = &folder {
                     files::keep_shrunk(trials, folder, &shrinking, self.store.has_plots())?;
+                }
+                if trials.executor.runs_programs() {
+                    finding.evidence = describe(trials.executor, &shrinking);
                 }
                 finding.shrunk = Some(shrinking.shrunk.scenario);
             }

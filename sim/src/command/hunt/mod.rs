@@ -2,10 +2,12 @@
 
 mod earlier;
 mod findings;
+mod observe;
 mod unrepeatable;
 
 use core::ops::ControlFlow;
 use core::time::Duration;
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
@@ -17,23 +19,28 @@ use serde::Serialize;
 use super::args::hunt::HuntArgs;
 use super::exit::Exit;
 use super::line::TrialLine;
+use super::live::RealTime;
 use super::plan::{PlanError, load_all, needs_exec, selected, threads, variable_seed};
 use super::progress::{Progress, Reporting};
 use super::publish::{Publish, PublishError};
-use super::virtual_time::{Rerun, VirtualTime};
+use super::shard::Shard;
+use super::virtual_time::{self, Rerun, VirtualTime};
 use super::voice::Voice;
 use super::wall::{self, Stopwatch};
 use super::watchdog::Watchdog;
 use super::{Host, identity, programs, summary};
 use crate::hunt::corpus::{CorpusError, FILE, Hunted};
+use crate::hunt::derived::{Search, Table};
 use crate::hunt::{Corpus, Hunt, Options, Ran};
 use crate::load::files::{self, Loaded};
 use crate::runner::Wanted;
-use crate::scenario::Scenario;
+use crate::scenario::{Scenario, Time};
 use crate::sweep::executor::Executor;
 use crate::sweep::failures::Failures;
 use crate::sweep::keep::{KeepError, Store};
+use crate::verdict::Word;
 use findings::Findings;
+use observe::{Observed, observe};
 use unrepeatable::Unrepeatable;
 
 /// How much work an interrupted hunt loses at most, besides its last round.
@@ -92,18 +99,20 @@ fn run(args: &HuntArgs, host: &Host, voice: &mut Voice) -> Result<Exit, Error> {
         Some(seed) => Some(seed),
         None => variable_seed(host.seed_variable.as_deref())?,
     };
-    let options = Options {
-        seed: seed.map_or(0, |seed| seed.0),
-        shard: args.shard.map_or(0, |shard| shard.unending(0).start),
-        threads: threads(args.jobs),
-        is_guided: args.guided,
-    };
     let scenarios = if args.exec {
         load_programs(args, host)?
     } else {
         load(args, voice)?
     };
-    let programs = args.exec.then(VirtualTime::new).transpose()?;
+    let is_real_time = args.exec && scenarios.iter().any(|loaded| loaded.scenario.time == Some(Time::Real));
+    let options = Options {
+        seed: seed.map_or(0, |seed| seed.0),
+        shard: args.shard.map_or(0, |shard| shard.unending(0).start),
+        // A trial in real time mostly waits.
+        threads: threads(args.jobs) * if is_real_time && args.jobs.is_none() { 4 } else { 1 },
+        is_guided: args.guided,
+    };
+    let programs = (args.exec && !is_real_time).then(VirtualTime::new).transpose()?;
     let mut corpus = open(args, &scenarios, voice)?;
     let store = args
         .out
@@ -126,13 +135,30 @@ fn run(args: &HuntArgs, host: &Host, voice: &mut Voice) -> Result<Exit, Error> {
     let mut findings = Findings::new(&scenarios, &store, &folder, &unrepeatable);
     let checking = programs.as_ref().map(|programs| programs.rerunning(Rerun::Failures));
     let reporting = programs.as_ref().map(|programs| Reporting::new(programs, voice));
+    let real_time = RealTime::quiet(&store);
     let (searcher, executor): (&dyn Executor, &dyn Executor) = match checking.as_ref().zip(reporting.as_ref()) {
         Some((checking, reporting)) => (checking, reporting),
+        None if is_real_time => (&real_time, &real_time),
         None => (&host.simulator, &host.simulator),
     };
     findings.recheck_earlier(&mut corpus, executor)?;
+    let (started, mut fails_as_it_is) = (Stopwatch::start(), true);
+    let searches: Vec<Option<Search>> = Vec::from_iter(scenarios.iter().map(|loaded| {
+        let observed = args.exec.then(|| observe(&loaded.scenario, executor, args, voice));
+        fails_as_it_is &= matches!(observed, Some(Observed::Failure));
+        match observed? {
+            Observed::Search(search) => Some(*search),
+            Observed::Nothing | Observed::Failure => None,
+        }
+    }));
     let mut hunt = Hunt::new(scenarios.iter().map(|of| &of.scenario).collect(), corpus, options);
-    search(args, searcher, &mut hunt, &mut findings, voice)?;
+    let (shard, shards) = args.shard.unwrap_or(Shard::WHOLE).numbers();
+    hunt.derive(&searches, (u64::from(shard) - 1, u64::from(shards)));
+    let budget = Budget {
+        started,
+        ends_at_failure: args.fail_fast || fails_as_it_is,
+    };
+    let tables = search(args, budget, searcher, &mut hunt, &mut findings, voice)?;
     let mut corpus = hunt.corpus;
     let shrink_for = (!args.no_shrink).then_some(args.shrink_for);
     let folders = findings.keep(&mut corpus, executor, options.threads, shrink_for, voice)?;
@@ -146,6 +172,11 @@ fn run(args: &HuntArgs, host: &Host, voice: &mut Voice) -> Result<Exit, Error> {
         // It is that of the cluster, which says little about a program.
         if !args.exec {
             report_coverage(&corpus, voice);
+        }
+    }
+    for (loaded, search) in scenarios.iter().zip(&searches).filter(|_| failures.first().is_none()) {
+        if let (Some(search), Some(table)) = (search, tables.get(&loaded.scenario.name)) {
+            voice.say(format!("\n{}\n{}", terminal(&loaded.scenario.name), table.text(search)));
         }
     }
     report_warnings(&whole, voice);
@@ -180,13 +211,22 @@ fn load(args: &HuntArgs, voice: &mut Voice) -> Result<Vec<Loaded>, PlanError> {
     Ok(all)
 }
 
-/// The same for `--exec`.
+/// The same for `--exec`. If one file asks for real time, all get it.
 fn load_programs(args: &HuntArgs, host: &Host) -> Result<Vec<Loaded>, PlanError> {
     let found = files::find(&args.paths)?;
-    let all = found
+    let asks_for_real_time = found
         .iter()
-        .map(|found| programs::load_to_exec(&found.path, &host.command, &args.overrides));
-    let mut all = selected(all.collect::<Result<_, _>>()?, &args.filters)?;
+        .any(|found| programs::time_of(&found.path) == Some(Time::Real));
+    let time = match args.real_time || asks_for_real_time || !virtual_time::IS_SUPPORTED {
+        true => Time::Real,
+        false => Time::Virtual,
+    };
+    let all = found.iter().map(|found| {
+        Ok(args
+            .overrides
+            .apply(programs::load_in(time, &found.path, &host.command)?)?)
+    });
+    let mut all = selected(all.collect::<Result<_, PlanError>>()?, &args.filters)?;
     all.sort_by(|one, other| one.scenario.name.cmp(&other.scenario.name));
     Ok(all)
 }
@@ -218,14 +258,25 @@ fn open(args: &HuntArgs, scenarios: &[Loaded], voice: &mut Voice) -> Result<Corp
     Ok(corpus)
 }
 
+/// What ends a search, besides the arguments.
+struct Budget {
+    started: Stopwatch,
+    ends_at_failure: bool,
+}
+
 /// Runs rounds until the budget is spent. Findings are written as they come, so that they can be read during a long hunt.
+/// Returns what was tried of each scenario's derived faults.
 fn search(
     args: &HuntArgs,
+    Budget {
+        started,
+        ends_at_failure,
+    }: Budget,
     executor: &dyn Executor,
     hunt: &mut Hunt<'_>,
     findings: &mut Findings<'_>,
     voice: &mut Voice,
-) -> Result<(), Error> {
+) -> Result<BTreeMap<String, Table>, Error> {
     let progress = Mutex::new(Progress::new(args.trials, voice.terminal, voice.is_quiet()));
     let (watchdog, unrepeatable) = (Watchdog::new(None), findings.unrepeatable);
     let trial = |scenario: &Scenario, seed, wanted: Wanted<'_>| {
@@ -243,11 +294,11 @@ fn search(
                 ..wanted
             },
         );
-        unrepeatable.keep(scenario, &finished);
+        unrepeatable.keep(scenario, &finished, executor.is_deterministic());
         (finished.outcome.record, finished.outcome.timeline) = (None, None);
         (finished.outcome, stopwatch.elapsed())
     };
-    let (started, mut saved, mut trials) = (Stopwatch::start(), Stopwatch::start(), 0);
+    let (mut tables, mut saved, mut trials) = (BTreeMap::<String, Table>::new(), Stopwatch::start(), 0);
     let searched = watchdog.patrolled(&progress, || {
         loop {
             let round = hunt.round(&trial, |ran: &Ran| {
@@ -258,9 +309,17 @@ fn search(
                     let mutated = ran.is_mutated;
                     voice.json(&Line { trial, mutated });
                 }
+                if let Some(derived) = &ran.derived {
+                    tables
+                        .entry(ran.scenario.name.clone())
+                        .or_default()
+                        .add(derived, &ran.outcome);
+                }
                 trials += 1;
                 let is_spent = args.trials == Some(trials) || args.time.is_some_and(|time| started.elapsed() >= time);
-                match is_spent || args.fail_fast && ran.signature().is_some() {
+                // Under derived faults, a bug that makes one trial inconclusive often gives a later one a violation.
+                let is_open = ran.derived.is_some() && ran.outcome.judgement.word == Word::Inconclusive;
+                match is_spent || ends_at_failure && ran.signature().is_some() && !is_open {
                     true => ControlFlow::Break(()),
                     false => ControlFlow::Continue(()),
                 }
@@ -276,7 +335,7 @@ fn search(
         }
     });
     progress.into_inner().expect("progress does not panic").end();
-    searched
+    searched.map(|()| tables)
 }
 
 /// A line for each scenario. What the contract allowed is left to `summary.md`: a hunt provokes nearly all of it.

@@ -1,4 +1,5 @@
-//! The failures of a hunt that came out otherwise when they were run again. Only their recordings repeat them.
+//! The failures of a hunt that ran in real time, or came out otherwise when they were run again. Only their recordings
+//! repeat them.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -8,8 +9,8 @@ use crate::scenario::Scenario;
 use crate::sweep::executor::Finished;
 use crate::sweep::keep::Store;
 
-/// By scenario and seed: how the runs differed, and the folder of the first.
-type Trials = BTreeMap<(String, u64), (String, Option<PathBuf>)>;
+/// By scenario and seed: how the runs differed, if a seed should have repeated them, and the folder of the first.
+type Trials = BTreeMap<(String, u64), (Option<String>, Option<PathBuf>)>;
 
 pub struct Unrepeatable<'a> {
     store: &'a Store,
@@ -24,14 +25,18 @@ impl<'a> Unrepeatable<'a> {
         }
     }
 
-    /// Writes the files of a trial if it did not repeat.
-    pub fn keep(&self, scenario: &Scenario, finished: &Finished) {
-        let Some(difference) = finished.difference() else {
+    /// Writes the files of a trial if its seed does not repeat it.
+    pub fn keep(&self, scenario: &Scenario, finished: &Finished, is_deterministic: bool) {
+        let difference = finished.difference().map(str::to_owned);
+        if difference.is_none() && (is_deterministic || finished.outcome.judgement.word.is_as_expected()) {
             return;
-        };
+        }
         let kept = match self.store.keep_finished(scenario, finished, false) {
-            Ok(folder) => (difference.to_owned(), Some(folder)),
-            Err(error) => (format!("{difference}\n  failed to {error}"), None),
+            Ok(folder) => (difference, Some(folder)),
+            Err(error) => (
+                difference.map(|difference| format!("{difference}\n  failed to {error}")),
+                None,
+            ),
         };
         self.lock().insert((scenario.name.clone(), finished.outcome.seed), kept);
     }
@@ -41,7 +46,10 @@ impl<'a> Unrepeatable<'a> {
     }
 
     pub fn differences(&self) -> Vec<String> {
-        self.lock().values().map(|(difference, _)| difference.clone()).collect()
+        self.lock()
+            .values()
+            .filter_map(|(difference, _)| difference.clone())
+            .collect()
     }
 
     fn lock(&self) -> MutexGuard<'_, Trials> {

@@ -22,7 +22,8 @@ use crate::runner::outcome::{Guests, Unenforced};
 use crate::scenario::Time;
 use crate::sweep::executor::Executor;
 use crate::sweep::summary::Notes;
-use trial::{Mode, RealTime};
+use trial::Mode;
+pub(super) use trial::RealTime;
 
 const BROKER_PORT: u16 = 9092;
 const CONTROL_PORT: u16 = 9091;
@@ -109,7 +110,8 @@ fn run(
         }
         let executor: Box<dyn Executor> = match mode {
             Some(mode) => Box::new(RealTime {
-                args,
+                bind: args.bind,
+                advertise: args.advertise.clone(),
                 store: &store,
                 interrupted: Arc::clone(&interrupted),
                 mode,

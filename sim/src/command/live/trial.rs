@@ -2,6 +2,7 @@
 
 use std::ffi::OsString;
 use std::io::{self, Write as _};
+use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,7 +11,6 @@ use std::thread;
 use reports::escape::terminal;
 use sim_gateway::{Addresses, Echo, Header, Options, Reactor, Recorder, Stop};
 
-use crate::command::args::live::LiveArgs;
 use crate::command::recording::RECORDING;
 use crate::command::trial::timed;
 use crate::command::{identity, programs, wall};
@@ -21,8 +21,10 @@ use crate::sweep::keep::{STATE, Store};
 use crate::world::external::{self, Site};
 
 /// Runs trials with real clients. Each repeats only from its recording.
-pub(super) struct RealTime<'a> {
-    pub args: &'a LiveArgs,
+pub(in crate::command) struct RealTime<'a> {
+    /// The address that brokers listen on, and the host that they advertise unless it is that.
+    pub bind: IpAddr,
+    pub advertise: Option<String>,
     pub store: &'a Store,
     pub interrupted: Arc<AtomicBool>,
     pub mode: Mode<'a>,
@@ -30,7 +32,7 @@ pub(super) struct RealTime<'a> {
     pub echo: Echo,
 }
 
-pub(super) enum Mode<'a> {
+pub(in crate::command) enum Mode<'a> {
     Serve {
         port: u16,
         control_port: u16,
@@ -62,6 +64,13 @@ impl Executor for RealTime<'_> {
         };
         let scenario = &mut *scratch.scenario;
         programs::raise_limits(scenario);
+        if let Mode::Serve { .. } = self.mode {
+            // It starts no program.
+            scenario
+                .programs
+                .iter_mut()
+                .for_each(|group| (group.restart, group.ready) = (None, None));
+        }
         let state = std::path::absolute(scratch.folder.join(STATE))?;
         std::fs::create_dir(&state)?;
         let (reactor, paced) = Reactor::bind(self.options(scenario, seed, &scratch.folder, state))?;
@@ -112,15 +121,26 @@ impl Executor for RealTime<'_> {
     }
 }
 
-impl RealTime<'_> {
+impl<'a> RealTime<'a> {
+    /// Runs scenarios from [`programs::load_in`] on loopback, and shows no output.
+    pub fn quiet(store: &'a Store) -> RealTime<'a> {
+        RealTime {
+            bind: Ipv4Addr::LOCALHOST.into(),
+            advertise: None,
+            store,
+            interrupted: Arc::default(),
+            mode: Mode::Exec {
+                command: &[],
+                directory: PathBuf::from("."),
+            },
+            echo: Echo::No,
+        }
+    }
+
     fn options(&self, scenario: &Scenario, seed: u64, scratch: &Path, state: PathBuf) -> Options {
         let (ports, on_interrupt, commands) = match &self.mode {
             Mode::Serve { port, control_port } => {
-                let clients = 1 + scenario
-                    .programs
-                    .iter()
-                    .map(|group| group.count as usize)
-                    .sum::<usize>();
+                let clients = 1 + scenario.instances().count() + scenario.queries().count();
                 ((*port, *control_port), Stop::Judge, vec![None; clients])
             }
             Mode::Exec { command, directory } => {
@@ -131,7 +151,7 @@ impl RealTime<'_> {
                 ((0, 0), Stop::Abort, commands)
             }
         };
-        let bind = self.args.bind;
+        let bind = self.bind;
         let own = if bind.is_unspecified() {
             "localhost".to_owned()
         } else {
@@ -139,7 +159,7 @@ impl RealTime<'_> {
         };
         Options {
             bind,
-            host: self.args.advertise.clone().unwrap_or(own),
+            host: self.advertise.clone().unwrap_or(own),
             port: ports.0,
             control_port: ports.1,
             brokers: scenario.cluster.brokers,

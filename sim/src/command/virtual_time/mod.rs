@@ -32,6 +32,9 @@ use crate::runner::Wanted;
 use crate::scenario::Scenario;
 use crate::sweep::executor::{Executor, Finished};
 
+/// Whether this build has virtual time.
+pub const IS_SUPPORTED: bool = cfg!(all(target_os = "linux", target_arch = "x86_64"));
+
 /// Runs scenarios from [`super::programs::load_virtual`].
 #[derive(Clone)]
 #[cfg_attr(

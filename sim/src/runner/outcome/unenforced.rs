@@ -89,7 +89,8 @@ fn needs(check: Check) -> &'static [Need] {
         C::UndeliveredCommit => &[Need::Wire, Need::Group],
         C::MissingOutput | C::DuplicateOutput => &[Need::Pipeline],
         C::ExactlyOnceCount | C::ExactlyOnceOrder => &[Need::Reports, Need::TransactionalWorker],
-        C::CommandFailed => &[Need::RealClients],
+        C::CommandFailed | C::CrashLoop | C::RebalanceStorm => &[Need::RealClients],
+        C::InventedOutput | C::OutputOrder => &[Need::Wire, Need::Pipeline],
         C::Panic | C::Own => &[Need::Rust],
         _ => &[],
     }

@@ -250,6 +250,10 @@ impl<'a> World<'a> {
 
     /// The beginning: every process starts, and the course of the trial is laid down.
     fn set_up(&mut self) {
+        let awaits_programs = self.await_programs();
+        if !awaits_programs {
+            self.start_command();
+        }
         for index in 0..self.nodes.len() {
             match self.nodes[index].kind {
                 Kind::Client(place) if !self.cast.member_of(place).role.starts_at_once() => {}
@@ -260,9 +264,18 @@ impl<'a> World<'a> {
         if let Some(fork) = self.scenario.fork {
             self.queue.push(SimTime::after(fork.at).0, WorldEvent::Fork(fork.seed));
         }
-        self.faults.schedule(&mut self.queue);
+        if !awaits_programs {
+            self.begin_plan(self.faults.plan.len());
+        }
+    }
+
+    /// The scenario's load, its `planned` faults and its duration count from now.
+    pub(super) fn begin_plan(&mut self, planned: usize) {
+        let origin = Duration::from_nanos(self.now);
+        self.station.load_origin = Some(origin);
+        self.faults.schedule(planned, origin, &mut self.queue);
         self.queue
-            .push(SimTime::after(self.scenario.duration).0, WorldEvent::Heal);
+            .push(SimTime::after(origin + self.scenario.duration).0, WorldEvent::Heal);
     }
 
     #[inline(always)]
@@ -285,6 +298,7 @@ impl<'a> World<'a> {
             WorldEvent::Heal if self.external.is_some() => self.end_plan(),
             WorldEvent::Heal => self.heal(),
             WorldEvent::Settle => self.ask_whether_settled(),
+            WorldEvent::Program(timer) => self.ring_program_timer(timer),
             WorldEvent::Fork(seed) => {
                 self.seed = seed;
                 self.network.reseed(seed);
@@ -418,7 +432,7 @@ impl<'a> World<'a> {
     fn ask_whether_settled(&mut self) {
         let (at, mut missing) = (self.at(), self.missing());
         if missing.is_empty() && self.observer.caught_up().is_settled(at) {
-            match self.stop_processes() {
+            match self.wind_down() {
                 // The gateway kills those that take too long.
                 true => self.queue.push((at.time + SETTLE_INTERVAL).0, WorldEvent::Settle),
                 false => self.end = Some(End::Settled),
@@ -457,6 +471,7 @@ impl<'a> World<'a> {
                     counted(open as u64, "send")
                 )),
             })
+            .chain(self.awaited_restarts())
             .collect()
     }
 

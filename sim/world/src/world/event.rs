@@ -48,6 +48,21 @@ pub(super) enum WorldEvent {
     Settle,
     /// The environment continues with this seed.
     Fork(u64),
+    /// Something is due for real programs.
+    Program(ProgramTimer),
+}
+
+/// What is due for real programs.
+#[derive(Clone, Copy)]
+pub(super) enum ProgramTimer {
+    /// The restart of a client that has exited.
+    Restart(u32),
+    /// The next run of a readiness probe, by its index among the queries.
+    Probe(u32),
+    /// A run of a query has taken too long.
+    QueryTimeout { query: u32, run: u32 },
+    /// The programs should be ready by now.
+    ReadyTimeout,
 }
 
 // The queue moves them by value.

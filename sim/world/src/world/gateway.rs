@@ -1,7 +1,7 @@
 //! What a trial exchanges with the real world, and what it keeps about real clients. `external` acts on it.
 
 use core::time::Duration;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::types::NodeId;
 use bytes::Bytes;
@@ -13,6 +13,7 @@ use super::cluster::PartitionState;
 use crate::clocks::NodeClocks;
 use crate::faults::FaultPlan;
 use crate::history::SimTime;
+use crate::scenario::Query;
 use crate::traced::Line;
 
 /// The real world as a trial sees it.
@@ -32,6 +33,7 @@ pub trait Gateway {
 /// Where real clients connect.
 ///
 /// Clients are numbered: 0 is `external` (the command, or all clients of `serve`), and the programs' instances follow.
+/// After those come the scenario's queries, which have no node and cannot reach the brokers.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Site {
     /// The advertised host.
@@ -69,6 +71,10 @@ pub enum Arrival {
     Lagged(Duration),
     /// The trial ends undecided, for this reason.
     Abort(String),
+    /// A `client` has printed the text that says that it is ready.
+    Announced { client: usize },
+    /// All the standard `output` of a `run` of a source or a sink, whose exit follows.
+    Printed { client: usize, run: u32, output: String },
 }
 
 /// What a user can ask of a running trial.
@@ -148,12 +154,47 @@ pub(super) struct External<'a> {
     pub is_ready: bool,
     /// Events wait for real time. They do not while the cluster boots, or once no process is left.
     pub is_paced: bool,
-    /// The programs have been asked to stop for good.
-    pub is_stopping: bool,
+    pub stage: Stage,
+    /// The clients that the plan waits for.
+    pub unready: BTreeSet<usize>,
+    /// By client.
+    pub restarts: BTreeMap<usize, Restarts>,
+    pub queries: Vec<QueryRun>,
     pub catalog: Catalog,
     pub connections: BTreeMap<u64, Connection>,
     /// The same by their client's node and its number for them.
     pub by_link: BTreeMap<(usize, u64), u64>,
+}
+
+/// How far the end of a trial has come.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Stage {
+    Working,
+    ReadingSources,
+    /// The programs have until then to store what they have received.
+    Storing(SimTime),
+    ReadingSinks,
+    /// The programs have been asked to stop for good.
+    Stopping,
+    ReadingSinksAgain,
+}
+
+/// The restarts of a client.
+#[derive(Default)]
+pub(super) struct Restarts {
+    pub is_pending: bool,
+    /// How many short runs it has had in a row.
+    pub streak: u32,
+    /// When the last one was due.
+    pub last: SimTime,
+}
+
+/// The latest run of a query.
+pub(super) struct QueryRun {
+    pub query: Query,
+    pub number: u32,
+    pub is_running: bool,
+    pub output: Option<String>,
 }
 
 /// A connection of a real client.

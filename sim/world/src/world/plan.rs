@@ -1,5 +1,7 @@
 //! The fault plan, and what has become of each fault.
 
+use core::time::Duration;
+
 use super::FiredFault;
 use super::event::WorldEvent;
 use super::filters::Filters;
@@ -59,8 +61,11 @@ impl Faults {
         self.plan.push(planned);
     }
 
-    pub(super) fn schedule(&self, queue: &mut Queue<WorldEvent>) {
-        for (number, planned) in self.plan.iter().enumerate() {
+    /// Schedules the first `count` faults, with their times counted from `origin`.
+    pub(super) fn schedule(&mut self, count: usize, origin: Duration, queue: &mut Queue<WorldEvent>) {
+        for (number, planned) in self.plan.iter_mut().enumerate().take(count) {
+            planned.at += origin;
+            planned.until = planned.until.map(|until| until.saturating_add(origin));
             queue.push(SimTime::after(planned.at).0, WorldEvent::Begin(number));
             if let Some(until) = planned.until {
                 queue.push(SimTime::after(until).0, WorldEvent::End(number));

@@ -277,9 +277,7 @@ impl World<'_> {
             self.write_to_socket(connection, message.id, message.size);
         }
         if self.watch.is_needed && direction == Direction::ToServer {
-            for fault in self.watch.observe_request(message.body.api_key()) {
-                self.trigger(fault);
-            }
+            self.watch_message(from, message.body.api_key(), direction);
         }
         let verdict = self.faults.filters.pass(&mut message, is_held);
         if let Some(verdict) = verdict {

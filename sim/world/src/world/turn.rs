@@ -137,7 +137,10 @@ impl World<'_> {
                 is_request = true;
             }
             Input::Response { connection, id, body } => {
-                self.count_message(index, *connection, Traffic::Returned(*id, body))
+                self.count_message(index, *connection, Traffic::Returned(*id, body));
+                if self.watch.is_needed {
+                    self.watch_message(index, body.api_key(), super::network::Direction::ToClient);
+                }
             }
             Input::Connected { connection } => established = Some(self.connection_of(index, *connection)),
             Input::Closed { connection, .. } => {

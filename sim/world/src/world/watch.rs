@@ -6,6 +6,7 @@ use broker_core::trace::{self, Event, GroupState, ReplicaRole};
 use broker_core::types::{GroupEpoch, GroupId, NodeId, Offset, TopicPartition};
 
 use super::cluster::Cluster;
+use super::network::Direction;
 use crate::faults::trigger::{Counted, Trigger};
 use crate::faults::{FaultPlan, PlannedFault};
 
@@ -88,10 +89,20 @@ impl Watch {
         come
     }
 
-    /// Somebody sends a request. Returns the faults that wait no longer.
-    pub(super) fn observe_request(&mut self, api: ApiKey) -> Vec<usize> {
+    /// A node sends a request, or receives a response. Returns the faults that wait no longer.
+    pub(super) fn observe_message(&mut self, node: &str, api: ApiKey, direction: Direction) -> Vec<usize> {
+        // The other clients of a worker have a suffix after its number.
+        let is_of = |client: &str| {
+            let rest = node.strip_prefix("client ").and_then(|name| name.strip_prefix(client));
+            rest.is_some_and(|rest| !rest.starts_with(char::is_alphanumeric))
+        };
         let has_come = |waiting: &mut Waiting| {
-            waiting.count += u64::from(waiting.trigger.counted == Counted::Requests(api));
+            waiting.count += u64::from(match (&waiting.trigger.counted, direction) {
+                (Counted::Requests(counted), Direction::ToServer) => *counted == api,
+                (Counted::RequestsOf(counted, client), Direction::ToServer)
+                | (Counted::ResponsesTo(counted, client), Direction::ToClient) => *counted == api && is_of(client),
+                _ => false,
+            });
             waiting.count >= waiting.trigger.bound
         };
         let come = self.waiting.extract_if(.., has_come);
@@ -124,6 +135,8 @@ impl Watch {
             | Counted::Controllers
             | Counted::Votes
             | Counted::Requests(_)
+            | Counted::RequestsOf(..)
+            | Counted::ResponsesTo(..)
             | Counted::Transactions(_)
             | Counted::Markers(..) => None,
         }

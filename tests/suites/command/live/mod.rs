@@ -10,6 +10,8 @@ pub mod limits;
 pub mod recorded;
 pub mod routes;
 pub mod rskafka;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+pub mod services;
 pub mod sweeps;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 pub mod virtual_time;

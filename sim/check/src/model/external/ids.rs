@@ -7,9 +7,12 @@ use crate::scenario::Match;
 
 pub(crate) type Id = Box<[u8]>;
 
-pub(super) fn id_of(matches: &Match, record: &Record) -> Option<Id> {
+/// The part of a record that `matches` names, as text where it is JSON.
+#[must_use]
+pub fn id_of(matches: &Match, record: &Record) -> Option<Id> {
     match matches {
         Match::Key => record.key.as_deref().map(key_id),
+        Match::Value => record.value.as_deref().map(|value| key_id(value.trim_ascii_end())),
         Match::Header(name) => {
             let header = record.headers.iter().rfind(|header| header.key == name.as_bytes())?;
             header.value.as_deref().map(unquoted)
@@ -74,9 +77,13 @@ fn json_id(value: &[u8], path: &[String]) -> Option<Id> {
         .into_iter()
         .flatten();
     let json: Value = candidates.find_map(|bytes| serde_json::from_slice(bytes).ok())?;
+    field_id(&json, path)
+}
+
+pub(super) fn field_id(json: &Value, path: &[String]) -> Option<Id> {
     // Kafka Connect's JsonConverter puts the value in an envelope.
     let enveloped = json.get("schema").and(json.get("payload"));
-    let field = [&json].into_iter().chain(enveloped).find_map(|root| {
+    let field = [json].into_iter().chain(enveloped).find_map(|root| {
         path.iter().try_fold(root, |value, step| {
             value.get(step).or_else(|| value.get(step.parse::<usize>().ok()?))
         })

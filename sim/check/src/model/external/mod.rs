@@ -4,11 +4,13 @@
 //! reached the client acknowledges them. A fetched record is delivered, which is not to say processed.
 
 mod claims;
+mod handling;
 pub(crate) mod ids;
 mod members;
 mod pipelines;
 pub(crate) mod reads;
 mod resets;
+mod rows;
 mod sends;
 mod transactions;
 
@@ -21,8 +23,9 @@ use broker_core::types::{NodeId, Offset, TopicPartition};
 
 use super::{Model, Scene};
 use crate::contract::Contract;
-use crate::history::{At, Entry, Link, What};
+use crate::history::{At, Entry, Environment, Link, What};
 pub(crate) use claims::{Claim, Claims};
+pub(crate) use handling::Handling;
 pub(crate) use members::Members;
 pub(crate) use pipelines::{Pipelined, Records, Traced};
 pub(crate) use reads::Reads;
@@ -46,6 +49,7 @@ pub(crate) struct External {
     pub members: Members,
     pub pipelines: Vec<Pipelined>,
     pub claims: Claims,
+    pub handling: Handling,
     pub healed: Option<At>,
     resets: Resets,
     transactions: Transactions,
@@ -84,6 +88,13 @@ impl External {
         }
     }
 
+    pub fn environment_changed(&mut self, at: At, node: NodeId, event: &Environment) {
+        self.handling.environment_changed(at, node, event);
+        if let Environment::Listed(listing) = event {
+            self.pipelines[listing.pipeline].listed(at, listing);
+        }
+    }
+
     /// What has been derived since the last call.
     pub fn take_derived(&mut self) -> Vec<Derived> {
         core::mem::take(&mut self.derived.0)
@@ -98,6 +109,7 @@ impl External {
 /// In all of these but `wire_fact`, the scene's node is the client.
 impl Model {
     pub fn wire_asked(&mut self, scene: &Scene<'_>, link: Link, id: RequestId, request: &Request) {
+        self.external.handling.asked(scene.at, scene.node, request);
         self.external.claims.asked(scene, &self.external.reads, request);
         if let Request::Produce(body) = request {
             return self.produce_sent(scene, link, id, body);

@@ -2,14 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use broker_core::digest::digest_of;
 use broker_core::protocol::Record;
 use broker_core::types::{GroupId, Offset, ProducerId, TopicId};
 
 use super::ids::{Id, id_of};
-use crate::history::{At, Uid};
+use super::rows;
+use crate::history::{At, Listing, Uid};
 use crate::model::transactions::Status;
 use crate::model::{Model, Partition};
-use crate::scenario::Pipeline;
+use crate::scenario::{Filter, Pipeline};
 
 pub(crate) struct Pipelined {
     pub spec: Pipeline,
@@ -21,6 +23,10 @@ pub(crate) struct Pipelined {
     /// The ids in each open transaction, by partition and producer, each with its effect on [`Records::owed`].
     undecided: BTreeMap<(usize, ProducerId), Vec<(Id, i64)>>,
     pub last_output: Option<At>,
+    /// When the source was read, or why it could not be. `None` until it is tried.
+    pub source: Option<Result<At, String>>,
+    /// The same for the sink.
+    pub sink: Option<Result<At, String>>,
 }
 
 #[derive(Default)]
@@ -29,6 +35,10 @@ pub(crate) struct Records {
     pub outputs: Vec<Traced>,
     /// Every output that was sent, whether or not it was appended.
     pub sent: Vec<Uid>,
+    /// The numbers of its rows in the source, from 1.
+    pub accepted: Vec<usize>,
+    /// The same in the sink.
+    pub rows: Vec<usize>,
     /// Inputs minus outputs. Those of a transaction count from its COMMIT marker on.
     owed: i64,
 }
@@ -41,6 +51,10 @@ pub(crate) struct Traced {
     pub partition: usize,
     pub offset: Offset,
     pub at: At,
+    /// A digest of its key.
+    pub key: Option<u64>,
+    /// An input that the pipeline's filter drops, or an output that is a dead letter.
+    pub is_discarded: bool,
 }
 
 impl Traced {
@@ -65,6 +79,8 @@ impl Pipelined {
             open: BTreeSet::new(),
             undecided: BTreeMap::new(),
             last_output: None,
+            source: None,
+            sink: None,
         }
     }
 
@@ -77,7 +93,66 @@ impl Pipelined {
     }
 
     pub(super) fn writes(&self, topic: &str) -> bool {
-        self.spec.outputs.iter().any(|output| output == topic)
+        self.spec.outputs.iter().any(|output| output == topic) || self.is_dead_letter(topic)
+    }
+
+    fn is_dead_letter(&self, topic: &str) -> bool {
+        self.spec.dead_letters.iter().any(|dead| dead == topic)
+    }
+
+    /// A dead letter is usually a copy of its input.
+    fn id_in(&self, topic: &str, record: &Record) -> Option<Id> {
+        let (as_input, as_result) = (
+            || id_of(&self.spec.matches, record),
+            || id_of(self.spec.result_match(), record),
+        );
+        match (self.spec.input == topic, self.is_dead_letter(topic)) {
+            (true, _) => as_input(),
+            (false, true) => as_input().or_else(as_result),
+            (false, false) => as_result(),
+        }
+    }
+
+    /// Takes what the source or the sink has printed.
+    pub(super) fn listed(&mut self, at: At, listing: &Listing) {
+        let matches = if listing.is_source {
+            &self.spec.matches
+        } else {
+            self.spec.result_match()
+        };
+        let ids = match &listing.output {
+            Ok(output) => rows::ids(output, matches),
+            Err(failure) => {
+                let mut lines = failure.lines();
+                let (how, last) = (lines.next().unwrap_or_default(), lines.next_back());
+                Err(last.map_or(how.to_owned(), |line| format!("{how} after printing `{}`", line.trim())))
+            }
+        };
+        let read = ids.as_ref().map(|_| at).map_err(Clone::clone);
+        let mut rows: BTreeMap<Id, Vec<usize>> = BTreeMap::new();
+        for (id, number) in ids.into_iter().flatten().zip(1..) {
+            rows.entry(id).or_default().push(number);
+        }
+        if listing.is_source {
+            self.source = Some(read);
+            for (id, numbers) in rows {
+                self.count(id.clone(), 1);
+                self.by_id.entry(id).or_default().accepted = numbers;
+            }
+            return;
+        }
+        // Without the service, a second reading may fail or show less. It counts if it has all that the first had.
+        let has_all = |(id, records): (&Id, &Records)| records.rows.len() <= rows.get(id).map_or(0, Vec::len);
+        if self
+            .sink
+            .as_ref()
+            .is_none_or(|first| first.is_ok() && read.is_ok() && self.by_id.iter().all(has_all))
+        {
+            self.sink = Some(read);
+            for (id, numbers) in rows {
+                self.by_id.entry(id).or_default().rows = numbers;
+            }
+        }
     }
 
     pub(super) fn reads(&self, model: &Model, partition: &Partition) -> bool {
@@ -86,8 +161,8 @@ impl Pipelined {
             .is_some_and(|topic| model.topics[topic].name == self.spec.input)
     }
 
-    pub(super) fn output_sent(&mut self, uid: Uid, record: &Record) {
-        if let Some(id) = id_of(&self.spec.matches, record) {
+    pub(super) fn output_sent(&mut self, topic: &str, uid: Uid, record: &Record) {
+        if let Some(id) = self.id_in(topic, record) {
             self.by_id.entry(id).or_default().sent.push(uid);
         }
     }
@@ -102,7 +177,12 @@ impl Pipelined {
         record: &Record,
     ) {
         let is_input = self.spec.input == topic;
-        let (id, offset) = (id_of(&self.spec.matches, record), record.offset);
+        let (id, offset) = (self.id_in(topic, record), record.offset);
+        let is_dropped = |filter: &Filter| !id_of(&filter.by, record).is_some_and(|part| filter.accepts(&part));
+        let is_discarded = match is_input {
+            true => self.spec.filter.as_ref().is_some_and(is_dropped),
+            false => self.is_dead_letter(topic),
+        };
         let matched = match &id {
             Some(id) => self.by_id.entry(id.clone()).or_default(),
             None => &mut self.without_id,
@@ -112,6 +192,8 @@ impl Pipelined {
             partition,
             offset,
             at,
+            key: record.key.as_ref().map(digest_of),
+            is_discarded,
         };
         if is_input {
             matched.inputs.push(traced);
@@ -119,7 +201,9 @@ impl Pipelined {
             matched.outputs.push(traced);
             self.last_output = Some(at);
         }
-        let Some(id) = id else { return };
+        let Some(id) = id.filter(|_| !(is_input && is_discarded)) else {
+            return;
+        };
         let owed = if is_input { 1 } else { -1 };
         match producer {
             Some(producer) => self

@@ -168,7 +168,10 @@ impl Model {
         }
         cursor.reached = cursor.reached.max(Some(next));
         cursor.position = cursor.position.max(Some(next));
-        if !records.is_empty() {
+        if let Some(first) = records.first() {
+            self.external
+                .handling
+                .delivered(scene.at, scene.node, partition, first.offset..next);
             self.reads.consumed += records.len() as u64;
             self.external.derived.write(scene, What::Polled(records));
         }

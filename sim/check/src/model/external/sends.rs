@@ -150,7 +150,7 @@ impl Model {
             let pipelines = self.external.pipelines.iter_mut();
             for pipeline in pipelines.filter(|pipeline| index == next && pipeline.writes(topic.unwrap_or_default())) {
                 for ((record, _), uid) in records(batch).iter().zip(sends.batches[index].uids()) {
-                    pipeline.output_sent(uid, record);
+                    pipeline.output_sent(topic.unwrap_or_default(), uid, record);
                 }
             }
             attempt.batches.push((index, batch.clone()));

@@ -61,6 +61,31 @@ pub const VALUES: &[NamedValue] = &[
         "programs run on the trial's clock, and the seed repeats a trial",
     ),
     value(
+        "programs.restart",
+        "never",
+        "an instance that exits stays down, and a failure is a finding",
+    ),
+    value(
+        "programs.restart",
+        "on-failure",
+        "an instance is started again unless it exits with code 0",
+    ),
+    value(
+        "programs.restart",
+        "always",
+        "an instance is started again whenever it exits by itself",
+    ),
+    value(
+        "pipelines.order",
+        "key",
+        "inputs with the same key have their results in order",
+    ),
+    value(
+        "pipelines.order",
+        "partition",
+        "the inputs of each partition have their results in order",
+    ),
+    value(
         "pipelines.guarantee",
         "at-least-once",
         "every input record has one result or more",

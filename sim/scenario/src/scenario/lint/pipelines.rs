@@ -1,7 +1,7 @@
 //! Warnings about pipelines whose input records cannot be told apart.
 
 use super::Lint;
-use crate::scenario::{Keys, Match, ProducerGroup};
+use crate::scenario::{Keys, Match, ProducerGroup, Template};
 
 impl Lint<'_> {
     pub(super) fn pipelines(&mut self) {
@@ -40,9 +40,13 @@ fn mismatch(matches: &Match, group: &ProducerGroup) -> Option<(String, String)> 
                 )
             })
         }
+        Match::Value => (group.has_templates() && !group.templates().iter().all(Template::has_id))
+            .then(|| ("their values repeat".into(), BY_ID.into())),
+        // The file is read later.
+        Match::Json(_) if group.values_file.is_some() => None,
         Match::Json(path) => {
             let field = |id| {
-                let value = group.value.as_ref()?.render(id, b"key-1", 0, 0);
+                let value = group.templates().first()?.render(id, b"key-1", 0, 0);
                 let json: serde_json::Value = serde_json::from_slice(&value).ok()?;
                 // A number in the path may be an index into an array.
                 let steps = path.iter().map(|step| step.replace('~', "~0").replace('/', "~1"));

@@ -5,6 +5,9 @@ use crate::faults::target::EXTERNAL;
 use crate::faults::valid_topic_name;
 use crate::scenario::ProgramGroup;
 
+/// Each source and sink takes a range of ports.
+const MOST_LISTED: usize = 64;
+
 impl Judge<'_> {
     pub(super) fn programs(&mut self) {
         let mut instances = 0;
@@ -31,7 +34,21 @@ impl Judge<'_> {
     pub(super) fn pipelines(&mut self) {
         for (index, pipeline) in self.scenario.pipelines.iter().enumerate() {
             let path = format!("pipelines.{index}");
-            self.must(&format!("{path}.input"), valid_topic_name(&pipeline.input));
+            if pipeline.source.is_none() {
+                self.must(&format!("{path}.input"), valid_topic_name(&pipeline.input));
+            }
+            if index >= MOST_LISTED && (pipeline.source.is_some() || pipeline.sink.is_some()) {
+                let message = format!("only the first {MOST_LISTED} pipelines can have a `source` or a `sink`");
+                self.add(&path, message, "split the scenario");
+            }
+            for (position, topic) in pipeline.dead_letters.iter().enumerate() {
+                let path = format!("{path}.dead_letters.{position}");
+                self.must(&path, valid_topic_name(topic));
+                if *topic == pipeline.input || pipeline.outputs.contains(topic) {
+                    let message = format!("`{topic}` is also the input or an output");
+                    self.add(&path, message, "name it once");
+                }
+            }
             for (position, output) in pipeline.outputs.iter().enumerate() {
                 let path = format!("{path}.outputs.{position}");
                 self.must(&path, valid_topic_name(output));

@@ -2,23 +2,21 @@
 
 use std::sync::Arc;
 
-use broker_core::client::producer::{ProducerRecord, SendRefused};
-use broker_core::protocol::Header;
+use broker_core::client::producer::SendRefused;
 use broker_core::random::Random;
-use broker_core::types::{Timestamp, TopicName};
-use bytes::Bytes;
+use broker_core::types::TopicName;
 
 use super::blocked::Blocked;
 use super::brake::LagBrake;
 use super::keys::KeySource;
 use super::probe::Probe;
+use super::records::RecordShape;
 use super::transactions::Transactor;
 use super::{Pause, Step};
 use crate::history::{Decision, SimTime};
-use crate::mark;
-use crate::program::station::{JsonText, Station};
+use crate::program::station::Station;
 use crate::scaled::exponential;
-use crate::scenario::{ProducerGroup, Template};
+use crate::scenario::ProducerGroup;
 
 /// Records that are due within this time of each other are sent together, as a load generator that sleeps by the
 /// millisecond does.
@@ -166,13 +164,14 @@ impl Step for Load {
             match &mut self.state {
                 State::Beginning if station.is_load_over => return Pause::END,
                 State::Beginning => {
-                    let start = SimTime::after(self.shape.group.start);
-                    if !station.has_topics() {
+                    let Some(origin) = station.load_origin.filter(|_| station.has_topics()) else {
                         return Pause::for_news();
-                    }
+                    };
+                    let start = SimTime::after(origin + self.shape.group.start);
                     if now < start.0 {
                         return Pause::until(start);
                     }
+                    (self.stop, self.until) = ((SimTime(self.stop) + origin).0, self.until + origin);
                     // At a rate of 0 nothing is ever due.
                     let due = now.saturating_add(exponential(self.mean_gap, &mut self.random));
                     self.state = State::Sending { due, turn: 0 };
@@ -209,89 +208,6 @@ impl Step for Load {
                 State::Flushing => self.state = State::Probing,
                 State::Probing => return self.probe.step_with(station, self.transactor.as_deref_mut()),
             }
-        }
-    }
-}
-
-/// Makes the records of one producer.
-struct RecordShape {
-    group: Arc<ProducerGroup>,
-    topics: Vec<TopicName>,
-    header_names: Vec<Bytes>,
-    /// The content of values, once the first has been made that needs any.
-    text: Option<JsonText>,
-    /// How many records were made.
-    count: u64,
-}
-
-impl RecordShape {
-    fn new(group: &Arc<ProducerGroup>) -> RecordShape {
-        RecordShape {
-            topics: group.topics.iter().map(|topic| topic.as_str().into()).collect(),
-            header_names: (1..=group.headers)
-                .map(|number| Bytes::from(format!("header-{number}")))
-                .collect(),
-            group: Arc::clone(group),
-            text: None,
-            count: 0,
-        }
-    }
-
-    /// The next record. Nothing is drawn for what the group does not have.
-    fn record(
-        &mut self,
-        station: &mut Station,
-        client: usize,
-        key: Option<Bytes>,
-        random: &mut Random,
-    ) -> ProducerRecord {
-        let group = &self.group;
-        let turn = (self.count % self.topics.len() as u64) as usize;
-        self.count += 1;
-        let uid = station.next_uid();
-        let (mut headers, mut value) = (Vec::new(), None);
-        let is_tombstone = group.tombstones > 0.0 && random.chance(group.tombstones);
-        match (&group.value, is_tombstone) {
-            (None, true) => headers.push(mark::of_tombstone(uid)),
-            // Only a codec can tell text from a repeated byte, which is faster to write.
-            (None, false) if station.compresses || group.compression_ratio.is_some() => {
-                let ratio = group.compression_ratio.unwrap_or(JsonText::RATIO);
-                let text = self.text.get_or_insert_with(|| JsonText::new(ratio, uid.0));
-                value = Some(station.text_value(uid, group.record_size as usize, text));
-            }
-            (None, false) => value = Some(station.value(uid, group.record_size as usize)),
-            (Some(_), _) => {}
-        }
-        if group.value.is_some() || !group.header_values.is_empty() {
-            let (time, drawn) = (station.local_time(client).wall.0, random.next_u64());
-            let key = key.as_deref().unwrap_or_default();
-            let render = |template: &Template| Bytes::from(template.render(uid.0, key, time, drawn));
-            value = value.or_else(|| group.value.as_ref().filter(|_| !is_tombstone).map(render));
-            headers.extend(group.header_values.iter().map(|(name, template)| Header {
-                key: name.clone().into(),
-                value: Some(render(template)),
-            }));
-        }
-        if !self.header_names.is_empty() {
-            let number = Bytes::from(self.count.to_string());
-            let named = self.header_names.iter().map(|name| Header {
-                key: name.clone(),
-                value: Some(number.clone()),
-            });
-            headers.extend(named);
-        }
-        let behind = group.behind().as_millis() as u64;
-        let timestamp = (behind > 0).then(|| {
-            let now = station.local_time(client).wall.0;
-            Timestamp(now - random.within(0..=behind) as i64)
-        });
-        ProducerRecord {
-            topic: self.topics[turn].clone(),
-            partition: None,
-            key,
-            value,
-            headers,
-            timestamp,
         }
     }
 }

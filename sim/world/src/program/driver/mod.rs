@@ -7,6 +7,7 @@ mod keys;
 mod load;
 mod probe;
 mod reader;
+mod records;
 mod transactions;
 
 pub(crate) use brake::LagBrake;

@@ -123,6 +123,8 @@ pub(crate) struct Station {
     pub(crate) partition_counts: SortedMap<TopicName, usize>,
     /// The trial ends before its duration: producers that restart send nothing more.
     pub(crate) is_load_over: bool,
+    /// What the times of producers count from. `None` while they wait for real programs to be ready.
+    pub(crate) load_origin: Option<core::time::Duration>,
     awaiting_topics: Vec<Waker>,
     sleepers: Vec<Sleeper>,
     free_sleepers: Vec<u32>,
@@ -268,6 +270,7 @@ impl Station {
             recreated: SortedMap::new(),
             partition_counts: SortedMap::new(),
             is_load_over: false,
+            load_origin: None,
             awaiting_topics: Vec::new(),
             woken: 0,
             unwatched: None,

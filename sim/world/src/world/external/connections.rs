@@ -99,6 +99,7 @@ impl World<'_> {
         input(of, cx);
         let actions: Vec<Action> = std::iter::from_fn(|| of.session.poll()).collect();
         let ((node, number), mut closes) = (of.link, of.is_closing && of.session.is_flushed());
+        let client = of.client;
         let (link, mut reason) = (ConnectionId::Outbound(number), None);
         let state = &mut self.network.connections[self.nodes[node].opened[number as usize - 1] as usize];
         if !state.is_accepted {
@@ -112,6 +113,7 @@ impl World<'_> {
                         self.station.records += records;
                         self.memory += records * RECORD_SIZE;
                     }
+                    self.program_requested(client, request.api_key());
                     self.send_request(node, link, id, request);
                 }
                 Action::Finished(response) => self.emit(Emission::Finished { connection, response }),

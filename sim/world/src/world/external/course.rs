@@ -1,17 +1,18 @@
 //! The course of a trial with real clients.
 //!
 //! The cluster boots at full speed, and is then paced by real time. The scenario's faults end with its duration. The trial
-//! heals when client 0 exits, waits for the programs to catch up, stops them, and settles at full speed again.
+//! heals when client 0 exits, waits for the programs to catch up, reads sources and sinks, stops the programs, and settles
+//! at full speed again.
 
 use core::time::Duration;
 
 use broker_core::types::NodeId;
 
-use super::{Control, Emission, Order, State, World};
+use super::{Control, Emission, Order, Stage, State, World};
 use crate::faults::PlannedFault;
 use crate::history::{Environment, SimTime};
 use crate::program::Role;
-use crate::scenario::parse_fault;
+use crate::scenario::{Query, parse_fault};
 use crate::world::event::WorldEvent;
 use crate::world::node;
 
@@ -19,6 +20,8 @@ use crate::world::node;
 const LONGEST_BOOT: Duration = Duration::from_secs(30);
 /// How long programs may take to shut down, and the cluster to settle after that, even if `settle` is used up.
 const SHUTDOWN: Duration = Duration::from_secs(20);
+/// How long programs get between their last record and the reading of their sinks.
+const STORING: Duration = Duration::from_secs(2);
 /// The most faults of one trial, planned and injected.
 const MOST_FAULTS: usize = 100_000;
 
@@ -34,6 +37,7 @@ impl World<'_> {
             (external.is_ready, external.is_paced) = (true, true);
             (0..self.nodes.len()).for_each(|index| self.show_clocks(index));
             self.emit(Emission::Ready);
+            self.start_queries(|query| matches!(query, Query::Ready(_)));
         }
     }
 
@@ -58,8 +62,14 @@ impl World<'_> {
         let Some(program) = node.and_then(|node| self.headed_by(node)) else {
             return;
         };
-        if self.external.as_ref().is_some_and(|external| external.is_stopping) {
+        if self
+            .external
+            .as_ref()
+            .is_some_and(|external| external.stage >= Stage::Stopping)
+        {
             self.station.programs[program].is_stopping = false;
+        } else if !self.station.programs[program].is_stopping {
+            self.program_exited(client, failure.is_some());
         }
         match failure {
             None => self.program_ended(program),
@@ -69,9 +79,10 @@ impl World<'_> {
             self.stop_load();
             self.heal();
         }
-        let is_needed = self.live_processes().next().is_some() || !self.faults.healed;
+        let is_needed =
+            self.live_processes().next().is_some() || !self.faults.healed || !self.awaited_restarts().is_empty();
         if let Some(external) = &mut self.external {
-            external.is_paced = is_needed;
+            external.is_paced = is_needed || !external.queries.is_empty();
         }
     }
 
@@ -105,17 +116,41 @@ impl World<'_> {
         }
     }
 
-    /// The cluster has settled and the programs have caught up. Returns whether some have yet to stop.
-    pub(in crate::world) fn stop_processes(&mut self) -> bool {
+    /// The cluster has settled and the programs have caught up. Takes the next step towards the end, and returns whether there
+    /// is more to wait for.
+    ///
+    /// A sink is read twice, because some need the running service, and some services write when they shut down.
+    pub(in crate::world) fn wind_down(&mut self) -> bool {
+        let (now, is_sink) = (SimTime(self.now), |query: Query| matches!(query, Query::Sink(_)));
         let live: Vec<usize> = self.live_processes().collect();
-        if let Some(external) = self.external.as_mut().filter(|external| !external.is_stopping) {
-            external.is_stopping = true;
-            self.settle_by = self.settle_by.max(SimTime(self.now) + SHUTDOWN);
-            for node in &live {
-                self.order_process(*node, Order::Stop);
-            }
+        let Some(external) = &mut self.external else {
+            return false;
+        };
+        if external.queries.iter().any(|run| run.is_running) {
+            return true;
         }
-        !live.is_empty()
+        let has_sinks = external.queries.iter().any(|run| is_sink(run.query));
+        external.stage = match external.stage {
+            Stage::Working => Stage::ReadingSources,
+            Stage::ReadingSources if has_sinks => Stage::Storing(now + STORING),
+            Stage::Storing(until) if now < until => return true,
+            Stage::Storing(_) => Stage::ReadingSinks,
+            Stage::ReadingSources | Stage::ReadingSinks => Stage::Stopping,
+            Stage::Stopping if !live.is_empty() => return true,
+            Stage::Stopping => Stage::ReadingSinksAgain,
+            Stage::ReadingSinksAgain => return false,
+        };
+        let stage = external.stage;
+        if stage != Stage::ReadingSinksAgain {
+            self.settle_by = self.settle_by.max(now + SHUTDOWN);
+        }
+        match stage {
+            Stage::ReadingSources => self.start_queries(|query| matches!(query, Query::Source(_))),
+            Stage::ReadingSinks | Stage::ReadingSinksAgain => self.start_queries(is_sink),
+            Stage::Stopping => live.iter().for_each(|node| self.order_process(*node, Order::Stop)),
+            Stage::Working | Stage::Storing(_) => {}
+        }
+        self.wind_down()
     }
 
     pub(super) fn control(&mut self, control: Control) {

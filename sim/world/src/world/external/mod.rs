@@ -4,13 +4,16 @@
 //! has no socket and no clock. It asks its [`Gateway`] before each event, and the answers are all that the seed does not
 //! decide: a gateway that repeats them replays the trial.
 //!
-//! `connections` translates frames, and `course` starts and ends the trial, its processes and injected faults.
+//! `connections` translates frames, `course` starts and ends the trial and injected faults, `programs` waits for the
+//! programs and restarts them, and `queries` runs the commands that ask about them.
 
 mod connections;
 mod course;
+mod programs;
+mod queries;
 
 use core::time::Duration;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::sorted::SortedMap;
 use broker_core::trace::Event;
@@ -19,7 +22,7 @@ use wire::Catalog;
 
 use super::engine::{self, World};
 use super::event::{Kind, NOWHERE, fold};
-use super::gateway::{Connection, External};
+use super::gateway::{Connection, External, QueryRun, Stage};
 use super::pingpong::NobodyLooks;
 use super::{Report, Setup, brokers};
 use crate::faults::FaultPlan;
@@ -56,7 +59,15 @@ pub fn run<O: Observer>(
         injected: &mut injected,
         is_ready: false,
         is_paced: false,
-        is_stopping: false,
+        stage: Stage::Working,
+        unready: BTreeSet::new(),
+        restarts: BTreeMap::new(),
+        queries: Vec::from_iter(scenario.queries().map(|(query, _)| QueryRun {
+            query,
+            number: 0,
+            is_running: false,
+            output: None,
+        })),
         catalog: Catalog::default(),
         connections: BTreeMap::new(),
         by_link: BTreeMap::new(),
@@ -126,7 +137,12 @@ impl World<'_> {
             } => self.connect(connection, client, broker),
             Arrival::Frame { connection, frame } => self.receive_frame(connection, frame),
             Arrival::Disconnected { connection } => self.disconnect(connection),
-            Arrival::Exited { client, run, failure } => self.process_exited(client, run, failure),
+            Arrival::Exited { client, run, failure } => match self.query_of(client) {
+                Some(query) => self.query_ended(query, run, failure),
+                None => self.process_exited(client, run, failure),
+            },
+            Arrival::Announced { client } => self.program_is_ready(client),
+            Arrival::Printed { client, run, output } => self.query_printed(client, run, output),
             Arrival::Control(control) => self.control(control),
             Arrival::Lagged(lag) => self.note_everywhere(Environment::HostLagged(lag)),
             Arrival::Abort(reason) => self.end = Some(super::End::Limit(reason)),

@@ -6,9 +6,11 @@ use std::ops::Range;
 use std::time::Duration;
 
 use broker_core::config::millis;
+use broker_core::protocol::ApiKey;
 
 use super::engine::World;
 use super::event::{Kind, NOWHERE, WorldEvent, fold};
+use super::network::Direction;
 use super::plan::Course;
 use crate::faults::{Applied, Fault, PlannedFault, Primitives};
 use crate::history::{Effect, Environment, SimTime};
@@ -75,6 +77,13 @@ impl World<'_> {
         };
         let is_alone = self.faults.courses.iter().all(is_over);
         affected <= 1 && is_alone && self.acting(number).is_in_sync()
+    }
+
+    /// A node sends a request or receives a response, which a fault may be waiting for.
+    pub(super) fn watch_message(&mut self, node: usize, api: ApiKey, direction: Direction) {
+        for fault in self.watch.observe_message(&self.nodes[node].name, api, direction) {
+            self.trigger(fault);
+        }
     }
 
     /// What a fault waited for has happened.

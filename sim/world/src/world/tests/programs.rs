@@ -16,6 +16,10 @@ use crate::scenario::{ConsumerGroup, Keys, ProducerGroup, Topic};
 pub(super) fn add_load(stage: &mut Stage, rate: f64) {
     stage.scenario.producers.push(ProducerGroup {
         value: None,
+        values: Vec::new(),
+        values_file: None,
+        id_field: None,
+        odd: None,
         header_values: Vec::new(),
         name: "load".to_owned(),
         count: 1,

@@ -1,5 +1,9 @@
 //! The scenario's `[[pipelines]]`, whose inputs and outputs are matched by their content.
 
+mod explanations;
+mod invented;
+mod order;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::config::IsolationLevel;
@@ -40,10 +44,13 @@ impl Outputs {
         };
         all().for_each(|(id, matched)| tally.add(id, &matched));
 
-        let (input, matches) = (&spec.input, &spec.matches);
+        let (input, matches) = (spec.origin(), spec.result_match());
         let unmatched = tally.unreadable + tally.strays;
+        let unread = unread(pipeline).or_else(|| invented::misread_sink(pipeline));
         let doubt = if let Some(limit) = &end.cut_off {
             Some(format!("the trial was cut off: {limit}"))
+        } else if unread.is_some() {
+            unread.clone()
         } else if tally.missing <= tally.unreadable || tally.outputs == 0 && unmatched > 0 {
             let outputs = counted(unmatched as u64, "output");
             Some(format!(
@@ -64,12 +71,17 @@ impl Outputs {
         for (_, matched) in all() {
             let mut doubt = doubt.as_deref();
             if let (None, [(input, Duty::Owed)], []) = (doubt, &matched.inputs[..], &matched.outputs[..])
-                && let Some(index) = spare.iter().rposition(|at| (input.record.at..=matched.at).contains(at))
+                && let Some(index) = spare.iter().rposition(|at| (input.at..=matched.at).contains(at))
             {
                 spare.remove(index);
                 doubt = Some("an output with nothing to match by may be its own");
             }
             judge(scene, &service, spec.guarantee, &matched, doubt);
+        }
+
+        if unread.is_none() {
+            invented::check(scene, &service);
+            order::check(scene, &service);
         }
 
         let without_id = format!("with nothing to match by `{matches}`");
@@ -84,9 +96,19 @@ impl Outputs {
             self.unchecked
                 .push(format!("in the pipeline from {input}, {records} {why}"));
         }
+        let is_dead_letter = |output: &Traced| output.is_discarded;
+        let mut results = pipeline
+            .by_id
+            .values()
+            .filter(|records| !records.outputs.is_empty() || !records.rows.is_empty());
+        let has_only_dead_letters =
+            results.all(|records| records.rows.is_empty() && records.outputs.iter().all(is_dead_letter));
         let why = match doubt {
-            Some(doubt) if tally.missing > 0 => format!("could not be judged: {doubt}"),
+            Some(doubt) if tally.missing > 0 || unread.is_some() => format!("could not be judged: {doubt}"),
             _ if tally.owed + tally.outputs == 0 => "was not tested: no input was matched and consumed".to_owned(),
+            _ if tally.outputs > 0 && has_only_dead_letters => {
+                "was not tested: every output is a dead letter".to_owned()
+            }
             _ if tally.pending > 0 => format!(
                 "had work left: the run ended with {} not consumed; keep the service running, or `stop` the producers earlier",
                 counted(tally.pending as u64, "input")
@@ -95,6 +117,21 @@ impl Outputs {
         };
         self.undecided.get_or_insert(format!("the pipeline from {input} {why}"));
     }
+}
+
+/// Why the source or the sink gave no ids.
+fn unread(pipeline: &Pipelined) -> Option<String> {
+    let listings = [
+        ("source", &pipeline.spec.source, &pipeline.source),
+        ("sink", &pipeline.spec.sink, &pipeline.sink),
+    ];
+    listings
+        .into_iter()
+        .find_map(|(role, command, read)| match (command, read) {
+            (None, _) | (_, Some(Ok(_))) => None,
+            (_, Some(Err(why))) => Some(format!("its {role} {why}")),
+            (_, None) => Some(format!("its {role} was not read, because the programs never caught up")),
+        })
 }
 
 /// Counts over all ids of a pipeline.
@@ -140,7 +177,10 @@ struct Pipeline<'a> {
 
 struct Input<'a> {
     id: &'a [u8],
-    record: Traced,
+    /// When it was appended, or when the source was read.
+    at: At,
+    /// `None` for a row of the source.
+    record: Option<Traced>,
     passed: Option<(At, Passed<'a>)>,
 }
 
@@ -155,8 +195,9 @@ enum Passed<'a> {
 }
 
 struct Output {
-    uid: Uid,
-    /// When it was appended, or else sent.
+    /// `None` for a row of the sink.
+    uid: Option<Uid>,
+    /// When it was appended, or else sent, or when the sink was read.
     at: At,
     appended: Option<Traced>,
 }
@@ -166,9 +207,16 @@ impl<'a> Pipeline<'a> {
         let mut answered: BTreeMap<usize, (Offset, At)> = BTreeMap::new();
         for records in pipeline.by_id.values() {
             let is_effective = |output: &&Traced| output.status(model).is_none_or(Status::is_effective);
-            if let ([input], Some(output)) = (&records.inputs[..], records.outputs.iter().find(is_effective)) {
+            let row = records.rows.first().and(read_at(&pipeline.sink));
+            let output = records
+                .outputs
+                .iter()
+                .find(is_effective)
+                .map(|output| output.at)
+                .or(row);
+            if let ([input], Some(at)) = (&records.inputs[..], output) {
                 let last = answered.entry(input.partition).or_default();
-                *last = (input.offset, output.at).max(*last);
+                *last = (input.offset, at).max(*last);
             }
         }
         let groups = pipeline.groups(model);
@@ -181,9 +229,23 @@ impl<'a> Pipeline<'a> {
     }
 
     fn matched(&self, id: &'a [u8], records: &Records) -> Matched<Self> {
-        let (inputs, outputs) = (self.inputs(id, &records.inputs), self.outputs(records));
+        let (mut inputs, outputs) = (self.inputs(id, &records.inputs), self.outputs(records));
+        // A request that was accepted twice may be stored once.
+        let duties = [Duty::Owed].into_iter().chain(core::iter::repeat(Duty::Optional));
+        inputs.extend(duties.take(records.accepted.len()).map(|duty| {
+            let at = read_at(&self.pipeline.source).unwrap_or_default();
+            (
+                Input {
+                    id,
+                    at,
+                    record: None,
+                    passed: None,
+                },
+                duty,
+            )
+        }));
         let passed = inputs.iter().filter_map(|(input, _)| Some(input.passed?.0));
-        let appended = records.inputs.iter().map(|record| record.at);
+        let appended = inputs.iter().map(|(input, _)| input.at);
         let times = outputs
             .iter()
             .map(|(output, _)| output.at)
@@ -209,12 +271,12 @@ impl<'a> Pipeline<'a> {
             let original = match spec.matches {
                 // Equal records of one key are too common to be taken for retries.
                 Match::Key => model.external.sends.repeats.get(&record.uid).unwrap_or(&record.uid).0,
-                Match::Header(_) | Match::Json(_) => committed.fingerprint.into(),
+                Match::Header(_) | Match::Json(_) | Match::Value => committed.fingerprint.into(),
             };
             let is_due = committed.status.is_effective() && committed.is_due(IsolationLevel::ReadCommitted);
             match passed {
                 _ if committed.status == Status::ABORTED => Duty::Aborted,
-                _ if !is_due || partition.deleted.is_some() => Duty::Optional,
+                _ if !is_due || record.is_discarded || partition.deleted.is_some() => Duty::Optional,
                 Some((_, Passed::Reset(_, clause))) => Duty::Excused(clause),
                 _ if self.pipeline.merges() && !originals.is_empty() => Duty::Optional,
                 _ => match (originals.insert(original), passed) {
@@ -226,7 +288,15 @@ impl<'a> Pipeline<'a> {
         };
         let inputs = distinct(records).map(|record| {
             let passed = self.passed(record);
-            (Input { id, record, passed }, duty(record, passed))
+            (
+                Input {
+                    id,
+                    at: record.at,
+                    record: Some(record),
+                    passed,
+                },
+                duty(record, passed),
+            )
         });
         inputs.collect()
     }
@@ -235,7 +305,14 @@ impl<'a> Pipeline<'a> {
     fn outputs(&self, records: &Records) -> Vec<(Output, Fate)> {
         let output = |uid, at, appended: Option<Traced>| {
             let status = appended.and_then(|record| record.status(self.model));
-            (Output { uid, at, appended }, Fate::of_record(self.model, uid, status))
+            (
+                Output {
+                    uid: Some(uid),
+                    at,
+                    appended,
+                },
+                Fate::of_record(self.model, uid, status),
+            )
         };
         let stored = distinct(&records.outputs).filter(|record| record.status(self.model).is_some());
         let mut outputs: Vec<_> = stored
@@ -244,6 +321,17 @@ impl<'a> Pipeline<'a> {
         let sends = records.sent.iter().filter_map(|uid| self.model.sends.find(*uid));
         let absent = sends.filter(|send| send.location().is_none());
         outputs.extend(absent.map(|send| output(send.uid, send.invoked, None)));
+        let at = read_at(&self.pipeline.sink).unwrap_or_default();
+        outputs.extend(records.rows.iter().map(|_| {
+            (
+                Output {
+                    uid: None,
+                    at,
+                    appended: None,
+                },
+                Fate::Stored,
+            )
+        }));
         outputs
     }
 
@@ -280,6 +368,10 @@ impl<'a> Pipeline<'a> {
     }
 }
 
+fn read_at(listing: &Option<Result<At, String>>) -> Option<At> {
+    listing.as_ref()?.as_ref().ok().copied()
+}
+
 /// A retry may get the offset that its first attempt had in the log of a deposed leader.
 fn distinct(records: &[Traced]) -> impl Iterator<Item = Traced> {
     let mut seen = BTreeSet::new();
@@ -295,24 +387,29 @@ impl<'a> Service for Pipeline<'a> {
         let model = self.model;
         let group = self.groups.iter().find_map(|group| model.groups.named(&group.0));
         // Where inputs share an id, it is unknown which transactions were about this one.
-        let Some(group) = group.filter(|_| distinct(&self.pipeline.by_id[input.id].inputs).nth(1).is_none()) else {
+        let is_unique = distinct(&self.pipeline.by_id[input.id].inputs).nth(1).is_none();
+        let (Some(group), Some(record), true) = (group, input.record, is_unique) else {
             return Ruling::Violation;
         };
         let mut transactions: Vec<_> = outputs
             .iter()
-            .filter_map(|(output, _)| model.transaction_of(output.uid))
+            .filter_map(|(output, _)| model.transaction_of(output.uid?))
             .collect();
         transactions.sort_by_key(|transaction| transaction.number);
         model.ruling_of_input(
             group.index,
-            model.partitions[input.record.partition].id,
-            input.record.offset,
+            model.partitions[record.partition].id,
+            record.offset,
             &transactions,
         )
     }
 
     fn describe_input(&self, input: &Input<'a>) -> Evidence {
-        let (location, matches) = (self.location(input.record), &self.pipeline.spec.matches);
+        let Some(record) = input.record else {
+            let text = format!("id {}, which the service accepted,", words::key(input.id));
+            return Evidence::from(text).because(input.at, "the source listed it");
+        };
+        let (location, matches) = (self.location(record), &self.pipeline.spec.matches);
         let passed = input.passed.map(|(at, passed)| {
             let text = match passed {
                 Passed::Commit(group, offset) => format!("group {group} committed offset {offset}"),
@@ -322,14 +419,24 @@ impl<'a> Service for Pipeline<'a> {
             Line { at, text }
         });
         Evidence::from(format!("the input at {location} ({matches} {})", words::key(input.id)))
-            .because(input.record.at, format!("the input was appended at {location}"))
+            .because(record.at, format!("the input was appended at {location}"))
             .and(passed)
     }
 
+    fn explain(&self, input: &Input<'a>, matched: &Matched<Self>) -> Option<String> {
+        match input.record {
+            Some(record) if matched.count(&Fate::Stored) > matched.inputs.len() => self.explain_repeat(record),
+            Some(record) if matched.count(&Fate::Stored) == 0 => self.explain_loss(record, input.passed?.1, matched),
+            None if matched.count(&Fate::Stored) == 0 => Some(self.explain_unwritten(input.id, matched)),
+            _ => None,
+        }
+    }
+
     fn describe_output(&self, output: &Output) -> Line {
-        let text = match output.appended {
-            Some(record) => format!("an output was appended at {}", self.location(record)),
-            None => format!("an output was sent as uid {}", output.uid.0),
+        let text = match (output.appended, output.uid) {
+            (Some(record), _) => format!("an output was appended at {}", self.location(record)),
+            (None, Some(uid)) => format!("an output was sent as uid {}", uid.0),
+            (None, None) => "the sink listed a row for it".to_owned(),
         };
         Line { at: output.at, text }
     }

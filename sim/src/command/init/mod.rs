@@ -1,4 +1,9 @@
-//! `trial init`: writes a scenario, the starter or one with the settings of properties files, and its schema.
+//! `trial init`: writes a scenario, and its schema. It is the starter, has the settings of properties files, or describes a
+//! service that was watched.
+
+mod draft;
+mod inference;
+mod service;
 
 use std::fs::{self, File};
 use std::io::{self, Read as _, Write as _};
@@ -6,6 +11,8 @@ use std::path::{Path, PathBuf};
 
 use reports::escape;
 use sim_scenario::import::{Message, Source, import};
+
+pub use service::init_service;
 
 use super::exit::Exit;
 use super::voice::Voice;
@@ -21,6 +28,8 @@ const SCHEMA_FILE: &str = "trial.schema.json";
 
 const STARTER: &str = include_str!("starter.toml");
 
+const RUN: [&str; 2] = ["run", ""];
+
 /// The largest properties file that is read.
 const MOST_BYTES: u64 = 1 << 20;
 
@@ -28,7 +37,7 @@ const MOST_BYTES: u64 = 1 << 20;
 pub fn init(path: &Path, from: &[PathBuf], client: Option<&str>) -> Exit {
     let mut voice = Voice::new(false, false);
     if from.is_empty() {
-        let exit = write(path, STARTER, &mut voice);
+        let exit = write(path, STARTER, RUN, &mut voice);
         return voice.end(exit);
     }
     let sources: Result<Vec<Source>, Message> = from.iter().map(|argument| read(argument)).collect();
@@ -40,7 +49,7 @@ pub fn init(path: &Path, from: &[PathBuf], client: Option<&str>) -> Exit {
                 .warnings
                 .iter()
                 .for_each(|warning| voice.report(format!("warning: {warning}")));
-            write(path, &import.scenario, &mut voice)
+            write(path, &import.scenario, RUN, &mut voice)
         }
         Err(errors) => {
             errors.iter().for_each(|error| voice.report(format!("error: {error}")));
@@ -71,7 +80,8 @@ fn read(argument: &Path) -> Result<Source, Message> {
     }
 }
 
-fn write(path: &Path, scenario_text: &str, voice: &mut Voice) -> Exit {
+/// `usage` is the command to suggest, before and after the file.
+fn write(path: &Path, scenario_text: &str, usage: [&str; 2], voice: &mut Voice) -> Exit {
     let show = |path: &Path| escape::terminal(&path.to_string_lossy());
     let scenario = scenario_path(path);
     let schema = scenario.with_file_name(SCHEMA_FILE);
@@ -81,13 +91,7 @@ fn write(path: &Path, scenario_text: &str, voice: &mut Voice) -> Exit {
     for (file, text) in files {
         match create(file, text) {
             Ok(true) => voice.say(format!("wrote {}", show(file))),
-            Ok(false) if *file == scenario => {
-                voice.report(format!(
-                    "error: {} already exists\n  hint: name another file, as in `trial init other.toml`",
-                    show(file)
-                ));
-                return Exit::Usage;
-            }
+            Ok(false) if *file == scenario => return refuse_existing(file, voice),
             Ok(false) if fs::read(file).is_ok_and(|old| old == text.as_bytes()) => {}
             Ok(false) => voice.say(format!(
                 "kept {}, which differs from this version's schema; `trial schema` prints that",
@@ -103,8 +107,21 @@ fn write(path: &Path, scenario_text: &str, voice: &mut Voice) -> Exit {
         }
     }
     let word = scenario.to_string_lossy();
-    voice.say(format!("run it with: trial run {}", escape::shell_word(&word)));
+    voice.say(format!(
+        "run it with: trial {} {}{}",
+        usage[0],
+        escape::shell_word(&word),
+        usage[1]
+    ));
     Exit::AsExpected
+}
+
+fn refuse_existing(file: &Path, voice: &mut Voice) -> Exit {
+    let file = escape::terminal(&file.to_string_lossy());
+    voice.report(format!(
+        "error: {file} already exists\n  hint: name another file, as in `trial init other.toml`"
+    ));
+    Exit::Usage
 }
 
 fn scenario_path(path: &Path) -> PathBuf {

@@ -1,0 +1,72 @@
+//! Tells a crash loop from a program that fails, is restarted and goes on.
+
+use core::time::Duration;
+use std::collections::BTreeMap;
+
+use crate::history::Uid;
+use crate::model::{Evidence, Model, Scene};
+
+/// How many failures in a row are a loop.
+pub(super) const CRASHES: u32 = 3;
+pub(super) const SHAPE: &str = "a program keeps failing after its restarts";
+/// A program that has no record to work on and fails sooner than this has failed to start.
+const STARTUP: Duration = Duration::from_secs(10);
+
+/// By the name of the programs, because a record goes to another instance when its owner fails.
+#[derive(Default)]
+pub(super) struct CrashLoops(BTreeMap<String, Streak>);
+
+#[derive(Default)]
+struct Streak {
+    record: Option<Uid>,
+    failures: u32,
+    last: Evidence,
+}
+
+impl CrashLoops {
+    /// The scene's process has failed, perhaps at `record`. Gives `evidence` back if that makes a loop.
+    pub fn failed(
+        &mut self,
+        scene: &Scene<'_>,
+        model: &Model,
+        record: Option<Uid>,
+        evidence: Evidence,
+    ) -> Option<Evidence> {
+        let (name, started, now) = (
+            scene.name().to_string(),
+            scene.nodes.started_at(scene.node).time,
+            scene.at.time,
+        );
+        let programs = name.rsplit_once('/').map_or(&*name, |(programs, _)| programs);
+        let streak = self.0.entry(programs.to_owned()).or_default();
+        let counts = super::is_calm(scene, model, started) && (record.is_some() || now.since(started) < STARTUP);
+        if !counts || streak.record != record {
+            streak.failures = 0;
+        }
+        (streak.record, streak.last) = (record, evidence);
+        streak.failures += u32::from(counts);
+        (streak.failures == CRASHES).then(|| core::mem::take(&mut streak.last))
+    }
+
+    /// A record that has ended two runs, and is still not committed. With long session timeouts, `settle` leaves no time for
+    /// a third.
+    pub fn unresolved(&mut self, model: &Model) -> Option<Evidence> {
+        let is_uncommitted = |uid| {
+            let location = model.sends.find(uid).and_then(|send| send.location());
+            location.is_some_and(|(partition, offset)| {
+                let mut claims = model
+                    .external
+                    .claims
+                    .all()
+                    .filter(|claim| model.contract.is_service(claim.node));
+                claims.any(|claim| {
+                    claim.partition == model.partitions[partition].id && claim.committed(model) <= Some(offset)
+                })
+            })
+        };
+        let mut streaks = self.0.values_mut();
+        let streak =
+            streaks.find(|streak| streak.failures == CRASHES - 1 && streak.record.is_some_and(is_uncommitted))?;
+        Some(core::mem::take(&mut streak.last))
+    }
+}

@@ -1,0 +1,95 @@
+//! A group of programs does not keep rebalancing without a cause: rebalance-storm.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use broker_core::trace::Event;
+use broker_core::types::{GroupId, MemberId};
+
+use crate::history::{At, Entry, What};
+use crate::model::witness::Line;
+use crate::model::{Evidence, Model, Notes, Scene};
+use crate::rule::{Rule, Tier};
+use crate::verdict::Check;
+
+/// How many times a member must go and another come.
+const ROUNDS: usize = 5;
+
+/// Counts from the last event of the environment. A member that has joined since then belongs to a running process.
+#[derive(Default)]
+pub(crate) struct RebalanceStorms {
+    groups: BTreeMap<GroupId, Churn>,
+}
+
+#[derive(Default)]
+struct Churn {
+    joined: BTreeSet<MemberId>,
+    /// The last removal, until another member joins.
+    removal: Option<Line>,
+    rounds: Vec<Line>,
+}
+
+impl Rule for RebalanceStorms {
+    const EVIDENCE: Tier = Tier::Brokers;
+
+    fn entry(&mut self, _: &mut Scene<'_>, _: &Model, entry: &Entry) {
+        if matches!(entry.what, What::Environment(_)) {
+            self.groups.clear();
+        }
+    }
+
+    fn fact(&mut self, scene: &mut Scene<'_>, model: &Model, event: &Event) {
+        if model.contract.real_clients.is_empty() {
+            return;
+        }
+        match event {
+            Event::MemberRemoved(fact) => {
+                let Some(churn) = self.groups.get_mut(&fact.group) else {
+                    return;
+                };
+                if churn.joined.remove(&fact.member) {
+                    let text = format!(
+                        "member {} was removed because {}",
+                        fact.member,
+                        crate::words::removal(fact.cause)
+                    );
+                    churn.removal = Some(Line { at: scene.at, text });
+                }
+            }
+            Event::MemberChanged(fact) => {
+                let churn = self.groups.entry(fact.group.clone()).or_default();
+                if churn.joined.insert(fact.member.clone())
+                    && let Some(removal) = churn.removal.take()
+                {
+                    churn.rounds.push(removal);
+                    if churn.rounds.len() == ROUNDS {
+                        report(scene, model, &fact.group, &churn.rounds);
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
+fn report(scene: &mut Scene<'_>, model: &Model, group: &GroupId, rounds: &[Line]) {
+    let (since, last): (At, _) = (rounds[0].at, &rounds[ROUNDS - 1].text);
+    let is_of_service = model
+        .external
+        .claims
+        .users(group)
+        .any(|node| model.contract.is_service(node));
+    if is_of_service && super::is_calm(scene, model, since.time) {
+        scene.violation(
+            Check::RebalanceStorm,
+            "a group keeps rebalancing without a fault",
+            &Notes::default(),
+            || {
+                let text = format!(
+                    "group {group} lost a member and rebalanced {ROUNDS} times since {}; last, {last}",
+                    since.time
+                );
+                Evidence::from(text).and(rounds.iter().cloned())
+            },
+        );
+    }
+}

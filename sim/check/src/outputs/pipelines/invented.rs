@@ -1,0 +1,68 @@
+//! Outputs that no input calls for: invented-output.
+
+use super::{Pipeline, read_at};
+use crate::model::external::{Pipelined, Records};
+use crate::model::{Evidence, Notes, Scene};
+use crate::verdict::{Check, Count, Ruling};
+use crate::words;
+
+fn has_input(records: &Records) -> bool {
+    !records.inputs.is_empty() || !records.accepted.is_empty()
+}
+
+/// Why the rows that match no input are more likely a mistake in the command than in the service.
+pub(super) fn misread_sink(pipeline: &Pipelined) -> Option<String> {
+    let rows = || pipeline.by_id.iter().filter(|(_, records)| !records.rows.is_empty());
+    let (id, _) = rows().find(|(_, records)| records.rows[0] == 1 && !has_input(records))?;
+    let first = format!("the first row of its sink, `{}`, matches no input", words::key(id));
+    if !rows().any(|(_, records)| has_input(records)) {
+        return Some(format!(
+            "{first}, and neither does any other; print the ids that `match` names"
+        ));
+    }
+    let is_word = !id.iter().any(u8::is_ascii_digit);
+    is_word.then(|| format!("{first}; if that is a header, name it in `output_match`"))
+}
+
+/// Topics may have other writers, and a request that a source does not list may have been stored all the same.
+pub(super) fn check(scene: &mut Scene<'_>, service: &Pipeline<'_>) {
+    let pipeline = service.pipeline;
+    for (id, records) in pipeline.by_id.iter().filter(|_| pipeline.spec.source.is_none()) {
+        let mut outputs = records
+            .outputs
+            .iter()
+            .filter(|output| !output.is_discarded && output.is_committed(service.model));
+        let row = records.rows.first().and(read_at(&pipeline.sink));
+        let (at, shape, text) = match (records.inputs.first(), row) {
+            (None, Some(at)) => (
+                at,
+                "a row matches no input",
+                format!(
+                    "row {} of the sink has id {}, which no input has",
+                    records.rows[0],
+                    words::key(id)
+                ),
+            ),
+            (Some(input), _) if records.inputs.iter().all(|input| input.is_discarded) => {
+                let Some(at) = outputs.next().map(|output| output.at).or(row) else {
+                    continue;
+                };
+                let text = format!(
+                    "the input at {} has an output, although `filter` drops it",
+                    service.location(*input)
+                );
+                (at, "a filtered input has an output", text)
+            }
+            _ => continue,
+        };
+        let scene = &mut scene.earlier(at);
+        scene.rule_counting(
+            Check::InventedOutput,
+            Ruling::Violation,
+            shape,
+            &Notes::default(),
+            Count::ONE,
+            || Evidence::from(text).alone(),
+        );
+    }
+}

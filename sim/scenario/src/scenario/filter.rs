@@ -1,0 +1,51 @@
+//! `filter`: the inputs of a pipeline that have a result.
+
+use super::matching::{MATCH, Match};
+use crate::toml_file::reader::Value;
+use crate::toml_file::section::{section, value};
+use crate::toml_file::writer::texts;
+
+section! {
+    /// Selects inputs by one part of them.
+    pub struct Filter is FILTER {
+        name: "pipelines.filter",
+        meaning: "which inputs have a result: those that meet all of these conditions. One that lacks the part has none",
+        rules: &[],
+    }
+
+    by: Match => value(Match::read, |by| Some(by.write())),
+        key("by", Form(&MATCH), Required, "the part of the input that decides, written like `match`");
+    keep: Vec<String> => value(read_texts, |values| write_texts(values)),
+        key("keep", List(&String), Words("any"), "it is one of these");
+    drop: Vec<String> => value(read_texts, |values| write_texts(values)),
+        key("drop", List(&String), Words("none"), "it is none of these");
+    at_least: Option<f64>,
+        key("at_least", Number(-1e18, 1e18), Words("no bound"), "it is a number, and not less than this");
+    below: Option<f64>,
+        key("below", Number(-1e18, 1e18), Words("no bound"), "it is a number, and less than this");
+}
+
+impl Filter {
+    /// Whether an input with this part has a result.
+    #[must_use]
+    pub fn accepts(&self, part: &[u8]) -> bool {
+        let is_among = |values: &[String]| values.iter().any(|value| value.as_bytes() == part);
+        let number = str::from_utf8(part).ok().and_then(|text| text.parse::<f64>().ok());
+        (self.keep.is_empty() || is_among(&self.keep))
+            && !is_among(&self.drop)
+            && self
+                .at_least
+                .is_none_or(|least| number.is_some_and(|number| number >= least))
+            && self
+                .below
+                .is_none_or(|bound| number.is_some_and(|number| number < bound))
+    }
+}
+
+fn read_texts(value: &Value<'_>) -> Option<Vec<String>> {
+    value.list()?.iter().map(|item| Some(item.text()?.to_owned())).collect()
+}
+
+fn write_texts(values: &[String]) -> Option<String> {
+    (!values.is_empty()).then(|| texts(values))
+}

@@ -1,0 +1,41 @@
+//! The commands with which Trial asks about a scenario's programs: readiness probes, sources and sinks.
+
+use super::{Command, ProgramGroup, Ready, Scenario};
+
+/// What a command is run for.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Query {
+    /// Whether the instance with this index in [`Scenario::instances`] is ready.
+    Ready(usize),
+    /// What the service of the pipeline with this index has accepted.
+    Source(usize),
+    /// What it has stored.
+    Sink(usize),
+}
+
+impl Scenario {
+    /// Each instance of the programs, with its number in its group.
+    pub fn instances(&self) -> impl Iterator<Item = (&ProgramGroup, u32)> {
+        let groups = self.programs.iter();
+        groups.flat_map(|group| (1..=group.count).map(move |number| (group, number)))
+    }
+
+    /// Every query with its command.
+    pub fn queries(&self) -> impl Iterator<Item = (Query, &Command)> {
+        let probes = self
+            .instances()
+            .enumerate()
+            .filter_map(|(index, (group, _))| match &group.ready {
+                Some(Ready::Command(command)) => Some((Query::Ready(index), command)),
+                _ => None,
+            });
+        let listings = self.pipelines.iter().enumerate().flat_map(|(index, pipeline)| {
+            let source = pipeline
+                .source
+                .iter()
+                .map(move |command| (Query::Source(index), command));
+            source.chain(pipeline.sink.iter().map(move |command| (Query::Sink(index), command)))
+        });
+        probes.chain(listings)
+    }
+}

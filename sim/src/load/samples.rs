@@ -1,0 +1,33 @@
+//! `values_file`: a producer's values come from a JSON Lines file.
+
+use std::path::Path;
+
+use super::source_file::{read, show};
+use crate::scenario::parse::Parsed;
+use crate::scenario::samples::templates;
+use crate::toml_file::error::{Problem, ScenarioError};
+use crate::toml_file::sources::Sources;
+
+/// Replaces each `values_file` with its content, so that kept scenarios do not depend on it. `file` is the scenario's.
+pub(super) fn with_samples(file: &Path, sources: &Sources, mut parsed: Parsed) -> Result<Parsed, ScenarioError> {
+    for (index, group) in parsed.scenario.producers.iter_mut().enumerate() {
+        let Some(name) = &group.values_file else { continue };
+        let path = file.parent().unwrap_or(Path::new("")).join(name);
+        let values = read(&path).map_err(|error| error.to_string()).and_then(|text| {
+            templates(&text, group.id_field.as_deref()).map_err(|why| format!("cannot use {}: {why}", show(&path)))
+        });
+        group.take_samples(values.map_err(|message| {
+            let span = parsed
+                .marks
+                .get(&format!("producers.{index}.values_file"))
+                .cloned()
+                .unwrap_or_default();
+            let hint = "give a UTF-8 file with one JSON value a line, relative to the scenario file";
+            ScenarioError::Invalid {
+                sources: sources.clone(),
+                problems: vec![Problem::new(span, message).hint(hint)],
+            }
+        })?);
+    }
+    Ok(parsed)
+}

@@ -1,0 +1,177 @@
+//! What real clients do with the cluster. Derived faults and `trial init --exec` start from it.
+
+use core::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
+
+use broker_core::protocol::{ApiKey, CoordinatorType, Record, RecordBatch, Request};
+use broker_core::trace::Event;
+use broker_core::types::{NodeId, TopicId, TopicPartition};
+use codecs::CODECS;
+
+use crate::history::{At, Entry, Environment, FIRST_CLIENT, SimTime, What};
+
+/// How many records are kept in all, and the largest batch that they are taken from.
+const SAMPLES: usize = 2_000;
+const LARGEST_SAMPLE: u64 = 256 << 10;
+
+/// The traffic of a trial's real clients.
+#[derive(Clone, Debug, Default)]
+pub struct Observation {
+    /// Each real client by its name.
+    pub clients: BTreeMap<String, Client>,
+    /// The first records that were sent to each topic, by any client.
+    pub records: BTreeMap<String, Vec<Record>>,
+    /// When load and faults ended.
+    pub healed: Option<SimTime>,
+    names: BTreeMap<NodeId, String>,
+    topics: BTreeMap<TopicId, String>,
+    samples: usize,
+}
+
+/// What one real client did.
+#[derive(Clone, Debug, Default)]
+pub struct Client {
+    /// Its requests by API.
+    pub steps: BTreeMap<ApiKey, Step>,
+    /// Its consumer groups.
+    pub groups: BTreeSet<String>,
+    /// Its transactional ids.
+    pub transactional_ids: BTreeSet<String>,
+    /// The topics that it has asked about or subscribed to.
+    pub named: BTreeSet<String>,
+    /// The topics that it has asked to create.
+    pub created: BTreeSet<String>,
+    /// The partitions that it has fetched from.
+    pub reads: BTreeSet<(String, i32)>,
+    /// The partitions that it has written to.
+    pub writes: BTreeSet<(String, i32)>,
+    /// The longest session timeout that its JoinGroup requests state.
+    pub session_timeout: Option<Duration>,
+    /// The request, rebalance and transaction timeouts that its requests state.
+    pub timeouts: BTreeSet<Duration>,
+    /// Whether it exited before the end, and how it failed if it did: one line, followed by the last that it printed.
+    pub early_exit: Option<Option<String>>,
+}
+
+/// The requests of one API.
+#[derive(Clone, Copy, Debug)]
+pub struct Step {
+    /// When the first was sent.
+    pub first: SimTime,
+    /// The last one before load and faults ended, or else the first.
+    pub last: SimTime,
+    /// How many were sent from the first to that one.
+    pub count: u32,
+}
+
+impl Observation {
+    /// Observes the clients with these names.
+    #[must_use]
+    pub fn of(names: BTreeMap<NodeId, String>) -> Observation {
+        Observation {
+            clients: names.values().map(|name| (name.clone(), Client::default())).collect(),
+            names,
+            ..Observation::default()
+        }
+    }
+
+    pub(crate) fn fact(&mut self, event: &Event) {
+        if let Event::TopicCreated(fact) = event {
+            self.topics.insert(fact.topic, fact.name.to_string());
+        }
+    }
+
+    pub(crate) fn entry(&mut self, entry: &Entry) {
+        let exit = match &entry.what {
+            What::Environment(Environment::Healed) => return self.healed = Some(entry.at.time),
+            What::Environment(Environment::Ended) if self.healed.is_none() => None,
+            What::Environment(Environment::Failed(how)) => Some(how.clone()),
+            _ => return,
+        };
+        if let Some(client) = self
+            .names
+            .get(&entry.process)
+            .and_then(|name| self.clients.get_mut(name))
+        {
+            client.early_exit.get_or_insert(exit);
+        }
+    }
+
+    pub(crate) fn asked(&mut self, at: At, node: NodeId, request: &Request) {
+        if let (Request::Produce(body), FIRST_CLIENT..) = (request, node.0) {
+            body.partitions
+                .iter()
+                .for_each(|(partition, batch)| self.sample(*partition, batch));
+        }
+        let Some(client) = self.names.get(&node).and_then(|name| self.clients.get_mut(name)) else {
+            return;
+        };
+        let step = client.steps.entry(request.api_key()).or_insert(Step {
+            first: at.time,
+            last: at.time,
+            count: 0,
+        });
+        if self.healed.is_none() {
+            (step.last, step.count) = (at.time, step.count.saturating_add(1));
+        }
+        let named =
+            |partition: TopicPartition| Some((self.topics.get(&partition.topic)?.clone(), partition.partition.0));
+        match request {
+            Request::Produce(body) => {
+                client
+                    .writes
+                    .extend(body.partitions.iter().filter_map(|(partition, _)| named(*partition)));
+                client.timeouts.insert(body.timeout);
+            }
+            Request::Fetch(body) => client
+                .reads
+                .extend(body.partitions.iter().filter_map(|wanted| named(wanted.partition))),
+            Request::Metadata(body) => client
+                .named
+                .extend(body.topics.iter().flatten().map(ToString::to_string)),
+            Request::CreateTopics(body) => client
+                .created
+                .extend(body.topics.iter().map(|topic| topic.name.to_string())),
+            Request::FindCoordinator(body) => {
+                match body.key_type {
+                    CoordinatorType::Group => client.groups.insert(body.group.to_string()),
+                    CoordinatorType::Transaction => client.transactional_ids.insert(body.group.to_string()),
+                };
+            }
+            Request::JoinGroup(body) => {
+                client.session_timeout = client.session_timeout.max(Some(body.session_timeout));
+                client.timeouts.insert(body.rebalance_timeout);
+            }
+            Request::ConsumerGroupHeartbeat(body) => {
+                client
+                    .named
+                    .extend(body.subscribed_topics.iter().flatten().map(ToString::to_string));
+                client.timeouts.extend(body.rebalance_timeout);
+            }
+            Request::InitProducerId(body) if body.transactional_id.is_some() => {
+                client.timeouts.insert(body.transaction_timeout);
+            }
+            _ => {}
+        }
+    }
+
+    fn sample(&mut self, partition: TopicPartition, batch: &RecordBatch) {
+        let Some(topic) = self
+            .topics
+            .get(&partition.topic)
+            .filter(|_| self.samples < SAMPLES && batch.size() <= LARGEST_SAMPLE)
+        else {
+            return;
+        };
+        let plain = batch.decompressed(CODECS);
+        for record in plain
+            .iter()
+            .flat_map(RecordBatch::records)
+            .map_while(Result::ok)
+            .take(SAMPLES - self.samples)
+        {
+            self.samples += 1;
+            self.records.entry(topic.clone()).or_default().push(record);
+        }
+    }
+}

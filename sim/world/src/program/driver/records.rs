@@ -1,0 +1,142 @@
+//! The records of a load.
+
+use std::sync::Arc;
+
+use broker_core::client::producer::ProducerRecord;
+use broker_core::protocol::Header;
+use broker_core::random::Random;
+use broker_core::types::{Timestamp, TopicName};
+use bytes::Bytes;
+
+use crate::mark;
+use crate::program::station::{JsonText, Station};
+use crate::scenario::{OddRecords, ProducerGroup, Template};
+
+/// The size of a large value. Kafka's and librdkafka's default limits just admit it.
+const LARGE: usize = 990_000;
+
+/// Makes the records of one producer.
+pub(super) struct RecordShape {
+    pub group: Arc<ProducerGroup>,
+    topics: Vec<TopicName>,
+    header_names: Vec<Bytes>,
+    /// The content of values, once the first has been made that needs any.
+    text: Option<JsonText>,
+    /// How many records were made.
+    count: u64,
+    /// What a duplicate repeats.
+    previous: Option<ProducerRecord>,
+}
+
+impl RecordShape {
+    pub fn new(group: &Arc<ProducerGroup>) -> RecordShape {
+        RecordShape {
+            topics: group.topics.iter().map(|topic| topic.as_str().into()).collect(),
+            header_names: (1..=group.headers)
+                .map(|number| Bytes::from(format!("header-{number}")))
+                .collect(),
+            group: Arc::clone(group),
+            text: None,
+            count: 0,
+            previous: None,
+        }
+    }
+
+    /// The next record. Nothing is drawn for what the group does not have.
+    pub fn record(
+        &mut self,
+        station: &mut Station,
+        client: usize,
+        key: Option<Bytes>,
+        random: &mut Random,
+    ) -> ProducerRecord {
+        let group = &self.group;
+        let turn = (self.count % self.topics.len() as u64) as usize;
+        let templates = group.templates();
+        let template = (!templates.is_empty()).then(|| &templates[(self.count % templates.len() as u64) as usize]);
+        self.count += 1;
+        let uid = station.next_uid();
+        let (mut headers, mut value) = (Vec::new(), None);
+        let is_tombstone = group.tombstones > 0.0 && random.chance(group.tombstones);
+        match (template, is_tombstone) {
+            (None, true) => headers.push(mark::of_tombstone(uid)),
+            // Only a codec can tell text from a repeated byte, which is faster to write.
+            (None, false) if station.compresses || group.compression_ratio.is_some() => {
+                let ratio = group.compression_ratio.unwrap_or(JsonText::RATIO);
+                let text = self.text.get_or_insert_with(|| JsonText::new(ratio, uid.0));
+                value = Some(station.text_value(uid, group.record_size as usize, text));
+            }
+            (None, false) => value = Some(station.value(uid, group.record_size as usize)),
+            (Some(_), _) => {}
+        }
+        if template.is_some() || !group.header_values.is_empty() {
+            let (time, drawn) = (station.local_time(client).wall.0, random.next_u64());
+            let key = key.as_deref().unwrap_or_default();
+            let render = |template: &Template| Bytes::from(template.render(uid.0, key, time, drawn));
+            value = value.or_else(|| template.filter(|_| !is_tombstone).map(render));
+            headers.extend(group.header_values.iter().map(|(name, template)| Header {
+                key: name.clone().into(),
+                value: Some(render(template)),
+            }));
+        }
+        if !self.header_names.is_empty() {
+            let number = Bytes::from(self.count.to_string());
+            let named = self.header_names.iter().map(|name| Header {
+                key: name.clone(),
+                value: Some(number.clone()),
+            });
+            headers.extend(named);
+        }
+        let behind = group.behind().as_millis() as u64;
+        let timestamp = (behind > 0).then(|| {
+            let now = station.local_time(client).wall.0;
+            Timestamp(now - random.within(0..=behind) as i64)
+        });
+        let mut record = ProducerRecord {
+            topic: self.topics[turn].clone(),
+            partition: None,
+            key,
+            value,
+            headers,
+            timestamp,
+        };
+        if let Some(odd) = &group.odd {
+            make_odd(&mut record, odd, &mut self.previous, random);
+        }
+        record
+    }
+}
+
+/// Makes a record unusual, at the given rates. `previous` is the last one that was not a copy.
+fn make_odd(record: &mut ProducerRecord, odd: &OddRecords, previous: &mut Option<ProducerRecord>, random: &mut Random) {
+    if let Some(previous) = previous.as_ref().filter(|_| random.chance(odd.duplicates)) {
+        return record.clone_from(previous);
+    }
+    if let Some(value) = &mut record.value {
+        if random.chance(odd.missing_keys) {
+            record.key = None;
+        }
+        if random.chance(odd.unparsable) {
+            *value = match random.below(3) {
+                0 => value.slice(..value.len() / 2),
+                1 => Bytes::new(),
+                _ => [&b"\xff\xfe"[..], value].concat().into(),
+            };
+        } else if random.chance(odd.large) {
+            *value = padded(value).into();
+        }
+    }
+    *previous = Some(record.clone());
+}
+
+/// A JSON object gets another field, and any other value trailing spaces.
+fn padded(value: &[u8]) -> Vec<u8> {
+    let fields = value.strip_prefix(b"{").filter(|rest| rest.contains(&b':'));
+    let (mut padded, fill, end) = match fields {
+        Some(fields) => (b"{\"padding\":\"".to_vec(), b'x', [b"\",", fields].concat()),
+        None => (value.to_vec(), b' ', Vec::new()),
+    };
+    padded.resize(LARGE.saturating_sub(end.len()).max(padded.len()), fill);
+    padded.extend(end);
+    padded
+}

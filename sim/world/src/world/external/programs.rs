@@ -1,0 +1,139 @@
+//! The readiness and the restart policy of real programs.
+
+use core::time::Duration;
+
+use broker_core::protocol::ApiKey;
+
+use super::{Emission, Order, Stage, World};
+use crate::history::SimTime;
+use crate::scenario::{ProgramGroup, Ready, Restart};
+use crate::world::End;
+use crate::world::event::{ProgramTimer, WorldEvent};
+use sim_history::units::show_duration;
+
+/// The delay of a restart. It doubles with each short run in a row, up to `MOST_DOUBLINGS` times.
+const RESTART_DELAY: Duration = Duration::from_secs(1);
+const MOST_DOUBLINGS: u32 = 4;
+const SHORT_RUN: Duration = Duration::from_secs(10);
+
+impl<'a> World<'a> {
+    /// The programs that a client is an instance of.
+    fn group_of(&self, client: usize) -> Option<&'a ProgramGroup> {
+        Some(self.scenario.instances().nth(client.checked_sub(1)?)?.0)
+    }
+
+    fn client_name(&self, client: usize) -> &str {
+        let node = self.node_of(client).expect("a program has a node");
+        self.nodes[node].name.trim_start_matches("client ")
+    }
+
+    /// Notes which programs the plan waits for. Returns whether there are any.
+    pub(in crate::world) fn await_programs(&mut self) -> bool {
+        let Some(external) = &mut self.external else {
+            return false;
+        };
+        let awaited = (1..)
+            .zip(self.scenario.instances())
+            .filter(|(_, (group, _))| group.ready.is_some());
+        external.unready = awaited.map(|(client, _)| client).collect();
+        if !external.unready.is_empty() {
+            let deadline = SimTime::after(self.scenario.settle);
+            self.queue
+                .push(deadline.0, WorldEvent::Program(ProgramTimer::ReadyTimeout));
+        }
+        !external.unready.is_empty()
+    }
+
+    /// Starts client 0, if it is a command.
+    pub(in crate::world) fn start_command(&mut self) {
+        self.emit(Emission::Process {
+            client: 0,
+            run: 0,
+            order: Order::Start,
+        });
+    }
+
+    pub(super) fn program_requested(&mut self, client: usize, api: ApiKey) {
+        if self.is_awaited(client)
+            && self
+                .group_of(client)
+                .is_some_and(|group| group.ready == Some(Ready::Request(api)))
+        {
+            self.program_is_ready(client);
+        }
+    }
+
+    pub(super) fn is_awaited(&self, client: usize) -> bool {
+        self.external
+            .as_ref()
+            .is_some_and(|external| external.unready.contains(&client))
+    }
+
+    pub(super) fn program_is_ready(&mut self, client: usize) {
+        let Some(external) = &mut self.external else { return };
+        if external.unready.remove(&client) && external.unready.is_empty() && !self.faults.healed {
+            let planned = external.planned;
+            self.begin_plan(planned);
+            self.start_command();
+            self.drivers.news_for_all();
+        }
+    }
+
+    /// A client has exited without being asked to.
+    pub(super) fn program_exited(&mut self, client: usize, has_failed: bool) {
+        let policy = self.group_of(client).and_then(|group| group.restart);
+        let restarts = policy == Some(Restart::Always) || policy == Some(Restart::OnFailure) && has_failed;
+        let Some(external) = self.external.as_mut().filter(|_| restarts) else {
+            // It will never be ready, and a job such as a migration is meant to end.
+            return self.program_is_ready(client);
+        };
+        let (now, restarts) = (SimTime(self.now), external.restarts.entry(client).or_default());
+        if now.since(restarts.last) > SHORT_RUN {
+            restarts.streak = 0;
+        }
+        restarts.last = now + RESTART_DELAY * 2_u32.pow(restarts.streak.min(MOST_DOUBLINGS));
+        restarts.streak += 1;
+        restarts.is_pending = true;
+        self.queue.push(
+            restarts.last.0,
+            WorldEvent::Program(ProgramTimer::Restart(client as u32)),
+        );
+    }
+
+    /// What the end of the trial waits for.
+    pub(in crate::world) fn awaited_restarts(&self) -> Vec<String> {
+        let restarts = self.external.iter().flat_map(|external| &external.restarts);
+        let pending = restarts.filter(|(_, restarts)| restarts.is_pending);
+        pending
+            .map(|(client, _)| format!("{} has exited, and waits for its restart", self.client_name(*client)))
+            .collect()
+    }
+
+    pub(in crate::world) fn ring_program_timer(&mut self, timer: ProgramTimer) {
+        match timer {
+            ProgramTimer::Restart(client) => self.restart_program(client as usize),
+            ProgramTimer::Probe(query) => self.start_query(query as usize),
+            ProgramTimer::QueryTimeout { query, run } => self.query_timed_out(query as usize, run),
+            ProgramTimer::ReadyTimeout => {
+                if let Some(&client) = self.external.as_ref().and_then(|external| external.unready.first()) {
+                    let (name, settle) = (self.client_name(client), show_duration(self.scenario.settle));
+                    let reason = format!(
+                        "{name} was not ready after {settle}; see its output, and check `ready` or raise `settle`"
+                    );
+                    self.end = Some(End::Limit(reason));
+                }
+            }
+        }
+    }
+
+    fn restart_program(&mut self, client: usize) {
+        let (Some(node), Some(external)) = (self.node_of(client), &mut self.external) else {
+            return;
+        };
+        external.restarts.entry(client).or_default().is_pending = false;
+        // A fault that keeps it down starts it when it ends.
+        if external.stage < Stage::Stopping && !self.nodes[node].is_alive() && self.nodes[node].kept_down == 0 {
+            self.start(node);
+        }
+    }
+}

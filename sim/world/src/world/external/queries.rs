@@ -1,0 +1,98 @@
+//! Runs the scenario's queries: readiness probes until they succeed, and sources and sinks for the checks.
+
+use core::time::Duration;
+
+use super::{Emission, Order, World};
+use crate::history::{Environment, Listing, SimTime};
+use crate::scenario::Query;
+use crate::world::event::{ProgramTimer, WorldEvent};
+
+/// The time between the runs of a readiness probe.
+const PROBE_INTERVAL: Duration = Duration::from_millis(500);
+/// A query that runs for longer is killed.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(60);
+/// The sources' ids are owed their outputs only after a while, so the trial must go on for longer than that.
+const AFTER_QUERY: Duration = Duration::from_secs(20);
+
+impl World<'_> {
+    fn first_query(&self) -> usize {
+        1 + self.scenario.instances().count()
+    }
+
+    /// The index of the query that a client runs, if it is no program.
+    pub(super) fn query_of(&self, client: usize) -> Option<usize> {
+        let query = client.checked_sub(self.first_query())?;
+        (query < self.external.as_ref()?.queries.len()).then_some(query)
+    }
+
+    pub(super) fn start_queries(&mut self, is_due: impl Fn(Query) -> bool) {
+        let scenario = self.scenario;
+        for (index, _) in scenario.queries().enumerate().filter(|(_, (query, _))| is_due(*query)) {
+            self.start_query(index);
+        }
+    }
+
+    pub(super) fn start_query(&mut self, query: usize) {
+        let Some(external) = &mut self.external else { return };
+        let state = &mut external.queries[query];
+        (state.number, state.is_running, state.output) = (state.number + 1, true, None);
+        let (run, deadline) = (state.number, SimTime(self.now) + QUERY_TIMEOUT);
+        self.settle_by = self.settle_by.max(deadline + AFTER_QUERY);
+        let timeout = ProgramTimer::QueryTimeout {
+            query: query as u32,
+            run,
+        };
+        self.queue.push(deadline.0, WorldEvent::Program(timeout));
+        self.order_query(query, run, Order::Start);
+    }
+
+    fn order_query(&mut self, query: usize, run: u32, order: Order) {
+        let client = self.first_query() + query;
+        self.emit(Emission::Process { client, run, order });
+    }
+
+    pub(super) fn query_printed(&mut self, client: usize, run: u32, output: String) {
+        self.memory += output.len() as u64;
+        if let (Some(query), Some(external)) = (self.query_of(client), &mut self.external)
+            && external.queries[query].number == run
+        {
+            external.queries[query].output = Some(output);
+        }
+    }
+
+    /// Does nothing to a run that has ended.
+    pub(super) fn query_timed_out(&mut self, query: usize, run: u32) {
+        self.order_query(query, run, Order::Kill);
+        self.query_ended(
+            query,
+            run,
+            Some(format!("did not end within {} s", QUERY_TIMEOUT.as_secs())),
+        );
+    }
+
+    pub(super) fn query_ended(&mut self, query: usize, run: u32, failure: Option<String>) {
+        let state = self.external.as_mut().map(|external| &mut external.queries[query]);
+        let Some(state) = state.filter(|state| state.is_running && state.number == run) else {
+            return;
+        };
+        state.is_running = false;
+        let (purpose, output) = (state.query, state.output.take());
+        match purpose {
+            Query::Ready(instance) if failure.is_some() && self.is_awaited(1 + instance) => {
+                let due = SimTime(self.now) + PROBE_INTERVAL;
+                self.queue
+                    .push(due.0, WorldEvent::Program(ProgramTimer::Probe(query as u32)));
+            }
+            Query::Ready(instance) => self.program_is_ready(1 + instance),
+            Query::Source(pipeline) | Query::Sink(pipeline) => {
+                let output =
+                    failure.map_or_else(|| output.ok_or_else(|| "is run only by `trial exec`".to_owned()), Err);
+                self.note_everywhere(Environment::Listed(Box::new(Listing {
+                    pipeline,
+                    is_source: purpose == Query::Source(pipeline),
+                    output,
+                })));
+            }
+        }
+    }
+}
