@@ -26,6 +26,9 @@ use diagnose::{ShrinkArgs, WhyArgs};
 use hunt::HuntArgs;
 use live::{ExecArgs, FaultArgs, ServeArgs};
 
+/// The scenario's file name when `trial init` is given a folder, or nothing.
+pub const SCENARIO_FILE: &str = "scenario.toml";
+
 /// Simulates a Kafka-like cluster: each seed is one trial, and any trial can be replayed from its seed.
 #[derive(Parser, Debug)]
 #[command(name = "trial", version, after_help = Exit::MEANINGS, disable_help_subcommand = true)]
@@ -55,7 +58,7 @@ pub enum Verb {
     /// Write a commented starter scenario, with the schema for editors beside it
     Init {
         /// The file to write, or a folder for `scenario.toml`
-        #[arg(default_value = super::init::SCENARIO_FILE)]
+        #[arg(default_value = SCENARIO_FILE)]
         path: PathBuf,
         /// Take the settings from a properties file of a broker, controller, topic, producer or consumer; may be repeated.
         /// KIND is `broker`, `topic`, `producer` or `consumer`, for a file whose settings do not tell

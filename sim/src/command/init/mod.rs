@@ -14,14 +14,12 @@ use sim_scenario::import::{Message, Source, import};
 
 pub use service::init_service;
 
+use super::args::SCENARIO_FILE;
 use super::exit::Exit;
 use super::voice::Voice;
 use crate::scenario::schema;
 use crate::toml_file::kafka_keys::Kind;
 use crate::toml_file::kafka_keys::librdkafka::Client;
-
-/// The scenario's file name when the user names a folder, or nothing.
-pub const SCENARIO_FILE: &str = "scenario.toml";
 
 /// The schema's file name, as the first line of [`STARTER`] has it.
 const SCHEMA_FILE: &str = "trial.schema.json";

@@ -3,6 +3,8 @@
 //! The first run is against an empty cluster. Each further one has the topics and the records that the last suggested.
 
 use std::ffi::OsString;
+use std::fs::File;
+use std::io::Read as _;
 use std::path::{Path, PathBuf};
 use std::{env, fs};
 
@@ -18,7 +20,7 @@ use crate::command::programs;
 use crate::command::virtual_time::{self, VirtualTime};
 use crate::command::voice::Voice;
 use crate::runner::{Outcome, Wanted};
-use crate::scenario::Time;
+use crate::scenario::{Scenario, Time, samples};
 use crate::sweep::executor::Executor;
 use crate::sweep::keep::Store;
 use crate::sweep::story;
@@ -33,6 +35,8 @@ enum Error {
     Plan(#[from] PlanError),
     #[error("no command is given\n  hint: put it after `--`, as in `trial init --exec -- python3 billing.py`")]
     NoCommand,
+    #[error("cannot use {0}: {1}\n  hint: give a UTF-8 file with one JSON value a line")]
+    Records(String, String),
     #[error("failed to {0} {1}: {2}")]
     Io(&'static str, String, std::io::Error),
     #[error(
@@ -113,16 +117,11 @@ fn infer(
             path: text(&path)?,
             id_field: None,
         };
-        // Loading reports what is wrong with the file, before anything runs.
-        let inputs = ["input".to_owned()].into();
-        load(
-            &Draft {
-                inputs,
-                ..draft.clone()
-            },
-            scratch.path(),
-        )?;
-        candidates = id_candidates(&fs::read_to_string(&path).map_err(failed("read", records))?);
+        let (mut lines, limit) = (String::new(), samples::MOST_BYTES as u64 + 1);
+        let read = File::open(&path).and_then(|file| file.take(limit).read_to_string(&mut lines));
+        read.map_err(failed("read", records))?;
+        samples::templates(&lines, None).map_err(|why| Error::Records(terminal(&records.to_string_lossy()), why))?;
+        candidates = id_candidates(&lines);
         candidates.truncate(MOST_CANDIDATES);
     }
     let (mut candidates, store) = (candidates.into_iter(), Store::at(&scratch.path().join("runs")));
@@ -165,7 +164,7 @@ fn infer(
 }
 
 /// The scenario of a short run, in which a failure ends the program.
-fn load(draft: &Draft, folder: &Path) -> Result<crate::scenario::Scenario, Error> {
+fn load(draft: &Draft, folder: &Path) -> Result<Scenario, Error> {
     let file = folder.join("draft.toml");
     // Until it reads a topic, nothing says when it is ready.
     let duration = if draft.inputs.is_empty() { "15s" } else { "6s" };

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use broker_core::protocol::ApiKey;
 
+use super::seconds;
 use super::subjects::{Subject, Subjects};
 use crate::faults::alter_config::AlterConfig;
 use crate::faults::create_partitions::CreatePartitions;
@@ -18,10 +19,6 @@ use crate::faults::stop_in_sync::StopInSync;
 use crate::faults::trigger::Counted;
 use crate::faults::{Ends, Fault, Messages, PlannedFault, Target, Trigger};
 use crate::scenario::{Keys, OddRecords, ProducerGroup, Scenario};
-
-pub(super) const fn seconds(count: u64) -> Duration {
-    Duration::from_secs(count)
-}
 
 const BRIEF: Duration = seconds(2);
 /// For the timeouts that no request states. They are beyond a request's 30 s, a delivery's 120 s in Java and 300 s in

@@ -19,7 +19,7 @@ use crate::faults::trigger::Counted;
 use crate::observers::observation::Observation;
 use crate::scenario::{Restart, Scenario};
 pub use attempts::Odd;
-use attempts::{Attempt, Moment, seconds};
+use attempts::{Attempt, Moment};
 use subjects::Subjects;
 pub use subjects::{obstacle_to_two, with_second_instances};
 pub use table::Table;
@@ -203,6 +203,10 @@ impl Search {
             groups,
         }
     }
+}
+
+const fn seconds(count: u64) -> Duration {
+    Duration::from_secs(count)
 }
 
 fn moved(fault: &PlannedFault, origin: Duration, random: &mut Random) -> PlannedFault {

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use broker_core::config::millis;
 use broker_core::protocol::ApiKey;
 
-use super::attempts::seconds;
+use super::seconds;
 use crate::faults::target::EXTERNAL;
 use crate::history::SimTime;
 use crate::observers::observation::{Client, Observation, Step};
