@@ -31,6 +31,7 @@ pub(crate) use why::why;
 /// The number of trials from which [`why`] estimates each chance, by default.
 pub(crate) const RERUNS: u32 = 32;
 /// The same for real programs, whose trials take a second or more.
+#[cfg(feature = "command")]
 pub(crate) const PROGRAM_RERUNS: u32 = 6;
 
 /// How trials are run.
