@@ -491,7 +491,8 @@ config! {
         transactional_id: Option<String> = None, "transactional.id";
         /// The coordinator aborts a transaction that has been open for longer.
         transaction_timeout_ms: u64 = 60_000, "transaction.timeout.ms";
-        /// Not in Kafka: the newest `transaction.version` that the client supports. It is 1 for librdkafka, and for Java before 4.0.
+        /// Not in Kafka: the newest `transaction.version` that the client supports. It is 1 for librdkafka, and for
+        /// Java before 4.0.
         trial_transaction_version: u16 = 2, "trial.transaction.version";
         /// How many requests to one broker may be unanswered.
         max_in_flight_requests_per_connection: u32 = 5, "max.in.flight.requests.per.connection";

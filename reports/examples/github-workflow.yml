@@ -8,9 +8,9 @@ on:
 permissions:
   contents: read
 env:
-  # Set both. The commit id is also the key of the cache, so a branch name would keep its first binary for good.
-  TRIAL_REPOSITORY: https://example.org/trial.git
-  TRIAL_COMMIT: REPLACE_WITH_A_FULL_COMMIT_ID
+  # Set this repository variable to the URL of a Linux wheel, ending in `#sha256=...` (docs/install.md).
+  # `git+URL@COMMIT` works too, but compiles Trial in every job.
+  TRIAL_PACKAGE: ${{ vars.TRIAL_PACKAGE }}
 jobs:
   pull-request:
     if: github.event_name == 'pull_request'
@@ -18,11 +18,7 @@ jobs:
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@v4
-      - uses: actions/cache@v4
-        with:
-          path: ~/.cargo/bin/trial
-          key: trial-${{ runner.os }}-${{ env.TRIAL_COMMIT }}
-      - run: command -v trial || RUSTFLAGS="--cfg madsim" cargo install --locked --git "$TRIAL_REPOSITORY" --rev "$TRIAL_COMMIT" sim
+      - run: pipx install "${TRIAL_PACKAGE:?set this repository variable}"
       - run: trial lint scenarios
       - run: trial run scenarios --profile ci --for 45s
       - uses: actions/upload-artifact@v4
@@ -40,11 +36,7 @@ jobs:
         shard: [1, 2, 3, 4, 5, 6, 7, 8]
     steps:
       - uses: actions/checkout@v4
-      - uses: actions/cache@v4
-        with:
-          path: ~/.cargo/bin/trial
-          key: trial-${{ runner.os }}-${{ env.TRIAL_COMMIT }}
-      - run: command -v trial || RUSTFLAGS="--cfg madsim" cargo install --locked --git "$TRIAL_REPOSITORY" --rev "$TRIAL_COMMIT" sim
+      - run: pipx install "${TRIAL_PACKAGE:?set this repository variable}"
       # Other seeds each night.
       - run: echo "SEEDS=$((GITHUB_RUN_NUMBER * 1000))..$((GITHUB_RUN_NUMBER * 1000 + 1000))" >> "$GITHUB_ENV"
       - run: trial run scenarios --profile ci --seeds "$SEEDS" --shard ${{ matrix.shard }}/8
@@ -59,11 +51,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 30
     steps:
-      - uses: actions/cache@v4
-        with:
-          path: ~/.cargo/bin/trial
-          key: trial-${{ runner.os }}-${{ env.TRIAL_COMMIT }}
-      - run: command -v trial || RUSTFLAGS="--cfg madsim" cargo install --locked --git "$TRIAL_REPOSITORY" --rev "$TRIAL_COMMIT" sim
+      - run: pipx install "${TRIAL_PACKAGE:?set this repository variable}"
       - uses: actions/download-artifact@v4
         with:
           pattern: trial-*

@@ -1,6 +1,7 @@
 //! Old damage excuses no new defect: a quirk stays a violation after an early loss, reset or recreation.
 //!
-//! The quirk's scenario is postponed, and its clients run through the damage. All quirks run if `TRIAL_FULL_TESTS` is set.
+//! The quirk's scenario is postponed, and its clients run through the damage. All quirks run if `TRIAL_FULL_TESTS` is
+//! set.
 
 use std::time::Duration;
 
@@ -16,8 +17,8 @@ const DELAY: Duration = Duration::from_secs(30);
 const SEEDS: u64 = 12;
 const SAMPLE: [&str; 2] = ["epoch-bump-mid-txn", "zombie-offset-commit"];
 
-/// The quirks that may no longer take effect: the damage has ended a client or moved a coordinator, or the delay makes a
-/// fault miss its moment. Their trials must then be the same as without them.
+/// The quirks that may no longer take effect: the damage has ended a client or moved a coordinator, or the delay makes
+/// a fault miss its moment. Their trials must then be the same as without them.
 const FRAGILE: [&str; 4] = [
     "group-load-partial-state",
     "late-produce-after-abort",
@@ -58,7 +59,8 @@ pub fn trials() -> Vec<Trial> {
     trials.collect()
 }
 
-/// The quirk makes some seed a violation, and until then its check allows nothing late that only the quirk brings about.
+/// The quirk makes some seed a violation, and until then its check allows nothing late that only the quirk brings
+/// about.
 fn stays_a_violation(caught: Caught, text: &str) -> Result<(), Failed> {
     let clean = parse(caught.quirk, "damaged.toml", text)?.scenario;
     let mut faulty = clean.clone();

@@ -10,7 +10,18 @@ use libtest_mimic::Trial;
 const GUIDE: &str = include_str!("../../docs/your-code.md");
 
 /// Each package of the library's tree that a crate of one's own could do without.
-const UNWANTED: [&str; 6] = ["clap", "indicatif", "miette", "mimalloc", "plotters", "rayon"];
+const UNWANTED: [&str; 10] = [
+    "apache-avro",
+    "clap",
+    "indicatif",
+    "jsonschema",
+    "miette",
+    "mimalloc",
+    "plotters",
+    "prost",
+    "rayon",
+    "sim-import",
+];
 
 /// It builds the simulator again, so it is among the long suites.
 pub fn trials() -> Vec<Trial> {

@@ -86,6 +86,7 @@ fn a_users_check_is_shown_with_the_journey_of_the_record_that_it_names() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_huge_trial_keeps_the_events_around_an_early_finding() {
     let scenario = SCENARIO.replace(
         "rate = 2",

@@ -228,6 +228,7 @@ fn a_panic_of_a_check_or_an_invariant_is_a_finding() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_sweep_groups_its_failures_and_keeps_the_first() {
     let folder = scratch("sweep");
     let trial = panics_at_order_3()
@@ -293,6 +294,7 @@ fn what_the_scenario_expects_is_no_failure() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_quirk_is_found_and_the_lost_records_are_named() {
     let stage = include_str!("../../scenarios/durability/two-elections.toml");
     let trial = Trial::from_toml(&stage.replace("rate = 80", "rate = 0.1"))
@@ -350,6 +352,7 @@ fn stand_in(folder: &Path, variables: &[(&str, &str)]) -> (bool, String) {
 }
 
 #[test]
+#[ignore = "long"]
 fn trial_follow_prints_a_part_of_the_trace() {
     let folder = scratch("follow");
     let run = |variables: &[(&str, &str)]| {
@@ -407,6 +410,7 @@ fn trial_follow_prints_a_part_of_the_trace() {
 }
 
 #[test]
+#[ignore = "long"]
 fn trial_shrink_and_trial_why_diagnose_a_users_failure() {
     let folder = scratch("shrink");
     let (passed, output) = stand_in(

@@ -1,6 +1,7 @@
-//! The shipped scenarios come out as their files expect, cost about what `lint` estimates, and together reach every mark.
+//! The shipped scenarios come out as their files expect, cost about what `lint` estimates, and together reach every
+//! mark.
 //!
-//! They run through the command, so that CI can run them once, with the release build that `TRIAL` names.
+//! They run through the command, so that `TRIAL` can name another build, such as a faster one.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -56,7 +57,7 @@ fn run(folder: &str) -> Result<BTreeSet<String>, Failed> {
     let _ = fs::remove_dir_all(&out);
     let binary = env::var_os("TRIAL").map_or_else(env::current_exe, |path| Ok(root.join(path)))?;
     let output = Command::new(binary)
-        .args(["run", folder, "--json", "--reached", "--no-plots", "--out"])
+        .args(["run", folder, "--json", "--reached", "--no-keep", "--no-plots", "--out"])
         .arg(&out)
         .current_dir(&root)
         .env(AS_COMMAND, "1")

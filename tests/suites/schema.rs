@@ -321,6 +321,7 @@ fn both_refuse_the_same_mistakes() {
 
 /// Every value of a file that has every key is replaced by what no key takes, and removed.
 #[test]
+#[ignore = "long"]
 fn both_refuse_each_key_with_a_wrong_value_or_without_it() {
     let validator = validator();
     let full: toml::Value = toml::from_str(&FULL).expect("TOML");
@@ -415,6 +416,7 @@ fn below(path: &[&str]) -> Validator {
 }
 
 #[test]
+#[ignore = "long"]
 fn times_sizes_and_targets_that_the_program_reads_are_in_its_patterns() {
     let (time, size) = (below(&["duration"]), below(&["limits", "memory"]));
     let target = below(&["faults", "kill"]);

@@ -1,4 +1,5 @@
-//! Services with the habits of real frameworks, judged from the wire in simulated time. Each has a near miss that fails.
+//! Services with the habits of real frameworks, judged from the wire in simulated time. Each has a near miss that
+//! fails.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -265,6 +266,37 @@ fn a_start_at_latest_excuses_only_what_came_before_it() {
         &[Latest, SeeksToEnd(30)],
         Word::Violation,
         "offset 31 of orders/0",
+    );
+}
+
+#[test]
+fn a_reset_to_latest_does_not_excuse_what_arrived_after_the_start() {
+    let skipped = "auto.offset.reset=latest skipped to offset";
+    let restart = r#"faults = [{ at = "5s", for = "2s", kill = "client billing/1" }]"#;
+    let patient = r#"settle = "90s""#;
+    run(
+        &[BY_ID, patient, restart],
+        &[Latest, Assigns],
+        Word::Pass,
+        "1 of 1 faults took effect",
+    );
+    run(
+        &[BY_ID, patient, restart],
+        &[Latest, Assigns, NeverCommits],
+        Word::Violation,
+        skipped,
+    );
+    let grow = r#"faults = [
+        { at = "4s", create_partitions = { topic = "orders", partitions = 4 } },
+        { at = "7s", for = "1s", kill = "client billing/1" },
+    ]"#;
+    // The producer learns of the new partitions before the service does.
+    let cluster = CLUSTER.replace("rate = 10", r#"rate = 10, config = { "metadata.max.age.ms" = 500 }"#);
+    let grown = Trial::from_toml(&[&cluster, BY_ID, patient, grow].join("\n")).keep(Keep::Nothing);
+    ends(
+        &grown.program("billing", |env| billing(env, &[Latest])),
+        Word::Violation,
+        skipped,
     );
 }
 

@@ -15,11 +15,16 @@ mod situations;
 
 use std::process::ExitCode;
 
-use libtest_mimic::Arguments;
+use libtest_mimic::{Arguments, Trial};
 
 /// The allocator of the `trial` command. Trials allocate a lot.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+/// Leaves a suite to `--include-ignored`.
+fn long(suite: Vec<Trial>) -> Vec<Trial> {
+    suite.into_iter().map(|trial| trial.with_ignored_flag(true)).collect()
+}
 
 fn main() -> ExitCode {
     if std::env::var_os(scenarios::AS_COMMAND).is_some() {
@@ -38,7 +43,7 @@ fn main() -> ExitCode {
         quirks::trials(),
         reproducible::trials(),
         scenarios::trials(),
-        situations::trials(),
+        long(situations::trials()),
     ];
     libtest_mimic::run(&Arguments::from_args(), suites.into_iter().flatten().collect()).exit_code()
 }

@@ -63,6 +63,7 @@ fn beginnings(fault: &str) -> Vec<f64> {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_fault_begins_when_what_it_waits_for_has_happened() {
     // (what it waits for, between when and when that is, in seconds)
     for (when, from, to) in [

@@ -43,7 +43,7 @@ use crate::machine::{
     Channel, ConnectionId, Context, HaltReason, Input, Instant, Machine, Now, Outbox, Output, ReplyTo, RequestId,
     earliest,
 };
-use crate::protocol::{ApiVersionsResponse, Codecs, ErrorCode, Request, Response};
+use crate::protocol::{ApiVersionsResponse, Codecs, ErrorCode, Request, Response, Route};
 use crate::quorum::{Quorum, QuorumFact};
 use crate::random::Random;
 use crate::replica::Replicas;
@@ -318,14 +318,9 @@ impl Running {
     }
 
     fn on_request(&mut self, ctx: &mut Context<'_>, listener: Listener, reply_to: ReplyTo, request: Request) {
-        match request {
-            Request::Vote(_) | Request::BeginQuorumEpoch(_) | Request::EndQuorumEpoch(_) => {
-                self.quorum.on_request(ctx, reply_to, request);
-            }
-            Request::Fetch(body) if is_of_metadata_log(&body.partitions) => {
-                self.quorum.on_request(ctx, reply_to, body.into());
-            }
-            Request::ApiVersions(body) => {
+        match (request.route(), request) {
+            (Route::Quorum, request) => self.quorum.on_request(ctx, reply_to, request),
+            (_, Request::ApiVersions(body)) => {
                 let response = match body.is_valid() {
                     true => ApiVersionsResponse {
                         transaction_version: self.transaction_version,
@@ -336,31 +331,17 @@ impl Running {
                 };
                 ctx.out.respond(reply_to, response);
             }
-            Request::CreateTopics(_)
-            | Request::DeleteTopics(_)
-            | Request::CreatePartitions(_)
-            | Request::IncrementalAlterConfigs(_)
-            | Request::ElectLeaders(_)
-                if self.should_forward(listener) =>
-            {
+            (Route::Forwarded, request) if self.should_forward(listener) => {
                 let broker = self.broker.as_mut().expect("only a broker forwards");
                 broker.forwarding.forward(ctx, self.quorum.leader(), reply_to, request);
             }
-            Request::BrokerRegistration(_)
-            | Request::BrokerHeartbeat(_)
-            | Request::AlterPartition(_)
-            | Request::CreateTopics(_)
-            | Request::DeleteTopics(_)
-            | Request::CreatePartitions(_)
-            | Request::IncrementalAlterConfigs(_)
-            | Request::ElectLeaders(_)
-            | Request::AllocateProducerIds(_) => match &mut self.controller {
+            (Route::Controller | Route::Forwarded, request) => match &mut self.controller {
                 Some(controller) => controller.on_request(ctx, &mut self.quorum, reply_to, request),
                 None => ctx
                     .out
                     .respond(reply_to, request.error_response(ErrorCode::NotController)),
             },
-            request => match &mut self.broker {
+            (_, request) => match &mut self.broker {
                 Some(broker) => {
                     let controller = self.quorum.leader();
                     let client = self.inbound.client_of(reply_to.connection);
@@ -630,8 +611,4 @@ fn recover_metadata_log(ctx: &mut Context<'_>, identity: &Identity, segments: Ve
         return Log::new(TopicPartition::CLUSTER_METADATA, config, Offset::ZERO);
     }
     Log::recover(TopicPartition::CLUSTER_METADATA, config, segments).repair(ctx)
-}
-
-fn is_of_metadata_log(partitions: &[crate::protocol::FetchPartition]) -> bool {
-    matches!(partitions, [fetch] if fetch.partition == TopicPartition::CLUSTER_METADATA)
 }

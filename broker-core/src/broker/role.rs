@@ -5,7 +5,7 @@ use crate::controller::image::ClusterImage;
 use crate::controller::records::MetadataRecord;
 use crate::group::Topics as _;
 use crate::machine::{Context, HaltReason, ReplyTo};
-use crate::protocol::{CoordinatorType, ErrorCode, Request};
+use crate::protocol::{CoordinatorType, ErrorCode, Request, Route};
 use crate::replica::PartitionState;
 use crate::types::{ClientId, Listener, NodeId, PartitionEpoch, TopicPartition};
 
@@ -18,6 +18,7 @@ impl BrokerRole {
         reply_to: ReplyTo,
         request: Request,
     ) {
+        let route = request.route();
         match request {
             Request::Produce(body) => {
                 self.has_transactions |= body.transaction.is_some();
@@ -43,8 +44,9 @@ impl BrokerRole {
                     .respond(reply_to, metadata::describe(image, &body, listener).into());
             }
             Request::DescribeConfigs(body) => ctx.out.respond(reply_to, metadata::configs(image, &body).into()),
+            Request::DescribeLogDirs(_) => ctx.out.respond(reply_to, self.replicas.describe_log_dirs().into()),
             Request::ListGroups(_) => ctx.out.respond(reply_to, self.groups.list().into()),
-            Request::InitProducerId(body) if body.transactional_id.is_none() => {
+            Request::InitProducerId(_) if route == Route::Broker => {
                 self.producer_ids.on_request(ctx, reply_to);
                 self.producer_ids.drive(ctx, controller, self.lifecycle.broker_epoch());
             }
@@ -59,28 +61,14 @@ impl BrokerRole {
                 let found = coordinators::find_coordinator(image, partition, listener);
                 ctx.out.respond(reply_to, found.into());
             }
-            Request::InitProducerId(_)
-            | Request::AddPartitionsToTxn(_)
-            | Request::AddOffsetsToTxn(_)
-            | Request::EndTxn(_)
-            | Request::DescribeTransactions(_)
-            | Request::ListTransactions(_) => {
+            _ if route == Route::TransactionCoordinator => {
                 let new_id = &mut || self.producer_ids.take();
                 self.transactions
                     .on_request(ctx, &mut self.replicas, image, new_id, reply_to, request);
             }
             Request::WriteTxnMarkers(body) => self.on_write_txn_markers(ctx, image, reply_to, &body),
             Request::TxnOffsetCommit(body) => self.on_txn_offset_commit(ctx, image, reply_to, body),
-            Request::JoinGroup(_)
-            | Request::SyncGroup(_)
-            | Request::Heartbeat(_)
-            | Request::LeaveGroup(_)
-            | Request::ConsumerGroupHeartbeat(_)
-            | Request::OffsetCommit(_)
-            | Request::OffsetFetch(_)
-            | Request::DescribeGroups(_)
-            | Request::DeleteGroups(_)
-            | Request::OffsetDelete(_) => {
+            _ if route == Route::GroupCoordinator => {
                 self.groups
                     .on_request(ctx, &mut self.replicas, image, reply_to, client, request);
             }

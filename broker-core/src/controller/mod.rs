@@ -173,6 +173,8 @@ impl Controller {
             Request::CreatePartitions(body) => topics::create_partitions(&view, ctx.rng, body),
             Request::IncrementalAlterConfigs(body) => configs::alter(&view, &self.topic_defaults, body),
             Request::ElectLeaders(body) => elections::on_request(&view, body),
+            // It reads no metadata, so it does not wait for a commit.
+            Request::DescribeQuorum(_) => return ctx.out.respond(reply_to, quorum.describe(ctx.wall).into()),
             Request::AllocateProducerIds(body) => brokers::allocate_producer_ids(&view, body),
             other => {
                 return ctx

@@ -3,9 +3,11 @@
 use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::ops::RangeInclusive;
 
 use bytes::Bytes;
 
+use super::declaration::{Api, Route};
 use crate::config::{ConfigChange, TopicSettings};
 use crate::protocol::ErrorCode;
 use crate::types::{AssignorName, ClientId, GroupEpoch, GroupId, GroupInstanceId, MemberId, TopicName, TopicPartition};
@@ -22,6 +24,21 @@ pub struct DescribeConfigsRequest {
 pub struct DescribeConfigsResponse {
     /// The configs in the broker's metadata, or UNKNOWN_TOPIC_OR_PARTITION.
     pub settings: Result<Box<TopicSettings>, ErrorCode>,
+}
+
+impl Api for DescribeConfigsRequest {
+    type Response = DescribeConfigsResponse;
+    const KEY: i16 = 32;
+    const VERSIONS: RangeInclusive<i16> = 1..=4;
+    const ROUTE: Route = Route::Broker;
+
+    fn error_response(&self, error: ErrorCode) -> DescribeConfigsResponse {
+        DescribeConfigsResponse { settings: Err(error) }
+    }
+
+    fn error_codes(response: &DescribeConfigsResponse) -> Vec<ErrorCode> {
+        response.settings.as_ref().err().into_iter().copied().collect()
+    }
 }
 
 /// Changes the configs of a topic (KIP-339).
@@ -46,6 +63,21 @@ pub struct IncrementalAlterConfigsResponse {
     pub message: Option<String>,
 }
 
+impl Api for IncrementalAlterConfigsRequest {
+    type Response = IncrementalAlterConfigsResponse;
+    const KEY: i16 = 44;
+    const VERSIONS: RangeInclusive<i16> = 0..=1;
+    const ROUTE: Route = Route::Forwarded;
+
+    fn error_response(&self, error: ErrorCode) -> IncrementalAlterConfigsResponse {
+        IncrementalAlterConfigsResponse { error, message: None }
+    }
+
+    fn error_codes(response: &IncrementalAlterConfigsResponse) -> Vec<ErrorCode> {
+        [response.error].into()
+    }
+}
+
 /// Elects leaders (KIP-183, KIP-460).
 #[derive(Clone, Debug, Hash)]
 pub struct ElectLeadersRequest {
@@ -64,6 +96,28 @@ pub struct ElectLeadersResponse {
     pub partitions: Vec<(TopicPartition, ErrorCode)>,
 }
 
+impl Api for ElectLeadersRequest {
+    type Response = ElectLeadersResponse;
+    const KEY: i16 = 43;
+    const VERSIONS: RangeInclusive<i16> = 0..=2;
+    const ROUTE: Route = Route::Forwarded;
+
+    fn error_response(&self, error: ErrorCode) -> ElectLeadersResponse {
+        let asked = self.partitions.iter().flatten();
+        let partitions = asked.map(|partition| (*partition, error)).collect();
+        ElectLeadersResponse { error, partitions }
+    }
+
+    fn error_codes(response: &ElectLeadersResponse) -> Vec<ErrorCode> {
+        response
+            .partitions
+            .iter()
+            .map(|result| result.1)
+            .chain([response.error])
+            .collect()
+    }
+}
+
 /// Lists the groups that the broker coordinates.
 #[derive(Clone, Debug, Hash)]
 pub struct ListGroupsRequest;
@@ -75,6 +129,24 @@ pub struct ListGroupsResponse {
     pub error: ErrorCode,
     /// The groups.
     pub groups: Vec<GroupDescription>,
+}
+
+impl Api for ListGroupsRequest {
+    type Response = ListGroupsResponse;
+    const KEY: i16 = 16;
+    const VERSIONS: RangeInclusive<i16> = 0..=5;
+    const ROUTE: Route = Route::Broker;
+
+    fn error_response(&self, error: ErrorCode) -> ListGroupsResponse {
+        ListGroupsResponse {
+            error,
+            groups: Vec::new(),
+        }
+    }
+
+    fn error_codes(response: &ListGroupsResponse) -> Vec<ErrorCode> {
+        [response.error].into()
+    }
 }
 
 /// Describes a group of either protocol.
@@ -89,6 +161,21 @@ pub struct DescribeGroupsRequest {
 pub struct DescribeGroupsResponse {
     /// The group, or GROUP_ID_NOT_FOUND or an error of its coordinator.
     pub group: Result<Box<GroupDescription>, ErrorCode>,
+}
+
+impl Api for DescribeGroupsRequest {
+    type Response = DescribeGroupsResponse;
+    const KEY: i16 = 15;
+    const VERSIONS: RangeInclusive<i16> = 0..=6;
+    const ROUTE: Route = Route::GroupCoordinator;
+
+    fn error_response(&self, error: ErrorCode) -> DescribeGroupsResponse {
+        DescribeGroupsResponse { group: Err(error) }
+    }
+
+    fn error_codes(response: &DescribeGroupsResponse) -> Vec<ErrorCode> {
+        response.group.as_ref().err().into_iter().copied().collect()
+    }
 }
 
 /// A group as its coordinator knows it.
@@ -162,6 +249,21 @@ pub struct DeleteGroupsResponse {
     pub error: ErrorCode,
 }
 
+impl Api for DeleteGroupsRequest {
+    type Response = DeleteGroupsResponse;
+    const KEY: i16 = 42;
+    const VERSIONS: RangeInclusive<i16> = 0..=2;
+    const ROUTE: Route = Route::GroupCoordinator;
+
+    fn error_response(&self, error: ErrorCode) -> DeleteGroupsResponse {
+        DeleteGroupsResponse { error }
+    }
+
+    fn error_codes(response: &DeleteGroupsResponse) -> Vec<ErrorCode> {
+        [response.error].into()
+    }
+}
+
 /// Deletes committed offsets (KIP-496).
 #[derive(Clone, Debug, Hash)]
 pub struct OffsetDeleteRequest {
@@ -178,4 +280,27 @@ pub struct OffsetDeleteResponse {
     pub error: ErrorCode,
     /// For each partition success, or GROUP_SUBSCRIBED_TO_TOPIC.
     pub partitions: Vec<(TopicPartition, ErrorCode)>,
+}
+
+impl Api for OffsetDeleteRequest {
+    type Response = OffsetDeleteResponse;
+    const KEY: i16 = 47;
+    const VERSIONS: RangeInclusive<i16> = 0..=0;
+    const ROUTE: Route = Route::GroupCoordinator;
+
+    fn error_response(&self, error: ErrorCode) -> OffsetDeleteResponse {
+        OffsetDeleteResponse {
+            error,
+            partitions: Vec::new(),
+        }
+    }
+
+    fn error_codes(response: &OffsetDeleteResponse) -> Vec<ErrorCode> {
+        response
+            .partitions
+            .iter()
+            .map(|result| result.1)
+            .chain([response.error])
+            .collect()
+    }
 }

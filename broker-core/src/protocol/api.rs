@@ -1,21 +1,29 @@
-//! The APIs: each request with its response, Kafka's number and versions, and the listeners that serve it.
+//! The registry of APIs. Each declares itself beside its messages, and the tables here derive from that.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use super::admin::*;
 use super::api_versions::{ApiVersion, ApiVersionsRequest, ApiVersionsResponse};
+use super::declaration::{Api, Route};
 use super::groups::*;
+use super::inspection::*;
 use super::messages::*;
 use super::transactions::*;
 use crate::protocol::ErrorCode;
 use crate::types::{Listener, TransactionVersion};
 
+/// The type in which [`Request`] holds a request.
+macro_rules! held {
+    ($request:ident) => { $request };
+    ($request:ident in $pointer:ident) => { $pointer<$request> };
+}
+
 macro_rules! api {
-    ($($(#[$doc:meta])* $name:ident($request:ty, $response:ty) = $key:literal, $from:literal..=$to:literal, [$($listener:ident),*];)*) => {
+    ($($(#[$doc:meta])* $name:ident($request:ident $(in $pointer:ident)?, $response:ident);)*) => {
         /// Every request, by API.
         #[derive(Clone, Debug, Hash)]
-        pub enum Request { $($(#[$doc])* $name($request),)* }
+        pub enum Request { $($(#[$doc])* $name(held!($request $(in $pointer)?)),)* }
 
         /// Every response, by API.
         #[derive(Clone, Debug, Hash)]
@@ -31,16 +39,20 @@ macro_rules! api {
 
             /// Kafka's number of the API, and the first and last version that Kafka 4.1 serves.
             #[must_use]
-            pub fn version(self) -> ApiVersion {
+            pub const fn version(self) -> ApiVersion {
                 match self {
-                    $(ApiKey::$name => ApiVersion { api_key: $key, min_version: $from, max_version: $to },)*
+                    $(ApiKey::$name => ApiVersion {
+                        api_key: $request::KEY,
+                        min_version: *$request::VERSIONS.start(),
+                        max_version: *$request::VERSIONS.end(),
+                    },)*
                 }
             }
 
             /// Whether such requests may arrive on this listener.
             #[must_use]
             pub fn is_served_by(self, listener: Listener) -> bool {
-                match self { $(ApiKey::$name => [$(Listener::$listener,)*].contains(&listener),)* }
+                match self { $(ApiKey::$name => $request::ROUTE.is_served_by(listener),)* }
             }
         }
 
@@ -50,6 +62,17 @@ macro_rules! api {
             pub fn api_key(&self) -> ApiKey {
                 match self { $(Request::$name(_) => ApiKey::$name,)* }
             }
+
+            /// The response of a node that refuses the whole request with `error`. A producer with `acks=0` reads no
+            /// response, not even this one.
+            #[must_use]
+            pub fn error_response(&self, error: ErrorCode) -> Response {
+                match self { $(Request::$name(body) => Response::$name(body.error_response(error)),)* }
+            }
+
+            pub(crate) fn route(&self) -> Route {
+                match self { $(Request::$name(body) => body.route(),)* }
+            }
         }
 
         impl Response {
@@ -58,100 +81,129 @@ macro_rules! api {
             pub fn api_key(&self) -> ApiKey {
                 match self { $(Response::$name(_) => ApiKey::$name,)* }
             }
+
+            /// Every error in it, of the whole and of its topics and partitions, each once.
+            #[must_use]
+            pub fn errors(&self) -> Vec<ErrorCode> {
+                let mut errors = match self { $(Response::$name(body) => $request::error_codes(body),)* };
+                errors.retain(|error| !error.is_ok());
+                errors.sort();
+                errors.dedup();
+                errors
+            }
         }
 
         $(impl From<$request> for Request {
-            fn from(body: $request) -> Request { Request::$name(body) }
+            fn from(body: $request) -> Request { Request::$name(body.into()) }
         }
+        $(impl From<$pointer<$request>> for Request {
+            fn from(body: $pointer<$request>) -> Request { Request::$name(body) }
+        })?
         impl From<$response> for Response {
             fn from(body: $response) -> Response { Response::$name(body) }
+        }
+        impl TryFrom<Response> for $response {
+            /// The API that the response belongs to instead.
+            type Error = ApiKey;
+
+            fn try_from(response: Response) -> Result<$response, ApiKey> {
+                match response {
+                    Response::$name(body) => Ok(body),
+                    other => Err(other.api_key()),
+                }
+            }
         })*
     };
 }
 
+// Add new APIs at the end: a message's position in this list enters the digest of a trial.
 api! {
     /// Append records.
-    Produce(ProduceRequest, ProduceResponse) = 0, 3..=13, [Broker];
+    Produce(ProduceRequest, ProduceResponse);
     /// Read records: consumers, followers, and voters and observers of the metadata quorum.
-    Fetch(FetchRequest, FetchResponse) = 1, 4..=18, [Broker, Controller];
+    Fetch(FetchRequest, FetchResponse);
     /// Which offset is the earliest, the latest, the first at a time?
-    ListOffsets(ListOffsetsRequest, ListOffsetsResponse) = 2, 1..=10, [Broker];
+    ListOffsets(ListOffsetsRequest, ListOffsetsResponse);
     /// Where does a leader epoch end?
-    OffsetForLeaderEpoch(OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse) = 23, 2..=4, [Broker];
+    OffsetForLeaderEpoch(OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse);
     /// Who leads what?
-    Metadata(MetadataRequest, MetadataResponse) = 3, 0..=13, [Broker];
+    Metadata(MetadataRequest, MetadataResponse);
     /// Create topics; a broker forwards it to the controller.
-    CreateTopics(CreateTopicsRequest, CreateTopicsResponse) = 19, 2..=7, [Broker, Controller];
+    CreateTopics(CreateTopicsRequest, CreateTopicsResponse);
     /// A producer id for an idempotent or transactional producer.
-    InitProducerId(InitProducerIdRequest, InitProducerIdResponse) = 22, 0..=5, [Broker];
+    InitProducerId(InitProducerIdRequest, InitProducerIdResponse);
     /// A block of producer ids for a broker (KIP-730).
-    AllocateProducerIds(AllocateProducerIdsRequest, AllocateProducerIdsResponse) = 67, 0..=0, [Controller];
+    AllocateProducerIds(AllocateProducerIdsRequest, AllocateProducerIdsResponse);
     /// A broker joins the cluster (KIP-631).
-    BrokerRegistration(BrokerRegistrationRequest, BrokerRegistrationResponse) = 62, 0..=4, [Controller];
+    BrokerRegistration(BrokerRegistrationRequest, BrokerRegistrationResponse);
     /// A broker is alive (KIP-631).
-    BrokerHeartbeat(BrokerHeartbeatRequest, BrokerHeartbeatResponse) = 63, 0..=1, [Controller];
+    BrokerHeartbeat(BrokerHeartbeatRequest, BrokerHeartbeatResponse);
     /// A leader proposes another ISR (KIP-497).
-    AlterPartition(AlterPartitionRequest, AlterPartitionResponse) = 56, 2..=3, [Controller];
+    AlterPartition(AlterPartitionRequest, AlterPartitionResponse);
     /// A candidate asks for a vote (KIP-595; pre-vote KIP-996).
-    Vote(VoteRequest, VoteResponse) = 52, 0..=2, [Controller];
+    Vote(VoteRequest, VoteResponse);
     /// A new quorum leader makes itself known.
-    BeginQuorumEpoch(BeginQuorumEpochRequest, BeginQuorumEpochResponse) = 53, 0..=1, [Controller];
+    BeginQuorumEpoch(BeginQuorumEpochRequest, BeginQuorumEpochResponse);
     /// A quorum leader resigns.
-    EndQuorumEpoch(EndQuorumEpochRequest, EndQuorumEpochResponse) = 54, 0..=1, [Controller];
+    EndQuorumEpoch(EndQuorumEpochRequest, EndQuorumEpochResponse);
     /// Give a topic more partitions; a broker forwards it to the controller (KIP-195).
-    CreatePartitions(CreatePartitionsRequest, CreatePartitionsResponse) = 37, 0..=3, [Broker, Controller];
+    CreatePartitions(CreatePartitionsRequest, CreatePartitionsResponse);
     /// Delete topics; a broker forwards it to the controller.
-    DeleteTopics(DeleteTopicsRequest, DeleteTopicsResponse) = 20, 1..=6, [Broker, Controller];
+    DeleteTopics(DeleteTopicsRequest, DeleteTopicsResponse);
     /// Delete records from the front of partitions (KIP-107).
-    DeleteRecords(DeleteRecordsRequest, DeleteRecordsResponse) = 21, 0..=2, [Broker];
+    DeleteRecords(DeleteRecordsRequest, DeleteRecordsResponse);
     /// Which broker coordinates a group or a transactional id?
-    FindCoordinator(FindCoordinatorRequest, FindCoordinatorResponse) = 10, 0..=6, [Broker];
+    FindCoordinator(FindCoordinatorRequest, FindCoordinatorResponse);
     /// A member of the classic protocol joins, or joins again.
-    JoinGroup(Box<JoinGroupRequest>, JoinGroupResponse) = 11, 0..=9, [Broker];
+    JoinGroup(JoinGroupRequest in Box, JoinGroupResponse);
     /// A member of the classic protocol asks for its assignment; the leader brings all of them.
-    SyncGroup(SyncGroupRequest, SyncGroupResponse) = 14, 0..=5, [Broker];
+    SyncGroup(SyncGroupRequest, SyncGroupResponse);
     /// A member of the classic protocol is alive.
-    Heartbeat(HeartbeatRequest, HeartbeatResponse) = 12, 0..=4, [Broker];
+    Heartbeat(HeartbeatRequest, HeartbeatResponse);
     /// A member of the classic protocol leaves.
-    LeaveGroup(LeaveGroupRequest, LeaveGroupResponse) = 13, 0..=5, [Broker];
+    LeaveGroup(LeaveGroupRequest, LeaveGroupResponse);
     /// A member of the consumer protocol joins, is alive, reports what it owns, or leaves (KIP-848).
-    ConsumerGroupHeartbeat(Box<ConsumerGroupHeartbeatRequest>, ConsumerGroupHeartbeatResponse) = 68, 0..=1, [Broker];
+    ConsumerGroupHeartbeat(ConsumerGroupHeartbeatRequest in Box, ConsumerGroupHeartbeatResponse);
     /// Store positions of a group.
-    OffsetCommit(OffsetCommitRequest, OffsetCommitResponse) = 8, 2..=9, [Broker];
+    OffsetCommit(OffsetCommitRequest, OffsetCommitResponse);
     /// The stored positions of a group.
-    OffsetFetch(OffsetFetchRequest, OffsetFetchResponse) = 9, 1..=9, [Broker];
+    OffsetFetch(OffsetFetchRequest, OffsetFetchResponse);
     /// Which APIs does the listener serve, and in which versions (KIP-35)?
-    ApiVersions(ApiVersionsRequest, ApiVersionsResponse) = 18, 0..=4, [Broker, Controller];
+    ApiVersions(ApiVersionsRequest, ApiVersionsResponse);
     /// Read the configs of a topic.
-    DescribeConfigs(DescribeConfigsRequest, DescribeConfigsResponse) = 32, 1..=4, [Broker];
+    DescribeConfigs(DescribeConfigsRequest, DescribeConfigsResponse);
     /// Change the configs of a topic; a broker forwards it to the controller.
-    IncrementalAlterConfigs(IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse) = 44, 0..=1, [Broker, Controller];
+    IncrementalAlterConfigs(IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse);
     /// Elect leaders; a broker forwards it to the controller.
-    ElectLeaders(ElectLeadersRequest, ElectLeadersResponse) = 43, 0..=2, [Broker, Controller];
+    ElectLeaders(ElectLeadersRequest, ElectLeadersResponse);
     /// List the groups that a broker coordinates.
-    ListGroups(ListGroupsRequest, ListGroupsResponse) = 16, 0..=5, [Broker];
+    ListGroups(ListGroupsRequest, ListGroupsResponse);
     /// Describe a group.
-    DescribeGroups(DescribeGroupsRequest, DescribeGroupsResponse) = 15, 0..=6, [Broker];
+    DescribeGroups(DescribeGroupsRequest, DescribeGroupsResponse);
     /// Delete an empty group.
-    DeleteGroups(DeleteGroupsRequest, DeleteGroupsResponse) = 42, 0..=2, [Broker];
+    DeleteGroups(DeleteGroupsRequest, DeleteGroupsResponse);
     /// Delete committed offsets.
-    OffsetDelete(OffsetDeleteRequest, OffsetDeleteResponse) = 47, 0..=0, [Broker];
+    OffsetDelete(OffsetDeleteRequest, OffsetDeleteResponse);
     /// Add partitions to a transaction, or verify that they are in it.
-    AddPartitionsToTxn(AddPartitionsToTxnRequest, AddPartitionsToTxnResponse) = 24, 0..=5, [Broker];
+    AddPartitionsToTxn(AddPartitionsToTxnRequest, AddPartitionsToTxnResponse);
     /// Add a group's offsets to a transaction.
-    AddOffsetsToTxn(AddOffsetsToTxnRequest, AddOffsetsToTxnResponse) = 25, 0..=4, [Broker];
+    AddOffsetsToTxn(AddOffsetsToTxnRequest, AddOffsetsToTxnResponse);
     /// Commit or abort a transaction.
-    EndTxn(EndTxnRequest, EndTxnResponse) = 26, 0..=5, [Broker];
+    EndTxn(EndTxnRequest, EndTxnResponse);
     /// Append commit or abort markers.
-    WriteTxnMarkers(WriteTxnMarkersRequest, WriteTxnMarkersResponse) = 27, 1..=1, [Broker];
+    WriteTxnMarkers(WriteTxnMarkersRequest, WriteTxnMarkersResponse);
     /// Commit a group's offsets as part of a transaction.
-    TxnOffsetCommit(Box<TxnOffsetCommitRequest>, TxnOffsetCommitResponse) = 28, 0..=5, [Broker];
+    TxnOffsetCommit(TxnOffsetCommitRequest in Box, TxnOffsetCommitResponse);
     /// Describe the producers of partitions.
-    DescribeProducers(DescribeProducersRequest, DescribeProducersResponse) = 61, 0..=0, [Broker];
+    DescribeProducers(DescribeProducersRequest, DescribeProducersResponse);
     /// Describe a transactional id.
-    DescribeTransactions(DescribeTransactionsRequest, DescribeTransactionsResponse) = 65, 0..=0, [Broker];
+    DescribeTransactions(DescribeTransactionsRequest, DescribeTransactionsResponse);
     /// List the transactional ids that a broker coordinates.
-    ListTransactions(ListTransactionsRequest, ListTransactionsResponse) = 66, 0..=2, [Broker];
+    ListTransactions(ListTransactionsRequest, ListTransactionsResponse);
+    /// List the sizes of a broker's logs.
+    DescribeLogDirs(DescribeLogDirsRequest, DescribeLogDirsResponse);
+    /// Describe the metadata quorum; a broker forwards it to the controller.
+    DescribeQuorum(DescribeQuorumRequest, DescribeQuorumResponse);
 }
 
 impl ApiKey {
@@ -171,24 +223,6 @@ impl ApiKey {
 // The large and rare ones lie in boxes, so that the others are moved in a few instructions: every message of a cluster
 // is moved a dozen times on its way.
 const _: () = assert!(size_of::<Request>() <= 96 && size_of::<Response>() <= 96);
-
-impl From<JoinGroupRequest> for Request {
-    fn from(body: JoinGroupRequest) -> Request {
-        Request::JoinGroup(Box::new(body))
-    }
-}
-
-impl From<ConsumerGroupHeartbeatRequest> for Request {
-    fn from(body: ConsumerGroupHeartbeatRequest) -> Request {
-        Request::ConsumerGroupHeartbeat(Box::new(body))
-    }
-}
-
-impl From<TxnOffsetCommitRequest> for Request {
-    fn from(body: TxnOffsetCommitRequest) -> Request {
-        Request::TxnOffsetCommit(Box::new(body))
-    }
-}
 
 impl ApiVersionsResponse {
     /// What a listener serves, with the default `transaction.version`.

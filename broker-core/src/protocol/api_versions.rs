@@ -2,7 +2,9 @@
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
+use core::ops::RangeInclusive;
 
+use super::declaration::{Api, Route};
 use crate::protocol::ErrorCode;
 use crate::types::TransactionVersion;
 
@@ -35,6 +37,25 @@ pub struct ApiVersionsResponse {
     pub api_keys: Vec<ApiVersion>,
     /// The finalized level of `transaction.version`, from which a producer selects its protocol.
     pub transaction_version: TransactionVersion,
+}
+
+impl Api for ApiVersionsRequest {
+    type Response = ApiVersionsResponse;
+    const KEY: i16 = 18;
+    const VERSIONS: RangeInclusive<i16> = 0..=4;
+    const ROUTE: Route = Route::AnyNode;
+
+    fn error_response(&self, error: ErrorCode) -> ApiVersionsResponse {
+        ApiVersionsResponse {
+            error,
+            api_keys: Vec::new(),
+            transaction_version: TransactionVersion::default(),
+        }
+    }
+
+    fn error_codes(response: &ApiVersionsResponse) -> Vec<ErrorCode> {
+        [response.error].into()
+    }
 }
 
 impl ApiVersionsRequest {

@@ -280,7 +280,7 @@ impl Arbitrary<'_> {
     }
 
     fn admin_request(&mut self) -> Request {
-        match self.0.below(9) {
+        match self.0.below(11) {
             0 => DescribeConfigsRequest { topic: self.topic() }.into(),
             1 => ElectLeadersRequest {
                 is_unclean: self.bool(),
@@ -295,6 +295,8 @@ impl Arbitrary<'_> {
                 partitions: self.list(Self::partition),
             }
             .into(),
+            6 => DescribeLogDirsRequest.into(),
+            7 => DescribeQuorumRequest.into(),
             _ => IncrementalAlterConfigsRequest {
                 topic: self.topic(),
                 replaces_all: self.0.chance(0.2),

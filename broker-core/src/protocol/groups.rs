@@ -3,10 +3,12 @@
 use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::ops::RangeInclusive;
 use core::time::Duration;
 
 use bytes::Bytes;
 
+use super::declaration::{Api, Route};
 use crate::protocol::ErrorCode;
 use crate::types::{
     AssignorName, Endpoint, GroupEpoch, GroupId, GroupInstanceId, LeaderEpoch, MemberId, NodeId, Offset, TopicName,
@@ -67,6 +69,24 @@ pub struct FindCoordinatorResponse {
     pub coordinator: Option<(NodeId, Endpoint)>,
 }
 
+impl Api for FindCoordinatorRequest {
+    type Response = FindCoordinatorResponse;
+    const KEY: i16 = 10;
+    const VERSIONS: RangeInclusive<i16> = 0..=6;
+    const ROUTE: Route = Route::Broker;
+
+    fn error_response(&self, error: ErrorCode) -> FindCoordinatorResponse {
+        FindCoordinatorResponse {
+            error,
+            coordinator: None,
+        }
+    }
+
+    fn error_codes(response: &FindCoordinatorResponse) -> Vec<ErrorCode> {
+        [response.error].into()
+    }
+}
+
 /// A member joins a group of the classic protocol.
 #[derive(Clone, Debug, Hash)]
 pub struct JoinGroupRequest {
@@ -106,6 +126,37 @@ pub struct JoinGroupResponse {
     pub skip_assignment: bool,
 }
 
+impl JoinGroupResponse {
+    /// A refusal, with the id that the member has or is to come back with.
+    #[must_use]
+    pub fn error(error: ErrorCode, member: Option<MemberId>) -> JoinGroupResponse {
+        JoinGroupResponse {
+            error,
+            generation: GroupEpoch::NONE,
+            protocol: None,
+            leader: None,
+            member,
+            members: Vec::new(),
+            skip_assignment: false,
+        }
+    }
+}
+
+impl Api for JoinGroupRequest {
+    type Response = JoinGroupResponse;
+    const KEY: i16 = 11;
+    const VERSIONS: RangeInclusive<i16> = 0..=9;
+    const ROUTE: Route = Route::GroupCoordinator;
+
+    fn error_response(&self, error: ErrorCode) -> JoinGroupResponse {
+        JoinGroupResponse::error(error, self.member.clone())
+    }
+
+    fn error_codes(response: &JoinGroupResponse) -> Vec<ErrorCode> {
+        [response.error].into()
+    }
+}
+
 /// A member as the leader of a classic group sees it.
 #[derive(Clone, Debug, Hash)]
 pub struct JoinGroupMember {
@@ -143,6 +194,32 @@ pub struct SyncGroupResponse {
     pub assignment: Bytes,
 }
 
+impl SyncGroupResponse {
+    /// A refusal.
+    #[must_use]
+    pub fn error(error: ErrorCode) -> SyncGroupResponse {
+        SyncGroupResponse {
+            error,
+            assignment: Bytes::new(),
+        }
+    }
+}
+
+impl Api for SyncGroupRequest {
+    type Response = SyncGroupResponse;
+    const KEY: i16 = 14;
+    const VERSIONS: RangeInclusive<i16> = 0..=5;
+    const ROUTE: Route = Route::GroupCoordinator;
+
+    fn error_response(&self, error: ErrorCode) -> SyncGroupResponse {
+        SyncGroupResponse::error(error)
+    }
+
+    fn error_codes(response: &SyncGroupResponse) -> Vec<ErrorCode> {
+        [response.error].into()
+    }
+}
+
 /// A member is alive.
 #[derive(Clone, Debug, Hash)]
 pub struct HeartbeatRequest {
@@ -163,6 +240,21 @@ pub struct HeartbeatResponse {
     pub error: ErrorCode,
 }
 
+impl Api for HeartbeatRequest {
+    type Response = HeartbeatResponse;
+    const KEY: i16 = 12;
+    const VERSIONS: RangeInclusive<i16> = 0..=4;
+    const ROUTE: Route = Route::GroupCoordinator;
+
+    fn error_response(&self, error: ErrorCode) -> HeartbeatResponse {
+        HeartbeatResponse { error }
+    }
+
+    fn error_codes(response: &HeartbeatResponse) -> Vec<ErrorCode> {
+        [response.error].into()
+    }
+}
+
 /// A member leaves.
 #[derive(Clone, Debug, Hash)]
 pub struct LeaveGroupRequest {
@@ -179,6 +271,21 @@ pub struct LeaveGroupRequest {
 pub struct LeaveGroupResponse {
     /// Success, or why not.
     pub error: ErrorCode,
+}
+
+impl Api for LeaveGroupRequest {
+    type Response = LeaveGroupResponse;
+    const KEY: i16 = 13;
+    const VERSIONS: RangeInclusive<i16> = 0..=5;
+    const ROUTE: Route = Route::GroupCoordinator;
+
+    fn error_response(&self, error: ErrorCode) -> LeaveGroupResponse {
+        LeaveGroupResponse { error }
+    }
+
+    fn error_codes(response: &LeaveGroupResponse) -> Vec<ErrorCode> {
+        [response.error].into()
+    }
 }
 
 /// The one request of the consumer protocol (KIP-848).
@@ -216,6 +323,26 @@ pub struct ConsumerGroupHeartbeatResponse {
     pub heartbeat_interval: Duration,
     /// What the member may own now; none if unchanged.
     pub assignment: Option<Vec<TopicPartition>>,
+}
+
+impl Api for ConsumerGroupHeartbeatRequest {
+    type Response = ConsumerGroupHeartbeatResponse;
+    const KEY: i16 = 68;
+    const VERSIONS: RangeInclusive<i16> = 0..=1;
+    const ROUTE: Route = Route::GroupCoordinator;
+
+    fn error_response(&self, error: ErrorCode) -> ConsumerGroupHeartbeatResponse {
+        ConsumerGroupHeartbeatResponse {
+            error,
+            member_epoch: GroupEpoch::ZERO,
+            heartbeat_interval: Duration::ZERO,
+            assignment: None,
+        }
+    }
+
+    fn error_codes(response: &ConsumerGroupHeartbeatResponse) -> Vec<ErrorCode> {
+        [response.error].into()
+    }
 }
 
 /// A position as a group stores it.
@@ -265,6 +392,23 @@ pub struct OffsetCommitResponse {
     pub partitions: Vec<(TopicPartition, ErrorCode)>,
 }
 
+impl Api for OffsetCommitRequest {
+    type Response = OffsetCommitResponse;
+    const KEY: i16 = 8;
+    const VERSIONS: RangeInclusive<i16> = 2..=9;
+    const ROUTE: Route = Route::GroupCoordinator;
+
+    fn error_response(&self, error: ErrorCode) -> OffsetCommitResponse {
+        let asked = self.partitions.iter();
+        let partitions = asked.map(|(partition, _)| (*partition, error)).collect();
+        OffsetCommitResponse { partitions }
+    }
+
+    fn error_codes(response: &OffsetCommitResponse) -> Vec<ErrorCode> {
+        response.partitions.iter().map(|result| result.1).collect()
+    }
+}
+
 /// The stored positions of a group.
 #[derive(Clone, Debug, Hash)]
 pub struct OffsetFetchRequest {
@@ -300,5 +444,21 @@ impl OffsetFetchResponse {
             partitions,
             unstable: Vec::new(),
         }
+    }
+}
+
+impl Api for OffsetFetchRequest {
+    type Response = OffsetFetchResponse;
+    const KEY: i16 = 9;
+    const VERSIONS: RangeInclusive<i16> = 1..=9;
+    const ROUTE: Route = Route::GroupCoordinator;
+
+    fn error_response(&self, error: ErrorCode) -> OffsetFetchResponse {
+        OffsetFetchResponse::of(error, Vec::new())
+    }
+
+    fn error_codes(response: &OffsetFetchResponse) -> Vec<ErrorCode> {
+        let unstable = response.unstable.iter().map(|_| ErrorCode::UnstableOffsetCommit);
+        unstable.chain([response.error]).collect()
     }
 }

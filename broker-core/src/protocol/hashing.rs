@@ -39,9 +39,20 @@ hash! {
     OffsetFetchResponse { error, partitions; unstable }
 }
 
+/// The APIs that count in an ApiVersions response. The list is closed, so that serving another API changes no digest.
+const HASHED_APIS: [i16; ApiKey::OffsetDelete as usize + 1] = {
+    let mut keys = [0; _];
+    let mut index = 0;
+    while index < keys.len() {
+        keys[index] = ApiKey::ALL[index].version().api_key;
+        index += 1;
+    }
+    keys
+};
+
 impl Hash for ApiVersionsResponse {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        let counts = |api: &&ApiVersion| !ApiKey::OF_TRANSACTIONS.iter().any(|key| key.version() == **api);
+        let counts = |api: &&ApiVersion| HASHED_APIS.contains(&api.api_key);
         self.error.hash(state);
         self.api_keys.iter().filter(counts).collect::<Vec<_>>().hash(state);
         hash_if_set(&self.transaction_version, state);

@@ -9,15 +9,15 @@ mod api_versions;
 #[cfg(test)]
 pub mod arbitrary;
 pub mod consumer_protocol;
+mod declaration;
 pub mod error;
-mod error_response;
 pub mod groups;
 mod hashing;
+mod inspection;
 mod key_hash;
 pub mod messages;
 pub mod murmur2;
 pub mod record_batch;
-mod refusals;
 mod transactions;
 mod varint;
 mod wire_size;
@@ -25,8 +25,10 @@ mod wire_size;
 pub use admin::*;
 pub use api::{ApiKey, Request, Response};
 pub use api_versions::{ApiVersion, ApiVersionsRequest, ApiVersionsResponse};
+pub(crate) use declaration::Route;
 pub use error::ErrorCode;
 pub use groups::*;
+pub use inspection::*;
 pub use messages::*;
 pub use record_batch::{
     BatchBuilder, Codecs, Compacted, CorruptBatch, Decoded, EndTxnMarker, Header, Record, RecordBatch, RecordView,

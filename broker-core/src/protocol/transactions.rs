@@ -5,8 +5,10 @@
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
+use core::ops::RangeInclusive;
 use core::time::Duration;
 
+use super::declaration::{Api, Route};
 use crate::protocol::{ErrorCode, OffsetAndMetadata};
 use crate::types::{
     GroupEpoch, GroupId, GroupInstanceId, LeaderEpoch, MemberId, Offset, PartitionIndex, ProducerEpoch, ProducerId,
@@ -63,6 +65,35 @@ pub struct AddPartitionsToTxnResponse {
     pub transactions: Vec<(TransactionalId, Vec<(TopicPartition, ErrorCode)>)>,
 }
 
+impl Api for AddPartitionsToTxnRequest {
+    type Response = AddPartitionsToTxnResponse;
+    const KEY: i16 = 24;
+    const VERSIONS: RangeInclusive<i16> = 0..=5;
+    const ROUTE: Route = Route::TransactionCoordinator;
+
+    fn error_response(&self, error: ErrorCode) -> AddPartitionsToTxnResponse {
+        let transactions = self.transactions.iter();
+        let transactions = transactions
+            .map(|transaction| {
+                (
+                    transaction.transactional_id.clone(),
+                    each(&transaction.partitions, error),
+                )
+            })
+            .collect();
+        AddPartitionsToTxnResponse { transactions }
+    }
+
+    fn error_codes(response: &AddPartitionsToTxnResponse) -> Vec<ErrorCode> {
+        response
+            .transactions
+            .iter()
+            .flat_map(|transaction| &transaction.1)
+            .map(|result| result.1)
+            .collect()
+    }
+}
+
 /// Adds a group's partition of `__consumer_offsets` to a transaction. Producers do not send it under KIP-890.
 #[derive(Clone, Debug, Hash)]
 pub struct AddOffsetsToTxnRequest {
@@ -81,6 +112,21 @@ pub struct AddOffsetsToTxnRequest {
 pub struct AddOffsetsToTxnResponse {
     /// Success, or why not.
     pub error: ErrorCode,
+}
+
+impl Api for AddOffsetsToTxnRequest {
+    type Response = AddOffsetsToTxnResponse;
+    const KEY: i16 = 25;
+    const VERSIONS: RangeInclusive<i16> = 0..=4;
+    const ROUTE: Route = Route::TransactionCoordinator;
+
+    fn error_response(&self, error: ErrorCode) -> AddOffsetsToTxnResponse {
+        AddOffsetsToTxnResponse { error }
+    }
+
+    fn error_codes(response: &AddOffsetsToTxnResponse) -> Vec<ErrorCode> {
+        [response.error].into()
+    }
 }
 
 /// Commits or aborts a transaction.
@@ -107,6 +153,33 @@ pub struct EndTxnResponse {
     pub producer_id: ProducerId,
     /// The epoch for the next transaction, likewise.
     pub producer_epoch: ProducerEpoch,
+}
+
+impl EndTxnResponse {
+    /// A refusal.
+    #[must_use]
+    pub fn error(error: ErrorCode) -> EndTxnResponse {
+        EndTxnResponse {
+            error,
+            producer_id: ProducerId::NONE,
+            producer_epoch: ProducerEpoch::NONE,
+        }
+    }
+}
+
+impl Api for EndTxnRequest {
+    type Response = EndTxnResponse;
+    const KEY: i16 = 26;
+    const VERSIONS: RangeInclusive<i16> = 0..=5;
+    const ROUTE: Route = Route::TransactionCoordinator;
+
+    fn error_response(&self, error: ErrorCode) -> EndTxnResponse {
+        EndTxnResponse::error(error)
+    }
+
+    fn error_codes(response: &EndTxnResponse) -> Vec<ErrorCode> {
+        [response.error].into()
+    }
 }
 
 /// Appends commit or abort markers. Coordinators send it, and administrators who abort a hanging transaction.
@@ -136,6 +209,30 @@ pub struct WritableTxnMarker {
 pub struct WriteTxnMarkersResponse {
     /// The result for each partition of each producer.
     pub markers: Vec<(ProducerId, Vec<(TopicPartition, ErrorCode)>)>,
+}
+
+impl Api for WriteTxnMarkersRequest {
+    type Response = WriteTxnMarkersResponse;
+    const KEY: i16 = 27;
+    const VERSIONS: RangeInclusive<i16> = 1..=1;
+    const ROUTE: Route = Route::Broker;
+
+    fn error_response(&self, error: ErrorCode) -> WriteTxnMarkersResponse {
+        let markers = self.markers.iter();
+        let markers = markers
+            .map(|marker| (marker.producer_id, each(&marker.partitions, error)))
+            .collect();
+        WriteTxnMarkersResponse { markers }
+    }
+
+    fn error_codes(response: &WriteTxnMarkersResponse) -> Vec<ErrorCode> {
+        response
+            .markers
+            .iter()
+            .flat_map(|result| &result.1)
+            .map(|result| result.1)
+            .collect()
+    }
 }
 
 /// Commits a group's offsets as part of a transaction.
@@ -168,6 +265,22 @@ pub struct TxnOffsetCommitResponse {
     pub partitions: Vec<(TopicPartition, ErrorCode)>,
 }
 
+impl Api for TxnOffsetCommitRequest {
+    type Response = TxnOffsetCommitResponse;
+    const KEY: i16 = 28;
+    const VERSIONS: RangeInclusive<i16> = 0..=5;
+    const ROUTE: Route = Route::Broker;
+
+    fn error_response(&self, error: ErrorCode) -> TxnOffsetCommitResponse {
+        let partitions = self.partitions.iter().map(|commit| (commit.0, error)).collect();
+        TxnOffsetCommitResponse { partitions }
+    }
+
+    fn error_codes(response: &TxnOffsetCommitResponse) -> Vec<ErrorCode> {
+        response.partitions.iter().map(|result| result.1).collect()
+    }
+}
+
 /// Describes a transactional id (KIP-664).
 #[derive(Clone, Debug, Hash)]
 pub struct DescribeTransactionsRequest {
@@ -180,6 +293,23 @@ pub struct DescribeTransactionsRequest {
 pub struct DescribeTransactionsResponse {
     /// Its state, or TRANSACTIONAL_ID_NOT_FOUND or an error of its coordinator.
     pub transaction: Result<Box<TransactionDescription>, ErrorCode>,
+}
+
+impl Api for DescribeTransactionsRequest {
+    type Response = DescribeTransactionsResponse;
+    const KEY: i16 = 65;
+    const VERSIONS: RangeInclusive<i16> = 0..=0;
+    const ROUTE: Route = Route::TransactionCoordinator;
+
+    fn error_response(&self, error: ErrorCode) -> DescribeTransactionsResponse {
+        DescribeTransactionsResponse {
+            transaction: Err(error),
+        }
+    }
+
+    fn error_codes(response: &DescribeTransactionsResponse) -> Vec<ErrorCode> {
+        response.transaction.as_ref().err().into_iter().copied().collect()
+    }
 }
 
 /// A transactional id as its coordinator knows it.
@@ -217,6 +347,24 @@ pub struct ListTransactionsResponse {
     pub transactions: Vec<TransactionDescription>,
 }
 
+impl Api for ListTransactionsRequest {
+    type Response = ListTransactionsResponse;
+    const KEY: i16 = 66;
+    const VERSIONS: RangeInclusive<i16> = 0..=2;
+    const ROUTE: Route = Route::TransactionCoordinator;
+
+    fn error_response(&self, error: ErrorCode) -> ListTransactionsResponse {
+        ListTransactionsResponse {
+            error,
+            transactions: Vec::new(),
+        }
+    }
+
+    fn error_codes(response: &ListTransactionsResponse) -> Vec<ErrorCode> {
+        [response.error].into()
+    }
+}
+
 /// Describes the producer state of partitions, at any replica (KIP-664).
 #[derive(Clone, Debug, Hash)]
 pub struct DescribeProducersRequest {
@@ -229,6 +377,27 @@ pub struct DescribeProducersRequest {
 pub struct DescribeProducersResponse {
     /// The producers of each partition of the request, or an error.
     pub partitions: Vec<(TopicPartition, Result<Vec<ActiveProducer>, ErrorCode>)>,
+}
+
+impl Api for DescribeProducersRequest {
+    type Response = DescribeProducersResponse;
+    const KEY: i16 = 61;
+    const VERSIONS: RangeInclusive<i16> = 0..=0;
+    const ROUTE: Route = Route::Broker;
+
+    fn error_response(&self, error: ErrorCode) -> DescribeProducersResponse {
+        DescribeProducersResponse {
+            partitions: each(&self.partitions, Err(error)),
+        }
+    }
+
+    fn error_codes(response: &DescribeProducersResponse) -> Vec<ErrorCode> {
+        response
+            .partitions
+            .iter()
+            .filter_map(|result| result.1.as_ref().err().copied())
+            .collect()
+    }
 }
 
 /// A producer as a replica knows it.
@@ -246,4 +415,11 @@ pub struct ActiveProducer {
     pub coordinator_epoch: LeaderEpoch,
     /// The first offset of its open transaction.
     pub current_txn_start_offset: Option<Offset>,
+}
+
+fn each<T: Clone>(partitions: &[TopicPartition], result: T) -> Vec<(TopicPartition, T)> {
+    partitions
+        .iter()
+        .map(|partition| (*partition, result.clone()))
+        .collect()
 }

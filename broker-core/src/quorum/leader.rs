@@ -4,6 +4,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::majority::majority;
+use super::progress::Progress;
 use crate::config::Quirks;
 use crate::machine::{Instant, ReplyTo};
 use crate::protocol::BatchBuilder;
@@ -26,6 +27,7 @@ pub(super) struct LeaderState {
     sent: SortedMap<NodeId, Offset>,
     /// What was appended and is not written yet. It is lost with the leadership.
     pub lingering: Option<Lingering>,
+    pub progress: Progress,
     quirks: Quirks,
 }
 
@@ -87,6 +89,7 @@ impl LeaderState {
             parked: Vec::new(),
             sent: SortedMap::new(),
             lingering: None,
+            progress: Progress::default(),
             quirks,
         }
     }

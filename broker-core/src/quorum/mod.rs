@@ -13,6 +13,7 @@ mod fetch;
 mod leader;
 mod leader_change;
 mod majority;
+mod progress;
 mod role;
 mod serve;
 mod stored;
@@ -20,6 +21,7 @@ mod stored;
 mod tests;
 mod vote;
 
+use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -35,10 +37,12 @@ use crate::config::{BrokerConfig, Quirks, millis};
 use crate::disk::{DiskError, DiskOp, DiskReply, FileName, OpId};
 use crate::log::{DiskProgress, FileRead, Log};
 use crate::machine::{Context, Instant, ReplyTo, RequestId};
-use crate::protocol::{BatchBuilder, ErrorCode, RecordBatch, Request, Response};
+use crate::protocol::{
+    BatchBuilder, DescribeQuorumResponse, ErrorCode, QuorumDescription, RecordBatch, ReplicaProgress, Request, Response,
+};
 use crate::sorted::SortedMap;
 use crate::trace::{self, Event, QuorumRole};
-use crate::types::{DirectoryId, LeaderEpoch, LeaderIdAndEpoch, NodeId, Offset, ReplicaKey};
+use crate::types::{DirectoryId, LeaderEpoch, LeaderIdAndEpoch, NodeId, Offset, ReplicaKey, Timestamp};
 
 /// The most bytes of one fetch answer (`KafkaRaftClient.MAX_FETCH_SIZE_BYTES`).
 const MAX_FETCH_BYTES: u32 = 8 * 1024 * 1024;
@@ -280,6 +284,34 @@ impl Quorum {
         let offsets = (first.0..self.next_offset().0).map(Offset).collect();
         self.drive(ctx);
         Ok(offsets)
+    }
+
+    /// Answers DescribeQuorum.
+    pub(crate) fn describe(&self, now: Timestamp) -> DescribeQuorumResponse {
+        let Role::Leader(leader) = &self.role else {
+            return DescribeQuorumResponse {
+                quorum: Err(ErrorCode::NotController),
+            };
+        };
+        let local = ReplicaProgress {
+            log_end_offset: self.log.ackable_end(),
+            last_fetch: now,
+            last_caught_up: Some(now),
+        };
+        let voters = self.voters.iter().map(|&voter| match voter == self.id {
+            true => (voter, Some(local)),
+            false => (voter, leader.progress.of_voter(voter)),
+        });
+        let description = QuorumDescription {
+            leader: self.id,
+            epoch: self.election.epoch,
+            high_watermark: self.high_watermark,
+            voters: voters.collect(),
+            observers: leader.progress.of_observers(now),
+        };
+        DescribeQuorumResponse {
+            quorum: Ok(Box::new(description)),
+        }
     }
 
     /// Takes a Vote, BeginQuorumEpoch, EndQuorumEpoch, or a Fetch of the metadata partition.

@@ -10,6 +10,7 @@ use crate::trace::QuorumRole;
 use crate::types::{NodeId, Offset};
 
 /// A node's part, with what only this part needs. Epoch and vote are kept beside it, since they outlive it.
+#[expect(clippy::large_enum_variant, reason = "a node has one")]
 pub(super) enum Role {
     /// No leader is known. A voter stands at `election_timeout`; an observer never does.
     Unattached { election_timeout: Instant },

@@ -52,6 +52,10 @@ impl Quorum {
         if may_vote {
             leader.voter_holds(replica.id, wanted.fetch_offset);
         }
+        let (is_voter, end) = (may_vote && self.voters.contains(&replica.id), self.log.ackable_end());
+        leader
+            .progress
+            .fetched(ctx.wall, replica.id, is_voter, wanted.fetch_offset, end);
         // Served or parked at the end of this pass, when the high watermark has moved by this very fetch.
         let earlier = leader.park(ParkedFetch {
             reply_to,

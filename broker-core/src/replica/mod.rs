@@ -15,6 +15,7 @@
 //! | `isr` | the controller | AlterPartition |
 //! | `coordinated` | coordinators on this broker | their partitions' logs |
 //! | `record_deletion` | administrators | records that are to go before their time |
+//! | `log_dirs` | administrators | the sizes of logs |
 //! | `deletion` | everybody who waits | topics that are no more |
 //! | `upkeep` | nobody | what need not be kept |
 //! | `cleaner` | nobody | logs that are compacted |
@@ -28,6 +29,7 @@ mod fetch;
 mod fetcher;
 mod isr;
 mod leader;
+mod log_dirs;
 mod markers;
 mod offsets;
 mod partition;

@@ -1,13 +1,15 @@
-//! The names and ids of topics, and where their partitions are.
+//! The cluster's id, the names and ids of topics, and where their partitions are.
 
 use std::collections::BTreeMap;
 
+use broker_core::random::Random;
 use broker_core::trace::{Event, PartitionChanged};
 use broker_core::types::{TopicId, TopicName, TopicPartition};
 
 /// Every topic that any node has learned of. A broker that lags still refuses an id that it does not know.
 #[derive(Default, Debug)]
 pub struct Catalog {
+    pub(crate) cluster_id: String,
     ids: BTreeMap<String, TopicId>,
     /// The name and partition count of each, also after it was deleted.
     topics: BTreeMap<TopicId, (TopicName, i32)>,
@@ -16,6 +18,17 @@ pub struct Catalog {
 }
 
 impl Catalog {
+    /// The catalog of a new cluster, whose id follows from the trial's seed.
+    #[must_use]
+    pub fn new(seed: u64) -> Catalog {
+        // Kafka draws and prints the id of a cluster as it does that of a topic.
+        let cluster_id = TopicId::random(&mut Random::new(seed, "cluster id")).to_string();
+        Catalog {
+            cluster_id,
+            ..Catalog::default()
+        }
+    }
+
     /// Takes a fact of any node. Nodes repeat them when they restart.
     pub fn observe(&mut self, event: &Event) {
         match event {

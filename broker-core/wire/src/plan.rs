@@ -130,56 +130,10 @@ pub(crate) fn ping() -> core::ApiVersionsRequest {
 }
 
 /// The body of a response of the core.
-pub(crate) trait Answer: Sized {
-    fn of(response: Response) -> Self;
+pub(crate) trait Answer: TryFrom<Response, Error = core::ApiKey> {
+    fn of(response: Response) -> Self {
+        Self::try_from(response).expect("a response belongs to the API of its request")
+    }
 }
 
-macro_rules! answers {
-    ($($api:ident($body:ident)),* $(,)?) => {$(
-        impl Answer for core::$body {
-            fn of(response: Response) -> Self {
-                match response {
-                    Response::$api(body) => body,
-                    other => unreachable!("a {:?} response to a {} request", other.api_key(), stringify!($api)),
-                }
-            }
-        }
-    )*};
-}
-
-answers! {
-    AddOffsetsToTxn(AddOffsetsToTxnResponse),
-    AddPartitionsToTxn(AddPartitionsToTxnResponse),
-    ApiVersions(ApiVersionsResponse),
-    ConsumerGroupHeartbeat(ConsumerGroupHeartbeatResponse),
-    CreatePartitions(CreatePartitionsResponse),
-    CreateTopics(CreateTopicsResponse),
-    DeleteGroups(DeleteGroupsResponse),
-    DeleteRecords(DeleteRecordsResponse),
-    DeleteTopics(DeleteTopicsResponse),
-    DescribeConfigs(DescribeConfigsResponse),
-    DescribeGroups(DescribeGroupsResponse),
-    DescribeProducers(DescribeProducersResponse),
-    DescribeTransactions(DescribeTransactionsResponse),
-    ElectLeaders(ElectLeadersResponse),
-    EndTxn(EndTxnResponse),
-    Fetch(FetchResponse),
-    FindCoordinator(FindCoordinatorResponse),
-    Heartbeat(HeartbeatResponse),
-    IncrementalAlterConfigs(IncrementalAlterConfigsResponse),
-    InitProducerId(InitProducerIdResponse),
-    JoinGroup(JoinGroupResponse),
-    LeaveGroup(LeaveGroupResponse),
-    ListGroups(ListGroupsResponse),
-    ListOffsets(ListOffsetsResponse),
-    ListTransactions(ListTransactionsResponse),
-    Metadata(MetadataResponse),
-    OffsetCommit(OffsetCommitResponse),
-    OffsetDelete(OffsetDeleteResponse),
-    OffsetFetch(OffsetFetchResponse),
-    OffsetForLeaderEpoch(OffsetForLeaderEpochResponse),
-    Produce(ProduceResponse),
-    SyncGroup(SyncGroupResponse),
-    TxnOffsetCommit(TxnOffsetCommitResponse),
-    WriteTxnMarkers(WriteTxnMarkersResponse),
-}
+impl<A: TryFrom<Response, Error = core::ApiKey>> Answer for A {}

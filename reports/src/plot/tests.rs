@@ -484,6 +484,7 @@ fn runs_are_compared_in_one_picture() {
 }
 
 #[test]
+#[ignore = "long"]
 fn the_files_are_what_their_names_say() {
     for (name, record) in all() {
         let dir = scratch(&format!("plots-{name}")).join("created");

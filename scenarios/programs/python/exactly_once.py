@@ -1,13 +1,16 @@
 """Writes exactly one invoice for each order: invoices and offsets are committed in one transaction."""
 
+import argparse
 import os
 import signal
 import sys
 import threading
 from collections.abc import Callable
 
-from billing import invoice
+from billing import commit, invoice
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, Message, Producer
+
+WATCHDOG_SECONDS = 20
 
 
 def with_retries(call: Callable[[], None]) -> None:
@@ -19,12 +22,22 @@ def with_retries(call: Callable[[], None]) -> None:
                 raise
 
 
-def bill(orders: list[Message], producer: Producer, consumer: Consumer) -> None:
+def bill(orders: list[Message], producer: Producer, consumer: Consumer, bug: str | None) -> None:
     for order in orders:
         if order.error() is None and (value := order.value()) is not None:
             producer.produce("invoices", key=order.key(), value=invoice(value))
+    if bug == "commit-outside":
+        with_retries(producer.commit_transaction)
+        commit(consumer)
+        return
     positions, group = consumer.position(consumer.assignment()), consumer.consumer_group_metadata()
-    with_retries(lambda: producer.send_offsets_to_transaction(positions, group))
+    # librdkafka can block here for good, whatever its timeout, when the group's coordinator has left the cluster
+    # (confluentinc/librdkafka#5511). The alarm ends the process, so that it is restarted.
+    signal.alarm(0 if bug == "no-watchdog" else WATCHDOG_SECONDS)
+    try:
+        with_retries(lambda: producer.send_offsets_to_transaction(positions, group))
+    finally:
+        signal.alarm(0)
     with_retries(producer.commit_transaction)
 
 
@@ -36,6 +49,10 @@ def rewind(consumer: Consumer) -> None:
 
 
 def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--bug", choices=["commit-outside", "no-rewind", "no-watchdog"])
+    bug = parser.parse_args().bug
+
     stopping = threading.Event()
     signal.signal(signal.SIGTERM, lambda *_: stopping.set())
 
@@ -61,13 +78,14 @@ def main() -> None:
             continue
         producer.begin_transaction()
         try:
-            bill(orders, producer, consumer)
+            bill(orders, producer, consumer, bug)
         except KafkaException as error:
             if not error.args[0].txn_requires_abort():
                 raise
             print(f"aborting: {error}", file=sys.stderr)
             with_retries(producer.abort_transaction)
-            rewind(consumer)
+            if bug != "no-rewind":
+                rewind(consumer)
     consumer.close()
 
 

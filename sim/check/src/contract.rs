@@ -5,6 +5,7 @@ use core::time::Duration;
 use broker_core::config::{BrokerConfig, TopicConfig};
 use broker_core::sorted::SortedMap;
 use broker_core::types::NodeId;
+use sim_schemas::Registry;
 
 use crate::scenario::{ConsumerGroup, Pipeline, ProducerGroup, Scenario, WorkerGroup};
 
@@ -42,6 +43,8 @@ pub struct Contract {
     pub restarting: Vec<NodeId>,
     /// What programs promise to do with their inputs.
     pub pipelines: Vec<Pipeline>,
+    /// The schemas that are registered at the start.
+    pub registry: Registry,
     /// What wall clocks show at time 0, in epoch milliseconds, unless it is the default.
     pub wall_clock: Option<u64>,
 }
@@ -95,6 +98,7 @@ impl Contract {
             },
             is_from_wire,
             pipelines: scenario.pipelines.clone(),
+            registry: scenario.registry.clone(),
             real_clients: Vec::new(),
             restarting: Vec::new(),
             wall_clock: scenario.wall_clock,

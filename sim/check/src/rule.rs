@@ -31,8 +31,8 @@ pub(crate) use crate::model::{
 pub enum Tier {
     /// Requests and responses.
     Requests,
-    /// The facts that brokers and controllers trace, their disks, and the sends and transactions that requests imply. This is
-    /// all there is for an external client.
+    /// The facts that brokers and controllers trace, their disks, and the sends and transactions that requests imply.
+    /// This is all there is for an external client.
     Brokers,
     /// The inside of Trial's own clients and programs.
     Clients,

@@ -1,5 +1,6 @@
 //! What is run for a client, what it is told, and where its output goes, in either kind of time.
 
+use std::borrow::Cow;
 use std::ffi::OsString;
 use std::fs::File;
 use std::io::{self, Write};
@@ -8,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 use std::time::Duration;
 
+use sim_security::{Realm, Redactor};
 use sim_world::world::external::Arrival;
 
 use crate::tail::{Tail, last_lines};
@@ -22,11 +24,11 @@ const MAX_LOG: u64 = 64 << 20;
 const MAX_LISTING: usize = 16 << 20;
 
 /// What to run for a client.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct Command {
     /// The name of the client.
     pub name: String,
-    /// The program and its arguments.
+    /// The program and its arguments. There are none for the clients of `trial serve`, which the user starts.
     pub argv: Vec<OsString>,
     /// Its working directory, unless it is Trial's.
     pub directory: Option<PathBuf>,
@@ -36,6 +38,26 @@ pub struct Command {
     pub echo: Echo,
     /// What the world is told about its output.
     pub watch: Watch,
+    /// What it needs to log in. The gateway fills it in.
+    pub secrets: Option<Secrets>,
+}
+
+/// The variables that give a command its credentials, and what keeps those out of its output.
+#[derive(Clone)]
+pub struct Secrets {
+    variables: Vec<(OsString, OsString)>,
+    redactor: Redactor,
+}
+
+impl Secrets {
+    /// Hands them to commands that see the realm's files in `folder`.
+    pub(crate) fn share(realm: &Realm, folder: &Path, commands: &mut [Option<Command>]) {
+        let (variables, redactor) = (realm.variables(folder), realm.redactor());
+        let secrets = Secrets { variables, redactor };
+        for command in commands.iter_mut().flatten() {
+            command.secrets = Some(secrets.clone());
+        }
+    }
 }
 
 /// What the world is told about a command's output.
@@ -63,6 +85,10 @@ pub enum Echo {
 /// Where a trial listens.
 #[derive(Clone, Debug)]
 pub struct Addresses {
+    /// The URL of the schema registry.
+    pub registry: String,
+    /// Whether the scenario has put schemas there.
+    pub has_schemas: bool,
     /// The advertised host.
     pub host: String,
     /// For each client the port of each broker.
@@ -89,6 +115,8 @@ impl Addresses {
 pub(crate) struct Sink {
     log: File,
     echo: Box<dyn Write + Send>,
+    redactor: Option<Redactor>,
+    /// Not redacted until the exit, because the text that announces readiness need not end a line.
     pub tail: Tail,
 }
 
@@ -101,14 +129,27 @@ impl Command {
         seed: u64,
         state: &Path,
     ) -> Vec<(OsString, OsString)> {
+        // Programs keep a registry of the user's own, unless they need the scenario's schemas.
+        let inherited = std::env::var_os("SCHEMA_REGISTRY_URL").filter(|_| !addresses.has_schemas);
         let variables = [
             ("KAFKA_BOOTSTRAP_SERVERS", addresses.bootstrap(client).into()),
             ("TRIAL_CONTROL", addresses.control.clone().into()),
             ("TRIAL_PROGRAM", self.name.clone().into()),
+            (
+                "SCHEMA_REGISTRY_URL",
+                inherited.unwrap_or_else(|| addresses.registry.clone().into()),
+            ),
             ("TRIAL_SEED", seed.to_string().into()),
             ("TRIAL_STATE", state.into()),
         ];
-        variables.map(|(name, value)| (name.into(), value)).into()
+        let secrets = self.secrets.iter().flat_map(|secrets| secrets.variables.clone());
+        secrets
+            .chain(variables.map(|(name, value)| (name.into(), value)))
+            .collect()
+    }
+
+    fn redactor(&self) -> Option<Redactor> {
+        self.secrets.as_ref().map(|secrets| secrets.redactor.clone())
     }
 
     /// For standard output and standard error.
@@ -124,7 +165,12 @@ impl Command {
             Watch::Failure | Watch::Text(_) => Tail::default(),
         };
         let streams = [(log.try_clone()?, stdout, first), (log, stderr, Tail::default())];
-        Ok(streams.map(|(log, echo, tail)| Sink { log, echo, tail }))
+        Ok(streams.map(|(log, echo, tail)| Sink {
+            log,
+            echo,
+            redactor: self.redactor(),
+            tail,
+        }))
     }
 
     /// Whether it has printed the text that the world waits for.
@@ -134,6 +180,14 @@ impl Command {
 
     /// What the world is told when a run has ended. `failure` is its first line.
     pub(crate) fn exit(&self, client: usize, run: u32, failure: Option<String>, tails: &[Tail; 2]) -> Vec<Arrival> {
+        let redacted = self.redactor().map(|mut redactor| {
+            tails.each_ref().map(|tail| {
+                let copy = Tail::keeping(MAX_LISTING + 1);
+                copy.push(&[redactor.push(&tail.take()), redactor.finish()].concat());
+                copy
+            })
+        });
+        let tails = redacted.as_ref().unwrap_or(tails);
         let mut failure = failure.map(|how| [vec![how], last_lines(tails)].concat().join("\n"));
         let mut arrivals = Vec::new();
         if self.watch == Watch::Listing && failure.is_none() {
@@ -152,9 +206,25 @@ impl Command {
 }
 
 impl Sink {
-    /// Neither a full disk nor a closed terminal may block the command.
-    pub fn write(&mut self, output: &[u8]) {
+    /// Returns what it has passed on, which has no secrets.
+    pub fn write<'a>(&mut self, output: &'a [u8]) -> Cow<'a, [u8]> {
         self.tail.push(output);
+        let output: Cow<'_, [u8]> = self
+            .redactor
+            .as_mut()
+            .map_or(output.into(), |redactor| redactor.push(output).into());
+        self.pass_on(&output);
+        output
+    }
+
+    /// The same for what it has held back, at the end of the stream.
+    pub fn finish(&mut self) -> Vec<u8> {
+        let rest = self.redactor.as_mut().map(Redactor::finish);
+        rest.inspect(|rest| self.pass_on(rest)).unwrap_or_default()
+    }
+
+    /// Neither a full disk nor a closed terminal may block the command.
+    fn pass_on(&mut self, output: &[u8]) {
         if self.log.metadata().is_ok_and(|file| file.len() < MAX_LOG) {
             let _ = self.log.write_all(output);
         }

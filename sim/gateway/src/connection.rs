@@ -5,7 +5,10 @@ use std::io::{self, ErrorKind, IoSlice, Read, Write};
 use std::time::{Duration, Instant};
 
 use bytes::{Buf, Bytes, BytesMut};
+use sim_world::world::external::Arrival;
 use socket2::Socket;
+
+use crate::channel::Channel;
 
 /// Kafka's `socket.request.max.bytes`.
 pub(crate) const MAX_FRAME: usize = 100 << 20;
@@ -20,6 +23,9 @@ const MAX_UNSENT: usize = 4 << 20;
 pub(crate) struct Connection {
     stream: Socket,
     pub client: usize,
+    channel: Channel,
+    /// Why its login has failed, until that is reported.
+    pub warning: Option<String>,
     inbox: BytesMut,
     /// The sizes of the requests that are not finished.
     in_flight: VecDeque<usize>,
@@ -35,10 +41,12 @@ pub(crate) struct Connection {
 pub(crate) struct Ended(pub Option<String>);
 
 impl Connection {
-    pub fn new(stream: Socket, client: usize, now: Instant) -> Connection {
+    pub fn new(stream: Socket, client: usize, channel: Channel, now: Instant) -> Connection {
         Connection {
             stream,
             client,
+            channel,
+            warning: None,
             inbox: BytesMut::new(),
             in_flight: VecDeque::new(),
             outbox: VecDeque::new(),
@@ -51,6 +59,11 @@ impl Connection {
     /// The bytes that it holds on to.
     pub fn buffered(&self) -> usize {
         self.inbox.len() + self.in_flight.iter().sum::<usize>() + self.unsent
+    }
+
+    /// Whether the client may have sent requests that have not been read, even if the socket signals nothing new.
+    pub fn has_backlog(&self) -> bool {
+        !self.inbox.is_empty() || self.in_flight.len() >= MAX_IN_FLIGHT || self.unsent >= MAX_UNSENT
     }
 
     pub fn is_overdue(&self, now: Instant) -> bool {
@@ -67,10 +80,14 @@ impl Connection {
         scratch: &mut [u8],
         mut room: usize,
         now: Instant,
-        mut take: impl FnMut(Bytes),
+        arrivals: &mut Vec<Arrival>,
     ) -> Result<bool, Ended> {
         loop {
-            if self.is_closing || self.in_flight.len() >= MAX_IN_FLIGHT || self.unsent >= MAX_UNSENT {
+            if let Some((result, warning)) = self.channel.take_result() {
+                arrivals.push(result);
+                self.warning = warning;
+            }
+            if self.is_muted() {
                 // It is not the client that keeps a frame waiting now.
                 self.deadline.take_if(|_| !self.is_closing);
                 return Ok(false);
@@ -78,7 +95,7 @@ impl Connection {
             if let Some(frame) = self.next_frame()? {
                 self.in_flight.push_back(frame.len());
                 self.deadline = None;
-                take(frame);
+                arrivals.push(self.channel.admit(frame, now).map_err(|why| Ended(Some(why)))?);
                 continue;
             }
             if !self.inbox.is_empty() {
@@ -91,7 +108,10 @@ impl Connection {
             match self.stream.read(scratch) {
                 Ok(0) => return Err(Ended(None)),
                 Ok(count) => {
-                    self.inbox.extend_from_slice(&scratch[..count]);
+                    if let Some(reply) = self.channel.receive(&scratch[..count], &mut self.inbox) {
+                        self.enqueue(reply);
+                        self.write();
+                    }
                     room = room.saturating_sub(count);
                 }
                 Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(false),
@@ -101,16 +121,26 @@ impl Connection {
         }
     }
 
+    fn is_muted(&self) -> bool {
+        let is_exclusive = self.inbox.get(4..).is_some_and(|next| self.channel.is_exclusive(next));
+        let max_in_flight = if is_exclusive { 1 } else { MAX_IN_FLIGHT };
+        self.is_closing
+            || self.channel.has_failed()
+            || self.in_flight.len() >= max_in_flight
+            || self.unsent >= MAX_UNSENT
+    }
+
     fn next_frame(&mut self) -> Result<Option<Bytes>, Ended> {
         let Some(size) = self.inbox.first_chunk().copied().map(i32::from_be_bytes) else {
             return Ok(None);
         };
+        let limit = self.channel.frame_limit().unwrap_or(MAX_FRAME);
         let size = usize::try_from(size)
             .ok()
-            .filter(|size| *size <= MAX_FRAME)
+            .filter(|size| *size <= limit)
             .ok_or_else(|| {
                 Ended(Some(format!(
-                    "a frame claims {size} bytes, and the limit is {MAX_FRAME}; only plaintext is served"
+                    "a frame claims {size} bytes, and the limit is {limit}; check the client's `security.protocol`"
                 )))
             })?;
         if self.inbox.len() < 4 + size {
@@ -128,11 +158,29 @@ impl Connection {
     /// The oldest request is finished.
     pub fn finish(&mut self, response: Option<Bytes>) {
         self.in_flight.pop_front();
-        self.unsent += response.as_ref().map_or(0, Bytes::len);
-        self.outbox.extend(response);
+        if let Some(response) = response {
+            let sealed = self.channel.seal(response);
+            self.enqueue(sealed);
+        }
+    }
+
+    /// The frame of a login has reached its broker, whose clock shows `wall_ms`.
+    pub fn answer_login(&mut self, wall_ms: i64) {
+        let response = self.channel.answer(wall_ms);
+        self.finish(response);
+    }
+
+    fn enqueue(&mut self, bytes: Bytes) {
+        if !bytes.is_empty() {
+            self.unsent += bytes.len();
+            self.outbox.push_back(bytes);
+        }
     }
 
     pub fn close(&mut self, now: Instant) {
+        if let Some(last) = self.channel.close() {
+            self.enqueue(last);
+        }
         self.is_closing = true;
         self.deadline = Some(now + FRAME_TIMEOUT);
     }

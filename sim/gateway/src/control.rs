@@ -1,4 +1,4 @@
-//! The control endpoint: JSON over HTTP on loopback, one request per connection.
+//! The control endpoint: JSON over HTTP, one request per connection. Without a [`Token`] it is on loopback.
 //!
 //! A web page must not be able to inject faults. Browsers mark their requests with `Origin` or `Sec-Fetch-Site`, cannot
 //! send `application/json` elsewhere without a preflight, and name a rebound domain in `Host`. Each of these is refused.
@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use sim_world::world::external::{Control, State};
+use subtle::ConstantTimeEq;
 
 /// The most bytes of a request.
 pub(crate) const MAX_REQUEST: usize = 64 << 10;
@@ -16,8 +17,33 @@ pub(crate) const MAX_REQUEST: usize = 64 << 10;
 /// A status code and what is wrong.
 pub(crate) type Rejection = (u16, String);
 
+/// The environment variable with the token. A flag would show it to every user of the machine.
+pub const TOKEN_VARIABLE: &str = "TRIAL_CONTROL_TOKEN";
+
+/// A secret that each request must carry as `Authorization: Bearer TOKEN`.
+#[derive(Clone)]
+pub struct Token(String);
+
+impl Token {
+    /// The token in [`TOKEN_VARIABLE`], unless it is missing, short, or unfit for a header.
+    #[must_use]
+    pub fn from_environment() -> Option<Token> {
+        // A secret that comes from a file often ends with a newline.
+        let text = std::env::var(TOKEN_VARIABLE).ok()?.trim().to_owned();
+        (text.len() >= 16 && text.bytes().all(|byte| byte.is_ascii_graphic())).then_some(Token(text))
+    }
+
+    fn is_in(&self, header: &httparse::Header<'_>) -> bool {
+        const SCHEME: &[u8] = b"Bearer ";
+        let (scheme, secret) = header.value.split_at_checked(SCHEME.len()).unwrap_or_default();
+        header.name.eq_ignore_ascii_case("authorization")
+            && scheme.eq_ignore_ascii_case(SCHEME)
+            && secret.trim_ascii().ct_eq(self.0.as_bytes()).into()
+    }
+}
+
 /// Reads a request; `None` while it is incomplete.
-pub(crate) fn parse(bytes: &[u8]) -> Option<Result<Control, Rejection>> {
+pub(crate) fn parse(bytes: &[u8], token: Option<&Token>) -> Option<Result<Control, Rejection>> {
     let reject = |status, why: &str| Some(Err((status, why.to_owned())));
     let mut headers = [httparse::EMPTY_HEADER; 64];
     let mut request = httparse::Request::new(&mut headers);
@@ -34,8 +60,14 @@ pub(crate) fn parse(bytes: &[u8]) -> Option<Result<Control, Rejection>> {
             .find(|header| header.name.eq_ignore_ascii_case(name))?;
         Some(String::from_utf8_lossy(header.value).trim().to_ascii_lowercase())
     };
-    if header("origin").or(header("sec-fetch-site")).is_some() || !header("host").is_some_and(|host| is_loopback(&host))
-    {
+    if token.is_some_and(|token| !request.headers.iter().any(|header| token.is_in(header))) {
+        return reject(
+            401,
+            "send the server's TRIAL_CONTROL_TOKEN as `Authorization: Bearer TOKEN`",
+        );
+    }
+    let is_host_allowed = token.is_some() || header("host").is_some_and(|host| is_loopback(&host));
+    if header("origin").or(header("sec-fetch-site")).is_some() || !is_host_allowed {
         return reject(
             403,
             "requests from web pages, or for another host than loopback, are refused",
@@ -63,7 +95,7 @@ pub(crate) fn parse(bytes: &[u8]) -> Option<Result<Control, Rejection>> {
     })
 }
 
-fn is_loopback(host: &str) -> bool {
+pub(crate) fn is_loopback(host: &str) -> bool {
     let name = host
         .rsplit_once(':')
         .filter(|(_, port)| port.parse::<u16>().is_ok())
@@ -94,8 +126,13 @@ pub(crate) fn response(result: Result<State, Rejection>) -> Vec<u8> {
         Err((status, error)) => (status, json!({ "error": error })),
     };
     let (reason, body) = (if status == 200 { "OK" } else { "Refused" }, format!("{body}\n"));
+    let challenge = if status == 401 {
+        "WWW-Authenticate: Bearer\r\n"
+    } else {
+        ""
+    };
     let headers = format!(
-        "Content-Type: application/json\r\nContent-Length: {}\r\nConnection: close",
+        "{challenge}Content-Type: application/json\r\nContent-Length: {}\r\nConnection: close",
         body.len()
     );
     format!("HTTP/1.1 {status} {reason}\r\n{headers}\r\n\r\n{body}").into_bytes()
@@ -115,6 +152,7 @@ fn describe(state: &State) -> Value {
     json!({
         "time": state.time.seconds(),
         "injected": state.injected,
+    "next_fault": state.next_fault,
         "controller": state.controller,
         "brokers": brokers.collect::<Value>(),
         "partitions": partitions.collect::<Value>(),
@@ -134,7 +172,7 @@ pub fn address(url: &str) -> Option<SocketAddr> {
 ///
 /// # Errors
 /// When nothing listens there, or it is no such endpoint.
-pub fn call(address: SocketAddr, control: &Control) -> io::Result<Result<Value, String>> {
+pub fn call(address: SocketAddr, token: Option<&Token>, control: &Control) -> io::Result<Result<Value, String>> {
     const TIMEOUT: Duration = Duration::from_secs(30);
     let (line, body) = match control {
         Control::State => ("GET /state".to_owned(), String::new()),
@@ -142,8 +180,9 @@ pub fn call(address: SocketAddr, control: &Control) -> io::Result<Result<Value, 
         Control::Heal(None) => ("POST /heal".to_owned(), String::new()),
         Control::Heal(Some(id)) => (format!("DELETE /faults/{id}"), String::new()),
     };
+    let authorization = token.map_or_else(String::new, |Token(token)| format!("Authorization: Bearer {token}\r\n"));
     let headers = format!(
-        "Host: {address}\r\nContent-Type: application/json\r\nContent-Length: {}",
+        "{authorization}Host: {address}\r\nContent-Type: application/json\r\nContent-Length: {}",
         body.len()
     );
     let mut stream = TcpStream::connect_timeout(&address, TIMEOUT)?;

@@ -1,13 +1,14 @@
 //! The real world of `trial serve` and `trial exec`: sockets, child processes and their clock.
 //!
-//! In real time one thread, the [`reactor`], owns them all. The world runs on another, inside the simulator, and reaches
-//! it through a [`Paced`] gateway. In [`virtual_time`] the world's own thread runs the processes under a supervisor. A
-//! [`Recorder`] stores what arrives, and a [`Replayer`] hands that to a world again.
+//! In real time one thread, the [`reactor`], owns them all. The world runs on another, inside the simulator, and
+//! reaches it through a [`Paced`] gateway. In [`virtual_time`] the world's own thread runs the processes under a
+//! supervisor. A [`Recorder`] stores what arrives, and a [`Replayer`] hands that to a world again.
 //!
 //! Internal to Trial: depend on `sim`, which re-exports what is stable.
 #![forbid(unsafe_code)]
 #![expect(clippy::disallowed_types, reason = "this crate is where real time enters a trial")]
 
+mod channel;
 mod command;
 mod connection;
 pub mod control;
@@ -21,7 +22,8 @@ mod tail;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 pub mod virtual_time;
 
-pub use command::{Addresses, Command, Echo, Watch};
+pub use command::{Addresses, Command, Echo, Secrets, Watch};
 pub use pacing::Paced;
 pub use reactor::{Options, Reactor, Stop};
 pub use recording::{Header, Recorder, Replayer};
+pub use sim_security::{Entropy, Files, Realm};

@@ -14,13 +14,16 @@ pub(crate) struct Listener {
     address: SockAddr,
     port: u16,
     state: State,
+    /// Whether the port stays bound while it is closed. Linux then refuses connections, but macOS lets them time out,
+    /// which would make a killed broker look like a partitioned one.
+    stays_bound: bool,
 }
 
 enum State {
     /// Bound, so that the system does not hand the port out.
     Refusing(Socket),
     Listening(Socket),
-    /// Only between the two.
+    /// Not bound, so another process may take the port.
     Released,
 }
 
@@ -58,6 +61,7 @@ impl Listener {
             port: address.as_socket().map_or(port, |address| address.port()),
             address,
             state: State::Refusing(socket),
+            stays_bound: cfg!(target_os = "linux"),
         })
     }
 
@@ -66,18 +70,25 @@ impl Listener {
     }
 
     pub fn set_open(&mut self, is_open: bool, registry: &Registry, token: Token) -> io::Result<()> {
+        let listen = |socket: Socket| -> io::Result<State> {
+            socket.listen(BACKLOG)?;
+            registry.register(&mut SourceFd(&socket.as_raw_fd()), token, Interest::READABLE)?;
+            Ok(State::Listening(socket))
+        };
         self.state = match (std::mem::replace(&mut self.state, State::Released), is_open) {
-            (State::Refusing(socket), true) => {
-                socket.listen(BACKLOG)?;
-                registry.register(&mut SourceFd(&socket.as_raw_fd()), token, Interest::READABLE)?;
-                State::Listening(socket)
-            }
+            (State::Refusing(socket), true) => listen(socket)?,
+            (State::Released, true) => listen(bind(&self.address)?)?,
+            (State::Refusing(_), false) if !self.stays_bound => State::Released,
             (State::Listening(socket), false) => {
                 registry.deregister(&mut SourceFd(&socket.as_raw_fd()))?;
                 // A child that is being spawned may hold a copy of the socket for a moment, which would keep it listening.
                 let _ = socket.shutdown(Shutdown::Read);
                 drop(socket);
-                State::Refusing(bind(&self.address)?)
+                if self.stays_bound {
+                    State::Refusing(bind(&self.address)?)
+                } else {
+                    State::Released
+                }
             }
             (state, _) => state,
         };
@@ -93,5 +104,28 @@ impl Listener {
         // Without it the connection only gets slower.
         let _ = stream.set_tcp_nodelay(true);
         Some(stream)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::{Ipv4Addr, TcpStream};
+
+    use super::*;
+
+    #[test]
+    fn a_released_port_refuses_and_opens_again() {
+        let poll = mio::Poll::new().unwrap();
+        let mut listener = Listener::bind((Ipv4Addr::LOCALHOST, 0).into()).unwrap();
+        listener.stays_bound = false;
+        for is_open in [false, true, false, true] {
+            listener.set_open(is_open, poll.registry(), Token(0)).unwrap();
+            assert_eq!(matches!(listener.state, State::Released), !is_open);
+            let error = TcpStream::connect((Ipv4Addr::LOCALHOST, listener.port())).err();
+            assert_eq!(
+                error.map(|error| error.kind()),
+                (!is_open).then_some(io::ErrorKind::ConnectionRefused)
+            );
+        }
     }
 }

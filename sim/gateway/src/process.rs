@@ -138,9 +138,10 @@ fn copy(mut pipe: impl Read, mut sink: Sink) {
     let mut buffer = [0; 16 << 10];
     loop {
         match pipe.read(&mut buffer) {
-            Ok(count @ 1..) => sink.write(&buffer[..count]),
+            Ok(count @ 1..) => drop(sink.write(&buffer[..count])),
             Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-            _ => return,
+            _ => break,
         }
     }
+    sink.finish();
 }

@@ -65,8 +65,8 @@ impl NodeClocks {
         }
     }
 
-    /// The monotonic clock and the wall clock, each as a time, its reading then in nanoseconds since the Unix epoch, and
-    /// its rate with [`FRACTION_BITS`] fractional bits.
+    /// The monotonic clock and the wall clock, each as a time, its reading then in nanoseconds since the Unix epoch,
+    /// and its rate with [`FRACTION_BITS`] fractional bits.
     pub fn lines(&self) -> [(SimTime, u64, u64); 2] {
         let rate = |clock: Clock| (1_u64 << FRACTION_BITS).saturating_add_signed(clock.drift);
         [self.monotonic, self.wall].map(|clock| (SimTime(clock.since), clock.shown, rate(clock)))

@@ -525,6 +525,8 @@ pub enum Environment {
     Failed(String),
     /// The source or the sink of a pipeline was read.
     Listed(Box<Listing>),
+    /// A client has added a version to the schema registry.
+    SchemaRegistered(Box<sim_schemas::Registration>),
 }
 
 /// What the source or the sink of a pipeline printed.
@@ -544,7 +546,10 @@ impl Environment {
     pub fn is_detail(&self) -> bool {
         matches!(
             self,
-            Environment::FaultTargets(_) | Environment::ClockChanged(_) | Environment::Listed(_)
+            Environment::FaultTargets(_)
+                | Environment::ClockChanged(_)
+                | Environment::Listed(_)
+                | Environment::SchemaRegistered(_)
         )
     }
 }

@@ -4,7 +4,6 @@
 #![forbid(unsafe_code)]
 
 pub mod faults;
-pub mod import;
 pub mod nearest;
 pub mod nemesis;
 pub mod scaled;

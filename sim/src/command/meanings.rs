@@ -127,6 +127,9 @@ pub fn of(name: &str) -> Vec<String> {
     if REAL_CLIENT_NAMES.contains(&name) {
         texts.push(REAL_CLIENTS.to_owned());
     }
+    if SCHEMA_NAMES.iter().any(|known| known.eq_ignore_ascii_case(name)) {
+        texts.push(SCHEMAS.to_owned());
+    }
     if TRANSACTION_NAMES.iter().any(|known| known.eq_ignore_ascii_case(name)) {
         texts.push(TRANSACTIONS.to_owned());
     }
@@ -153,6 +156,15 @@ real clients: any Kafka client can connect to a trial that runs in real time
   trial fault 'kill broker 1'   injects a fault into either
   With `--virtual-time`, `exec` is faster and repeats from its seed. See docs/virtual-time.md.
   Topics are created on demand for real clients, but not for simulated ones. See docs/real-clients.md.
+";
+
+const SCHEMA_NAMES: [&str; 4] = ["schema registry", "avro", "protobuf", "json schema"];
+
+const SCHEMAS: &str = "\
+schema registry: `serve` and `exec` have one, for Avro, Protobuf and JSON Schema
+  Programs find it in SCHEMA_REGISTRY_URL. It does not check compatibility rules.
+  `[[schemas]]` registers files, producers write them with `value_schema`, and `match = \"json:FIELD\"` reads them.
+  See docs/schemas.md.
 ";
 
 const TRANSACTION_NAMES: [&str; 14] = [

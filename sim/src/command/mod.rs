@@ -109,7 +109,13 @@ pub fn main_with(runner: Runner) -> ExitCode {
             real_time,
             ..
         } => init::init_service(path, records.as_deref(), *real_time, &host.command),
-        Verb::Init { path, from, client, .. } => init::init(path, from, client.as_deref()),
+        Verb::Init {
+            path,
+            from,
+            client,
+            profile,
+            ..
+        } => init::init(path, from, client.as_deref(), profile),
         Verb::Run(args) => run::run(args, &host),
         Verb::Replay(args) => replay::replay(args, &host),
         Verb::Shrink(args) => diagnose::shrink(args, &host),

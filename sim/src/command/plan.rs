@@ -37,6 +37,8 @@ pub struct RunPlan {
     pub overrides: Overrides,
     /// Whether the files of passing trials are kept too.
     pub keep: bool,
+    /// Whether not even each scenario's first trial is kept, unless it fails.
+    pub no_keep: bool,
     /// Whether kept trials and comparisons are plotted.
     pub plots: bool,
     /// Of how many failing trials files are kept.
@@ -105,7 +107,7 @@ pub enum PlanError {
     /// A command or its folder cannot be written to a scenario file.
     #[error("`{}` is not valid UTF-8", reports::escape::printable(.0))]
     NotUnicode(String),
-    /// The host does not allow virtual time. The error has its own hint.
+    /// The host does not allow virtual time, or cannot serve as asked. The error has its own hint.
     #[error("{0}")]
     Host(std::io::Error),
     /// What is wrong with a recorded trial.
@@ -221,6 +223,7 @@ pub fn plan(args: &RunArgs, seed_variable: Option<&str>) -> Result<RunPlan, Plan
         jobs: threads(args.jobs),
         overrides: args.overrides.clone(),
         keep: args.keep,
+        no_keep: args.no_keep,
         plots: !args.no_plots,
         keep_at_most: args.keep_at_most,
         reached: args.reached,
@@ -304,6 +307,7 @@ fn sweep_plan(selected: Vec<Loaded>, (mode, seeds): Seeds, args: &SweepArgs, out
         jobs: 1,
         overrides: Overrides::default(),
         keep: false,
+        no_keep: false,
         plots: true,
         keep_at_most: 0,
         reached: false,

@@ -18,8 +18,8 @@ pub fn load_virtual(path: &Path, command: &[OsString]) -> Result<Loaded, PlanErr
     load_in(Time::Virtual, path, command)
 }
 
-/// The same in either time. Its folders become absolute, so that every file that is derived from it runs from wherever it
-/// is kept.
+/// The same in either time. Its folders become absolute, so that every file that is derived from it runs from wherever
+/// it is kept.
 pub fn load_in(time: Time, path: &Path, command: &[OsString]) -> Result<Loaded, PlanError> {
     let mut loaded = files::load_for_real_clients(path, Some(time))?;
     let (base, scenario) = (base(path), &mut loaded.scenario);
@@ -118,6 +118,7 @@ pub fn commands(scenario: &Scenario, base: &Path, logs: &Path, echo: Echo) -> Ve
         log: logs.join(format!("{log}.log")),
         echo: Echo::No,
         watch,
+        secrets: None,
     };
     let names: Vec<(String, String)> = scenario
         .instances()
@@ -169,6 +170,7 @@ pub fn main_command(argv: Vec<OsString>, directory: Option<PathBuf>, logs: &Path
         log: logs.join("command.log"),
         echo,
         watch: Watch::Failure,
+        secrets: None,
     }
 }
 

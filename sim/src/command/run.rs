@@ -38,6 +38,8 @@ use crate::units::show_duration;
 mod report;
 mod shrink;
 
+pub(super) use report::report_error;
+
 /// Runs what the command line asks for.
 pub fn run(args: &RunArgs, host: &Host) -> Exit {
     let mut voice = Voice::new(args.json, args.sweep.quiet);
@@ -187,7 +189,7 @@ impl<'a> Run<'a> {
             voice.terminal && !plan.plain,
             voice.is_quiet() || has_lines,
         ));
-        let keeps_first = matches!(plan.mode, Mode::Own | Mode::One);
+        let keeps_first = matches!(plan.mode, Mode::Own | Mode::One) && !plan.no_keep;
         let watchdog = Watchdog::new(plan.wall_limit);
         let engine = Engine {
             scenarios: plan.scenarios.iter().map(|(loaded, _)| &loaded.scenario).collect(),

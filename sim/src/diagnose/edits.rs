@@ -28,7 +28,7 @@ const AMOUNTS: [&str; 9] = [
 const MOMENTS: [&str; 4] = ["at", "start", "stop", "warm_up"];
 
 /// The keys that say what is tested, and what counts as a failure. Changing them would make one up.
-const JUDGING: [&str; 11] = [
+const JUDGING: [&str; 12] = [
     "settle",
     "expect",
     "forbid",
@@ -40,6 +40,7 @@ const JUDGING: [&str; 11] = [
     "programs",
     "command",
     "wall_clock",
+    "security",
 ];
 
 /// Shorter pauses between two moments are left as they are.

@@ -1,7 +1,7 @@
 //! What keeps an edit from creating the failure that it should preserve.
 //!
-//! A correct system loses no record in any scenario. But it fails to make progress in any scenario that gives it too little
-//! time or capacity, and the signature is then the same as with a bug.
+//! A correct system loses no record in any scenario. But it fails to make progress in any scenario that gives it too
+//! little time or capacity, and the signature is then the same as with a bug.
 
 use broker_core::config::Quirks;
 

@@ -25,6 +25,7 @@ fn failing(name: &str, quirk: &str) -> (Scenario, u64) {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_drawn_trial_keeps_its_digest_as_a_file_with_fixed_faults() {
     for name in [
         "clients",

@@ -6,6 +6,7 @@ use std::path::{Component, Path, PathBuf};
 
 use super::include::with_included;
 use super::samples::with_samples;
+use super::schemas::with_schemas;
 use super::shipped;
 use super::source_file::{canonical, show, unreadable};
 use crate::scenario::Scenario;
@@ -179,6 +180,7 @@ pub fn load(found: &Found) -> Result<Loaded, ScenarioError> {
     let sources = with_included(&found.path)?;
     let parsed = parse_sources(&found.name, sources.clone(), &[])?;
     let parsed = with_samples(&found.path, &sources, parsed)?;
+    let parsed = with_schemas(&found.path, &sources, parsed)?;
     Ok(Loaded {
         path: found.path.clone(),
         sources,
@@ -223,6 +225,7 @@ pub(crate) fn text_for_real_clients(name: &str, text: &str) -> Result<Loaded, Sc
 fn for_real_clients(found: &Found, sources: Sources, time: Option<Time>) -> Result<Loaded, ScenarioError> {
     let parsed = sim_scenario::scenario::parse::parse_with_time(&found.name, sources.clone(), time)?;
     let parsed = with_samples(&found.path, &sources, parsed)?;
+    let parsed = with_schemas(&found.path, &sources, parsed)?;
     Ok(Loaded {
         path: found.path.clone(),
         sources,

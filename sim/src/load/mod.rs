@@ -3,6 +3,7 @@
 pub mod files;
 mod include;
 mod samples;
+mod schemas;
 pub mod shipped;
 mod source_file;
 #[cfg(test)]

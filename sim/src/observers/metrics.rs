@@ -480,7 +480,8 @@ impl Metrics {
             Environment::FaultTargets(_)
             | Environment::ClockChanged(_)
             | Environment::HostLagged(_)
-            | Environment::Listed(_) => {}
+            | Environment::Listed(_)
+            | Environment::SchemaRegistered(_) => {}
             Environment::FaultBegan(what, _) => self.hold(time, node, Held::Fault(what.clone())),
             // Whatever stopped a process, it is over once the process runs; faults around it are not.
             Environment::Started => self.release(time, |held_node, held| {

@@ -163,8 +163,8 @@ impl Store {
             .map_err(at(place))
     }
 
-    /// Writes the files of a trial, all or none, with its recording and its programs' output if it has any. Returns their
-    /// folder. What was there before is replaced.
+    /// Writes the files of a trial, all or none, with its recording and its programs' output if it has any. Returns
+    /// their folder. What was there before is replaced.
     pub(crate) fn keep_finished(
         &self,
         scenario: &Scenario,

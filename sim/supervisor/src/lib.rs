@@ -1,4 +1,5 @@
-//! Runs unchanged programs one thread at a time, on a virtual clock. Linux on x86-64 only; elsewhere the crate is empty.
+//! Runs unchanged programs one thread at a time, on a virtual clock. Linux on x86-64 only; elsewhere the crate is
+//! empty.
 //!
 //! A seccomp filter stops a thread at each system call that can wait, tell the time or reach outside, and ptrace hands
 //! the stop to the [`Supervisor`]. A thread that would wait stays stopped. The kernel makes a call only once it cannot

@@ -1,4 +1,4 @@
-//! Cargo resolves features over the packages that a command selects, so `cargo test -p sim-check` would compile the core
-//! again after `cargo test --workspace`. Every package has this one as a dev-dependency, which makes the features equal.
-//! Users' builds do not include it.
+//! Cargo resolves features over the packages that a command selects, so `cargo test -p sim-check` would compile the
+//! core again after `cargo test --workspace`. Every package has this one as a dev-dependency, which makes the features
+//! equal. Users' builds do not include it.
 #![no_std]

@@ -1,4 +1,5 @@
-//! The module that the core gets in the build with mutants. `TRIAL_MUTANT` is the number of the one that is switched on.
+//! The module that the core gets in the build with mutants. `TRIAL_MUTANT` is the number of the one that is switched
+//! on.
 
 extern crate std;
 

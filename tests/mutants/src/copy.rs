@@ -45,6 +45,8 @@ pub fn build(root: &Path, copy: &Path, is_dev: bool, mutants: &[Site]) -> Result
     cargo.args(is_dev.then_some("--workspace"));
     // The copy is inside the repository, so cargo would add the flags of both.
     cargo.env("RUSTFLAGS", "--cfg madsim");
+    // Its files are not executable.
+    cargo.env("RUSTC_WORKSPACE_WRAPPER", "");
     cargo.args(["--message-format", "short", "--target-dir", "build"]);
     let cargo = cargo.current_dir(copy).output().expect("cargo is there");
     if cargo.status.success() {

@@ -1,7 +1,7 @@
 //! Measures how many small defects of `broker-core` `trial hunt` finds.
 //!
-//! It draws mutants ([`sites`], [`draw`]), builds `trial` once with a switch for each ([`copy`]), hunts each until the first
-//! finding ([`hunt`]), and prints the results ([`score`]).
+//! It draws mutants ([`sites`], [`draw`]), builds `trial` once with a switch for each ([`copy`]), hunts each until the
+//! first finding ([`hunt`]), and prints the results ([`score`]).
 
 mod copy;
 mod draw;

@@ -302,11 +302,11 @@ fn the_workflow_does_what_it_says(place: &Place) {
                 continue;
             }
             let line = step["run"].as_str().expect("a step uses or runs something");
-            is_installed |= line.contains("cargo install");
+            is_installed |= line.contains("pipx install");
             let Some(arguments) = line.strip_prefix("trial ") else {
                 continue;
             };
-            assert!(is_installed, "{name:?} fails if the cache lacks trial");
+            assert!(is_installed, "{name:?} runs trial before installing it");
             let arguments = arguments
                 .replace("45s", "50ms")
                 .replace("\"$SEEDS\"", "0..8")

@@ -20,6 +20,7 @@ mod endings;
 mod hunts;
 mod judging;
 mod live;
+mod long;
 mod names;
 mod output;
 mod place;
@@ -76,13 +77,16 @@ fn main() -> ExitCode {
         live::recorded::TESTS,
         live::routes::TESTS,
         live::rskafka::TESTS,
+        live::serving::TESTS,
         live::sweeps::TESTS,
         #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
         live::virtual_time::TESTS,
         #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
         live::services::TESTS,
     ];
-    let trials = rooms.into_iter().flatten().map(|(name, test)| {
+    let tests = rooms.into_iter().flatten();
+    let selected = tests.filter(|(name, _)| tests::is_full() || !long::NAMES.contains(name));
+    let trials = selected.map(|(name, test)| {
         Trial::test(*name, move || {
             test(&Place::new(name));
             Ok::<(), Failed>(())

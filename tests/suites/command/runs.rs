@@ -9,6 +9,7 @@ use crate::place::{Place, Said, without_wall};
 
 pub const TESTS: &[(&str, Test)] = tests![
     a_passing_run_keeps_each_scenarios_first_trial,
+    no_keep_keeps_only_failing_trials,
     a_failing_run_ends_with_the_command_that_replays_it,
     failures_are_grouped_by_signature,
     a_quirk_from_the_command_line_is_planted_and_replayed,
@@ -23,6 +24,13 @@ pub const TESTS: &[(&str, Test)] = tests![
     faults_that_never_fired_are_reported,
     trials_that_promised_nothing_are_reported,
 ];
+
+fn no_keep_keeps_only_failing_trials(place: &Place) {
+    place.scenario("good", "nothing", "");
+    place.scenario("bad", "loses/1", "seeds = \"0..1\"");
+    place.trial("run scenarios --no-keep --out out").ended(1);
+    assert!(place.0.join("out/bad/0/record.json").exists() && !place.0.join("out/good").exists());
+}
 
 fn a_passing_run_keeps_each_scenarios_first_trial(place: &Place) {
     place.draw_plots();

@@ -218,6 +218,7 @@ impl<F: Future> Gateway for Executor<'_, F> {
             }
             Emission::Close { connection, .. } => drop(shared.connections.remove(&connection)),
             Emission::Reply(reply) => shared.replies.push(reply),
+            Emission::LoginStep { .. } | Emission::Revoked { .. } => unreachable!("nobody logs in"),
             Emission::Ready | Emission::Process { .. } | Emission::Clocks { .. } | Emission::Fork(_) => {}
         }
     }

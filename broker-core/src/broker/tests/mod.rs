@@ -6,6 +6,7 @@ mod corrupt_metadata;
 mod group_admin;
 mod groups;
 mod inbound;
+mod inspection;
 mod log_dir;
 mod members;
 mod producer_ids;

@@ -37,7 +37,8 @@ pub(super) struct Batch {
     pub attempts: u32,
     /// It is not sent again before.
     pub retry_at: Instant,
-    /// The highest leader epoch that an attempt went to. Only a higher one cuts a back-off short, also in a recreated topic.
+    /// The highest leader epoch that an attempt went to. Only a higher one cuts a back-off short, also in a recreated
+    /// topic.
     pub sent_epoch: LeaderEpoch,
     /// Some attempt may have been appended: it went unanswered, or the answer does not exclude it. Never taken back.
     pub maybe_appended: bool,

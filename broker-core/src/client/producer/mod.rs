@@ -78,8 +78,9 @@ pub enum SendRefused {
     /// The producer met a fatal error or was closed.
     #[error("the producer is closed")]
     Closed,
-    /// The producer is transactional, and has no open transaction or one that has failed. Like Java's, it keeps a record that it
-    /// refuses with `IllegalState` or `MustRetry`, and sends it with the next transaction that writes to its partition.
+    /// The producer is transactional, and has no open transaction or one that has failed. Like Java's, it keeps a
+    /// record that it refuses with `IllegalState` or `MustRetry`, and sends it with the next transaction that writes to
+    /// its partition.
     #[error(transparent)]
     Transaction(TransactionError),
 }

@@ -1,7 +1,7 @@
 //! Records that a transactional producer keeps although it has refused their sends.
 //!
-//! `KafkaProducer.doSend` adds a record to its batch before it checks that a transaction is open, and leaves it there if none
-//! is. The record is sent once a transaction includes its partition. Until then it holds up every commit.
+//! `KafkaProducer.doSend` adds a record to its batch before it checks that a transaction is open, and leaves it there
+//! if none is. The record is sent once a transaction includes its partition. Until then it holds up every commit.
 
 use crate::machine::Instant;
 

@@ -116,7 +116,8 @@ impl Producer {
         overdue
     }
 
-    /// Each node gets one request first, so an overdue batch can be both written and failed (`Sender.sendProducerData`).
+    /// Each node gets one request first, so an overdue batch can be both written and failed
+    /// (`Sender.sendProducerData`).
     fn expire_batches(&mut self, now: Instant, overdue: &[usize]) {
         for node in Vec::from_iter(self.accumulator.due_nodes()) {
             self.send_to(now, node);

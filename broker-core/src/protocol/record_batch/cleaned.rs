@@ -5,7 +5,8 @@ use core::ops::Range;
 
 use super::builder::write_record;
 use super::{
-    ATTRIBUTES_AT, CorruptBatch, HEADER_SIZE, LOG_OVERHEAD, MAGIC_AT, RecordBatch, RecordView, seal, write_producer,
+    ATTRIBUTES_AT, CorruptBatch, HEADER_SIZE, LOG_OVERHEAD, MAGIC_AT, Record, RecordBatch, RecordView, seal,
+    write_producer,
 };
 use crate::types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp, TimestampType};
 
@@ -53,6 +54,24 @@ impl RecordBatch {
             bytes[27..35].copy_from_slice(&base_timestamp.0.to_be_bytes());
         }
         Ok(RecordBatch::finished(bytes, count))
+    }
+
+    /// A batch with the same header and other records, whose offsets must ascend within its range. It must not be compressed.
+    #[must_use]
+    pub fn rewritten(&self, records: &[Record]) -> RecordBatch {
+        let mut bytes = self.0[..HEADER_SIZE].to_vec();
+        for record in records {
+            let timestamp_delta = record.timestamp.0.wrapping_sub(self.base_timestamp().0);
+            let deltas = (timestamp_delta, (record.offset.0 - self.base_offset().0) as i32);
+            write_record(
+                &mut bytes,
+                deltas,
+                record.key.as_deref(),
+                record.value.as_deref(),
+                &record.headers,
+            );
+        }
+        RecordBatch::finished(bytes, records.len() as i32)
     }
 
     /// A batch without records that holds the place of removed ones, at most `i32::MAX` offsets of one leader epoch.
@@ -112,7 +131,7 @@ impl RecordBatch {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::protocol::{BatchBuilder, Header, Record};
+    use crate::protocol::{BatchBuilder, Header};
 
     fn batch() -> RecordBatch {
         let mut builder = BatchBuilder::new();

@@ -1,4 +1,6 @@
-//! DescribeConfigs, AlterConfigs and IncrementalAlterConfigs. Topics can be changed; brokers can only be described.
+//! DescribeConfigs, ListConfigResources, AlterConfigs and IncrementalAlterConfigs.
+//!
+//! Topics can be changed; brokers can only be described.
 
 use std::collections::BTreeSet;
 
@@ -10,6 +12,7 @@ use broker_core::types::TopicName;
 use kafka_protocol::messages::describe_configs_response::{
     DescribeConfigsResourceResult as Entry, DescribeConfigsResult, DescribeConfigsSynonym,
 };
+use kafka_protocol::messages::list_config_resources_response::ConfigResource;
 use kafka_protocol::messages::{self as kafka, alter_configs_response, incremental_alter_configs_response};
 use kafka_protocol::protocol::StrBytes;
 use serde::Serialize;
@@ -21,8 +24,9 @@ use crate::plan::{Call, Context, MAX_KEYS, Plan, Refusal};
 /// Kafka's resource types.
 const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
-/// With those of loggers, client metrics and groups.
-const RESOURCE_TYPES: [i8; 5] = [TOPIC, BROKER, 8, 16, 32];
+const BROKER_LOGGER: i8 = 8;
+/// With those of client metrics and groups.
+const RESOURCE_TYPES: [i8; 5] = [TOPIC, BROKER, BROKER_LOGGER, 16, 32];
 
 /// Kafka's config sources.
 const DYNAMIC_TOPIC: i8 = 1;
@@ -154,6 +158,34 @@ fn of_broker(cx: Context<'_>, call: Call, name: &str) -> Result<Vec<Entry>, Fail
             .with_config_type(config_type)
     });
     Ok(settings.chain(ids).map(|entry| entry.with_read_only(true)).collect())
+}
+
+/// Kafka lists groups and client metrics only if they have configs, which none has here. Version 0 asks for the latter.
+pub(super) fn list_resources(
+    _: Context<'_>,
+    call: Call,
+    asked: kafka::ListConfigResourcesRequest,
+) -> Plan<kafka::ListConfigResourcesResponse> {
+    let (types, response) = (asked.resource_types, kafka::ListConfigResourcesResponse::default());
+    if types.iter().any(|wanted| !RESOURCE_TYPES.contains(wanted)) {
+        return Plan::respond(response.with_error_code(ErrorCode::UnsupportedVersion as i16));
+    }
+    let request = core::MetadataRequest {
+        topics: None,
+        allow_auto_topic_creation: false,
+    };
+    Plan::ask(request, move |cx, answer: core::MetadataResponse| {
+        let brokers = (1..=cx.ports.len()).flat_map(|id| [(BROKER, text(id)), (BROKER_LOGGER, text(id))]);
+        let resources = brokers
+            .chain(answer.topics.iter().map(|topic| (TOPIC, text(&topic.name))))
+            .filter(|(kind, _)| call.version >= 1 && (types.is_empty() || types.contains(kind)))
+            .map(|(kind, name)| {
+                ConfigResource::default()
+                    .with_resource_type(kind)
+                    .with_resource_name(name)
+            });
+        response.with_config_resources(resources.collect())
+    })
 }
 
 pub(super) fn describe(

@@ -13,6 +13,7 @@ use kafka_protocol::messages::list_offsets_response::{ListOffsetsPartitionRespon
 use kafka_protocol::messages::offset_for_leader_epoch_response::{self as epochs, OffsetForLeaderTopicResult};
 
 use super::convert::{Layout, broker_id, by_name, by_topic, epoch, topic_id, unsigned, uuid};
+use super::offsets_topic;
 use crate::plan::{Call, Context, MAX_KEYS, Plan, Refusal};
 
 /// The first version of Fetch with topic ids.
@@ -99,6 +100,7 @@ pub(super) fn fetch(cx: Context<'_>, call: Call, request: kafka::FetchRequest) -
                 ..core::FetchPartitionResponse::error(read.partition, error)
             };
         }
+        offsets_topic::translate(cx, &mut answer.partitions);
         let leaders = answer.partitions.iter().filter_map(|of| of.current_leader?.leader);
         let leaders: BTreeSet<NodeId> = leaders.collect();
         let endpoints = leaders.into_iter().map(|leader| {

@@ -16,7 +16,6 @@ use kafka_protocol::messages::{self as kafka, BrokerId};
 use super::convert::{CLUSTER_OPERATIONS, TOPIC_OPERATIONS, broker_id, operations, text, topic_id, unsigned, uuid};
 use crate::plan::{Call, Context, Plan};
 
-const CLUSTER_ID: &str = "dHJpYWwtY2x1c3Rlci0wMQ";
 /// Kafka's `max.request.partition.size.limit`.
 const PAGE: u32 = 2_000;
 const MISMATCHED_ENDPOINT_TYPE: i16 = 114;
@@ -92,7 +91,7 @@ pub(super) fn metadata(cx: Context<'_>, call: Call, asked: kafka::MetadataReques
         });
         kafka::MetadataResponse::default()
             .with_brokers(brokers.collect())
-            .with_cluster_id(Some(text(CLUSTER_ID)))
+            .with_cluster_id(Some(text(&cx.catalog.cluster_id)))
             .with_controller_id(controller(call, &answer))
             .with_topics(topics.chain(unknown).collect())
             .with_cluster_authorized_operations(operations(
@@ -126,7 +125,7 @@ pub(super) fn describe_cluster(
                 broker.with_host(host).with_port(port).with_is_fenced(is_fenced)
             });
             kafka::DescribeClusterResponse::default()
-                .with_cluster_id(text(CLUSTER_ID))
+                .with_cluster_id(text(&cx.catalog.cluster_id))
                 .with_controller_id(controller(call, &answer))
                 .with_brokers(brokers.collect())
                 .with_cluster_authorized_operations(operations(

@@ -2,13 +2,17 @@
 
 mod configs;
 mod convert;
+mod disabled;
 mod features;
 mod fetch;
 mod group_admin;
+mod inspection;
 mod membership;
 mod metadata;
 mod offsets;
+mod offsets_topic;
 mod produce;
+mod sasl;
 mod topics;
 mod transaction_admin;
 mod transactions;
@@ -23,14 +27,31 @@ use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion};
 use crate::bounded;
 use crate::plan::{Call, Context, Plan, Refusal, ping};
 
+/// The first and last version of an API: as the core declares them, or as given for one that the core does not have.
+macro_rules! versions {
+    ($api:ident) => {{
+        let declared = core::ApiKey::$api.version();
+        (declared.min_version, declared.max_version)
+    }};
+    ($api:ident $min:literal $max:literal) => {
+        ($min, $max)
+    };
+}
+
 macro_rules! apis {
-    ($($api:ident $min:literal..=$max:literal => $handler:path,)*) => {
+    ($($api:ident $($min:literal..=$max:literal)? => $handler:path,)*) => {
         /// The key and the first and last version of each API that is served. The versions are those of Kafka 4.1.
-        pub const APIS: &[(i16, i16, i16)] = &[$((ApiKey::$api as i16, $min, $max),)*];
+        pub const APIS: &[(i16, i16, i16)] = &[$({
+            let (min, max) = versions!($api $($min $max)?);
+            (ApiKey::$api as i16, min, max)
+        },)*];
 
         fn dispatch(cx: Context<'_>, call: Call, key: ApiKey, header: &RequestHeader, body: Bytes) -> Plan<Bytes> {
+            let is_served = |(min, max): (i16, i16)| (min..=max).contains(&call.version);
             match (key, call.version) {
-                $((ApiKey::$api, $min..=$max) => handle(cx, call, header.correlation_id, body, $handler),)*
+                $((ApiKey::$api, _) if is_served(versions!($api $($min $max)?)) => {
+                    handle(cx, call, header.correlation_id, body, $handler)
+                })*
                 (ApiKey::ApiVersions, _) => {
                     let id = header.correlation_id;
                     Plan::respond(offer(ErrorCode::UnsupportedVersion)).and_then(move |offer| encode(id, 0, &offer))
@@ -42,43 +63,56 @@ macro_rules! apis {
 }
 
 apis! {
-    Produce 3..=13 => produce::produce,
-    Fetch 4..=18 => fetch::fetch,
-    ListOffsets 1..=10 => fetch::list_offsets,
-    Metadata 0..=13 => metadata::metadata,
-    OffsetCommit 2..=9 => offsets::commit,
-    OffsetFetch 1..=9 => offsets::fetch,
-    FindCoordinator 0..=6 => membership::find_coordinator,
-    JoinGroup 0..=9 => membership::join,
-    Heartbeat 0..=4 => membership::heartbeat,
-    LeaveGroup 0..=5 => membership::leave,
-    SyncGroup 0..=5 => membership::sync,
-    DescribeGroups 0..=6 => group_admin::describe_classic,
-    ListGroups 0..=5 => group_admin::list,
-    ApiVersions 0..=4 => api_versions,
-    CreateTopics 2..=7 => topics::create,
-    DeleteTopics 1..=6 => topics::delete,
-    DeleteRecords 0..=2 => topics::delete_records,
-    InitProducerId 0..=5 => transactions::init_producer_id,
-    OffsetForLeaderEpoch 2..=4 => fetch::offset_for_leader_epoch,
-    AddPartitionsToTxn 0..=5 => transactions::add_partitions,
-    AddOffsetsToTxn 0..=4 => transactions::add_offsets,
-    EndTxn 0..=5 => transactions::end,
-    WriteTxnMarkers 1..=1 => transactions::write_markers,
-    TxnOffsetCommit 0..=5 => transactions::commit_offsets,
-    DescribeConfigs 1..=4 => configs::describe,
+    Produce => produce::produce,
+    Fetch => fetch::fetch,
+    ListOffsets => fetch::list_offsets,
+    Metadata => metadata::metadata,
+    OffsetCommit => offsets::commit,
+    OffsetFetch => offsets::fetch,
+    FindCoordinator => membership::find_coordinator,
+    JoinGroup => membership::join,
+    Heartbeat => membership::heartbeat,
+    LeaveGroup => membership::leave,
+    SyncGroup => membership::sync,
+    DescribeGroups => group_admin::describe_classic,
+    ListGroups => group_admin::list,
+    SaslHandshake 0..=1 => sasl::handshake,
+    ApiVersions => api_versions,
+    CreateTopics => topics::create,
+    DeleteTopics => topics::delete,
+    DeleteRecords => topics::delete_records,
+    InitProducerId => transactions::init_producer_id,
+    OffsetForLeaderEpoch => fetch::offset_for_leader_epoch,
+    AddPartitionsToTxn => transactions::add_partitions,
+    AddOffsetsToTxn => transactions::add_offsets,
+    EndTxn => transactions::end,
+    WriteTxnMarkers => transactions::write_markers,
+    TxnOffsetCommit => transactions::commit_offsets,
+    DescribeAcls 1..=3 => disabled::describe_acls,
+    CreateAcls 1..=3 => disabled::create_acls,
+    DeleteAcls 1..=3 => disabled::delete_acls,
+    DescribeConfigs => configs::describe,
     AlterConfigs 0..=2 => configs::replace,
-    CreatePartitions 0..=3 => topics::create_partitions,
-    DeleteGroups 0..=2 => group_admin::delete,
-    ElectLeaders 0..=2 => topics::elect_leaders,
-    IncrementalAlterConfigs 0..=1 => configs::alter,
-    OffsetDelete 0..=0 => offsets::delete,
+    AlterReplicaLogDirs 1..=2 => inspection::alter_replica_log_dirs,
+    DescribeLogDirs => inspection::describe_log_dirs,
+    SaslAuthenticate 0..=2 => sasl::authenticate,
+    CreatePartitions => topics::create_partitions,
+    CreateDelegationToken 1..=3 => disabled::create_token,
+    RenewDelegationToken 1..=2 => disabled::renew_token,
+    ExpireDelegationToken 1..=2 => disabled::expire_token,
+    DescribeDelegationToken 1..=3 => disabled::describe_tokens,
+    DeleteGroups => group_admin::delete,
+    ElectLeaders => topics::elect_leaders,
+    IncrementalAlterConfigs => configs::alter,
+    OffsetDelete => offsets::delete,
+    DescribeQuorum => inspection::describe_quorum,
     DescribeCluster 0..=2 => metadata::describe_cluster,
-    DescribeProducers 0..=0 => transaction_admin::describe_producers,
-    DescribeTransactions 0..=0 => transaction_admin::describe,
-    ListTransactions 0..=2 => transaction_admin::list,
-    ConsumerGroupHeartbeat 0..=1 => membership::consumer_heartbeat,
+    DescribeProducers => transaction_admin::describe_producers,
+    DescribeTransactions => transaction_admin::describe,
+    ListTransactions => transaction_admin::list,
+    ConsumerGroupHeartbeat => membership::consumer_heartbeat,
     ConsumerGroupDescribe 0..=1 => group_admin::describe_consumer,
+    ListConfigResources 0..=1 => configs::list_resources,
     DescribeTopicPartitions 0..=0 => metadata::describe_topic_partitions,
 }
 

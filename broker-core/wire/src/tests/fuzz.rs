@@ -29,11 +29,15 @@ const EXTREMES: [&[u8]; 12] = [
     &[0x7f, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff],
 ];
 
+pub fn inputs() -> u64 {
+    std::env::var("TRIAL_FUZZ_INPUTS").map_or(10_000, |count| count.parse().expect("a number"))
+}
+
 fn pick<'a, T>(random: &mut Random, all: &'a [T]) -> &'a T {
     &all[random.below(all.len() as u64) as usize]
 }
 
-fn mutate(random: &mut Random, valid: &[u8]) -> Vec<u8> {
+pub fn mutate(random: &mut Random, valid: &[u8]) -> Vec<u8> {
     let mut bytes = valid.to_vec();
     for _ in 0..*pick(random, &[1, 1, 2, 4]) {
         let at = random.below(bytes.len() as u64) as usize;
@@ -54,7 +58,7 @@ fn mutate(random: &mut Random, valid: &[u8]) -> Vec<u8> {
 
 #[test]
 fn no_mutated_frame_panics_or_gets_a_huge_response() {
-    let inputs: u64 = std::env::var("TRIAL_FUZZ_INPUTS").map_or(10_000, |count| count.parse().expect("a number"));
+    let inputs = inputs();
     let (mut host, names) = Host::populated();
     let samples: BTreeMap<(i16, i16), _> = every_version()
         .map(|(api, version)| ((api as i16, version), names.sample(api, version)))

@@ -93,7 +93,7 @@ impl Host {
             inputs: VecDeque::new(),
             files: BTreeMap::new(),
             config,
-            catalog: Catalog::default(),
+            catalog: Catalog::new(0),
             connection: FIRST_CONNECTION,
             session: Session::new(BROKER, 0),
             outcomes: Vec::new(),

@@ -15,6 +15,7 @@ mod batches;
 mod fuzz;
 mod host;
 mod limits;
+mod offsets_topic;
 mod pipelining;
 mod requests;
 mod transactions;

@@ -324,6 +324,10 @@ impl Names {
                 client_software_name[v 3..]: name(&self.new_topic),
                 client_software_version[v 3..]: name("1.0"),
             }),
+            ApiKey::SaslHandshake => of!(SaslHandshakeRequest {
+                mechanism: name("PLAIN")
+            }),
+            ApiKey::SaslAuthenticate => sample(v, SaslAuthenticateRequest::default()),
             ApiKey::CreateTopics => sample(v, self.create_topics()),
             ApiKey::DeleteTopics => of!(DeleteTopicsRequest {
                 topic_names[v 0..=5]: vec![topic()],
@@ -387,6 +391,57 @@ impl Names {
                 })],
                 response_partition_limit: 1,
             }),
+            ApiKey::DescribeLogDirs => of!(DescribeLogDirsRequest {
+                topics: Some(vec![message!(describe_log_dirs_request::DescribableLogDirTopic {
+                    topic: topic(),
+                    partitions: vec![0]
+                })])
+            }),
+            ApiKey::AlterReplicaLogDirs => of!(AlterReplicaLogDirsRequest {
+                dirs: vec![message!(alter_replica_log_dirs_request::AlterReplicaLogDir {
+                    path: name("/tmp/kafka-logs"),
+                    topics: vec![message!(alter_replica_log_dirs_request::AlterReplicaLogDirTopic {
+                        name: topic(),
+                        partitions: vec![0]
+                    })]
+                })]
+            }),
+            ApiKey::DescribeQuorum => of!(DescribeQuorumRequest {
+                topics: vec![message!(describe_quorum_request::TopicData {
+                    topic_name: name("__cluster_metadata"),
+                    partitions: vec![describe_quorum_request::PartitionData::default()]
+                })]
+            }),
+            ApiKey::ListConfigResources => of!(ListConfigResourcesRequest { resource_types[v 1..]: vec![2, 4] }),
+            ApiKey::DescribeAcls => of!(DescribeAclsRequest {
+                resource_type_filter: 1,
+                pattern_type_filter: 1,
+                operation: 1,
+                permission_type: 1
+            }),
+            ApiKey::CreateAcls => of!(CreateAclsRequest {
+                creations: vec![message!(create_acls_request::AclCreation {
+                    resource_type: 2,
+                    resource_name: name(&self.topic),
+                    operation: 3,
+                    permission_type: 3
+                })]
+            }),
+            ApiKey::DeleteAcls => of!(DeleteAclsRequest {
+                filters: vec![message!(delete_acls_request::DeleteAclsFilter {
+                    resource_type_filter: 1,
+                    pattern_type_filter: 1,
+                    operation: 1,
+                    permission_type: 1
+                })]
+            }),
+            ApiKey::CreateDelegationToken => of!(CreateDelegationTokenRequest {
+                owner_principal_name[v 3..]: Some(name("app")),
+                renewers: vec![create_delegation_token_request::CreatableRenewers::default()],
+            }),
+            ApiKey::RenewDelegationToken => sample(v, RenewDelegationTokenRequest::default()),
+            ApiKey::ExpireDelegationToken => sample(v, ExpireDelegationTokenRequest::default()),
+            ApiKey::DescribeDelegationToken => sample(v, DescribeDelegationTokenRequest::default()),
             ApiKey::AddPartitionsToTxn => sample(v, self.add_partitions(v, &[0])),
             ApiKey::AddOffsetsToTxn => sample(v, self.add_offsets()),
             ApiKey::EndTxn => sample(v, self.end(true)),

@@ -27,9 +27,37 @@ pub fn errors(shown: &str) -> Vec<i16> {
     codes.into_iter().filter(|code| *code != 0).collect()
 }
 
+/// The error that every request of a disabled feature gets.
+fn disabled(api: ApiKey) -> Option<i16> {
+    match api {
+        ApiKey::SaslHandshake | ApiKey::SaslAuthenticate => Some(34),
+        ApiKey::DescribeAcls | ApiKey::CreateAcls | ApiKey::DeleteAcls => Some(54),
+        ApiKey::CreateDelegationToken
+        | ApiKey::RenewDelegationToken
+        | ApiKey::ExpireDelegationToken
+        | ApiKey::DescribeDelegationToken => Some(64),
+        _ => None,
+    }
+}
+
+fn every_enabled_version() -> impl Iterator<Item = (ApiKey, i16)> {
+    every_version().filter(|(api, _)| disabled(*api).is_none())
+}
+
+#[test]
+fn every_version_of_a_disabled_feature_says_so() {
+    let (mut host, names) = Host::populated();
+    for (api, version) in every_version() {
+        let Some(error) = disabled(api) else { continue };
+        let sample = names.sample(api, version);
+        let shown = shown((api, version), &sample, host.exchange(sample.frame.clone()));
+        assert_eq!(errors(&shown), [error], "{api:?} {version}: {shown}");
+    }
+}
+
 #[test]
 fn every_version_succeeds() {
-    for (api, version) in every_version() {
+    for (api, version) in every_enabled_version() {
         let (mut host, names) = Host::populated();
         let sample = names.sample(api, version);
         let shown = shown((api, version), &sample, host.exchange(sample.frame.clone()));
@@ -48,6 +76,10 @@ fn every_version_succeeds() {
             (ApiKey::CreateTopics, 5..) => "num_partitions: 2, replication_factor: 1,",
             (ApiKey::CreateTopics, _) => "name: \"payments\"",
             (ApiKey::DeleteTopics, _) => "name: Some(\"orders\")",
+            (ApiKey::DescribeLogDirs, _) => "partition_index: 0, partition_size: 83,",
+            (ApiKey::DescribeQuorum, _) => "current_voters: [ReplicaState { replica_id: 1,",
+            (ApiKey::ListConfigResources, 0) => "config_resources: []",
+            (ApiKey::ListConfigResources, _) => "resource_name: \"orders\", resource_type: 2,",
             (ApiKey::DeleteRecords, _) => "low_watermark: 1,",
             (ApiKey::InitProducerId, _) => "producer_id: 1, producer_epoch: 0,",
             (ApiKey::EndTxn, 5) => "producer_id: 0, producer_epoch: 1,",
@@ -75,7 +107,7 @@ fn every_version_succeeds() {
 fn every_version_reports_what_does_not_exist() {
     use ErrorCode as E;
     let mut wrong = Vec::new();
-    for (api, version) in every_version() {
+    for (api, version) in every_enabled_version() {
         let (mut host, _) = Host::populated();
         let sample = Names::unknown().sample(api, version);
         let shown = shown((api, version), &sample, host.exchange(sample.frame.clone()));
@@ -91,6 +123,7 @@ fn every_version_reports_what_does_not_exist() {
             (ApiKey::ApiVersions, 3..) => E::InvalidRequest,
             (ApiKey::OffsetFetch | ApiKey::DescribeGroups | ApiKey::ListGroups | ApiKey::ApiVersions, _) => E::None,
             (ApiKey::InitProducerId | ApiKey::DescribeCluster | ApiKey::FindCoordinator, _) => E::None,
+            (ApiKey::DescribeLogDirs | ApiKey::DescribeQuorum | ApiKey::ListConfigResources, _) => E::None,
             (ApiKey::AddOffsetsToTxn | ApiKey::EndTxn, _) => E::InvalidProducerIdMapping,
             (ApiKey::DescribeTransactions, _) => E::TransactionalIdNotFound,
             (ApiKey::ListTransactions, _) => E::None,
@@ -107,7 +140,7 @@ fn every_version_reports_what_does_not_exist() {
 #[test]
 fn every_version_passes_on_the_errors_of_the_broker() {
     let (host, names) = Host::populated();
-    for (api, version) in every_version() {
+    for (api, version) in every_enabled_version() {
         for error in [
             ErrorCode::NotCoordinator,
             ErrorCode::NotController,
@@ -116,8 +149,9 @@ fn every_version_passes_on_the_errors_of_the_broker() {
             let sample = names.sample(api, version);
             let outcome = host.canned(sample.frame.clone(), |request| request.error_response(error));
             let shown = shown((api, version), &sample, outcome);
-            // It asks about no topic, and the core's Metadata has no other place for an error.
-            let expected = Vec::from_iter((api != ApiKey::DescribeCluster).then_some(error as i16));
+            // These name no topic, and the core's Metadata has no other place for an error.
+            let is_lost = matches!(api, ApiKey::DescribeCluster | ApiKey::ListConfigResources);
+            let expected = Vec::from_iter((!is_lost).then_some(error as i16));
             assert_eq!(errors(&shown), expected, "{api:?} {version}: {shown}");
         }
     }
@@ -203,7 +237,7 @@ fn an_unknown_version_of_api_versions_is_answered_in_version_0() {
 #[test]
 fn any_other_unknown_version_or_api_closes_the_connection() {
     let (mut host, names) = Host::populated();
-    for (key, version) in [(0_i16, 2_i16), (0, 14), (3, -1), (27, 0), (29, 1), (999, 0)] {
+    for (key, version) in [(0_i16, 2_i16), (0, 14), (3, -1), (27, 0), (29, 0), (52, 0), (999, 0)] {
         let mut request = frame(9, &names.produce(9, 1, batch(&[b"a"]).bytes().clone())).to_vec();
         request.splice(..4, [key.to_be_bytes(), version.to_be_bytes()].concat());
         assert_eq!(

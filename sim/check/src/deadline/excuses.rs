@@ -1,4 +1,5 @@
-//! Which disturbances excuse whom. A new kind of disturbance needs one row in [`Excuses::cover`], and no change in a rule.
+//! Which disturbances excuse whom. A new kind of disturbance needs one row in [`Excuses::cover`], and no change in a
+//! rule.
 
 use broker_core::types::NodeId;
 

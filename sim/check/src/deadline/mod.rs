@@ -4,8 +4,8 @@
 //! [`Scene::is_overdue`] about it, or keeps it in [`Obligations`] until it is met. Only this module knows what a fault
 //! excuses and how much [`slack`] a deadline gets.
 //!
-//! A fault or congestion excuses only the nodes that it affects, and only while it lasts: the budget starts again when it
-//! ends. A wrong clock excuses no timer at all, because a timer is measured on the clock of its node.
+//! A fault or congestion excuses only the nodes that it affects, and only while it lasts: the budget starts again when
+//! it ends. A wrong clock excuses no timer at all, because a timer is measured on the clock of its node.
 
 mod excuses;
 #[cfg(test)]

@@ -110,7 +110,9 @@ impl SendOrder {
         let node = site.model.sends.nodes[send.program as usize];
         let mut setbacks = self.setbacks.get(&(node, site.partition.id)).into_iter().flatten();
         // With a producer's batches, a leader loses what it needs to recognise one that comes again or late.
-        let lost = Harm::LostBatches.during(start.time, commit.at.time);
+        // A loss after the append explains nothing: the batch may be committed again once it has come back.
+        let append = site.partition.append_of_record(send.uid, site.offset, Some(commit.at));
+        let lost = Harm::LostBatches.during(start.time, append.map_or(commit.at, |append| append.at).time);
         let producer = site.partition.ledger.producer_at(site.offset);
         match Ruling::any(producer.map(|producer| site.partition.excuse(lost.producer(producer)))) {
             Ruling::Violation

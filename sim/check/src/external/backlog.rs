@@ -47,7 +47,8 @@ pub(crate) fn waits(model: &Model, nodes: &Nodes, now: At) -> Vec<String> {
     waits
 }
 
-/// Whether an input partition has records that no program has received. A service with a sink may keep its offsets there.
+/// Whether an input partition has records that no program has received. A service with a sink may keep its offsets
+/// there.
 fn is_unread(model: &Model, pipeline: &Pipelined) -> bool {
     pipeline.input_partitions(model).any(|partition| {
         let cursors = model.external.reads.cursors(partition.id);

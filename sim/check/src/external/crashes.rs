@@ -48,8 +48,8 @@ impl CrashLoops {
         (streak.failures == CRASHES).then(|| core::mem::take(&mut streak.last))
     }
 
-    /// A record that has ended two runs, and is still not committed. With long session timeouts, `settle` leaves no time for
-    /// a third.
+    /// A record that has ended two runs, and is still not committed. With long session timeouts, `settle` leaves no
+    /// time for a third.
     pub fn unresolved(&mut self, model: &Model) -> Option<Evidence> {
         let is_uncommitted = |uid| {
             let location = model.sends.find(uid).and_then(|send| send.location());

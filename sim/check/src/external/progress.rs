@@ -65,7 +65,7 @@ impl Rule for Programs {
             Environment::Failed(failure) => self.report_failure(scene, model, failure),
             Environment::HostLagged(lag) => self.lag = self.lag.max(*lag),
             Environment::Started => _ = self.refusing.remove(&scene.node),
-            Environment::Healed | Environment::Ended | Environment::Listed(_) => {}
+            Environment::Healed | Environment::Ended | Environment::Listed(_) | Environment::SchemaRegistered(_) => {}
             _ => self.had_faults = true,
         }
         if matches!(event, Environment::Killed | Environment::Ended) && model.brokers.contains_key(&scene.node) {
@@ -133,7 +133,8 @@ impl Rule for Programs {
 }
 
 impl Programs {
-    /// Whether some brokers refuse connections, others have taken over all of their partitions, and there is no other fault.
+    /// Whether some brokers refuse connections, others have taken over all of their partitions, and there is no other
+    /// fault.
     fn has_failed_over(&self, scene: &Scene<'_>, model: &Model) -> bool {
         let (nodes, now) = (scene.nodes, scene.at.time);
         let is_fine = |node: &NodeId| self.refusing.contains(node) || nodes.was_stopped(*node) || nodes.is_awake(*node);
@@ -205,12 +206,7 @@ impl Programs {
         };
         let (mut lines, (suspect, records), at) = (failure.lines(), causes::last_records(scene, model), scene.at);
         let mut text = format!("{name} {}", lines.next().unwrap_or_default());
-        text.extend(
-            lines
-                .clone()
-                .next_back()
-                .map(|line| format!(" after printing `{}`", line.trim())),
-        );
+        text.extend(causes::error_line(lines.clone()).map(|line| format!(" after printing `{line}`")));
         text.extend(records.first().map(|record| format!("; {}", record.text)));
         let printed = lines.map(|line| Line {
             at,

@@ -89,8 +89,8 @@ impl Rule for SkippedProcessing {
         if clause == Some(Clause::CommitBeforeForwarding) {
             return;
         }
-        // So may the previous one, which was not judged if the group had not started on the new partition. A commit that
-        // was lost with its coordinator did not replace it.
+        // So may the previous one, which was not judged if the group had not started on the new partition. A commit
+        // that was lost with its coordinator did not replace it.
         let stands = |commit: &&OffsetCommit| {
             commit.stored_at.is_none() || commit.is_on(model, scene.node) || commit.is_replicated(model)
         };

@@ -94,8 +94,8 @@ pub(super) fn is_expired(nodes: &Nodes, now: SimTime, partition: &Partition, log
     newest <= expired_until(nodes, now, partition)
 }
 
-/// The newest timestamp with which a producer may have expired. Kafka goes by the timestamp of its last batch, not by the
-/// time of the append (`ProducerStateManager.isProducerExpired`).
+/// The newest timestamp with which a producer may have expired. Kafka goes by the timestamp of its last batch, not by
+/// the time of the append (`ProducerStateManager.isProducerExpired`).
 fn expired_until(nodes: &Nodes, now: SimTime, partition: &Partition) -> i64 {
     // A replica whose clock was ahead for a moment has forgotten it for good.
     let replicas = partition.replicas.iter().map(|replica| replica.node);

@@ -109,7 +109,8 @@ impl<'a> Partition {
         Update::Appended(change)
     }
 
-    /// A follower copied a cleaned batch. A marker that is gone from it matters if the follower has records of its transaction.
+    /// A follower copied a cleaned batch. A marker that is gone from it matters if the follower has records of its
+    /// transaction.
     fn note_missed_markers(&mut self, scene: &Scene<'_>, slot: usize, batch: &RecordBatch, originals: &[Batch]) {
         if batch.end_txn_marker().is_some() || self.ledger.transactions.is_empty() {
             return;

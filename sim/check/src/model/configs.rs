@@ -25,7 +25,8 @@ impl Model {
                 (state.elr, state.last_known_leader) = (ReplicaSet::default(), None);
             }
             partition.promise = partition.promise.during_change_to(&new);
-            // The controller elects by the new config at once. A real administrator may have asked for an unclean election.
+            // The controller elects by the new config at once. A real administrator may have asked for an unclean
+            // election.
             if !partition.unclean_pending && !self.contract.is_from_wire {
                 partition.promise.may_elect_unclean = new.may_elect_unclean;
             }

@@ -1,8 +1,8 @@
 //! Damage: what a loss, a reset or a recreation has harmed, with its cause and its extent.
 //!
-//! The model records damage on the partition that it affects. A rule describes the damage that would explain its finding,
-//! as an [`Extent`], and asks [`Partition::excuse`] whether there is any. So a loss excuses nothing about another log,
-//! producer or group, about other offsets, or at another time.
+//! The model records damage on the partition that it affects. A rule describes the damage that would explain its
+//! finding, as an [`Extent`], and asks [`Partition::excuse`] whether there is any. So a loss excuses nothing about
+//! another log, producer or group, about other offsets, or at another time.
 
 use core::ops::Range;
 

@@ -68,7 +68,8 @@ impl Disturbances {
             Environment::Healed
             | Environment::ClockChanged(_)
             | Environment::HostLagged(_)
-            | Environment::Listed(_) => return,
+            | Environment::Listed(_)
+            | Environment::SchemaRegistered(_) => return,
             Environment::FaultBegan(name, effect) => {
                 return self.begin(at, Cause::Fault(name.clone(), effect.clone()), None);
             }

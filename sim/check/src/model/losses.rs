@@ -34,7 +34,8 @@ impl Lost {
 }
 
 impl Model {
-    /// Records the damage of what was lost before `step`. Within a step, a coordinator may trace a record after its commit.
+    /// Records the damage of what was lost before `step`. Within a step, a coordinator may trace a record after its
+    /// commit.
     #[inline]
     pub fn assess_losses(&mut self, step: u64) {
         if self.unassessed.first().is_some_and(|(at, _)| at.step < step) {
@@ -114,7 +115,8 @@ impl Model {
 
     fn damage_groups(&mut self, lost: &Lost) {
         let (log, (end, since)) = (&self.partitions[lost.log], lost.cut);
-        // A coordinator collects records before it appends them, so the lost ones are the changes since the last batch left.
+        // A coordinator collects records before it appends them, so the lost ones are the changes since the last batch
+        // left.
         let left = log.ledger.batches[..log.ledger.count_below(end)].last();
         let (written, mut damage) = (left.map_or(SimTime(0), |batch| log.append_time(batch)), Vec::new());
         for index in self.groups.stored_in(log.id.partition) {

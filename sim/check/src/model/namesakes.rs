@@ -1,5 +1,5 @@
-//! Topics that are deleted and created again. Clients, committed offsets and transactions know partitions by name, so the
-//! partitions of the old and the new topic are *namesakes*.
+//! Topics that are deleted and created again. Clients, committed offsets and transactions know partitions by name, so
+//! the partitions of the old and the new topic are *namesakes*.
 
 use broker_core::sorted::SortedSet;
 use broker_core::types::{NodeId, Offset, TopicPartition};
@@ -30,13 +30,29 @@ impl Model {
         others.any(|other| other.ledger.ever_end >= offset)
     }
 
-    /// Whether the partition is one of a present topic. A client that has known a deleted topic may name partitions that the
-    /// recreated one lacks.
+    /// Whether the commit that moved the group past this offset may have been a position in the deleted topic.
+    pub fn is_below_old_position(&self, group: usize, partition: &Partition, offset: Offset) -> bool {
+        let (id, offsets) = (partition.id, &self.groups.list()[group].offsets);
+        let beyond = offsets
+            .of(id)
+            .iter()
+            .rev()
+            .map_while(|commit| Some((commit.at, commit.offset.filter(|end| *end > offset)?)));
+        beyond.last().is_some_and(|(committed, end)| {
+            let requests = self.namesakes(id).filter_map(|other| offsets.requested_at(other, end));
+            let requested = requests.filter(|at| *at < committed).max().unwrap_or(committed);
+            self.may_be_inherited(id, end) && partition.is_damaged(Harm::Recreated.since(requested.time))
+        })
+    }
+
+    /// Whether the partition is one of a present topic. A client that has known a deleted topic may name partitions
+    /// that the recreated one lacks.
     pub fn exists(&self, partition: &Partition) -> bool {
         partition.deleted.is_none() && (partition.state.is_some() || self.predecessors(partition).next().is_none())
     }
 
-    /// Whether a record that `node` sent at that time may be for a partition that only a deleted topic of this name had.
+    /// Whether a record that `node` sent at that time may be for a partition that only a deleted topic of this name
+    /// had.
     pub fn has_lost_partition(&self, topic: &str, node: NodeId, sent: SimTime) -> bool {
         let present = || self.partitions_of(topic).filter(|partition| self.exists(partition));
         let is_replaced = |old: &Partition| present().any(|new| new.id.partition == old.id.partition);
@@ -69,7 +85,8 @@ impl Model {
         deleted.filter(|other| other.topic == partition.topic)
     }
 
-    /// Producers must reach the partitions that a topic is recreated with. A broker may give it fewer than the scenario did.
+    /// Producers must reach the partitions that a topic is recreated with. A broker may give it fewer than the scenario
+    /// did.
     pub(super) fn count_recreated(&mut self, scene: &Scene<'_>, id: TopicPartition) {
         let index = self.place(id);
         let (partition, first) = (&self.partitions[index], self.find(TopicPartition::new(id.topic, 0)));
@@ -95,8 +112,8 @@ impl Model {
         }
     }
 
-    /// Ends that damage once no broker and no group member goes by the deleted topic. `is_delivered` says whether all that
-    /// was sent at a time has arrived.
+    /// Ends that damage once no broker and no group member goes by the deleted topic. `is_delivered` says whether all
+    /// that was sent at a time has arrived.
     pub fn end_recreations(&mut self, scene: &Scene<'_>, is_delivered: impl Fn(SimTime) -> bool) {
         if self.deleted.is_empty() {
             return;

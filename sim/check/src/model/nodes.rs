@@ -175,6 +175,7 @@ impl Nodes {
             | Environment::FaultEnded(_)
             | Environment::HostLagged(_)
             | Environment::Listed(_)
+            | Environment::SchemaRegistered(_)
             | Environment::Healed => return None,
         };
         let node = self.affected.entry(node).or_default();

@@ -276,8 +276,8 @@ impl<'a> ReplicaRef<'a> {
         !ledger.versions.is_empty() && !log.shares(&ledger.batches, count_below(log.batches(), self.high_watermark))
     }
 
-    /// Whether compaction may have removed what was appended at that time, in favour of something that this log lacks: a
-    /// newer batch of the same producer, or without one, any newer record.
+    /// Whether compaction may have removed what was appended at that time, in favour of something that this log lacks:
+    /// a newer batch of the same producer, or without one, any newer record.
     pub fn may_have_compacted(self, producer: Option<ProducerId>, appended: SimTime) -> bool {
         let (partition, log) = (self.partition, &self.mirror);
         let harm = producer.map_or(Harm::LostRecords, |_| Harm::LostBatches);

@@ -1,8 +1,9 @@
-//! Each input of a service has the outputs that its guarantee promises, whoever the worker is and wherever the output goes.
+//! Each input of a service has the outputs that its guarantee promises, for any kind of worker and of output.
 //!
-//! A [`Service`] groups its inputs and outputs by id. It says of each input whether it is owed an output ([`Duty`]), and of
-//! each output what became of it ([`Fate`]). [`judge`] compares the two, and knows nothing else about them: they need not be
-//! records. [`workers`] are Trial's own programs, which name the input of each output, and [`pipelines`] are matched by content.
+//! A [`Service`] groups its inputs and outputs by id. It says of each input whether it is owed an output ([`Duty`]),
+//! and of each output what became of it ([`Fate`]). [`judge`] compares the two, and knows nothing else about them: they
+//! need not be records. [`workers`] are Trial's own programs, which name the input of each output, and [`pipelines`]
+//! are matched by content.
 
 mod pipelines;
 mod workers;
@@ -19,7 +20,8 @@ use crate::rule::{Rule, Tier};
 use crate::scenario::Guarantee;
 use crate::verdict::{Check, Clause, Count, Ruling};
 
-/// missing-output, duplicate-output, invented-output, output-order, exactly-once-count, exactly-once-order, and aborted-read for an input.
+/// missing-output, duplicate-output, invented-output, output-order, exactly-once-count, exactly-once-order, and
+/// aborted-read for an input.
 #[derive(Default)]
 pub(crate) struct Outputs {
     /// What could not be checked.
@@ -157,7 +159,8 @@ impl<S: Service> Matched<S> {
     }
 }
 
-/// Compares the inputs and outputs of one id. With a `doubt`, an output that seems to be missing may exist for that reason.
+/// Compares the inputs and outputs of one id. With a `doubt`, an output that seems to be missing may exist for that
+/// reason.
 fn judge<S: Service>(
     scene: &mut Scene<'_>,
     service: &S,

@@ -1,5 +1,5 @@
-//! Trial's own programs, which name the input of each output. With transactions they promise exactly one output for each
-//! input, in the order of the inputs, and without them at least one.
+//! Trial's own programs, which name the input of each output. With transactions they promise exactly one output for
+//! each input, in the order of the inputs, and without them at least one.
 
 use std::collections::BTreeMap;
 

@@ -12,8 +12,8 @@ use crate::model::{Model, ReplicaRef, Scene};
 use crate::rule::{Rule, Tier, violation};
 use crate::verdict::Check;
 
-/// wrong-answer: a successful IncrementalAlterConfigs request is in the committed metadata. All other rules take a topic's
-/// settings from there.
+/// wrong-answer: a successful IncrementalAlterConfigs request is in the committed metadata. All other rules take a
+/// topic's settings from there.
 #[derive(Default)]
 pub(crate) struct AlteredConfigs(Vec<Committed>);
 

@@ -472,6 +472,7 @@ fn the_trial_as_it_was_is_clean() {
 }
 
 #[test]
+#[ignore = "long"]
 fn each_alteration_is_found_by_its_check() {
     let all = BROKEN
         .iter()

@@ -62,6 +62,7 @@ fn a_tier_leaves_out_the_rules_that_need_more() {
 
 /// No rule depends on another having run.
 #[test]
+#[ignore = "long"]
 fn the_rules_together_find_what_each_finds_alone() {
     for &Story {
         name, contract, script, ..

@@ -82,7 +82,7 @@
 //! group Stable 3 2        the coordinator states state, epoch and number of members
 //! member w1 3 0,1         it gives w1 partitions 0 and 1 of `orders` in epoch 3 (`releasing 2` after it: once 2 is given up;
 //!                         `as i`: its instance id is i; `by 1`: the deposed coordinator on broker 1 does)
-//! remove w1 Left          it removes the member
+//! remove w1 Left          it removes the member (`by 1`: as above)
 //! expire 0                it gives up the position in partition 0, as too old (`drop 0`: as one of a deleted topic)
 //! w1 owns 0,1             the member takes these (`w1 gives 0`, `w1 loses 0`)
 //! w1 fetched 0 5 / w1 fetched 0 -    the coordinator answers it with the position in partition 0
@@ -377,11 +377,14 @@ pub fn scenario(contract: Contract) -> Scenario {
     let more: &[&str] = if copies { &["retry", "dead"] } else { &[] };
     let topics = ["orders"].iter().chain(more);
     Scenario {
+        security: None,
         time: None,
         directory: None,
         command: None,
         programs: Vec::new(),
         pipelines: Vec::new(),
+        schemas: Vec::new(),
+        registry: Default::default(),
         evidence: crate::scenario::Evidence::Clients,
         wall_clock: None,
         failure: None,
@@ -425,6 +428,11 @@ pub fn scenario(contract: Contract) -> Scenario {
             value: None,
             values: Vec::new(),
             values_file: None,
+            value_schema: None,
+            value_serializer: None,
+            key_schema: None,
+            key_template: None,
+            key_serializer: None,
             id_field: None,
             odd: None,
             header_values: Vec::new(),

@@ -219,7 +219,7 @@ impl Stage {
                     member: words[0].into(),
                     cause,
                 });
-                self.fact(coordinator, removed);
+                self.fact(option(words, "by").map_or(coordinator, node), removed);
             }
             "expire" => {
                 self.offsets_append(&[words[0]]);

@@ -1,5 +1,5 @@
-//! wrong-answer: a transaction coordinator's responses follow from the state in its log. It serves the current producer and
-//! no other, and gives a retry the result of the request that it repeats (KIP-98, KIP-360, KIP-890).
+//! wrong-answer: a transaction coordinator's responses follow from the state in its log. It serves the current producer
+//! and no other, and gives a retry the result of the request that it repeats (KIP-98, KIP-360, KIP-890).
 
 use broker_core::protocol::{
     EndTxnRequest, ErrorCode, InitProducerIdRequest, InitProducerIdResponse, Request, Response,

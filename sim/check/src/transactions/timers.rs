@@ -1,5 +1,6 @@
-//! setting-not-kept: a coordinator's first scan after `transaction.timeout.ms` aborts a transaction, and its first after
-//! `transactional.id.expiration.ms` removes an idle id. The timeout counts from the first partition, also across a failover.
+//! setting-not-kept: a coordinator's first scan after `transaction.timeout.ms` aborts a transaction, and its first
+//! after `transactional.id.expiration.ms` removes an idle id. The timeout counts from the first partition, also across
+//! a failover.
 
 use broker_core::config::millis;
 use broker_core::sorted::SortedMap;

@@ -2,9 +2,10 @@
 
 mod processes;
 
+use std::ffi::OsString;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, Receiver, Sender, TryRecvError};
@@ -12,12 +13,14 @@ use std::time::{Duration, Instant};
 
 use mio::Waker;
 use sim_history::history::SimTime;
+use sim_security::{Files, Realm};
 use sim_world::world::external::{Arrival, Emission};
 
-use crate::command::{Addresses, Command};
+use crate::command::{Addresses, Command, Secrets};
+use crate::control::Token;
 use crate::listener::Listener;
 use crate::pacing::{Paced, Request, Tick};
-use crate::server::{Server, WAKER, raise_file_limit};
+use crate::server::{Schemas, Server, WAKER, raise_file_limit};
 use processes::Processes;
 
 /// The world may run this far ahead of real time, which is the resolution of a poll's timeout.
@@ -37,8 +40,16 @@ pub struct Options {
     pub port: u16,
     /// The port of the control endpoint, or 0.
     pub control_port: u16,
+    /// The address of the control endpoint unless it is on 127.0.0.1, and the token that it then requires.
+    pub control_bind: Option<(IpAddr, Token)>,
+    /// The port of each broker that client 0 is told to connect to. Empty for those that they listen on.
+    pub advertised_ports: Vec<u16>,
     /// How many brokers there are.
     pub brokers: u32,
+    /// What the schema registry holds at the start.
+    pub registry: sim_schemas::Registry,
+    /// Its port, or 0.
+    pub registry_port: u16,
     /// What to run for each client. One without a command counts as having exited, except client 0.
     pub commands: Vec<Option<Command>>,
     /// For `TRIAL_SEED`.
@@ -97,17 +108,34 @@ impl Reactor {
                 listeners.push(Listener::bind(SocketAddr::new(options.bind, port))?);
             }
         }
-        let control = Listener::bind((Ipv4Addr::LOCALHOST, options.control_port).into())?;
+        let (control_ip, token) = options.control_bind.unzip();
+        let control_ip = control_ip.unwrap_or(Ipv4Addr::LOCALHOST.into());
+        let control = Listener::bind((control_ip, options.control_port).into())?;
+        let control_ip = if control_ip.is_unspecified() {
+            Ipv4Addr::LOCALHOST.into()
+        } else {
+            control_ip
+        };
         let ports = listeners
             .chunks(options.brokers as usize)
             .map(|of| of.iter().map(Listener::port).collect());
-        let addresses = Addresses {
+        let registry = Listener::bind((Ipv4Addr::LOCALHOST, options.registry_port).into())?;
+        let mut addresses = Addresses {
+            registry: format!("http://127.0.0.1:{}", registry.port()),
+            has_schemas: !options.registry.is_empty(),
             host: options.host,
             ports: ports.collect(),
-            control: format!("http://127.0.0.1:{}", control.port()),
+            control: format!("http://{}", SocketAddr::new(control_ip, control.port())),
         };
+        if !options.advertised_ports.is_empty() {
+            addresses.ports[0] = options.advertised_ports;
+        }
         let ((request, requests), (ticks, tick)) = (mpsc::channel(), mpsc::channel());
-        let server = Server::new(listeners, options.brokers as usize, control)?;
+        let schemas = Schemas::new(registry, options.registry);
+        let mut server = Server::new(listeners, options.brokers as usize, control, schemas)?;
+        if let Some(token) = token {
+            server.require(token);
+        }
         let paced = Paced::new(request, tick, Waker::new(server.registry(), WAKER)?);
         let reactor = Reactor {
             server,
@@ -124,10 +152,26 @@ impl Reactor {
         Ok((reactor, paced))
     }
 
+    /// Secures the brokers' ports, and writes the clients' files to `folder`.
+    ///
+    /// # Errors
+    /// When they cannot be written.
+    pub fn secure(&mut self, realm: Realm, folder: &Path) -> io::Result<Files> {
+        realm.write_files(folder)?;
+        Secrets::share(&realm, folder, &mut self.processes.commands);
+        Ok(self.server.sockets.realm.insert(realm).files(folder))
+    }
+
     /// Where it listens.
     #[must_use]
     pub fn addresses(&self) -> &Addresses {
         &self.addresses
+    }
+
+    /// The environment variables of the command of client 0.
+    #[must_use]
+    pub fn variables(&self) -> Vec<(OsString, OsString)> {
+        self.processes.variables(0)
     }
 
     /// Serves until its [`Paced`] is dropped, and then kills the processes that are left. `ready` is called when the cluster
@@ -208,8 +252,7 @@ impl Reactor {
             Some((_, Stop::Abort)) => arrivals.push(Arrival::Abort("it was interrupted".to_owned())),
             None => {}
         }
-        self.processes
-            .report_exits(now, |client| self.server.sockets.is_connected(client), arrivals);
+        self.processes.report_exits(now, &self.server.sockets, arrivals);
     }
 
     /// Lets the world go on if its time has come or anything has arrived.

@@ -1,6 +1,7 @@
 //! The processes of a trial's clients: orders from the world, and exits back to it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Instant;
 
@@ -9,10 +10,11 @@ use sim_world::world::external::{Arrival, Order};
 
 use crate::command::{Addresses, Command, LINGER, Watch};
 use crate::process::Process;
+use crate::server::Sockets;
 use crate::tail::Tail;
 
 pub(super) struct Processes {
-    commands: Vec<Option<Command>>,
+    pub commands: Vec<Option<Command>>,
     addresses: Addresses,
     seed: u64,
     state: PathBuf,
@@ -46,6 +48,11 @@ impl Processes {
             dying: Vec::new(),
             exits: Vec::new(),
         }
+    }
+
+    pub fn variables(&self, client: usize) -> Vec<(OsString, OsString)> {
+        let variables = |command: &Command| command.variables(client, &self.addresses, self.seed, &self.state);
+        self.commands[client].as_ref().map(variables).unwrap_or_default()
     }
 
     /// The cluster is ready.
@@ -91,8 +98,9 @@ impl Processes {
         let failure = match &self.commands[client] {
             None if client == 0 => return,
             None => None,
+            Some(command) if command.argv.is_empty() => return,
             Some(command) => {
-                let variables = command.variables(client, &self.addresses, self.seed, &self.state);
+                let variables = self.variables(client);
                 match Process::spawn(command, run, &variables) {
                     Ok(process) => return self.dying.extend(self.running.insert(client, process)),
                     Err(error) => Some(command.start_failure(&error)),
@@ -108,7 +116,7 @@ impl Processes {
         });
     }
 
-    pub fn report_exits(&mut self, now: Instant, is_connected: impl Fn(usize) -> bool, arrivals: &mut Vec<Arrival>) {
+    pub fn report_exits(&mut self, now: Instant, sockets: &Sockets, arrivals: &mut Vec<Arrival>) {
         for (&client, process) in &self.running {
             let has_announced = |command: &Command| command.has_announced(&process.tails);
             if !self.announced.contains(&client) && self.commands[client].as_ref().is_some_and(has_announced) {
@@ -136,7 +144,12 @@ impl Processes {
         };
         let is_read = |exit: &Exit| {
             let needs_output = exit.failure.is_some() || is_listing(exit);
-            !is_connected(exit.client) && (!needs_output || exit.tails.iter().all(Tail::is_complete))
+            let may_send = match &self.commands[exit.client] {
+                Some(command) if !command.argv.is_empty() => sockets.is_connected(exit.client),
+                // The clients of `serve` live on, and need not close their connections.
+                _ => sockets.is_connected(exit.client) && sockets.has_backlog(),
+            };
+            !may_send && (!needs_output || exit.tails.iter().all(Tail::is_complete))
         };
         let due = self
             .exits

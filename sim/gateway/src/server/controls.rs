@@ -18,6 +18,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) struct Controls {
     listener: Listener,
+    pub secret: Option<control::Token>,
     exchanges: BTreeMap<u64, Exchange>,
     opened: u64,
     /// The exchanges whose requests the world has yet to answer, oldest first.
@@ -40,6 +41,7 @@ impl Controls {
     pub fn new(listener: Listener) -> Controls {
         Controls {
             listener,
+            secret: None,
             exchanges: BTreeMap::new(),
             opened: 0,
             asked: VecDeque::new(),
@@ -68,7 +70,7 @@ impl Controls {
             if let Stage::Reading(request) = &mut exchange.stage {
                 let room = (MAX_REQUEST + 1 - request.len()) as u64;
                 let read = (&mut exchange.stream).take(room).read_to_end(request);
-                match control::parse(request) {
+                match control::parse(request, self.secret.as_ref()) {
                     None => {
                         return read.is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
                             && now < exchange.deadline;

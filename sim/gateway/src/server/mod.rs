@@ -1,6 +1,7 @@
-//! The brokers' ports and the control endpoint. The time comes in as an argument, so it may be virtual.
+//! The brokers' ports, the control endpoint and the schema registry. The time is an argument, so it may be virtual.
 
 mod controls;
+mod schemas;
 mod sockets;
 
 use std::io;
@@ -11,7 +12,8 @@ use sim_world::world::external::{Arrival, Emission};
 
 use crate::listener::Listener;
 use controls::Controls;
-use sockets::Sockets;
+pub(crate) use schemas::Schemas;
+pub(crate) use sockets::Sockets;
 
 pub(crate) const WAKER: Token = Token(0);
 /// The kinds of the other tokens, in their two lowest bits. Those of kind 0 are left to the owner of the server.
@@ -28,19 +30,32 @@ pub(crate) struct Server {
     events: Events,
     pub sockets: Sockets,
     controls: Controls,
+    schemas: Schemas,
 }
 
 impl Server {
     /// `listeners` are by client, and then by broker. They refuse connections until the world opens them.
-    pub fn new(listeners: Vec<Listener>, brokers: usize, mut control: Listener) -> io::Result<Server> {
+    pub fn new(
+        listeners: Vec<Listener>,
+        brokers: usize,
+        mut control: Listener,
+        mut schemas: Schemas,
+    ) -> io::Result<Server> {
         let poll = Poll::new()?;
         control.set_open(true, poll.registry(), token(CONTROL, 0))?;
+        schemas.listener.set_open(true, poll.registry(), token(CONTROL, 0))?;
         Ok(Server {
             poll,
+            schemas,
             events: Events::with_capacity(256),
             sockets: Sockets::new(listeners, brokers),
             controls: Controls::new(control),
         })
+    }
+
+    /// Makes the control endpoint refuse requests without this token.
+    pub fn require(&mut self, secret: crate::control::Token) {
+        self.controls.secret = Some(secret);
     }
 
     pub fn registry(&self) -> &Registry {
@@ -56,11 +71,13 @@ impl Server {
     }
 
     /// A token for a descriptor of the owner's.
+    #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
     pub fn own_token(number: usize) -> Token {
         token(0, number as u64 + 1)
     }
 
     /// The numbers of the owner's descriptors that [`Server::wait`] found ready.
+    #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
     pub fn own_events(&self) -> impl Iterator<Item = usize> {
         let tokens = self.events.iter().map(|event| event.token().0);
         tokens
@@ -76,7 +93,10 @@ impl Server {
             match token & 3 {
                 LISTENER => self.sockets.accept(token >> 2, registry, now, arrivals),
                 CONNECTION => self.sockets.touch(token as u64 >> 2),
-                CONTROL => self.controls.serve(registry, now, arrivals),
+                CONTROL => {
+                    self.controls.serve(registry, now, arrivals);
+                    self.schemas.serve(registry, now, arrivals);
+                }
                 _ => {}
             }
         }
@@ -90,6 +110,8 @@ impl Server {
             Emission::Listening { broker, is_open } => self.sockets.set_open(broker, is_open, self.poll.registry())?,
             Emission::Finished { connection, response } => self.sockets.finish(connection, response),
             Emission::Close { connection, reason } => self.sockets.close(connection, reason, now),
+            Emission::LoginStep { connection, wall } => self.sockets.answer_login(connection, wall.0),
+            Emission::Revoked { user, is_revoked } => self.sockets.set_revoked(&user, is_revoked),
             Emission::Reply(result) => self.controls.reply(result),
             Emission::Ready | Emission::Process { .. } | Emission::Clocks { .. } | Emission::Fork(_) => {}
         }
@@ -100,6 +122,7 @@ impl Server {
     pub fn keep_house(&mut self, now: Instant, arrivals: &mut Vec<Arrival>) {
         self.sockets.keep_house(self.poll.registry(), now, arrivals);
         self.controls.serve(self.poll.registry(), now, arrivals);
+        self.schemas.serve(self.poll.registry(), now, arrivals);
     }
 }
 

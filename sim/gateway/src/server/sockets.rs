@@ -7,9 +7,11 @@ use std::time::Instant;
 use broker_core::types::NodeId;
 use bytes::Bytes;
 use mio::Registry;
+use sim_security::Realm;
 use sim_world::world::external::Arrival;
 
 use super::{CONNECTION, LISTENER, token};
+use crate::channel::Channel;
 use crate::connection::{Connection, Ended};
 use crate::listener::{Listener, register};
 
@@ -25,6 +27,8 @@ pub(crate) struct Sockets {
     /// By client, and then by broker.
     listeners: Vec<Listener>,
     brokers: usize,
+    /// Without it, connections are plaintext and anonymous.
+    pub realm: Option<Realm>,
     connections: BTreeMap<u64, Connection>,
     opened: u64,
     /// The connections that may have something to read or write.
@@ -41,6 +45,7 @@ impl Sockets {
         Sockets {
             listeners,
             brokers,
+            realm: None,
             connections: BTreeMap::new(),
             opened: 0,
             touched: BTreeSet::new(),
@@ -74,8 +79,9 @@ impl Sockets {
             } else if register(registry, &stream, token(CONNECTION, connection)).is_ok() {
                 let (client, broker) = (listener / self.brokers, NodeId((listener % self.brokers) as u32 + 1));
                 self.opened += 1;
+                let channel = Channel::new(connection, self.realm.as_ref(), now);
                 self.connections
-                    .insert(connection, Connection::new(stream, client, now));
+                    .insert(connection, Connection::new(stream, client, channel, now));
                 arrivals.push(Arrival::Connected {
                     connection,
                     client,
@@ -93,24 +99,40 @@ impl Sockets {
         !self.touched.is_empty()
     }
 
+    /// Whether any client may have sent requests that have not been read.
+    pub fn has_backlog(&self) -> bool {
+        self.has_work() || self.connections.values().any(Connection::has_backlog)
+    }
+
     pub fn is_connected(&self, client: usize) -> bool {
         self.connections.values().any(|connection| connection.client == client)
     }
 
     pub fn finish(&mut self, number: u64, response: Option<Bytes>) {
+        self.update(number, |connection| connection.finish(response));
+    }
+
+    pub fn answer_login(&mut self, number: u64, wall_ms: i64) {
+        self.update(number, |connection| connection.answer_login(wall_ms));
+    }
+
+    pub fn set_revoked(&self, user: &str, is_revoked: bool) {
+        if let Some(realm) = &self.realm {
+            realm.set_revoked(user, is_revoked);
+        }
+    }
+
+    fn update(&mut self, number: u64, change: impl FnOnce(&mut Connection)) {
         if let Some(connection) = self.connections.get_mut(&number) {
             self.buffered -= connection.buffered();
-            connection.finish(response);
+            change(connection);
             self.buffered += connection.buffered();
             self.touch(number);
         }
     }
 
     pub fn close(&mut self, number: u64, reason: Option<String>, now: Instant) {
-        if let Some(connection) = self.connections.get_mut(&number) {
-            connection.close(now);
-            self.touch(number);
-        }
+        self.update(number, |connection| connection.close(now));
         reason.into_iter().for_each(|reason| self.warn(reason));
     }
 
@@ -122,12 +144,8 @@ impl Sockets {
             };
             self.buffered -= connection.buffered();
             connection.write();
-            let read = connection.read(&mut self.scratch, TURN, now, |frame| {
-                arrivals.push(Arrival::Frame {
-                    connection: number,
-                    frame,
-                });
-            });
+            let read = connection.read(&mut self.scratch, TURN, now, arrivals);
+            let warning = connection.warning.take();
             self.buffered += connection.buffered();
             match read {
                 Ok(_) if connection.is_closing && connection.is_flushed() => self.end(number, None, arrivals),
@@ -135,6 +153,7 @@ impl Sockets {
                 Ok(false) => {}
                 Err(Ended(reason)) => self.end(number, reason, arrivals),
             }
+            warning.into_iter().for_each(|reason| self.warn(reason));
             while self.buffered > MAX_BUFFERED
                 && let Some((&largest, _)) = self.connections.iter().max_by_key(|(_, of)| of.buffered())
             {

@@ -18,33 +18,44 @@ use std::{fs, io};
 
 use broker_core::digest::digest_of;
 use sim_history::history::SimTime;
+use sim_security::Realm;
 pub use sim_supervisor::Account;
 use sim_supervisor::{Event, Supervisor};
 use sim_world::traced::Line;
 use sim_world::world::external::{Arrival, Emission, Gateway};
 use socket2::SockAddr;
 
-use crate::command::{Addresses, Command};
+use crate::command::{Addresses, Command, Secrets};
 use crate::listener::Listener;
-use crate::server::{Server, raise_file_limit};
+use crate::server::{Schemas, Server, raise_file_limit};
 use programs::Programs;
 
 /// Each trial has all ports to itself. A client's ports for the brokers follow each other, a hundred for each client.
 const CONTROL_PORT: u16 = 20_000;
 const PORTS_PER_CLIENT: u16 = 100;
+const REGISTRY_PORT: u16 = CONTROL_PORT - 1;
 /// How often the deadlines of connections and programs are looked at.
 const HOUSEKEEPING: Duration = Duration::from_millis(250);
+
+/// The host that brokers advertise.
+pub const HOST: &str = "127.0.0.1";
+/// The folder of `TRIAL_CREDENTIALS`, in the supervisor's.
+const CREDENTIALS: &str = "credentials";
 
 /// What a trial in virtual time needs.
 pub struct Options {
     /// How many brokers there are; at most 100.
     pub brokers: u32,
+    /// What the schema registry holds at the start.
+    pub registry: sim_schemas::Registry,
     /// What to run for each client. One without a command counts as having exited, except client 0.
     pub commands: Vec<Option<Command>>,
     /// Decides the order of threads and the programs' random numbers.
     pub seed: u64,
     /// The CPU time that a thread may use without letting time pass.
     pub busy_limit: Duration,
+    /// What secures the brokers' ports.
+    pub realm: Option<Realm>,
     /// Set when the trial has to end at once.
     pub interrupted: Arc<AtomicBool>,
 }
@@ -68,7 +79,7 @@ impl Supervised {
     ///
     /// # Errors
     /// Of the kind `Unsupported` if the host does not allow virtual time.
-    pub fn start(options: Options) -> io::Result<Supervised> {
+    pub fn start(mut options: Options) -> io::Result<Supervised> {
         raise_file_limit();
         let mut supervisor = Supervisor::start(&sim_supervisor::Options {
             seed: options.seed,
@@ -77,7 +88,9 @@ impl Supervised {
         })?;
         let first_ports = (0..options.commands.len() as u16).map(|client| CONTROL_PORT + 1 + client * PORTS_PER_CLIENT);
         let addresses = Addresses {
-            host: "127.0.0.1".to_owned(),
+            host: HOST.to_owned(),
+            registry: format!("http://{HOST}:{REGISTRY_PORT}"),
+            has_schemas: !options.registry.is_empty(),
             ports: first_ports
                 .map(|first| (first..first + options.brokers as u16).collect())
                 .collect(),
@@ -93,7 +106,17 @@ impl Supervised {
             .flatten()
             .map(&mut bind)
             .collect::<io::Result<_>>()?;
-        let server = Server::new(listeners, options.brokers as usize, bind(&CONTROL_PORT)?)?;
+        let schemas = Schemas::new(bind(&REGISTRY_PORT)?, options.registry);
+        let mut server = Server::new(listeners, options.brokers as usize, bind(&CONTROL_PORT)?, schemas)?;
+        if let Some(realm) = options.realm {
+            realm.write_files(&supervisor.folder().join(CREDENTIALS))?;
+            Secrets::share(
+                &realm,
+                &supervisor.inner_folder().join(CREDENTIALS),
+                &mut options.commands,
+            );
+            server.sockets.realm = Some(realm);
+        }
         Ok(Supervised {
             programs: Programs::new(options.commands, &addresses, options.seed, &supervisor)?,
             supervisor,

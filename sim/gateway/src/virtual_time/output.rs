@@ -61,9 +61,9 @@ impl Stream {
         let mut buffer = [0; 4 << 10];
         while let Ok(count @ 1..) = self.pipe.read(&mut buffer) {
             let output = &buffer[..count];
-            self.sink.write(output);
+            let shown = self.sink.write(output);
             supervisor.note(&"a program's output", digest_of(&output));
-            for part in output.split_inclusive(|byte| *byte == b'\n') {
+            for part in shown.split_inclusive(|byte| *byte == b'\n') {
                 self.line.extend(part.iter().take(LINE_LENGTH - self.line.len()));
                 if part.ends_with(b"\n") {
                     self.end_line(name, lines, supervisor);
@@ -72,7 +72,14 @@ impl Stream {
         }
     }
 
-    pub fn end_line(&mut self, name: &str, lines: &mut Lines, supervisor: &Supervisor) {
+    /// The run has ended, perhaps in the middle of a line.
+    pub fn finish(&mut self, name: &str, lines: &mut Lines, supervisor: &Supervisor) {
+        self.line.extend(self.sink.finish());
+        self.line.truncate(LINE_LENGTH);
+        self.end_line(name, lines, supervisor);
+    }
+
+    fn end_line(&mut self, name: &str, lines: &mut Lines, supervisor: &Supervisor) {
         let text = String::from_utf8_lossy(self.line.trim_ascii_end());
         if self.is_shown && !text.is_empty() {
             let micros = supervisor.now() / 1_000;

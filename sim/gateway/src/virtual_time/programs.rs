@@ -239,7 +239,7 @@ impl Programs {
         supervisor.kill(run.program);
         for stream in &mut run.streams {
             stream.read(name, &mut self.lines, supervisor);
-            stream.end_line(name, &mut self.lines, supervisor);
+            stream.finish(name, &mut self.lines, supervisor);
         }
         Some(run)
     }

@@ -99,7 +99,9 @@ clauses! {
 
     ResetToLatest = "reset-to-latest", [PollSkip, MissingOutput]:
         "auto.offset.reset=latest: a group without a committed offset starts at the end of the log";
-    RecreatedTopic = "recreated-topic", [PollSkip, KeyMoved, OverlappingOwners, StaleOwnerCommit, SkippedProcessing]:
+    RecreatedTopic = "recreated-topic", [
+        PollSkip, KeyMoved, OverlappingOwners, StaleOwnerCommit, SkippedProcessing, ExactlyOnceCount, MissingOutput
+    ]:
         "recreated topic: clients know partitions by name, and keep their positions and assignments";
     DeletionIgnoresConsumers = "deletion-ignores-consumers", [DeletedUnread, MissingOutput]:
         "deleted before read: neither retention nor DeleteRecords waits for consumers";

@@ -101,9 +101,9 @@ pub fn cause_of(error: ErrorCode) -> Option<&'static str> {
         E::InvalidTxnState => "the coordinator has the transaction in another state",
         E::InvalidTransactionTimeout => "transaction.timeout.ms exceeds transaction.max.timeout.ms",
         E::TransactionAbortable => "the transaction cannot be committed, and must be aborted",
-        E::CoordinatorNotAvailable => "the group has no coordinator that can write to the offsets topic",
-        E::CoordinatorLoadInProgress => "the coordinator is still loading the group",
-        E::NotCoordinator => "the group's coordinator has moved",
+        E::CoordinatorNotAvailable => "no coordinator can write to its internal topic",
+        E::CoordinatorLoadInProgress => "the coordinator is still loading its state",
+        E::NotCoordinator => "the coordinator has moved",
         E::RebalanceInProgress => "the group is rebalancing",
         E::IllegalGeneration | E::StaleMemberEpoch | E::FencedMemberEpoch => {
             "the member's generation or epoch is stale"

@@ -224,11 +224,7 @@ impl Words<'_> {
             }
             Request::DescribeProducers(body) => self.partitions(&body.partitions),
             Request::DescribeTransactions(body) => format!("transactional id {}", body.transactional_id),
-            Request::ListTransactions(_)
-            | Request::AllocateProducerIds(_)
-            | Request::BrokerRegistration(_)
-            | Request::BrokerHeartbeat(_)
-            | Request::ApiVersions(_) => String::new(),
+            _ => String::new(),
         }
     }
 
@@ -347,32 +343,10 @@ impl Words<'_> {
                 let committed = committed.map(|(of, commit)| (*of, commit.as_ref().map(|commit| commit.offset)));
                 or_error(body.error, self.group_offsets(committed))
             }
-            Response::AllocateProducerIds(body) => or_error(body.error, String::new()),
-            Response::BeginQuorumEpoch(body) => or_error(body.error, String::new()),
-            Response::EndQuorumEpoch(body) => or_error(body.error, String::new()),
-            Response::CreatePartitions(body) => or_error(body.error, String::new()),
             Response::EndTxn(body) if body.error.is_ok() && body.producer_epoch.0 >= 0 => {
                 format!("producer epoch {}", body.producer_epoch)
             }
-            Response::AddPartitionsToTxn(_)
-            | Response::AddOffsetsToTxn(_)
-            | Response::EndTxn(_)
-            | Response::WriteTxnMarkers(_)
-            | Response::TxnOffsetCommit(_)
-            | Response::DescribeProducers(_)
-            | Response::DescribeTransactions(_)
-            | Response::ListTransactions(_)
-            | Response::DescribeConfigs(_)
-            | Response::IncrementalAlterConfigs(_)
-            | Response::ElectLeaders(_)
-            | Response::ListGroups(_)
-            | Response::DescribeGroups(_)
-            | Response::DeleteGroups(_)
-            | Response::OffsetDelete(_) => or_error(response.errors().pop().unwrap_or(ErrorCode::None), String::new()),
-            Response::SyncGroup(body) => or_error(body.error, String::new()),
-            Response::Heartbeat(body) => or_error(body.error, String::new()),
-            Response::LeaveGroup(body) => or_error(body.error, String::new()),
-            Response::ApiVersions(body) => or_error(body.error, String::new()),
+            _ => or_error(response.errors().pop().unwrap_or(ErrorCode::None), String::new()),
         }
     }
 

@@ -190,23 +190,13 @@ impl Draw<'_> {
             | ApiKey::CreateTopics
             | ApiKey::CreatePartitions
             | ApiKey::DeleteTopics => Some(Target::All),
-            // Only administrators send these, and the nemesis does not target them.
-            ApiKey::DeleteRecords
-            | ApiKey::DescribeConfigs
-            | ApiKey::IncrementalAlterConfigs
-            | ApiKey::ElectLeaders
-            | ApiKey::ListGroups
-            | ApiKey::DescribeGroups
-            | ApiKey::DeleteGroups
-            | ApiKey::OffsetDelete
-            | ApiKey::DescribeProducers
-            | ApiKey::DescribeTransactions
-            | ApiKey::ListTransactions => None,
             ApiKey::AddPartitionsToTxn
             | ApiKey::AddOffsetsToTxn
             | ApiKey::EndTxn
             | ApiKey::WriteTxnMarkers
             | ApiKey::TxnOffsetCommit => self.transactional_sender(api),
+            // Only administrators send the others, and the nemesis does not target them.
+            _ => None,
         }
     }
 

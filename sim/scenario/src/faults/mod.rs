@@ -38,6 +38,7 @@ pub mod partition;
 pub mod pause;
 pub mod power_loss;
 pub mod restart;
+pub mod revoke;
 pub mod rolling_restart;
 pub mod service_down;
 pub mod slow_disk;

@@ -124,6 +124,19 @@ pub trait Primitives {
         false
     }
 
+    // ---- credentials
+
+    /// One more fault revokes a user's credentials. Returns false if the trial has no real clients.
+    fn revoke(&mut self, _user: &str) -> bool {
+        false
+    }
+    /// One fault less does.
+    fn end_revoke(&mut self, _user: &str) {}
+    /// How many logins of a user have failed because of such faults.
+    fn refused_logins(&self, _user: &str) -> u64 {
+        0
+    }
+
     /// The nodes that a target means now and whose process is alive.
     fn alive(&self, target: &Target) -> Vec<Node> {
         let mut nodes = self.resolve(target);

@@ -32,6 +32,7 @@ pub const REGISTRY: &[&Entry] = &[
     &super::omit_topic::ENTRY,
     &super::clock::ENTRY,
     &super::alter_config::ENTRY,
+    &super::revoke::ENTRY,
 ];
 
 /// The keys that say what a fault does.

@@ -47,6 +47,8 @@ pub struct Surroundings {
     pub transactional: Vec<Programs>,
     /// Their transactional ids, except the random ones.
     pub transactional_ids: Vec<String>,
+    /// The users that real clients log in as.
+    pub users: Vec<String>,
 }
 
 /// A topic.
@@ -179,6 +181,16 @@ impl Surroundings {
         let services = self.services.iter().map(String::as_str);
         let hint = did_you_mean(name, services, "declare it under `[[services]]`");
         Err((format!("there is no service `{name}`"), hint))
+    }
+
+    /// Whether the scenario declares such a user.
+    pub(super) fn user_exists(&self, name: &str) -> Result<(), Wrong> {
+        if self.users.iter().any(|user| user == name) {
+            return Ok(());
+        }
+        let users = self.users.iter().map(String::as_str);
+        let hint = did_you_mean(name, users, "declare it under `[[security.users]]`");
+        Err((format!("there is no user `{name}`"), hint))
     }
 
     /// Whether there is such a consumer group. Programs of a user and real clients may be in any.

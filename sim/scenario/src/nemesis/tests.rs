@@ -94,22 +94,11 @@ fn messages_of_every_api_are_drawn_between_those_who_speak_it() {
             senders.dedup();
             senders
         };
-        let of_administrators = [
-            ApiKey::DeleteRecords,
-            ApiKey::DescribeConfigs,
-            ApiKey::IncrementalAlterConfigs,
-            ApiKey::ElectLeaders,
-            ApiKey::ListGroups,
-            ApiKey::DescribeGroups,
-            ApiKey::DeleteGroups,
-            ApiKey::OffsetDelete,
-        ];
-        // Drawing these would change the plans of existing scenarios.
-        assert!(drawn.iter().all(|one| !of_administrators.contains(&one.api)));
-        for api in ApiKey::ALL
-            .iter()
-            .filter(|api| !of_administrators.contains(api) && !ApiKey::OF_TRANSACTIONS.contains(api))
-        {
+        // The APIs after ApiVersions are for administrators and transactions. Drawing them here would change the plans of
+        // existing scenarios.
+        let is_drawn = |api: ApiKey| api <= ApiKey::ApiVersions && api != ApiKey::DeleteRecords;
+        assert!(drawn.iter().all(|one| is_drawn(one.api)));
+        for api in ApiKey::ALL.iter().filter(|api| is_drawn(**api)) {
             assert!(!senders(*api, false).is_empty(), "{api:?}");
             assert_eq!(senders(*api, true), ["all"], "{api:?}");
         }

@@ -24,7 +24,7 @@ pub fn sections() -> Vec<&'static Section> {
 pub const INCLUDE: &str = "include";
 
 /// The keys that speak of a whole run, and that no seed can draw.
-pub const OF_ALL_SEEDS: [&str; 7] = [
+pub const OF_ALL_SEEDS: [&str; 8] = [
     "teaches",
     "compare",
     "seeds",
@@ -32,6 +32,7 @@ pub const OF_ALL_SEEDS: [&str; 7] = [
     "quirks",
     "evidence",
     "wall_clock",
+    "schemas",
 ];
 
 #[cfg(test)]

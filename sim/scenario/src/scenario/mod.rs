@@ -37,7 +37,10 @@ mod sample;
 pub mod samples;
 mod schedule;
 pub mod schema;
+mod schemas;
+mod security;
 mod seeds;
+mod serializers;
 mod service;
 mod surroundings;
 mod template;
@@ -58,6 +61,7 @@ use core::time::Duration;
 use std::sync::Arc;
 
 use broker_core::config::Quirks;
+use sim_schemas::Registry;
 
 use crate::faults::PlannedFault;
 use crate::faults::registry::FAULT;
@@ -84,6 +88,8 @@ pub use programs::{Command, MainCommand, ProgramGroup, Ready, Restart};
 pub use queries::Query;
 pub use record_keys::{KeyStrategy, Keys, RecordKeys};
 pub use schedule::{ConsumerStep, ScheduledStep, SeekTarget};
+pub use schemas::RecordSchema;
+pub use security::{ClientAuth, Mechanism, Security, SecurityProtocol, User};
 pub use service::Service;
 pub use template::{Template, TemplateError};
 pub use time::Time;
@@ -177,8 +183,15 @@ section! {
             "metrics that must stay within bounds, such as a lag; a trial in which one does not is `missed`");
     cluster: Cluster => table(Cluster::read, Cluster::write),
         key("cluster", Table(&cluster::CLUSTER), Value("{}"), "the nodes and what they run on");
+    security: Option<Security> => optional(Security::read, Security::write),
+        key("security", Table(&security::SECURITY), Words("none: plaintext"), "TLS and SASL for real clients");
     topics: Vec<Topic> => tables(|table| Some(Topic::read(table, &cluster)), |topic| topic.write(&cluster)),
         key("topics", Tables(&topic::TOPIC), Value("[]"), "topics, created before the load begins");
+    schemas: Vec<RecordSchema> => tables(|table| Some(RecordSchema::read(table)), RecordSchema::write),
+        key("schemas", Tables(&schemas::SCHEMA), Value("[]"),
+            "the Avro, Protobuf and JSON schemas that the schema registry holds at the start; at most 256 KiB");
+    /// The same, once they are registered.
+    registry: Registry => derived(Registry::default());
     producers: Vec<ProducerGroup> =>
         tables(|table| Some(ProducerGroup::read(table, &topics)), |group| group.write(&topics)),
         key("producers", Tables(&producers::PRODUCER), Value("[]"), "groups of identical producers");

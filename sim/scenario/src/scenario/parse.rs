@@ -12,6 +12,7 @@ use toml::de::DeTable;
 use super::reading::{Case, Imposed, document, read_case};
 use super::{Evidence, Scenario, Time};
 use crate::toml_file::error::{Problem, ScenarioError};
+use crate::toml_file::reader::Marks;
 use crate::toml_file::sources::Sources;
 
 pub use super::expectation::check_hint;
@@ -193,12 +194,17 @@ impl Scenario {
         }
     }
 
-    /// A case is read from the text alone, without the files of `values_file`.
+    /// A case is read from the text alone, without the files of `values_file` and `schemas`.
     fn with_samples_in(&self, mut case: Scenario) -> Scenario {
         for (group, loaded) in case.producers.iter_mut().zip(&self.producers) {
             if group.values_file.is_some() && loaded.values_file.is_none() {
                 group.take_samples(loaded.values.clone());
             }
+        }
+        if case.schemas.iter().any(|schema| schema.file.is_some()) {
+            case.schemas.clone_from(&self.schemas);
+            // A producer that is left without its serializer ends the trial at its first record.
+            let _ = case.register_schemas(&Marks::default());
         }
         case
     }

@@ -3,6 +3,7 @@
 use core::time::Duration;
 
 use broker_core::config::ProducerConfig;
+use sim_schemas::Serializer;
 
 use super::clients::{CLIENTS_NAME, PRODUCER_SETTINGS};
 use super::record_keys::{KEYS, Keys, RecordKeys};
@@ -11,7 +12,7 @@ use super::topic::Topic;
 use super::transactions::{self, Transactions};
 use crate::toml_file::keys::Rule;
 use crate::toml_file::reader::Table;
-use crate::toml_file::section::{Field as _, optional, section, settings, together, value as binding};
+use crate::toml_file::section::{Field as _, derived, optional, section, settings, together, value as binding};
 use crate::toml_file::writer::{Written, list, quoted, text, texts};
 
 section! {
@@ -59,6 +60,18 @@ section! {
     id_field: Option<String>,
         key("id_field", String, Words("none: the lines are sent as they are"),
             "the field of those lines that is replaced with the record's unique number: `order.id`");
+    value_schema: Option<String>,
+        key("value_schema", String, Words("none: values are sent as text"),
+            "the one of `schemas` in whose format the values, given as JSON, are sent, in the Schema Registry's framing");
+    /// Present once that schema is registered.
+    value_serializer: Option<Serializer> => derived(None);
+    key_schema: Option<String>,
+        key("key_schema", String, Words("none: keys are sent as text"), "like `value_schema`, for the keys");
+    key_template: Option<Template>,
+        key("key_template", String, Words("the drawn key as a JSON string"),
+            "the JSON that `key_schema` is given, as a template like `value`");
+    /// Present once that schema is registered, with the template in effect.
+    key_serializer: Option<(Template, Serializer)> => derived(None);
     keys: RecordKeys => binding(RecordKeys::read_value, |keys| Some(keys.write_value())).or(default_keys(&topics, all)),
         key("keys", Either(&[Word(&["none"]), Table(&KEYS)]), Value("\"none\""),
             "how keys are drawn; a compacted topic needs them, and defaults to 1,000 uniform ones");

@@ -65,7 +65,7 @@ pub(super) fn read_case(
     }
     let notes = Notes::default();
     let read = Scenario::read(&Table::top(&notes, &document, &TOP));
-    let scenario = Scenario {
+    let mut scenario = Scenario {
         name: name.to_owned(),
         evidence: imposed.evidence.unwrap_or(read.evidence),
         time: imposed.time.or(read.time),
@@ -78,6 +78,7 @@ pub(super) fn read_case(
     if !problems.is_empty() {
         return Err(problems);
     }
+    scenario.register_schemas(&marks).map_err(|problem| vec![problem])?;
     Ok(Case {
         conflicts: validate::problems(&scenario, &marks, own),
         parsed: Parsed { scenario, marks },

@@ -28,6 +28,7 @@ impl Scenario {
         let ids = stable.flat_map(|group| {
             (1..=group.count).filter_map(move |number| transactions::numbered(group.config, number).transactional_id)
         });
+        let users = self.security.iter().flat_map(|security| &security.users);
         Surroundings {
             duration: self.duration,
             brokers: self.cluster.brokers,
@@ -58,6 +59,7 @@ impl Scenario {
             transaction_partitions: self.cluster.config.transaction_state_log_num_partitions,
             transactional: transactional.map(|group| programs(group.name, group.count)).collect(),
             transactional_ids: ids.collect(),
+            users: users.map(|user| user.name.clone()).collect(),
         }
     }
 }

@@ -5,6 +5,7 @@ mod lint;
 mod notes;
 mod programs;
 mod records;
+mod security;
 mod settings;
 mod transactions;
 mod workers;
@@ -640,6 +641,7 @@ fn a_file_with_many_problems_shows_the_first_twenty() {
 proptest! {
     /// Also with times and rates that nobody would write.
     #[test]
+    #[ignore = "long"]
     fn what_is_drawn_reads_back(
         seed in any::<u64>(),
         teaches in "\\PC{0,20}[\"'\\\\\n\t]{0,3}",

@@ -2,6 +2,7 @@
 
 mod measures;
 mod programs;
+mod security;
 mod transactions;
 mod workers;
 
@@ -35,6 +36,7 @@ pub fn problems(scenario: &Scenario, marks: &Marks, own: &[(String, u32)]) -> Ve
         found: Vec::new(),
     };
     judge.cluster();
+    judge.security();
     judge.topics();
     judge.producers();
     judge.consumers();

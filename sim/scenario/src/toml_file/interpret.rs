@@ -10,8 +10,9 @@ use super::kafka_keys::{Kind, classify};
 use super::remark::Remark;
 use super::settings::type_in_words;
 
+/// What a setting does in a trial.
 #[derive(Clone, PartialEq, Debug)]
-pub(crate) enum Meaning {
+pub enum Meaning {
     /// It gives a modelled setting a value. The remark says why the real client or broker would refuse it.
     Sets(&'static Setting, Value, Option<Remark>),
     /// It is modelled, but does not take this value. The text says what it takes.
@@ -20,10 +21,13 @@ pub(crate) enum Meaning {
     Unmodelled(Effect, &'static str),
     /// It is librdkafka's, and the client is Java's.
     Foreign,
+    /// No client or broker has it.
     Unknown,
 }
 
-pub(crate) fn interpret(kind: Kind, client: Client, name: &str, text: &str) -> Meaning {
+/// What `name` with the value `text` means.
+#[must_use]
+pub fn interpret(kind: Kind, client: Client, name: &str, text: &str) -> Meaning {
     let text = text.trim();
     let is_librdkafka = client == Client::Librdkafka;
     if !is_librdkafka && librdkafka::is_own(kind, name) {

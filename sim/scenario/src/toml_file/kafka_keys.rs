@@ -2,8 +2,8 @@
 //!
 //! A modelled setting is never looked up among the others. A name that is neither is a typo.
 
-pub(crate) mod definitions;
-pub(crate) mod groups;
+pub mod definitions;
+pub mod groups;
 pub mod librdkafka;
 
 use std::collections::BTreeSet;
@@ -38,7 +38,8 @@ pub enum Kind {
 }
 
 impl Kind {
-    pub(crate) const ALL: [Kind; 4] = [Kind::Broker, Kind::Topic, Kind::Producer, Kind::Consumer];
+    /// Every kind.
+    pub const ALL: [Kind; 4] = [Kind::Broker, Kind::Topic, Kind::Producer, Kind::Consumer];
 
     /// Whose settings stand at this place of a scenario file, such as `topics.config`.
     #[must_use]
@@ -89,12 +90,13 @@ impl Kind {
     }
 
     /// Whether `key` is a setting of this kind, modelled or not, under any client's name.
-    pub(crate) fn has(self, key: &str) -> bool {
+    #[must_use]
+    pub fn has(self, key: &str) -> bool {
         self.setting(key).is_some() || definition(self, key).is_some()
     }
 
     /// Every name that [`Kind::has`], without patterns, and some more than once.
-    pub(crate) fn all_names(self) -> impl Iterator<Item = &'static str> {
+    pub fn all_names(self) -> impl Iterator<Item = &'static str> {
         let defined = all_definitions(self).map(|definition| definition.name);
         let modelled = self.modelled().iter().map(|setting| setting.key);
         modelled.chain(defined.filter(|name| !name.contains('*')))

@@ -2,8 +2,9 @@
 
 use core::ops::Range;
 
+/// Something to say about an accepted setting.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Remark {
+pub enum Remark {
     /// The setting has no effect in a trial.
     NoEffect,
     /// The setting would have an effect, but is not modelled.
@@ -31,7 +32,7 @@ impl Remark {
     }
 
     /// The settings that have this remark.
-    pub fn all<'a>(
+    pub(crate) fn all<'a>(
         self,
         marks: impl IntoIterator<Item = (&'a String, &'a Range<usize>)>,
     ) -> impl Iterator<Item = Remarked<'a>> {

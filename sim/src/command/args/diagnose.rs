@@ -16,7 +16,8 @@ pub struct FailedArgs {
     /// The seed: decimal, hex (0x…) or a 40-digit commit id [default: that of a shrunk file]
     #[arg(long, value_name = "SEED")]
     pub seed: Option<Seed>,
-    /// Run the file's real programs, in virtual time, or the command after `--`. Without it, no command of a file is run
+    /// Run the file's real programs, in virtual time, or the command after `--`. Without it, no command of a file is
+    /// run
     #[arg(long)]
     pub exec: bool,
     /// Do not draw the SVG and PNG plots of kept trials, which takes longer than most trials. Reports are still written

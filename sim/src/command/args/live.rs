@@ -15,12 +15,28 @@ use crate::sweep::seed::{Seed, SeedRange};
 pub struct ServeArgs {
     /// The scenario: its cluster, topics, faults and simulated clients [default: three brokers without hardware costs]
     pub file: Option<PathBuf>,
+    /// The port of the schema registry, on loopback. 0 picks a free one
+    #[arg(long, value_name = "PORT", default_value_t = 0)]
+    pub registry_port: u16,
     /// The port of broker 1; the others follow. 0 picks free ports
     #[arg(long, value_name = "PORT", default_value_t = 9092)]
     pub port: u16,
-    /// The port of the control endpoint, on loopback [default: 9091 if --port is 9092, else a free one]
+    /// The port of the control endpoint [default: 9091 if --port is 9092, else a free one]
     #[arg(long, value_name = "PORT")]
     pub control_port: Option<u16>,
+    /// The address of the control endpoint, which then requires the token in TRIAL_CONTROL_TOKEN [default: loopback,
+    /// without a token]
+    #[arg(long, value_name = "IP")]
+    pub control_bind: Option<IpAddr>,
+    /// The port of each broker that clients are told to connect to, if a container maps them: `19092,19093,19094`
+    #[arg(long, value_name = "PORTS", value_delimiter = ',', value_parser = clap::value_parser!(u16).range(1..))]
+    pub advertise_ports: Vec<u16>,
+    /// Stop at once when interrupted, without a verdict, and keep no files
+    #[arg(long)]
+    pub no_verdict: bool,
+    /// For a test that starts it: announce the cluster as a line of JSON, and stop when stdin has input or is closed
+    #[arg(long)]
+    pub managed: bool,
     #[command(flatten)]
     pub common: LiveArgs,
 }
@@ -59,7 +75,7 @@ pub struct LiveArgs {
     /// The seed of the cluster and its faults [default: the scenario's first]
     #[arg(long, value_name = "SEED")]
     pub seed: Option<Seed>,
-    /// The address that brokers listen on. There is no authentication
+    /// The address that brokers listen on. There is no authentication unless the scenario has `[security]`
     #[arg(long, value_name = "IP", default_value = "127.0.0.1")]
     pub bind: IpAddr,
     /// The host that clients are told to connect to, such as `host.docker.internal` [default: that of --bind]

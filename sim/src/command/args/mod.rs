@@ -60,10 +60,14 @@ pub enum Verb {
         /// The file to write, or a folder for `scenario.toml`
         #[arg(default_value = SCENARIO_FILE)]
         path: PathBuf,
-        /// Take the settings from a properties file of a broker, controller, topic, producer or consumer; may be repeated.
+        /// Take the settings from Kafka's properties, a Compose or .env file, Spring Boot's YAML or properties, or
+        /// Strimzi's resources; may be repeated.
         /// KIND is `broker`, `topic`, `producer` or `consumer`, for a file whose settings do not tell
         #[arg(long, value_name = "[KIND=]FILE")]
         from: Vec<PathBuf>,
+        /// The active profiles of Spring and Compose [default: those that the files activate]
+        #[arg(long, requires = "from", value_name = "NAME", value_delimiter = ',')]
+        profile: Vec<String>,
         /// Whose names and defaults the files of producers and consumers have [default: by the names that they use]
         #[arg(long, requires = "from", value_parser = Client::NAMES, ignore_case = true)]
         client: Option<String>,
@@ -204,6 +208,9 @@ pub struct RunArgs {
     /// Write the files of passing trials too
     #[arg(long)]
     pub keep: bool,
+    /// Write the files of failing trials only, and not those of each scenario's first
+    #[arg(long, conflicts_with = "keep")]
+    pub no_keep: bool,
     /// Report coverage: how many trials reached each kind of fact and each error code, and which kinds of facts none
     /// did
     #[arg(long)]
@@ -350,7 +357,8 @@ pub struct ReplayArgs {
     /// The seed: decimal, hex (0x…) or a 40-digit commit id [default: that of a shrunk file]
     #[arg(long, value_name = "SEED")]
     pub seed: Option<Seed>,
-    /// Run the file's real programs, in virtual time, or the command after `--`. Without it, no command of a file is run
+    /// Run the file's real programs, in virtual time, or the command after `--`. Without it, no command of a file is
+    /// run
     #[arg(long)]
     pub exec: bool,
     /// Do not draw the SVG and PNG plots of kept trials, which takes longer than most trials. Reports are still written

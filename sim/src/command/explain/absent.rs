@@ -44,15 +44,6 @@ pub const ABSENT: &[Absent] = &[
             admin clients work",
     },
     Absent {
-        names: &[
-            "inspection APIs",
-            "DescribeLogDirs",
-            "DescribeQuorum",
-            "ListConfigResources",
-        ],
-        consequence: "DescribeLogDirs, DescribeQuorum and ListConfigResources are not served",
-    },
-    Absent {
         names: &["custom node ids", "broker 0"],
         consequence: "brokers are numbered from 1",
     },
@@ -106,33 +97,20 @@ pub const ABSENT: &[Absent] = &[
         consequence: "a trial has one cluster and no connectors",
     },
     Absent {
-        names: &[
-            "security",
-            "tls",
-            "ssl",
-            "mtls",
-            "sasl",
-            "scram",
-            "kerberos",
-            "oauth",
-            "acls",
-            "authentication",
-            "authorization",
-            "encryption",
-            "delegation tokens",
-        ],
-        consequence: "connections are neither encrypted nor authenticated, and every request is authorized",
+        names: &["authorization", "acls"],
+        consequence: "every request of an authenticated client is authorized",
     },
     Absent {
-        names: &[
-            "serializers",
-            "deserializers",
-            "interceptors",
-            "schema registry",
-            "avro",
-            "protobuf",
-        ],
-        consequence: "keys and values are bytes, and clients have no plugins",
+        names: &["Kerberos", "GSSAPI", "OIDC", "delegation tokens"],
+        consequence: "real clients log in with a password, an unsigned token or a certificate (`[security]`)",
+    },
+    Absent {
+        names: &["serializers", "deserializers", "interceptors"],
+        consequence: "simulated clients have no plugins; `schemas` gives their records a format",
+    },
+    Absent {
+        names: &["schema compatibility", "schema evolution"],
+        consequence: "the schema registry accepts every valid schema as a subject's next version",
     },
     Absent {
         names: &["JBOD", "multiple log directories"],

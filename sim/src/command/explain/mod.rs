@@ -24,6 +24,18 @@ use crate::load::shipped::SHIPPED;
 use crate::nearest::nearest;
 use crate::verdict::Check;
 
+/// What people look for when they need `[security]`.
+const SECURITY_TERMS: [&str; 8] = [
+    "tls",
+    "ssl",
+    "mtls",
+    "sasl",
+    "scram",
+    "oauth",
+    "authentication",
+    "encryption",
+];
+
 /// Explains what a name means. One name may mean several things.
 pub fn explain(name: &str) -> Exit {
     let mut voice = Voice::new(false, false);
@@ -50,6 +62,9 @@ fn explanation(name: &str) -> Result<String, String> {
     texts.extend(findings::covered(name));
     texts.extend(findings::not_modelled(name));
     texts.extend(keys::named(name));
+    if SECURITY_TERMS.iter().any(|term| term.eq_ignore_ascii_case(name)) {
+        texts.extend(keys::named("security"));
+    }
     texts.extend(settings::named(name));
     texts.extend(meanings::of(name));
     if matches!(name, "absent" | "limits") {

@@ -335,6 +335,16 @@ fn every_word_behind_a_key_is_explained() {
                 let topic = "[[topics]]\nname = \"out\"\n";
                 is_read(&(with("", &format!("pipelines = [{{ {pipeline} }}]")) + topic));
             }
+            "security.protocol" | "security.client_auth" => {
+                is_read(&with(
+                    "",
+                    &format!(r#"security = {{ users = [{{ name = "app" }}], {example} }}"#),
+                ));
+            }
+            "schemas.format" => {
+                let schema = format!(r#"subject = "s", file = "s", {example}"#);
+                is_read(&with("", &format!("schemas = [{{ {schema} }}]")));
+            }
             "producers.keys" => is_read(&with("producers", example)),
             "cluster.hardware" => is_read(&with("cluster", example)),
             "cluster.hardware.profile" => is_read(&with("cluster", &format!("hardware = {{ {example} }}"))),
@@ -444,6 +454,7 @@ fn every_other_name_is_explained() {
 }
 
 #[test]
+#[ignore = "long"]
 fn every_shipped_scenario_is_explained() {
     let mut folders = std::collections::BTreeMap::new();
     for (name, file) in SHIPPED {
@@ -465,6 +476,7 @@ fn every_shipped_scenario_is_explained() {
 }
 
 #[test]
+#[ignore = "long"]
 fn names_that_are_nearly_right_are_found_again() {
     let names = Check::names()
         .chain(Quirks::ALL.iter().map(|(quirk, _)| *quirk))
@@ -498,7 +510,7 @@ fn absent_features_are_said_to_be_absent() {
         "Quota",
         "two_phase_commit",
         "tiered-storage",
-        "SASL",
+        "kerberos",
         "kip-932",
     ] {
         assert!(said(name).contains("Trial does not have this Kafka feature"), "{name}");

@@ -1,5 +1,5 @@
-//! `trial init`: writes a scenario, and its schema. It is the starter, has the settings of properties files, or describes a
-//! service that was watched.
+//! `trial init`: writes a scenario, and its schema. It is the starter, has the settings of a deployment, or
+//! describes a service that was watched.
 
 mod draft;
 mod inference;
@@ -10,7 +10,7 @@ use std::io::{self, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 
 use reports::escape;
-use sim_scenario::import::{Message, Source, import};
+use sim_import::{Message, Options, Source, import};
 
 pub use service::init_service;
 
@@ -28,19 +28,24 @@ const STARTER: &str = include_str!("starter.toml");
 
 const RUN: [&str; 2] = ["run", ""];
 
-/// The largest properties file that is read.
+/// The largest file of settings that is read.
 const MOST_BYTES: u64 = 1 << 20;
 
 /// Writes a scenario to `path`, or into it unless it ends in `.toml`. No existing file is replaced.
-pub fn init(path: &Path, from: &[PathBuf], client: Option<&str>) -> Exit {
+pub fn init(path: &Path, from: &[PathBuf], client: Option<&str>, profiles: &[String]) -> Exit {
     let mut voice = Voice::new(false, false);
     if from.is_empty() {
         let exit = write(path, STARTER, RUN, &mut voice);
         return voice.end(exit);
     }
     let sources: Result<Vec<Source>, Message> = from.iter().map(|argument| read(argument)).collect();
+    let options = Options {
+        client: client.and_then(Client::named),
+        profiles,
+        read: &read_file,
+    };
     let imported = sources.map_err(|error| vec![error]);
-    let exit = match imported.and_then(|sources| import(&sources, client.and_then(Client::named))) {
+    let exit = match imported.and_then(|sources| import(&sources, options)) {
         Ok(import) => {
             import.summary.iter().for_each(|line| voice.say(escape::terminal(line)));
             import
@@ -65,16 +70,22 @@ fn read(argument: &Path) -> Result<Source, Message> {
         _ => (None, argument),
     };
     let name = path.display().to_string();
-    let hint = "give a properties file, such as `config/server.properties`";
-    let mut bytes = Vec::new();
-    match File::open(path).and_then(|file| file.take(MOST_BYTES + 1).read_to_end(&mut bytes)) {
+    let hint = "give a file such as `server.properties`, `compose.yml` or `application.yml`";
+    match read_file(path) {
         Err(error) => Err(Message::new(name, format!("failed to read it: {error}"), hint)),
-        Ok(size) if size as u64 > MOST_BYTES => Err(Message::new(name, "the file is larger than 1 MiB", hint)),
-        Ok(_) => Ok(Source {
+        Ok(bytes) => Ok(Source {
             path: name,
             kind,
             bytes,
         }),
+    }
+}
+
+fn read_file(path: &Path) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    match File::open(path)?.take(MOST_BYTES + 1).read_to_end(&mut bytes)? as u64 {
+        ..=MOST_BYTES => Ok(bytes),
+        _ => Err(io::Error::other("the file is larger than 1 MiB")),
     }
 }
 

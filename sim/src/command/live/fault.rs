@@ -41,7 +41,8 @@ fn call(args: &FaultArgs) -> Result<String, String> {
         (None, _, Some(id)) => Control::Heal(id),
         (None, _, None) => Control::State,
     };
-    let state = control::call(address, &request).map_err(|error| {
+    let token = control::Token::from_environment();
+    let state = control::call(address, token.as_ref(), &request).map_err(|error| {
         format!("failed to reach {url}: {error}\n  hint: start `trial serve`, and pass the `control=` URL that it prints to --control")
     })??;
     Ok(match request {

@@ -1,6 +1,8 @@
 //! `trial serve` and `trial exec`: trials with real clients.
 
+mod credentials;
 pub mod fault;
+mod serving;
 mod trial;
 
 use std::sync::Arc;
@@ -19,8 +21,9 @@ use super::voice::Voice;
 use super::{Host, programs};
 use crate::load::files::{self, Loaded};
 use crate::runner::outcome::{Guests, Unenforced};
-use crate::scenario::Time;
+use crate::scenario::{Security, Time};
 use crate::sweep::executor::Executor;
+use crate::sweep::keep::Store;
 use crate::sweep::summary::Notes;
 use trial::Mode;
 pub(super) use trial::RealTime;
@@ -43,10 +46,22 @@ pub fn serve(args: &ServeArgs, host: &Host) -> Exit {
         None => files::text_for_real_clients("serve", DEFAULT_SCENARIO),
     };
     let default_control = if args.port == BROKER_PORT { CONTROL_PORT } else { 0 };
-    let (port, control_port) = (args.port, args.control_port.unwrap_or(default_control));
-    let mode = Mode::Serve { port, control_port };
+    let control_bind = args
+        .control_bind
+        .map(|ip| serving::token().map(|token| (ip, token)))
+        .transpose();
+    let mode = Mode::Serve {
+        args,
+        control_port: args.control_port.unwrap_or(default_control),
+        control_bind: control_bind.as_ref().ok().cloned().flatten(),
+    };
     let sweep = SweepArgs::default();
-    let plan = || plan_live(loaded?, &args.common, &sweep, None, host.seed_variable.as_deref());
+    let plan = || {
+        let loaded = loaded?;
+        control_bind.map_err(PlanError::Host)?;
+        serving::check_ports(args, loaded.scenario.cluster.brokers).map_err(PlanError::Host)?;
+        plan_live(loaded, &args.common, &sweep, None, host.seed_variable.as_deref())
+    };
     run(plan(), Some(mode), Echo::No, &args.common, &sweep, host)
 }
 
@@ -103,8 +118,23 @@ fn run(
 ) -> Exit {
     let mut voice = Voice::new(args.json, sweep.quiet);
     let ran = plan.and_then(|plan| {
-        // A sweep does not resume, because its programs may have changed.
-        let (store, interrupted) = (open(&plan, false)?.0, interruption());
+        let (no_verdict, is_managed) = match &mode {
+            Some(Mode::Serve { args, .. }) => (args.no_verdict, args.managed),
+            _ => (false, false),
+        };
+        let temporary = no_verdict
+            .then(tempfile::tempdir)
+            .transpose()
+            .map_err(PlanError::Host)?;
+        let store = match &temporary {
+            Some(folder) => Store::at(folder.path()),
+            // A sweep does not resume, because its programs may have changed.
+            None => open(&plan, false)?.0,
+        };
+        let interrupted = interruption();
+        if is_managed {
+            serving::stop_on_input(Arc::clone(&interrupted));
+        }
         for (loaded, _) in &plan.scenarios {
             warn(loaded, mode.as_ref(), args, &mut voice);
         }
@@ -123,6 +153,9 @@ fn run(
                 Box::new(executor)
             }
         };
+        if no_verdict {
+            return Ok(serving::run_unjudged(&plan, &*executor, &interrupted, &mut voice));
+        }
         Ok(Run::new(plan, &*executor, &store, Some(&interrupted)).complete(None, sweep, host, &mut voice))
     });
     let exit = ran.unwrap_or_else(|error| {
@@ -137,7 +170,7 @@ fn warn(loaded: &Loaded, mode: Option<&Mode<'_>>, args: &LiveArgs, voice: &mut V
     if matches!(mode, Some(Mode::Serve { .. })) && !loaded.scenario.programs.is_empty() {
         voice.report("warning: the scenario's programs are not started; only `trial exec` runs them");
     }
-    if !args.bind.is_loopback() {
+    if !args.bind.is_loopback() && !loaded.scenario.security.as_ref().is_some_and(Security::demands_secret) {
         voice.report(format!(
             "warning: listening on {} with no authentication: anyone who can reach it can read and write every topic",
             args.bind

@@ -9,8 +9,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
 use reports::escape::terminal;
+use sim_gateway::control::Token;
 use sim_gateway::{Addresses, Echo, Header, Options, Reactor, Recorder, Stop};
 
+use super::credentials::Credentials;
+use super::serving;
+use crate::command::args::live::ServeArgs;
 use crate::command::recording::RECORDING;
 use crate::command::trial::timed;
 use crate::command::{identity, programs, wall};
@@ -34,8 +38,9 @@ pub(in crate::command) struct RealTime<'a> {
 
 pub(in crate::command) enum Mode<'a> {
     Serve {
-        port: u16,
+        args: &'a ServeArgs,
         control_port: u16,
+        control_bind: Option<(IpAddr, Token)>,
     },
     /// `directory` is that of the scenario's file.
     Exec {
@@ -73,7 +78,8 @@ impl Executor for RealTime<'_> {
         }
         let state = std::path::absolute(scratch.folder.join(STATE))?;
         std::fs::create_dir(&state)?;
-        let (reactor, paced) = Reactor::bind(self.options(scenario, seed, &scratch.folder, state))?;
+        let (mut reactor, paced) = Reactor::bind(self.options(scenario, seed, &scratch.folder, state))?;
+        let credentials = Credentials::issue(scenario, &mut reactor)?;
         let site = Site {
             host: reactor.addresses().host.clone(),
             ports: reactor.addresses().ports.clone(),
@@ -92,13 +98,18 @@ impl Executor for RealTime<'_> {
             site,
         };
         let mut gateway = Recorder::create(&scratch.folder.join(RECORDING), &header, paced)?;
+        let variables = reactor.variables();
         let finished = thread::scope(|scope| {
             // The trial goes on if nobody reads these lines.
             let warn =
                 |warning: &str| drop(io::stderr().write_all(format!("warning: {}\n", terminal(warning)).as_bytes()));
             let ready = |addresses: &Addresses| {
-                if let Mode::Serve { .. } = self.mode {
+                if matches!(self.mode, Mode::Serve { args, .. } if args.managed) {
+                    serving::announce(&variables);
+                } else if let Mode::Serve { .. } = self.mode {
                     let _ = writeln!(io::stderr(), "control={}", addresses.control);
+                    credentials.iter().for_each(Credentials::announce);
+                    let _ = writeln!(io::stderr(), "schema.registry.url={}", addresses.registry);
                     let _ = writeln!(io::stdout(), "bootstrap.servers={}", addresses.bootstrap(0));
                 }
             };
@@ -139,17 +150,24 @@ impl<'a> RealTime<'a> {
 
     fn options(&self, scenario: &Scenario, seed: u64, scratch: &Path, state: PathBuf) -> Options {
         let (ports, on_interrupt, commands) = match &self.mode {
-            Mode::Serve { port, control_port } => {
+            Mode::Serve { args, control_port, .. } => {
                 let clients = 1 + scenario.instances().count() + scenario.queries().count();
-                ((*port, *control_port), Stop::Judge, vec![None; clients])
+                let stop = if args.no_verdict { Stop::Abort } else { Stop::Judge };
+                let mut commands = vec![None; clients];
+                commands[0] = Some(programs::main_command(Vec::new(), None, scratch, Echo::No));
+                ((args.port, *control_port, args.registry_port), stop, commands)
             }
             Mode::Exec { command, directory } => {
                 let mut commands = programs::commands(scenario, directory, scratch, self.echo);
                 if !command.is_empty() {
                     commands[0] = Some(programs::main_command(command.to_vec(), None, scratch, self.echo));
                 }
-                ((0, 0), Stop::Abort, commands)
+                ((0, 0, 0), Stop::Abort, commands)
             }
+        };
+        let (control_bind, advertised_ports) = match &self.mode {
+            Mode::Serve { args, control_bind, .. } => (control_bind.clone(), args.advertise_ports.clone()),
+            Mode::Exec { .. } => (None, Vec::new()),
         };
         let bind = self.bind;
         let own = if bind.is_unspecified() {
@@ -162,7 +180,11 @@ impl<'a> RealTime<'a> {
             host: self.advertise.clone().unwrap_or(own),
             port: ports.0,
             control_port: ports.1,
+            control_bind,
+            advertised_ports,
             brokers: scenario.cluster.brokers,
+            registry: scenario.registry.clone(),
+            registry_port: ports.2,
             commands,
             seed,
             state,

@@ -267,7 +267,7 @@ impl Run<'_> {
 }
 
 /// Says why the executor could not run a trial.
-fn report_error(error: &io::Error, voice: &mut Voice) -> Exit {
+pub(in crate::command) fn report_error(error: &io::Error, voice: &mut Voice) -> Exit {
     let (hint, exit) = match error.kind() {
         io::ErrorKind::AddrInUse => (
             "\n  hint: choose other ports with --port and --control-port; 0 picks free ones",
@@ -275,6 +275,7 @@ fn report_error(error: &io::Error, voice: &mut Voice) -> Exit {
         ),
         io::ErrorKind::AddrNotAvailable => ("\n  hint: --bind takes an address of this machine", Exit::Usage),
         io::ErrorKind::InvalidInput => ("\n  hint: each broker needs a port, from --port on", Exit::Usage),
+        io::ErrorKind::InvalidData => ("", Exit::Usage),
         _ => ("", Exit::Internal),
     };
     voice.report(format!("error: {}{hint}", terminal(&error.to_string())));

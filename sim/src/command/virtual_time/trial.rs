@@ -6,8 +6,8 @@ use std::path::Path;
 use std::sync::{Arc, PoisonError};
 
 use reports::escape::terminal;
-use sim_gateway::virtual_time::{Account, Options, Supervised};
-use sim_gateway::{Echo, Header, Recorder};
+use sim_gateway::virtual_time::{Account, HOST, Options, Supervised};
+use sim_gateway::{Echo, Entropy, Header, Realm, Recorder};
 
 use super::{Rerun, VirtualTime, fingerprint};
 use crate::command::recording::RECORDING;
@@ -34,9 +34,11 @@ struct Run {
 pub(super) fn probe() -> io::Result<()> {
     let options = Options {
         brokers: 1,
+        registry: Default::default(),
         commands: vec![None],
         seed: 0,
         busy_limit: BUSY_LIMIT,
+        realm: None,
         interrupted: Arc::default(),
     };
     on_fresh_thread(|| Supervised::start(options).map(drop))
@@ -131,9 +133,11 @@ fn run(executor: &VirtualTime, scenario: &Scenario, seed: u64, wanted: Wanted<'_
     let Scratch { folder, scenario } = &scratch;
     let options = Options {
         brokers: scenario.cluster.brokers,
+        registry: scenario.registry.clone(),
         commands: programs::commands(scenario, Path::new("."), folder, echo),
         seed,
         busy_limit: scenario.limits.busy.unwrap_or(BUSY_LIMIT),
+        realm: Realm::of(scenario, HOST, Entropy::from_seed(seed), |name| std::env::var_os(name))?,
         interrupted: Arc::clone(&executor.interrupted),
     };
     let version = identity::build().to_owned();

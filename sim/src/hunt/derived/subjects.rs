@@ -60,7 +60,7 @@ impl Subjects {
                     .cloned()
                     .collect(),
                 session: client.session_timeout.max(of_brokers).unwrap_or_default(),
-                startup: working.since(first),
+                startup: Duration::from_millis(working.since(first).as_millis() as u64),
                 middle: working + healed.since(working) / 2,
             })
         });

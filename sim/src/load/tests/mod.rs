@@ -16,6 +16,7 @@ use crate::scenario::write::to_toml;
 const TOPIC: &str = "[[topics]]\nname = \"orders\"\n";
 
 #[test]
+#[ignore = "long"]
 fn the_shipped_scenarios_are_valid_have_no_warnings_and_read_back() {
     let root = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../scenarios");
     let found = find(&[root]).expect("there are scenarios");

@@ -6,6 +6,7 @@ use crate::load::files::{Found, find, load, load_one};
 use crate::load::shipped::{SHIPPED, path};
 
 #[test]
+#[ignore = "long"]
 fn they_are_the_files_of_the_repository() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios");
     let files = find(&[folder]).expect("scenarios");

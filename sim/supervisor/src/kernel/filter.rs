@@ -49,13 +49,11 @@ pub fn program() -> Vec<u8> {
     let flag = |argument: u8, flag: c_int| (argument, MaskedEq(flag as u64), flag);
     // A call is harmless if all of its conditions hold: an argument, a comparison and a value each.
     let conditional = [
-        (SYS_poll, vec![(2, Eq, 0)]),
         (SYS_epoll_wait, vec![(3, Eq, 0)]),
         (SYS_epoll_pwait, vec![(3, Eq, 0)]),
         (SYS_recvfrom, vec![flag(3, MSG_DONTWAIT)]),
         (SYS_recvmsg, vec![flag(2, MSG_DONTWAIT)]),
         (SYS_sendto, vec![flag(3, MSG_DONTWAIT), (5, Eq, 0)]),
-        (SYS_sendmsg, vec![flag(2, MSG_DONTWAIT)]),
         (SYS_flock, vec![flag(1, LOCK_NB)]),
         (SYS_fcntl, vec![(1, Ne, F_SETLKW), (1, Ne, F_OFD_SETLKW)]),
         (SYS_prctl, vec![(0, Ne, PR_SET_DUMPABLE), (0, Ne, PR_SET_TSC)]),

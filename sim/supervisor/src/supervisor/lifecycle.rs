@@ -56,6 +56,8 @@ pub(super) struct Thread {
     pub vfork_child: Option<ThreadId>,
     /// If this is false, no signal is pending for it, and `/proc` need not be read.
     pub may_have_signal: bool,
+    /// How many of its latest trapped calls were polls with a zero timeout that found nothing.
+    pub empty_polls: u32,
 }
 
 impl Supervisor {
@@ -144,6 +146,7 @@ impl Supervisor {
             clear_tid: 0,
             vfork_child: None,
             may_have_signal: false,
+            empty_polls: 0,
         };
         self.threads.insert(id, thread);
         self.scheduler.add(id);
@@ -271,7 +274,8 @@ impl Supervisor {
         }
     }
 
-    /// The kernel marks the robust mutexes of a dead thread, but wakes only its own waiters. Spurious wake-ups are legal.
+    /// The kernel marks the robust mutexes of a dead thread, but wakes only its own waiters. Spurious wake-ups are
+    /// legal.
     fn wake_shared_futexes(&mut self) {
         for thread in self.futexes.wake_shared() {
             self.scheduler.wake(thread);

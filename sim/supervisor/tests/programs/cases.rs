@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::net::{TcpListener, UdpSocket};
-use std::os::unix::net::UnixListener;
+use std::os::unix::net::{UnixDatagram, UnixListener};
 use std::os::unix::process::ExitStatusExt;
 
 use libtest_mimic::Trial;
@@ -15,6 +15,7 @@ use crate::harness::{CLOCKS, SECOND, Setup, program};
 const EXPECTED: &[(&str, &str)] = &[
     ("sleeps", "slept until 3600, wall 1700003600, raw 3600, counter 3600"),
     ("spins", "spun until 2, yielded until 4"),
+    ("spins_on_poll", "ready at 5"),
     ("condvar", "timed out at 5, woken at 7, joined at 9"),
     ("pipe", "read 3000000 bytes at 4"),
     (
@@ -75,6 +76,7 @@ pub fn all() -> Vec<Trial> {
         a_busy_loop_is_named,
         an_unsupported_call_fails_and_is_reported,
         connections_to_the_host_are_refused_and_named,
+        datagrams_to_the_host_are_refused_and_named,
         parallel_runs_share_no_port,
         a_process_of_the_host_cannot_be_signalled,
         a_changed_input_shows_in_the_journal,
@@ -226,6 +228,20 @@ fn connections_to_the_host_are_refused_and_named() {
         errors.map(|error| error.map(|error| error.kind())),
         [Some(ErrorKind::WouldBlock); 3]
     );
+}
+
+fn datagrams_to_the_host_are_refused_and_named() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("metrics");
+    let socket = UnixDatagram::bind(&path).unwrap();
+    let ran = program(&["sends-datagrams", path.to_str().unwrap()]).run();
+    assert_eq!(
+        ran.printed(),
+        "[Some(ConnectionRefused), Some(ConnectionRefused), Some(ConnectionRefused), Some(WouldBlock)]"
+    );
+    assert!(ran.account.warnings[0].contains("metrics, which is outside the trial"));
+    socket.set_nonblocking(true).unwrap();
+    assert_eq!(socket.recv(&mut [0]).unwrap_err().kind(), ErrorKind::WouldBlock);
 }
 
 fn parallel_runs_share_no_port() {

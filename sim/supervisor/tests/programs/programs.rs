@@ -5,7 +5,7 @@ use std::io::{self, Read, Write};
 use std::mem::zeroed;
 use std::net::{Shutdown, TcpListener, TcpStream, UdpSocket};
 use std::os::fd::{AsRawFd, FromRawFd};
-use std::os::unix::net::UnixStream;
+use std::os::unix::net::{UnixDatagram, UnixStream};
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{Command, ExitStatus};
 use std::ptr::{null, null_mut};
@@ -92,6 +92,7 @@ pub fn run(name: &str, arguments: &[String]) {
             match name {
                 $(stringify!($program) => $program(),)+
                 "connects" => connects(arguments),
+                "sends-datagrams" => sends_datagrams(&arguments[0]),
                 "probes" => probes(arguments[0].parse().unwrap()),
                 "copies" => print!("{}", fs::read_to_string(&arguments[0]).unwrap()),
                 _ => panic!("there is no program {name}"),
@@ -99,7 +100,7 @@ pub fn run(name: &str, arguments: &[String]) {
         };
     }
     programs!(
-        sleeps spins ticks condvar race pipe polls tcp receive_all fifo alarm timerfd posix_timer signalfd restart
+        sleeps spins ticks condvar race pipe polls spins_on_poll tcp receive_all fifo alarm timerfd posix_timer signalfd restart
         handles_sigterm locks shared_futex children stopped_child exec_from_thread main_exits_first file_times host random
         crashes busy unsupported
     );
@@ -190,6 +191,24 @@ fn pipe() {
     reader.read_to_end(&mut received).unwrap();
     assert!(received == sent && wait(child).success());
     println!("read {} bytes at {}", received.len(), now());
+}
+
+fn spins_on_poll() {
+    let (reader, mut writer) = UnixStream::pair().unwrap();
+    after(5, move || writer.write_all(b"x").unwrap());
+    let mut entry = libc::pollfd {
+        fd: reader.as_raw_fd(),
+        events: libc::POLLIN,
+        revents: 0,
+    };
+    let mut is_empty = || unsafe { libc::poll(&raw mut entry, 1, 0) } == 0;
+    let before = Instant::now();
+    assert!(is_empty() && before.elapsed() < Duration::from_micros(50));
+    let turns = std::iter::repeat_with(is_empty)
+        .take_while(|is_empty| *is_empty)
+        .count();
+    assert!(turns < 3_000, "{turns}");
+    println!("ready at {}", now());
 }
 
 fn polls() {
@@ -535,7 +554,6 @@ fn connects(destinations: &[String]) {
         udp.send_to(b"x", &destinations[2]).unwrap_err(),
     ];
     errors.iter().for_each(|error| print!("{:?} ", error.kind()));
-    // The filter lets this form through.
     let address: std::net::SocketAddr = destinations[2].parse().unwrap();
     let (slices, flags) = (
         [io::IoSlice::new(b"x")],
@@ -545,6 +563,29 @@ fn connects(destinations: &[String]) {
         "{}",
         rustix::net::sendmsg_addr(&udp, &address, &slices, &mut Default::default(), flags).is_err()
     );
+}
+
+/// Prints how a datagram to `path` fails in each call that names a destination, and then a send to a full socket.
+fn sends_datagrams(path: &str) {
+    use rustix::net::{MMsgHdr, SendFlags, SocketAddrAny, SocketAddrUnix, sendmmsg, sendmsg, sendmsg_addr, sendto};
+    let socket = UnixDatagram::unbound().unwrap();
+    let address = SocketAddrAny::from(SocketAddrUnix::new(path).unwrap());
+    let (slices, flags) = ([io::IoSlice::new(b"x")], SendFlags::DONTWAIT);
+    let mut control = Default::default();
+    let (full, _unread) = UnixStream::pair().unwrap();
+    let fill = || sendmsg(&full, &slices, &mut Default::default(), flags).err();
+    let errors = [
+        sendto(&socket, b"x", flags, &address).err(),
+        sendmsg_addr(&socket, &address, &slices, &mut Default::default(), flags).err(),
+        sendmmsg(
+            &socket,
+            &mut [MMsgHdr::new_with_addr(&address, &slices, &mut control)],
+            flags,
+        )
+        .err(),
+        std::iter::repeat_with(fill).flatten().next(),
+    ];
+    println!("{:?}", errors.map(|error| error.map(|error| error.kind())));
 }
 
 /// Signal 0 only asks whether the process exists.

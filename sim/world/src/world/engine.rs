@@ -299,6 +299,7 @@ impl<'a> World<'a> {
             WorldEvent::Heal => self.heal(),
             WorldEvent::Settle => self.ask_whether_settled(),
             WorldEvent::Program(timer) => self.ring_program_timer(timer),
+            WorldEvent::LoginFailed(connection) => self.disconnect(connection),
             WorldEvent::Fork(seed) => {
                 self.seed = seed;
                 self.network.reseed(seed);
@@ -487,7 +488,7 @@ impl<'a> World<'a> {
         } else if self.memory > limits.memory {
             format!("more than {} bytes of logs and history", limits.memory)
         } else {
-            return None;
+            self.station.cut_off.clone()?
         };
         Some(End::Limit(words))
     }

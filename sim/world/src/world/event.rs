@@ -50,6 +50,8 @@ pub(super) enum WorldEvent {
     Fork(u64),
     /// Something is due for real programs.
     Program(ProgramTimer),
+    /// A real client is told that its login has failed, and loses this connection.
+    LoginFailed(u64),
 }
 
 /// What is due for real programs.

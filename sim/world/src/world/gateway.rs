@@ -3,9 +3,10 @@
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
-use broker_core::types::NodeId;
+use broker_core::types::{NodeId, Timestamp};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use sim_schemas::Registration;
 use wire::{Catalog, Session};
 
 use super::FiredFault;
@@ -75,6 +76,22 @@ pub enum Arrival {
     Announced { client: usize },
     /// All the standard `output` of a `run` of a source or a sink, whose exit follows.
     Printed { client: usize, run: u32, output: String },
+    /// The `login` of a `connection` has advanced.
+    Login { connection: u64, login: Login },
+    /// A client has added a version to the schema registry.
+    SchemaRegistered(Box<Registration>),
+}
+
+/// What the gateway reports of a client's authentication. It is recorded, so it has no secret.
+#[derive(Clone, Debug, Hash, Serialize, Deserialize)]
+#[allow(missing_docs)] // the fields are named in the docs of the variants
+pub enum Login {
+    /// A SASL request with this `client_id` waits for [`Emission::LoginStep`]. All earlier requests are finished.
+    Step { client_id: Option<String> },
+    /// The client is this `user`, for a session of this `lifetime`.
+    Succeeded { user: String, lifetime: Option<Duration> },
+    /// The client waits for [`Emission::Close`]. `revoked` is its user, if a fault is the cause.
+    Failed { revoked: Option<String> },
 }
 
 /// What a user can ask of a running trial.
@@ -108,6 +125,10 @@ pub enum Emission {
     Fork(u64),
     /// The state after the oldest control request, or why it was refused.
     Reply(Result<State, String>),
+    /// Answer the SASL request of a `connection`. Its broker's clock shows this `wall` time.
+    LoginStep { connection: u64, wall: Timestamp },
+    /// Whether the logins of a `user` fail from now on.
+    Revoked { user: String, is_revoked: bool },
 }
 
 /// What to do to a process.
@@ -130,6 +151,8 @@ pub enum Order {
 pub struct State {
     /// The time of the trial.
     pub time: SimTime,
+    /// The id that the next fault will get. A series of faults has those from `injected` up to it.
+    pub next_fault: usize,
     /// Each broker, with `running`, `starting`, `fenced`, `paused` or `down`.
     pub brokers: Vec<(NodeId, &'static str)>,
     /// The active controller.
@@ -164,6 +187,17 @@ pub(super) struct External<'a> {
     pub connections: BTreeMap<u64, Connection>,
     /// The same by their client's node and its number for them.
     pub by_link: BTreeMap<(usize, u64), u64>,
+    /// By user.
+    pub revocations: BTreeMap<String, Revocation>,
+}
+
+/// What faults do to a user's credentials.
+#[derive(Default)]
+pub(super) struct Revocation {
+    /// How many revoke them now.
+    pub faults: u32,
+    /// How many logins have failed because of them.
+    pub refused: u64,
 }
 
 /// How far the end of a trial has come.
@@ -205,4 +239,10 @@ pub(super) struct Connection {
     pub session: Session,
     /// The client has closed it. What it sent before is still passed on.
     pub is_closing: bool,
+    /// The name of its principal, unless it is anonymous.
+    pub user: Option<String>,
+    /// When its SASL session ends.
+    pub expires: Option<SimTime>,
+    /// Its only unfinished request stands for a step of a login.
+    pub is_logging_in: bool,
 }

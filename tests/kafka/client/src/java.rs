@@ -159,7 +159,7 @@ impl Server {
             cluster: Cluster::new(transaction_version),
             listeners,
             ports,
-            catalog: Catalog::default(),
+            catalog: Catalog::new(0),
             config: BrokerConfig {
                 transaction_version,
                 ..BrokerConfig::default()

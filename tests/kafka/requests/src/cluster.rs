@@ -77,14 +77,18 @@ impl Connection {
         let _ = self.0.write_all(&frames.iter().flat_map(sized).collect::<Vec<u8>>());
     }
 
+    /// The next response as it came, without its size.
+    pub fn receive_frame(&mut self) -> std::io::Result<Bytes> {
+        let mut size = [0; 4];
+        self.0.read_exact(&mut size)?;
+        let mut frame = vec![0; u32::from_be_bytes(size) as usize];
+        self.0.read_exact(&mut frame)?;
+        Ok(frame.into())
+    }
+
     /// The next response as an object, or a string that says why there is none.
     pub fn receive<R: Request<Response: std::fmt::Debug>>(&mut self, version: i16) -> Value {
-        let mut size = [0; 4];
-        let frame = self.0.read_exact(&mut size).and_then(|()| {
-            let mut frame = vec![0; u32::from_be_bytes(size) as usize];
-            self.0.read_exact(&mut frame).map(|()| Bytes::from(frame))
-        });
-        let mut frame = match frame {
+        let mut frame = match self.receive_frame() {
             Ok(frame) => frame,
             Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {
                 return "silent".into();

@@ -56,7 +56,7 @@ pub fn differences(kafka: &[Observed], trial: &[Exchange]) -> Vec<Difference> {
             &mut fields,
         );
         found.extend(fields.into_iter().map(|(field, values)| {
-            let accepts = |(row, name): &&(&str, &str)| {
+            let accepts = |(row, name): &&(&str, String)| {
                 DOCUMENTED.contains(&format!("\n| `{row}` |")) && format!("{field}/").contains(&format!("{name}/"))
             };
             let row = actual.accepted.iter().find(accepts).map(|(row, _)| *row);
@@ -154,14 +154,15 @@ impl Tally {
         }
     }
 
-    /// The advertised versions that were never sent.
+    /// The advertised versions that were never sent. Those of SASL are left to `tests/kafka/logins`.
     #[must_use]
     pub fn missing(&self, advertised: &Versions) -> Vec<(String, i16)> {
         let all = advertised.iter().flat_map(|(key, (min, max))| {
             let api = ApiKey::try_from(*key).map_or_else(|_| key.to_string(), |api| format!("{api:?}"));
             (*min..=*max).map(move |version| (api.clone(), version))
         });
-        all.filter(|version| !self.versions.contains(version)).collect()
+        all.filter(|version| !version.0.starts_with("Sasl") && !self.versions.contains(version))
+            .collect()
     }
 }
 
@@ -178,7 +179,7 @@ mod tests {
             step: 0,
             request: Value::Null,
             response,
-            accepted: accepted.to_vec(),
+            accepted: accepted.iter().map(|&(row, field)| (row, field.into())).collect(),
             is_last: false,
         }
     }

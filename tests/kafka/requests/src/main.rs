@@ -1,6 +1,6 @@
 //! Compares two running clusters. `tests/kafka/compare requests` starts them and calls this.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -26,6 +26,9 @@ struct Arguments {
     /// How many sequences to run.
     #[arg(long, default_value_t = 2_000)]
     sequences: u64,
+    /// Run these seeds too, such as those of the last recording.
+    #[arg(long, value_delimiter = ',')]
+    also: Vec<u64>,
     /// Skip the seeds whose sequences are not about transactions.
     #[arg(long)]
     transactions: bool,
@@ -99,7 +102,8 @@ fn main() -> ExitCode {
     let versions = trial.versions();
     let pair = Pair { kafka, trial, versions };
     let seeds = (arguments.first..).filter(|seed| !arguments.transactions || Sequence::has_transactions(*seed));
-    let seeds: Vec<u64> = seeds.take(arguments.sequences as usize).collect();
+    let seeds = seeds.take(arguments.sequences as usize).chain(arguments.also);
+    let seeds = Vec::from_iter(BTreeSet::from_iter(seeds));
     let outcomes = in_parallel(&seeds, |seed| (*seed, pair.run(&Sequence::new(*seed))));
 
     let mut tally = Tally::default();

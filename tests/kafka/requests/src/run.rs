@@ -37,7 +37,7 @@ pub struct Exchange {
     /// An object, or a word such as `closed`.
     pub response: Value,
     /// Rows of `docs/kafka.md`, each with the field that it lets differ. An empty name stands for the whole response.
-    pub accepted: Vec<(&'static str, &'static str)>,
+    pub accepted: Vec<(&'static str, String)>,
     /// An accepted difference may leave the clusters in different states, so nothing after it is compared.
     pub is_last: bool,
 }
@@ -223,8 +223,8 @@ impl<'a> Run<'a> {
     }
 
     /// Lets a field of the last response differ, for the reason in a row of `docs/kafka.md`.
-    pub fn accept(&mut self, row: &'static str, field: &'static str) {
-        self.last().accepted.push((row, field));
+    pub fn accept(&mut self, row: &'static str, field: &str) {
+        self.last().accepted.push((row, field.to_owned()));
     }
 
     /// Lets the last response differ, and ends the sequence.

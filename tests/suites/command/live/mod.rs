@@ -12,6 +12,7 @@ pub mod routes;
 pub mod rskafka;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 pub mod services;
+pub mod serving;
 pub mod sweeps;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 pub mod virtual_time;

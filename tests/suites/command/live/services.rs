@@ -1,4 +1,5 @@
-//! What services are for: sinks, sources, order and filters, with restarts and readiness; and the search for their bugs.
+//! What services are for: sinks, sources, order and filters, with restarts and readiness; and the search for their
+//! bugs.
 
 use std::fs;
 

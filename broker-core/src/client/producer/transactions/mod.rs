@@ -33,8 +33,8 @@ pub(super) struct Transactions {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Phase {
-    /// It waits until this coordinator, or any broker, can take a request. A coordinator that cannot by then is looked up
-    /// again (`Sender.awaitNodeReady`).
+    /// It waits until this coordinator, or any broker, can take a request. A coordinator that cannot by then is looked
+    /// up again (`Sender.awaitNodeReady`).
     Connecting(Option<NodeId>, Instant),
     /// It is a retry, and waits until then although it could be sent.
     BackingOff(Option<NodeId>, Instant),

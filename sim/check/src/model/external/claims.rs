@@ -103,7 +103,8 @@ impl Claims {
 impl Model {
     /// The claims that groups have to work off, and those of the topics that they have paused on purpose.
     ///
-    /// The wire does not show a pause. A group is taken to have paused a topic if it works on another and not on this one.
+    /// The wire does not show a pause. A group is taken to have paused a topic if it works on another and not on this
+    /// one.
     pub fn active_and_paused_claims(&self) -> (Vec<&Claim>, Vec<&Claim>) {
         let claims = || {
             self.external
@@ -135,7 +136,8 @@ impl Model {
 }
 
 impl Claim {
-    /// To read what a partition held when it was assigned is not yet work: that is how state is restored from a changelog.
+    /// To read what a partition held when it was assigned is not yet work: that is how state is restored from a
+    /// changelog.
     fn is_worked_on(&self, model: &Model) -> bool {
         let (Some(partition), external) = (model.find(self.partition), &model.external) else {
             return false;
@@ -170,8 +172,8 @@ impl Claim {
         })
     }
 
-    /// Whether a commit is to be expected. Some consumers never commit, and a retry topic may not have had its first yet.
-    /// With a pipeline, the outputs tell whether a retry is outstanding.
+    /// Whether a commit is to be expected. Some consumers never commit, and a retry topic may not have had its first
+    /// yet. With a pipeline, the outputs tell whether a retry is outstanding.
     pub fn is_committing(&self, model: &Model) -> bool {
         let claims = &model.external.claims;
         let commits_elsewhere = || {

@@ -1,4 +1,5 @@
-//! Which process received and committed which records, and how each process ended. It explains the findings of pipelines.
+//! Which process received and committed which records, and how each process ended. It explains the findings of
+//! pipelines.
 
 use core::ops::Range;
 use std::collections::BTreeMap;

@@ -2,6 +2,7 @@
 
 use broker_core::protocol::Record;
 use serde_json::Value;
+use sim_schemas::Registry;
 
 use crate::scenario::Match;
 
@@ -19,6 +20,16 @@ pub fn id_of(matches: &Match, record: &Record) -> Option<Id> {
         }
         Match::Json(path) => json_id(record.value.as_deref()?, path),
     }
+}
+
+/// The same where a value may have one of these schemas.
+pub(super) fn id_with(registry: &Registry, matches: &Match, record: &Record) -> Option<Id> {
+    let decoded = || match matches {
+        Match::Json(path) => field_id(&registry.decode(record.value.as_deref()?)?, path),
+        _ => None,
+    };
+    // JSON comes first, since its schema id may be that of another registry.
+    id_of(matches, record).or_else(decoded)
 }
 
 pub(crate) fn is_text(bytes: &[u8]) -> bool {

@@ -20,6 +20,7 @@ use broker_core::machine::RequestId;
 use broker_core::protocol::{Request, Response};
 use broker_core::trace::{Event, ReplicaRole};
 use broker_core::types::{NodeId, Offset, TopicPartition};
+use sim_schemas::Registry;
 
 use super::{Model, Scene};
 use crate::contract::Contract;
@@ -51,6 +52,7 @@ pub(crate) struct External {
     pub claims: Claims,
     pub handling: Handling,
     pub healed: Option<At>,
+    registry: Registry,
     resets: Resets,
     transactions: Transactions,
     /// By their numbers.
@@ -84,14 +86,18 @@ impl External {
     pub fn new(contract: &Contract) -> External {
         External {
             pipelines: contract.pipelines.iter().map(Pipelined::new).collect(),
+            registry: contract.registry.clone(),
             ..External::default()
         }
     }
 
     pub fn environment_changed(&mut self, at: At, node: NodeId, event: &Environment) {
         self.handling.environment_changed(at, node, event);
-        if let Environment::Listed(listing) = event {
-            self.pipelines[listing.pipeline].listed(at, listing);
+        match event {
+            Environment::Listed(listing) => self.pipelines[listing.pipeline].listed(at, listing),
+            // The gateway's registry has accepted it in the same state.
+            Environment::SchemaRegistered(schema) => _ = self.registry.register(schema),
+            _ => {}
         }
     }
 
@@ -122,9 +128,7 @@ impl Model {
             Request::Fetch(body) => {
                 for wanted in &body.partitions {
                     connection.positions.insert(wanted.partition, wanted.fetch_offset);
-                    external
-                        .resets
-                        .fetches(scene.node, wanted.partition, wanted.fetch_offset);
+                    external.resets.fetches(scene, wanted.partition, wanted.fetch_offset);
                     external
                         .reads
                         .fetches(scene.node, wanted.partition, wanted.fetch_offset, body.isolation);

@@ -5,8 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use broker_core::digest::digest_of;
 use broker_core::protocol::Record;
 use broker_core::types::{GroupId, Offset, ProducerId, TopicId};
+use sim_schemas::Registry;
 
-use super::ids::{Id, id_of};
+use super::ids::{Id, id_with};
 use super::rows;
 use crate::history::{At, Listing, Uid};
 use crate::model::transactions::Status;
@@ -101,10 +102,10 @@ impl Pipelined {
     }
 
     /// A dead letter is usually a copy of its input.
-    fn id_in(&self, topic: &str, record: &Record) -> Option<Id> {
+    fn id_in(&self, registry: &Registry, topic: &str, record: &Record) -> Option<Id> {
         let (as_input, as_result) = (
-            || id_of(&self.spec.matches, record),
-            || id_of(self.spec.result_match(), record),
+            || id_with(registry, &self.spec.matches, record),
+            || id_with(registry, self.spec.result_match(), record),
         );
         match (self.spec.input == topic, self.is_dead_letter(topic)) {
             (true, _) => as_input(),
@@ -161,8 +162,8 @@ impl Pipelined {
             .is_some_and(|topic| model.topics[topic].name == self.spec.input)
     }
 
-    pub(super) fn output_sent(&mut self, topic: &str, uid: Uid, record: &Record) {
-        if let Some(id) = self.id_in(topic, record) {
+    pub(super) fn output_sent(&mut self, registry: &Registry, topic: &str, uid: Uid, record: &Record) {
+        if let Some(id) = self.id_in(registry, topic, record) {
             self.by_id.entry(id).or_default().sent.push(uid);
         }
     }
@@ -170,6 +171,7 @@ impl Pipelined {
     /// `producer` is that of the record's transaction.
     pub(super) fn appended(
         &mut self,
+        registry: &Registry,
         at: At,
         topic: &str,
         (partition, producer): (usize, Option<ProducerId>),
@@ -177,8 +179,9 @@ impl Pipelined {
         record: &Record,
     ) {
         let is_input = self.spec.input == topic;
-        let (id, offset) = (self.id_in(topic, record), record.offset);
-        let is_dropped = |filter: &Filter| !id_of(&filter.by, record).is_some_and(|part| filter.accepts(&part));
+        let (id, offset) = (self.id_in(registry, topic, record), record.offset);
+        let is_dropped =
+            |filter: &Filter| !id_with(registry, &filter.by, record).is_some_and(|part| filter.accepts(&part));
         let is_discarded = match is_input {
             true => self.spec.filter.as_ref().is_some_and(is_dropped),
             false => self.is_dead_letter(topic),
@@ -244,8 +247,8 @@ impl Pipelined {
             .filter(|partition| partition.deleted.is_none())
     }
 
-    /// The group that the scenario names, or else the groups of the programs that have committed in the input topic. One that
-    /// they only used for a while counts only if there is no other.
+    /// The group that the scenario names, or else the groups of the programs that have committed in the input topic.
+    /// One that they only used for a while counts only if there is no other.
     pub fn groups<'a>(&self, model: &'a Model) -> BTreeSet<&'a GroupId> {
         let is_input = |id| {
             model

@@ -1,6 +1,7 @@
 //! The records that consumers passed over because they had no valid position.
 //!
-//! `auto.offset.reset` is not on the wire. It shows when such a consumer looks an offset up and then fetches from there.
+//! `auto.offset.reset` is not on the wire. It shows when such a consumer looks an offset up and then fetches from
+//! there.
 
 use core::ops::Range;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -9,8 +10,8 @@ use broker_core::protocol::{ErrorCode, OffsetSpec, Request, Response};
 use broker_core::types::{GroupId, NodeId, Offset, TopicPartition};
 
 use super::Reads;
-use crate::history::At;
-use crate::model::{Model, Scene};
+use crate::history::{At, SimTime};
+use crate::model::{Model, Partition, Scene};
 use crate::verdict::Clause;
 
 /// Lookups that are remembered before a first fetch. A client may make some only to report its lag.
@@ -22,6 +23,7 @@ pub(crate) struct Resets(BTreeMap<TopicPartition, BTreeMap<NodeId, Consumer>>);
 #[derive(Default)]
 struct Consumer {
     position: Position,
+    first_fetch: Option<SimTime>,
     lookups: VecDeque<Reset>,
     resets: Vec<Reset>,
 }
@@ -38,6 +40,8 @@ pub(crate) struct Reset {
     pub at: At,
     pub skipped: Range<Offset>,
     pub clause: Clause,
+    /// A leader had refused the position. Otherwise the consumer had none.
+    pub was_out_of_range: bool,
     /// The groups that had an offset to go on from. For them it was a seek.
     positioned: Vec<GroupId>,
 }
@@ -47,8 +51,9 @@ impl Resets {
         self.0.entry(partition).or_default().entry(node).or_default()
     }
 
-    pub(super) fn fetches(&mut self, node: NodeId, partition: TopicPartition, offset: Offset) {
-        let consumer = self.consumer(node, partition);
+    pub(super) fn fetches(&mut self, scene: &Scene<'_>, partition: TopicPartition, offset: Offset) {
+        let consumer = self.consumer(scene.node, partition);
+        consumer.first_fetch.get_or_insert(scene.at.time);
         consumer.position = Position::Valid(offset);
         let used = consumer.lookups.drain(..).find(|lookup| lookup.skipped.end == offset);
         consumer.resets.extend(used.filter(|reset| !reset.skipped.is_empty()));
@@ -117,6 +122,7 @@ impl Resets {
             at,
             skipped,
             clause,
+            was_out_of_range: matches!(consumer.position, Position::OutOfRange(_)),
             positioned,
         });
     }
@@ -135,6 +141,40 @@ impl Model {
         groups: &'a BTreeSet<&GroupId>,
         partition: TopicPartition,
     ) -> impl Iterator<Item = &'a Reset> {
+        let resets = self
+            .consumers_of(groups, partition)
+            .flat_map(|consumer| &consumer.resets);
+        resets.filter(|reset| !reset.positioned.iter().any(|group| groups.contains(group)))
+    }
+
+    /// Since when a partition's new records are the service's to process: its first fetch there, or the creation of a
+    /// partition that was added to a topic which it already read.
+    pub fn subscribed_since(&self, groups: &BTreeSet<&GroupId>, partition: &Partition) -> Option<SimTime> {
+        // A fetch does not name its group, and each group has its own start.
+        if groups.len() > 1 {
+            return None;
+        }
+        let first_fetch = |id| {
+            self.consumers_of(groups, id)
+                .filter_map(|consumer| consumer.first_fetch)
+                .min()
+        };
+        let siblings = self
+            .external
+            .resets
+            .0
+            .keys()
+            .filter(|id| id.topic == partition.id.topic);
+        let topic_read = siblings.copied().filter_map(first_fetch).min()?;
+        let added = partition.created.filter(|created| *created > topic_read);
+        added.or_else(|| first_fetch(partition.id))
+    }
+
+    fn consumers_of<'a>(
+        &'a self,
+        groups: &'a BTreeSet<&GroupId>,
+        partition: TopicPartition,
+    ) -> impl Iterator<Item = &'a Consumer> {
         let consumers = self.external.resets.0.get(&partition).into_iter().flatten();
         let theirs = consumers.filter(|(node, _)| match groups.is_empty() {
             true => self.contract.is_under_test(**node),
@@ -142,7 +182,6 @@ impl Model {
                 .iter()
                 .any(|group| self.external.claims.users(group).any(|user| user == **node)),
         });
-        let resets = theirs.flat_map(|(_, consumer)| &consumer.resets);
-        resets.filter(|reset| !reset.positioned.iter().any(|group| groups.contains(group)))
+        theirs.map(|(_, consumer)| consumer)
     }
 }

@@ -216,9 +216,14 @@ impl Model {
                 let assigned = group.members.assigned.entry((fact.member.clone(), fact.epoch));
                 assigned.or_default().extend(fact.assigned.iter().copied());
             }
+            Event::HeartbeatTaken(fact) if is_newest => group.members.member_confirmed(&fact.member),
             Event::MemberRemoved(fact) => {
                 if is_newest {
                     group.members.member_removed(fact);
+                } else {
+                    group
+                        .members
+                        .member_removed_by_deposed(&fact.member, self.groups.coordinators.terms);
                 }
                 if let Some(node) = group
                     .owners

@@ -11,7 +11,7 @@ pub(crate) struct Coordinators {
     running: SortedMap<(NodeId, PartitionIndex), Running>,
     /// The newest epoch in which each partition was loaded.
     newest: SortedMap<PartitionIndex, LeaderEpoch>,
-    terms: u32,
+    pub(super) terms: u32,
 }
 
 /// A coordinator's time between loading a partition and losing it.

@@ -39,6 +39,8 @@ pub(crate) struct Members {
     /// How often the epoch changed.
     pub rebalances: u64,
     all: SortedMap<MemberId, Member>,
+    /// The members that a deposed coordinator removed, with the newest term then. A later term may load the removal.
+    deposed_removals: SortedMap<MemberId, u32>,
     /// What any coordinator ever assigned to each member in each epoch.
     pub(super) assigned: SortedMap<(MemberId, GroupEpoch), SortedSet<TopicPartition>>,
     /// When it became stable, until [`Members::take_settled`].
@@ -97,7 +99,11 @@ impl Members {
 
     /// Whether any coordinator removed the member.
     pub fn was_removed(&self, member: &MemberId) -> bool {
-        self.all.get(member).is_some_and(|member| member.removed.is_some())
+        self.all.get(member).is_some_and(|member| member.removed.is_some()) || self.may_have_loaded_removal(member)
+    }
+
+    fn may_have_loaded_removal(&self, member: &MemberId) -> bool {
+        self.deposed_removals.get(member).is_some_and(|term| *term < self.term)
     }
 
     /// The generation or member epoch that a member's requests must carry, if it is known.
@@ -204,6 +210,7 @@ impl Members {
     }
 
     pub(super) fn member_changed(&mut self, now: SimTime, fact: &MemberChanged) {
+        self.member_confirmed(&fact.member);
         let before = self.get(&fact.member);
         let previous = match before {
             Some(before) => Some(before.epoch),
@@ -226,6 +233,17 @@ impl Members {
             removed: None,
         };
         self.all.insert(fact.member.clone(), member);
+    }
+
+    /// The newest coordinator has the member.
+    pub(super) fn member_confirmed(&mut self, member: &MemberId) {
+        if self.may_have_loaded_removal(member) {
+            self.deposed_removals.remove(member);
+        }
+    }
+
+    pub(super) fn member_removed_by_deposed(&mut self, member: &MemberId, newest_term: u32) {
+        self.deposed_removals.insert(member.clone(), newest_term);
     }
 
     pub(super) fn member_removed(&mut self, fact: &MemberRemoved) {

@@ -49,7 +49,8 @@ pub(crate) struct Groups {
     last: usize,
     /// The group in which each node was last assigned partitions.
     of_node: SortedMap<NodeId, usize>,
-    /// When each node last sent a JoinGroup request without a member id, and whether an earlier one was handled after that.
+    /// When each node last sent a JoinGroup request without a member id, and whether an earlier one was handled after
+    /// that.
     new_joins: SortedMap<NodeId, (SimTime, bool)>,
     /// The nodes that have joined under a new member id, and have not received an assignment since.
     unstored_ids: SortedSet<NodeId>,

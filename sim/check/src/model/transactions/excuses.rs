@@ -226,7 +226,8 @@ impl Model {
         writes.any(|write| write.was_dropped(log)) || decision.is_some_and(|decision| id.was_overruled(log, decision))
     }
 
-    /// The ruling on the input at `offset` if it does not have exactly one effect, which these transactions tried to make.
+    /// The ruling on the input at `offset` if it does not have exactly one effect, which these transactions tried to
+    /// make.
     pub fn ruling_of_input(
         &self,
         group: usize,
@@ -244,6 +245,9 @@ impl Model {
                 .any(|write| write.partition == partition && matches!(write.stray, Some((Clause::UnfencedZombie, _))))
         {
             return Clause::UnfencedZombie.into();
+        }
+        if effective.is_empty() && self.is_below_old_position(group, log, offset) {
+            return Clause::RecreatedTopic.into();
         }
         // What happens after a second effect cannot be its cause.
         let ended = effective

@@ -1,4 +1,5 @@
-//! Transactional offsets that Kafka commits although they do not belong to the transaction, or its producer is a zombie.
+//! Transactional offsets that Kafka commits although they do not belong to the transaction, or its producer is a
+//! zombie.
 
 use broker_core::trace::TxnOffsetApplied;
 
@@ -45,7 +46,8 @@ impl Model {
         is_delayed.then_some((Clause::DelayedProduce, origin.begun))
     }
 
-    /// A pending offset takes effect. A stray one makes the group skip or repeat the inputs between it and the right one.
+    /// A pending offset takes effect. A stray one makes the group skip or repeat the inputs between it and the right
+    /// one.
     pub(super) fn apply_offset(&mut self, scene: &Scene<'_>, fact: &TxnOffsetApplied) {
         let group = self.groups.index(&fact.group);
         let is_about = |write: &&OffsetWrite| (write.group, write.partition) == (group, fact.partition);

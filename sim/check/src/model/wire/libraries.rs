@@ -103,8 +103,8 @@ impl Libraries {
             .is_some_and(|config| config.transactional_id.is_some())
     }
 
-    /// Whether a request to a coordinator may be keeping a transactional producer from expiring its batches. While one does,
-    /// the producer keeps sending it or connecting for it.
+    /// Whether a request to a coordinator may be keeping a transactional producer from expiring its batches. While one
+    /// does, the producer keeps sending it or connecting for it.
     pub fn may_be_held(&self, node: NodeId, now: SimTime) -> bool {
         self.get(node)
             .filter(|_| self.is_transactional(node))

@@ -38,7 +38,16 @@ impl Pipeline<'_> {
     }
 
     pub(super) fn explain_loss(&self, input: Traced, passed: Passed<'_>, matched: &Matched<Self>) -> Option<String> {
-        let Passed::Commit(_, offset) = passed else { return None };
+        let offset = match passed {
+            Passed::Commit(_, offset) => offset,
+            Passed::SkippedToEnd(end) => {
+                return Some(format!(
+                    "it arrived after the service had started, but the partition had no committed offset, so \
+                     auto.offset.reset=latest skipped to offset {end}"
+                ));
+            }
+            Passed::LaterOutput | Passed::Reset(..) => return None,
+        };
         let (partition, handling) = (&self.model.partitions[input.partition], &self.model.external.handling);
         let (committed, node) = handling.committer(partition.id, offset)?;
         let (name, label) = (self.name(node), &partition.label);

@@ -60,7 +60,8 @@ impl Outputs {
             let relay = pipeline.busy_relay(model);
             relay.map(|lag| format!("{lag}, so outputs may still follow; raise `settle`"))
         };
-        // Too few outputs are unreadable to explain all that is missing. Each goes to an input that was in progress then.
+        // Too few outputs are unreadable to explain all that is missing. Each goes to an input that was in progress
+        // then.
         let mut spare: Vec<At> = pipeline
             .without_id
             .outputs
@@ -192,6 +193,8 @@ enum Passed<'a> {
     LaterOutput,
     /// It had no valid position, and started at this offset.
     Reset(Offset, Clause),
+    /// It was already subscribed when the input arrived, but had committed nothing, and went on at this end offset.
+    SkippedToEnd(Offset),
 }
 
 struct Output {
@@ -355,9 +358,19 @@ impl<'a> Pipeline<'a> {
         let mut resets = self.model.resets_of(&self.groups, partition);
         let reset =
             resets.find(|reset| reset.skipped.contains(&input.offset) && passed.is_none_or(|(at, _)| reset.at < at));
-        reset
-            .map(|reset| (reset.at, Passed::Reset(reset.skipped.end, reset.clause)))
-            .or(passed)
+        let Some(reset) = reset else { return passed };
+        // A service that starts at the end chooses to ignore the past. It does not choose to lose what arrives later.
+        let subscribed = self
+            .model
+            .subscribed_since(&self.groups, &self.model.partitions[input.partition]);
+        let is_owed = reset.clause == Clause::ResetToLatest
+            && !reset.was_out_of_range
+            && subscribed.is_some_and(|since| since < input.at.time);
+        let passed = match is_owed {
+            true => Passed::SkippedToEnd(reset.skipped.end),
+            false => Passed::Reset(reset.skipped.end, reset.clause),
+        };
+        Some((reset.at, passed))
     }
 
     fn location(&self, record: Traced) -> String {
@@ -414,7 +427,9 @@ impl<'a> Service for Pipeline<'a> {
             let text = match passed {
                 Passed::Commit(group, offset) => format!("group {group} committed offset {offset}"),
                 Passed::LaterOutput => "a later input of the partition had its output".to_owned(),
-                Passed::Reset(offset, _) => format!("the service had no valid offset, and started at offset {offset}"),
+                Passed::Reset(offset, _) | Passed::SkippedToEnd(offset) => {
+                    format!("the service had no valid offset, and started at offset {offset}")
+                }
             };
             Line { at, text }
         });

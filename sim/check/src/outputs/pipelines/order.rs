@@ -1,7 +1,7 @@
 //! Outputs are in the order of their inputs: output-order.
 //!
-//! After a restart or a rebalance a service repeats outputs, and a former owner may add late ones. So it is enough that one
-//! output of each input can be chosen such that those are in order.
+//! After a restart or a rebalance a service repeats outputs, and a former owner may add late ones. So it is enough that
+//! one output of each input can be chosen such that those are in order.
 
 use std::collections::BTreeMap;
 

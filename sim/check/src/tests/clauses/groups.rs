@@ -15,6 +15,7 @@ const AGAIN: &str = "member w2 2 0; w2 joins 0 -; w2 does a@0";
 /// w1 commits its position in the deleted topic for the new one. w2 starts at 0, and later resumes from that commit.
 const OLD_POSITION: &str = "delete; recreate; keep n e; keep n f; keep n g; w1 gives 0; w1 commits n 2 1
     member w2 2 n; w2 joins n -; wait 10; tick; w2 gives n; w2 joins n 2; w2 does g@n2; w2 commits n 3 2";
+const DEPOSED_REMOVAL: &str = "2 coordinates; remove w1 SessionTimeout by 1; 3 coordinates; member w2 2 0; w2 owns 0";
 
 const fn committing(commit: CommitMode) -> Contract {
     Contract {
@@ -111,6 +112,14 @@ pub(super) fn membership() -> Vec<Pair> {
         group(AFTER, "remove w1 SessionTimeout; member w2 2 0; w2 owns 0")
             .allows(Clause::RemovedMember, Check::OverlappingOwners)
             .unless("member w2", "member w1 2 0; member w2"),
+        // No later coordinator has loaded the removal.
+        group(AFTER, DEPOSED_REMOVAL)
+            .allows(Clause::RemovedMember, Check::OverlappingOwners)
+            .unless("3 coordinates", ""),
+        // The one that could have still has the member.
+        group(AFTER, DEPOSED_REMOVAL)
+            .allows(Clause::RemovedMember, Check::OverlappingOwners)
+            .unless("member w2", "w1 beats 1; member w2"),
         group(
             AFTER,
             "request 301 join as w1; read 0; reply 0 None generation 1; member w2 2 0; w2 owns 0",

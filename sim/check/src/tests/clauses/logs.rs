@@ -145,7 +145,6 @@ pub(super) fn producers() -> Vec<Pair> {
         // The batches are committed again, when their leader no longer shows their records.
         script(LOOSE_UNCLEAN, &format!("{REORDERED}; {RETURNING}"))
             .allows(Clause::InFlightWithoutIdempotence, Check::NonmonotonicSend)
-            .unless(RETURNING, "")
             .unless_under(Kind::Script(UNCLEAN)),
         script(ONE_IN_FLIGHT, "send a b; unknown a; commit b; commit a; ok b@0")
             .allows(Clause::LateRequest, Check::NonmonotonicSend)

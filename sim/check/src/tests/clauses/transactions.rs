@@ -12,6 +12,8 @@ const TORN: &str = "begin 0; state Ongoing 0 0,1; send x; write x 0 0; send y; w
 const BOTH: &str =
     "owns; plain a 0; plain b 0; run 0 commit x:1 1:g; transform a x; run 0 commit y:1 2:g; transform b y";
 const AGAIN: &str = "run 0 commit z:1 1:g; transform a z";
+/// The output of a new topic's first record is aborted, and a position in the deleted topic is committed.
+const OLD_POSITION: &str = "plain a 0; recreate; plain b n; run 0 abort x:n; transform b x; run 0 commit 1:g";
 
 fn history(cluster: Cluster, text: &str) -> History {
     History::new(Kind::Transactions(cluster), text)
@@ -134,6 +136,14 @@ pub(super) fn inputs() -> Vec<Pair> {
         )
         .allows(Clause::AfterLoss, Check::ExactlyOnceCount)
         .unless("plain c 0", "plain c 0; run 0 commit 2:g"),
+        // The deleted topic never reached the offset.
+        history(V1, OLD_POSITION)
+            .allows(Clause::RecreatedTopic, Check::ExactlyOnceCount)
+            .unless("1:g", "2:g"),
+        // The offset was committed when nobody could confuse the topics any more.
+        history(V1, OLD_POSITION)
+            .allows(Clause::RecreatedTopic, Check::ExactlyOnceCount)
+            .unless("transform b x", "transform b x; wait 10; wait 1"),
         // The late committer had taken the partition over.
         history(V1, &format!("{BOTH}; other; state Empty 0; init 0; {AGAIN}"))
             .allows(Clause::UnfencedZombie, Check::ExactlyOnceCount)

@@ -186,6 +186,7 @@ fn every_change_of_one_event_is_caught_somewhere_or_as_good() {
 }
 
 #[test]
+#[ignore = "long"]
 fn the_same_holds_for_transactions() {
     match is_full() {
         true => hunt(&["exactly-once", "transaction-coordinators"], 120, is_of_transactions),

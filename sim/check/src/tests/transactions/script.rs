@@ -28,6 +28,7 @@
 //! unknown a / acked b 0 3 the outcome of a send is unknown / it is acknowledged at offset 3 of log 0, without a write
 //! owns / reset 2 1        the consumer of the producer's program takes `orders/0` / is reset from offset 2 to 1
 //! expired g               the offset of this group expires
+//! recreate                `orders` is deleted and created again; its first log, which the group reads, is now `n`
 //! instantly               the next step happens at the same instant as the previous one
 //! wait 60                 seconds pass
 //! ```
@@ -67,6 +68,7 @@ fn log(name: &str) -> TopicPartition {
     match name {
         "g" => TopicPartition::new(TopicId(101), 0),
         "t" => TopicPartition::new(TopicId(102), 0),
+        "n" => TopicPartition::new(TopicId(103), 0),
         index => TopicPartition::new(TopicId(100), number(index) as i32),
     }
 }
@@ -105,6 +107,7 @@ struct Script {
     metadata: i64,
     /// Which of the two transactional ids acts.
     is_other: bool,
+    is_recreated: bool,
     states: SortedMap<bool, TransactionEntry>,
     sequences: SortedMap<(ProducerId, ProducerEpoch, TopicPartition), i32>,
     transactions: u32,
@@ -157,16 +160,24 @@ impl Script {
         Offset(self.metadata)
     }
 
+    fn input(&self) -> TopicPartition {
+        log(if self.is_recreated { "n" } else { "0" })
+    }
+
+    fn create(&mut self, topic: TopicId, (name, count): (&str, i32)) {
+        let (offset, name, config) = (self.next_metadata(), name.into(), Box::new(topic_config()));
+        self.fact(Event::TopicCreated(trace::TopicCreated {
+            offset,
+            name,
+            topic,
+            config,
+        }));
+        (0..count).for_each(|index| self.lead(TopicPartition::new(topic, index)));
+    }
+
     fn start(&mut self) {
-        for (topic, (name, count)) in (100..).map(TopicId).zip(TOPICS) {
-            let (offset, name, config) = (self.next_metadata(), name.into(), Box::new(topic_config()));
-            self.fact(Event::TopicCreated(trace::TopicCreated {
-                offset,
-                name,
-                topic,
-                config,
-            }));
-            (0..count).for_each(|index| self.lead(TopicPartition::new(topic, index)));
+        for (id, topic) in (100..).map(TopicId).zip(TOPICS) {
+            self.create(id, topic);
         }
         self.fact(Event::CoordinatorLoaded(trace::CoordinatorLoaded {
             partition: log("g"),
@@ -419,7 +430,7 @@ impl Script {
             }
             "send" => self.send(words[0], Some(self.transaction())),
             "offsets" => {
-                let offsets = vec![(log("0"), offset(words[0]))];
+                let offsets = vec![(self.input(), offset(words[0]))];
                 self.call(TransactionStep::OffsetsSent(self.transaction(), "g".into(), offsets));
             }
             "commit" | "abort" => self.call(TransactionStep::EndInvoked(self.transaction(), decision(verb))),
@@ -477,10 +488,10 @@ impl Script {
                 group: "g".into(),
                 member: (&*self.id().0.0).into(),
                 epoch: GroupEpoch(1),
-                partitions: vec![log("0")],
+                partitions: vec![self.input()],
             })),
             "reset" => self.consumer_fact(Event::PositionReset(trace::PositionReset {
-                partition: log("0"),
+                partition: self.input(),
                 from: Some(offset(words[0])),
                 to: offset(words[1]),
                 cause: trace::ResetCause::Truncated,
@@ -488,8 +499,14 @@ impl Script {
             })),
             "expired" => self.fact(Event::OffsetExpired(trace::OffsetExpired {
                 group: words[0].into(),
-                partition: log("0"),
+                partition: self.input(),
             })),
+            "recreate" => {
+                let (offset, topic) = (self.next_metadata(), self.input().topic);
+                self.fact(Event::TopicDeleted(trace::TopicDeleted { offset, topic }));
+                self.is_recreated = true;
+                self.create(self.input().topic, TOPICS[0]);
+            }
             "run" => self.run(words),
             "other" => self.is_other = !self.is_other,
             "wait" => self
@@ -531,7 +548,7 @@ impl Script {
                     group: "g".into(),
                     member: None,
                     epoch: GroupEpoch::NONE,
-                    partition: log("0"),
+                    partition: self.input(),
                     offset: offset(words[0]),
                     at: self.append(offsets, &batch),
                 };
@@ -546,7 +563,7 @@ impl Script {
             }
             "apply" => self.fact(Event::TxnOffsetApplied(trace::TxnOffsetApplied {
                 group: "g".into(),
-                partition: log("0"),
+                partition: self.input(),
                 offset: offset(words[0]),
                 producer_id,
                 at: (offsets, self.end(offsets).plus(-1)),
@@ -554,7 +571,7 @@ impl Script {
             "fetched" => self.fact(Event::OffsetsFetched(trace::OffsetsFetched {
                 group: "g".into(),
                 client: CONSUMER,
-                partitions: vec![(log("0"), (words[0] != "-").then(|| offset(words[0])))],
+                partitions: vec![(self.input(), (words[0] != "-").then(|| offset(words[0])))],
                 read_at: self.end(offsets),
             })),
             _ => self.leader(verb, words),

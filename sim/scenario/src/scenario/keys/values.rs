@@ -60,6 +60,28 @@ pub const VALUES: &[NamedValue] = &[
         "virtual",
         "programs run on the trial's clock, and the seed repeats a trial",
     ),
+    value("security.protocol", "SASL_SSL", "clients log in with SASL, over TLS"),
+    value(
+        "security.protocol",
+        "SASL_PLAINTEXT",
+        "clients log in with SASL, unencrypted",
+    ),
+    value("security.protocol", "SSL", "clients use TLS, without SASL"),
+    value(
+        "security.client_auth",
+        "none",
+        "clients are not asked for a certificate",
+    ),
+    value(
+        "security.client_auth",
+        "requested",
+        "a client may present a certificate",
+    ),
+    value(
+        "security.client_auth",
+        "required",
+        "a client without a certificate is refused",
+    ),
     value(
         "programs.restart",
         "never",
@@ -75,6 +97,9 @@ pub const VALUES: &[NamedValue] = &[
         "always",
         "an instance is started again whenever it exits by itself",
     ),
+    value("schemas.format", "avro", "Avro, in its binary encoding"),
+    value("schemas.format", "protobuf", "Protocol Buffers, proto2 or proto3"),
+    value("schemas.format", "json", "JSON that a JSON Schema validates"),
     value(
         "pipelines.order",
         "key",

@@ -128,6 +128,28 @@ fn programs_and_the_external_client_are_targets() {
 }
 
 #[test]
+fn a_nemesis_without_weights_aims_mostly_at_the_programs() {
+    let scenario = read(&format!("duration = \"1h\"\n{TOPIC}{PROGRAMS}[nemesis]"));
+    let plan = nemesis::plan(&scenario, 1);
+    let is_program = |target: String| target.starts_with("client billing/");
+    let aimed = plan
+        .iter()
+        .filter(|planned| {
+            planned
+                .fault
+                .targets()
+                .iter()
+                .any(|(_, target)| is_program(target.to_string()))
+        })
+        .count();
+    assert!(
+        plan.len() < 2 * aimed && aimed < plan.len(),
+        "{aimed} of {}",
+        plan.len()
+    );
+}
+
+#[test]
 fn the_nemesis_draws_programs_only_for_faults_that_real_processes_can_have() {
     let victims = |weight: &str| -> Vec<String> {
         let nemesis = format!("[nemesis]\ninterval = \"1s\"\nweights = {{ {weight} = 1 }}");

@@ -6,32 +6,36 @@ use std::sync::LazyLock;
 
 use super::Kind;
 
-pub(crate) static KAFKA: Definitions = Definitions(LazyLock::new(|| parse(include_str!("kafka.tsv"))));
+/// Those of Kafka's broker and its Java clients.
+pub static KAFKA: Definitions = Definitions(LazyLock::new(|| parse(include_str!("kafka.tsv"))));
 pub(crate) static LIBRDKAFKA: Definitions = Definitions(LazyLock::new(|| parse(include_str!("librdkafka.tsv"))));
 /// Names that real files have although neither library defines them.
 pub(crate) static OTHERS: Definitions = Definitions(LazyLock::new(|| parse(include_str!("others.tsv"))));
 
 /// The definitions of each [`Kind`], by name. Every trial with draws reads its file again, so lookups must be fast.
-pub(crate) struct Definitions(LazyLock<[BTreeMap<&'static str, Definition>; 4]>);
+pub struct Definitions(LazyLock<[BTreeMap<&'static str, Definition>; 4]>);
 
 impl Definitions {
-    pub fn of(&'static self, kind: Kind) -> impl Iterator<Item = &'static Definition> {
+    pub(crate) fn of(&'static self, kind: Kind) -> impl Iterator<Item = &'static Definition> {
         self.0[kind as usize].values()
     }
 
+    /// The definition with this name.
     pub fn get(&'static self, kind: Kind, name: &str) -> Option<&'static Definition> {
         self.0[kind as usize].get(name)
     }
 
-    pub fn is_of_clients(&'static self, name: &str) -> bool {
+    pub(crate) fn is_of_clients(&'static self, name: &str) -> bool {
         self.get(Kind::Producer, name)
             .or(self.get(Kind::Consumer, name))
             .is_some()
     }
 }
 
+/// A setting as its library defines it.
 #[derive(Debug)]
-pub(crate) struct Definition {
+pub struct Definition {
+    /// Its name.
     pub name: &'static str,
     /// Kafka's name of the type in lower case, or `alias`.
     pub type_name: &'static str,
@@ -50,7 +54,8 @@ impl Definition {
 }
 
 /// Whether `name` is `pattern`, in which one `*` stands for any text.
-pub(crate) fn matches(pattern: &str, name: &str) -> bool {
+#[must_use]
+pub fn matches(pattern: &str, name: &str) -> bool {
     match pattern.split_once('*') {
         Some((start, end)) => name.strip_prefix(start).is_some_and(|rest| rest.ends_with(end)),
         None => pattern == name,

@@ -4,7 +4,7 @@ use super::definitions::matches;
 
 /// What is lost by ignoring a value other than the default.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Effect {
+pub enum Effect {
     /// Nothing that a trial can show. The setting gets a note.
     None,
     /// Precision. The setting gets a warning.
@@ -13,15 +13,19 @@ pub(crate) enum Effect {
     Major,
 }
 
-pub(crate) struct Group {
+/// Settings that are not modelled, for one reason.
+pub struct Group {
+    /// What is lost without them.
     pub effect: Effect,
+    /// Why Trial does without them.
     pub reason: &'static str,
     /// Names and patterns, separated by spaces.
     names: &'static str,
 }
 
 /// The first group that has `name`.
-pub(crate) fn of(name: &str) -> Option<&'static Group> {
+#[must_use]
+pub fn of(name: &str) -> Option<&'static Group> {
     let has = |group: &&Group| group.names.split(' ').any(|pattern| matches(pattern, name));
     GROUPS.iter().find(has)
 }
@@ -31,7 +35,7 @@ const fn group(effect: Effect, reason: &'static str, names: &'static str) -> Gro
 }
 
 /// The reason of the settings whose values may be secret.
-pub(crate) const SECURITY: &str = "a trial has no encryption, authentication or authorization";
+pub const SECURITY: &str = "only `[security]` sets up TLS and SASL, and a trial has no authorization";
 
 const GROUPS: &[Group] = &[
     group(

@@ -33,7 +33,7 @@ impl Client {
     }
 
     /// The client that understands more of these names and values; Java's if they are level.
-    pub(crate) fn of<'a>(settings: impl Iterator<Item = (&'a str, &'a str)>) -> Client {
+    pub fn of<'a>(settings: impl Iterator<Item = (&'a str, &'a str)>) -> Client {
         let vote = |(name, text): (&str, &str)| {
             let has_own_word = name == "auto.offset.reset" && java_word(name, text.trim()).is_some();
             i32::from(LIBRDKAFKA.is_of_clients(name)) - i32::from(KAFKA.is_of_clients(name)) + i32::from(has_own_word)
@@ -94,7 +94,8 @@ pub(crate) fn is_java_only(kind: Kind, name: &str) -> bool {
 }
 
 /// The definition of a name, or of what it is an alias for.
-pub(crate) fn definition(kind: Kind, name: &str) -> Option<&'static Definition> {
+#[must_use]
+pub fn definition(kind: Kind, name: &str) -> Option<&'static Definition> {
     match LIBRDKAFKA.get(kind, name)? {
         alias if alias.type_name == "alias" => LIBRDKAFKA.get(kind, alias.default),
         definition => Some(definition),

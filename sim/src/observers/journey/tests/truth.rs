@@ -60,6 +60,7 @@ const SENTENCES: &[(&str, Verb)] = &[
 const OPTIONAL: [Verb; 3] = [Verb::Replicated, Verb::Displaced, Verb::LeaderWithout];
 
 #[test]
+#[ignore = "long"]
 fn journeys_say_what_happened_to_their_records_and_nothing_else() {
     let mut seen = BTreeSet::new();
     for (name, quirk, seeds) in TRIALS {

@@ -125,7 +125,8 @@ fn open_fifo(supervisor: &mut Supervisor, call: &mut Call, flags_index: usize) -
     }
 }
 
-/// Replaces the times that lie within the trial. The time of access, which earlier runs change, is that of modification.
+/// Replaces the times that lie within the trial. The time of access, which earlier runs change, is that of
+/// modification.
 pub(super) fn stat(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step> {
     call.is_local = true;
     let (tracee, result) = (call.tracee(), supervisor.make(call, call.args)?);

@@ -42,7 +42,8 @@ table! {
     SYS_read | SYS_readv | SYS_preadv2 | SYS_recvfrom | SYS_recvmsg => transfers::read,
     SYS_write | SYS_writev | SYS_pwritev2 => transfers::write,
     SYS_sendto | SYS_sendmsg => network::send,
-    SYS_sendfile | SYS_splice | SYS_tee | SYS_sendmmsg | SYS_recvmmsg => transfers::bulk,
+    SYS_sendmmsg => network::send_many,
+    SYS_sendfile | SYS_splice | SYS_tee | SYS_recvmmsg => transfers::bulk,
 
     SYS_socket => network::socket,
     SYS_bind => network::bind,

@@ -1,7 +1,7 @@
 //! Sockets. The trial is a host with only a loopback interface, on IPv4, and without UDP.
 //!
-//! A TCP socket is a Unix socket in disguise, because the kernel's TCP has real timers. Its abstract name has the trial's
-//! id and its port, so each trial has all ports to itself.
+//! A TCP socket is a Unix socket in disguise, because the kernel's TCP has real timers. Its abstract name has the
+//! trial's id and its port, so each trial has all ports to itself.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
@@ -368,14 +368,31 @@ fn unix_name(call: &Call, name: &[u8]) -> Option<UnixName> {
 
 /// `sendto` and `sendmsg`. Without a destination and control messages, they are plain writes.
 pub(super) fn send(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step> {
-    let is_plain = if call.number == libc::SYS_sendto {
-        check_destination(supervisor, call, call.args[4], call.args[5])?
+    let (is_plain, flags) = if call.number == libc::SYS_sendto {
+        let is_plain = check_destination(supervisor, call, call.args[4], call.args[5])?;
+        (is_plain, call.int(3))
     } else {
-        let [name, name_length, _, _, _, control_length] = call.tracee().read_words(call.args[1])?;
-        check_destination(supervisor, call, name, name_length)? && control_length == 0
+        (check_message(supervisor, call, call.args[1])?, call.int(2))
     };
     match is_plain {
+        _ if flags & libc::MSG_DONTWAIT != 0 => Ok(Step::Pass),
         true => transfers::write(supervisor, call),
         false => transfers::bulk(supervisor, call),
     }
+}
+
+/// `sendmmsg`. One destination outside the trial fails the whole call.
+pub(super) fn send_many(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step> {
+    let count = (call.args[2] as u32).min(libc::UIO_MAXIOV as u32);
+    for index in 0..u64::from(count) {
+        let header = call.args[1].wrapping_add(index * size_of::<libc::mmsghdr>() as u64);
+        check_message(supervisor, call, header)?;
+    }
+    transfers::bulk(supervisor, call)
+}
+
+/// Checks the destination of the `msghdr` at `header`, and returns whether it has neither one nor control messages.
+fn check_message(supervisor: &mut Supervisor, call: &Call, header: u64) -> Result<bool> {
+    let [name, name_length, _, _, _, control_length] = call.tracee().read_words(header)?;
+    Ok(check_destination(supervisor, call, name, name_length)? && control_length == 0)
 }

@@ -3,13 +3,15 @@
 use rustix::event::PollFlags;
 use rustix::io::{Errno, Result};
 
-use crate::clock::{MILLISECOND, Nanos};
+use crate::clock::{MICROSECOND, MILLISECOND, Nanos};
 use crate::supervisor::Supervisor;
 use crate::supervisor::call::{Call, Descriptor, Step, TimeUnit, Wait};
 use crate::supervisor::waits::Wake;
 
 /// More than a process can have open, by the default of `fs.nr_open`.
 const MAX_DESCRIPTORS: usize = 1 << 20;
+/// A thread spins if this many polls in a row find nothing, and do not wait.
+const SPINNING: u32 = 4;
 
 pub(super) fn epoll_wait(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step> {
     if call.wait.is_none() {
@@ -32,10 +34,11 @@ pub(super) fn epoll_wait(supervisor: &mut Supervisor, call: &mut Call) -> Result
 }
 
 pub(super) fn poll(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step> {
-    let is_ppoll = call.number == libc::SYS_ppoll;
+    let (is_ppoll, thread) = (call.number == libc::SYS_ppoll, call.caller.thread);
     if call.wait.is_none() {
         let (timeout, mask) = match is_ppoll {
             true => (call.time(2, TimeUnit::Timespec)?, call.args[3]),
+            false if call.int(2) == 0 => (Some(spin_delay(supervisor.thread(thread).empty_polls)), 0),
             false => (millis(call.int(2)), 0),
         };
         let entries = call.tracee().read(call.args[0], 8 * count(call.args[1])?)?;
@@ -51,8 +54,13 @@ pub(super) fn poll(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step>
     }
     match supervisor.wake_reason(call) {
         None => Ok(Step::Wait),
-        Some(Wake::Ready | Wake::Interrupted) => Ok(Step::Pass),
+        Some(Wake::Ready | Wake::Interrupted) => {
+            supervisor.thread(thread).empty_polls = 0;
+            Ok(Step::Pass)
+        }
         Some(Wake::TimedOut) => {
+            let empty = &mut supervisor.thread(thread).empty_polls;
+            *empty = if call.int(2) == 0 { empty.saturating_add(1) } else { 0 };
             let mut entries = call.tracee().read(call.args[0], 8 * count(call.args[1])?)?;
             if entries.chunks(8).any(|entry| entry[6..] != [0, 0]) {
                 entries.chunks_mut(8).for_each(|entry| entry[6..].fill(0));
@@ -61,6 +69,13 @@ pub(super) fn poll(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step>
             Ok(Step::Return(0))
         }
     }
+}
+
+/// How long a poll with a zero timeout waits all the same. librdkafka spins on such polls until a deadline, for seconds
+/// if a request is stuck. Each turn would cost more CPU time than it lets virtual time pass.
+fn spin_delay(empty_polls: u32) -> Nanos {
+    let turns = empty_polls.checked_sub(SPINNING);
+    turns.map_or(0, |turns| ((100 * MICROSECOND) << turns.min(5)).min(2 * MILLISECOND))
 }
 
 pub(super) fn select(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step> {

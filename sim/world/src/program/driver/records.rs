@@ -7,6 +7,7 @@ use broker_core::protocol::Header;
 use broker_core::random::Random;
 use broker_core::types::{Timestamp, TopicName};
 use bytes::Bytes;
+use sim_schemas::Serializer;
 
 use crate::mark;
 use crate::program::station::{JsonText, Station};
@@ -47,7 +48,7 @@ impl RecordShape {
         &mut self,
         station: &mut Station,
         client: usize,
-        key: Option<Bytes>,
+        mut key: Option<Bytes>,
         random: &mut Random,
     ) -> ProducerRecord {
         let group = &self.group;
@@ -71,13 +72,17 @@ impl RecordShape {
         }
         if template.is_some() || !group.header_values.is_empty() {
             let (time, drawn) = (station.local_time(client).wall.0, random.next_u64());
-            let key = key.as_deref().unwrap_or_default();
-            let render = |template: &Template| Bytes::from(template.render(uid.0, key, time, drawn));
+            let drawn_key = key.clone().unwrap_or_default();
+            let render = |template: &Template| Bytes::from(template.render(uid.0, &drawn_key, time, drawn));
             value = value.or_else(|| template.filter(|_| !is_tombstone).map(render));
             headers.extend(group.header_values.iter().map(|(name, template)| Header {
                 key: name.clone().into(),
                 value: Some(render(template)),
             }));
+            if let Err(why) = serialize(group, &mut key, &mut value, render) {
+                let reason = format!("a record of `{}` does not fit its schema: {why}", group.name);
+                station.cut_off.get_or_insert(reason);
+            }
         }
         if !self.header_names.is_empty() {
             let number = Bytes::from(self.count.to_string());
@@ -101,14 +106,49 @@ impl RecordShape {
             timestamp,
         };
         if let Some(odd) = &group.odd {
-            make_odd(&mut record, odd, &mut self.previous, random);
+            make_odd(
+                &mut record,
+                odd,
+                group.value_serializer.as_ref(),
+                &mut self.previous,
+                random,
+            );
         }
         record
     }
 }
 
+/// Puts a key and a value into the formats of the group's schemas, if it has any.
+fn serialize(
+    group: &ProducerGroup,
+    key: &mut Option<Bytes>,
+    value: &mut Option<Bytes>,
+    render: impl Fn(&Template) -> Bytes,
+) -> Result<(), String> {
+    const UNREGISTERED: &str = "the schema's file was not read, or a drawn template does not fit";
+    if let (Some(key), Some(_)) = (key, &group.key_schema) {
+        let (template, serializer) = group.key_serializer.as_ref().ok_or(UNREGISTERED)?;
+        *key = serializer.serialize(&render(template))?.into();
+    }
+    if let (Some(value), Some(_)) = (value, &group.value_schema) {
+        *value = group
+            .value_serializer
+            .as_ref()
+            .ok_or(UNREGISTERED)?
+            .serialize(value)?
+            .into();
+    }
+    Ok(())
+}
+
 /// Makes a record unusual, at the given rates. `previous` is the last one that was not a copy.
-fn make_odd(record: &mut ProducerRecord, odd: &OddRecords, previous: &mut Option<ProducerRecord>, random: &mut Random) {
+fn make_odd(
+    record: &mut ProducerRecord,
+    odd: &OddRecords,
+    serializer: Option<&Serializer>,
+    previous: &mut Option<ProducerRecord>,
+    random: &mut Random,
+) {
     if let Some(previous) = previous.as_ref().filter(|_| random.chance(odd.duplicates)) {
         return record.clone_from(previous);
     }
@@ -123,7 +163,9 @@ fn make_odd(record: &mut ProducerRecord, odd: &OddRecords, previous: &mut Option
                 _ => [&b"\xff\xfe"[..], value].concat().into(),
             };
         } else if random.chance(odd.large) {
-            *value = padded(value).into();
+            *value = serializer
+                .map_or_else(|| padded(value), |serializer| serializer.padded(value, LARGE))
+                .into();
         }
     }
     *previous = Some(record.clone());

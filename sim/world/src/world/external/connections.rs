@@ -8,6 +8,7 @@ use wire::{Action, Context, Session};
 
 use super::{Connection, Emission, World};
 use crate::address;
+use crate::history::SimTime;
 use crate::program::client::ClientMachine;
 
 /// About what the world and the checks keep of each connection and each record, in bytes.
@@ -29,6 +30,9 @@ impl World<'_> {
             link,
             session: Session::new(broker, connection),
             is_closing: false,
+            user: None,
+            expires: None,
+            is_logging_in: false,
         };
         external.connections.insert(connection, opened);
         external.by_link.insert(link, connection);
@@ -43,7 +47,7 @@ impl World<'_> {
         self.drive(connection, |of, cx| of.session.on_frame(cx, frame));
     }
 
-    pub(super) fn disconnect(&mut self, connection: u64) {
+    pub(in crate::world) fn disconnect(&mut self, connection: u64) {
         self.drive(connection, |of, _| of.is_closing = true);
     }
 
@@ -105,8 +109,22 @@ impl World<'_> {
         if !state.is_accepted {
             state.client_id = of.session.client_id().cloned();
         }
+        let (now, broker, is_logging_in) = (SimTime(self.now), state.server, of.is_logging_in);
+        of.is_logging_in &= !actions.iter().any(|action| matches!(action, Action::Finished(_)));
+        let is_expired = !is_logging_in && of.expires.is_some_and(|end| end < now);
+        let expired_user = of.user.as_ref().filter(|_| is_expired).cloned();
         for action in actions {
             match action {
+                Action::Request(..) if is_expired => {
+                    closes = true;
+                    reason =
+                        expired_user.map(|user| format!("the session of {user} expired without re-authentication"));
+                    break;
+                }
+                Action::Finished(_) if is_logging_in => {
+                    let wall = self.nodes[broker].clocks.at(now).wall;
+                    self.emit(Emission::LoginStep { connection, wall });
+                }
                 Action::Request(id, request) => {
                     if let Request::Produce(body) = &request {
                         let records: u64 = body.partitions.iter().map(|(_, batch)| batch.count() as u64).sum();

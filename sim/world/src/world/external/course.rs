@@ -1,8 +1,8 @@
 //! The course of a trial with real clients.
 //!
 //! The cluster boots at full speed, and is then paced by real time. The scenario's faults end with its duration. The trial
-//! heals when client 0 exits, waits for the programs to catch up, reads sources and sinks, stops the programs, and settles
-//! at full speed again.
+//! heals when client 0 exits, waits for the programs to catch up, reads sources and sinks, stops the programs, and
+//! settles at full speed again.
 
 use core::time::Duration;
 
@@ -116,8 +116,8 @@ impl World<'_> {
         }
     }
 
-    /// The cluster has settled and the programs have caught up. Takes the next step towards the end, and returns whether there
-    /// is more to wait for.
+    /// The cluster has settled and the programs have caught up. Takes the next step towards the end, and returns
+    /// whether there is more to wait for.
     ///
     /// A sink is read twice, because some need the running service, and some services write when they shut down.
     pub(in crate::world) fn wind_down(&mut self) -> bool {
@@ -241,6 +241,7 @@ impl World<'_> {
         let faults = faults.filter(|(_, (_, course))| course.began.is_some());
         State {
             injected,
+            next_fault: self.faults.plan.len(),
             time: SimTime(self.now),
             brokers: brokers.collect(),
             controller: self.cluster.controller(),

@@ -5,10 +5,11 @@
 //! decide: a gateway that repeats them replays the trial.
 //!
 //! `connections` translates frames, `course` starts and ends the trial and injected faults, `programs` waits for the
-//! programs and restarts them, and `queries` runs the commands that ask about them.
+//! programs and restarts them, and `queries` runs the commands that ask about them. `logins` keeps their sessions.
 
 mod connections;
 mod course;
+mod logins;
 mod programs;
 mod queries;
 
@@ -32,7 +33,7 @@ use crate::program::{Role, cast};
 use crate::scenario::Scenario;
 
 pub use super::cluster::PartitionState;
-pub use super::gateway::{Arrival, Control, Emission, Gateway, Order, Site, State};
+pub use super::gateway::{Arrival, Control, Emission, Gateway, Login, Order, Site, State};
 
 /// About what an empty replica costs a broker and the checks, in bytes. Real clients can create any number of them.
 const REPLICA_SIZE: u64 = 16 << 10;
@@ -68,9 +69,10 @@ pub fn run<O: Observer>(
             is_running: false,
             output: None,
         })),
-        catalog: Catalog::default(),
+        catalog: Catalog::new(setup.seed),
         connections: BTreeMap::new(),
         by_link: BTreeMap::new(),
+        revocations: BTreeMap::new(),
     };
     let report = engine::run(setup, cast, brokers(scenario), Some(Box::new(external)), &mut observer);
     (report, injected, observer)
@@ -136,6 +138,7 @@ impl World<'_> {
                 broker,
             } => self.connect(connection, client, broker),
             Arrival::Frame { connection, frame } => self.receive_frame(connection, frame),
+            Arrival::Login { connection, login } => self.log_in(connection, login),
             Arrival::Disconnected { connection } => self.disconnect(connection),
             Arrival::Exited { client, run, failure } => match self.query_of(client) {
                 Some(query) => self.query_ended(query, run, failure),
@@ -143,6 +146,7 @@ impl World<'_> {
             },
             Arrival::Announced { client } => self.program_is_ready(client),
             Arrival::Printed { client, run, output } => self.query_printed(client, run, output),
+            Arrival::SchemaRegistered(schema) => self.note_everywhere(Environment::SchemaRegistered(schema)),
             Arrival::Control(control) => self.control(control),
             Arrival::Lagged(lag) => self.note_everywhere(Environment::HostLagged(lag)),
             Arrival::Abort(reason) => self.end = Some(super::End::Limit(reason)),

@@ -250,6 +250,23 @@ impl Primitives for Acting<'_, World<'_>> {
         found.map_or(0, |service| service.refused)
     }
 
+    fn revoke(&mut self, user: &str) -> bool {
+        self.world.set_revoked(user, true)
+    }
+
+    fn end_revoke(&mut self, user: &str) {
+        self.world.set_revoked(user, false);
+    }
+
+    fn refused_logins(&self, user: &str) -> u64 {
+        let revocation = self
+            .world
+            .external
+            .as_ref()
+            .and_then(|external| external.revocations.get(user));
+        revocation.map_or(0, |revocation| revocation.refused)
+    }
+
     fn create_partitions(&mut self, topic: &str, partitions: u32) {
         let topic = topic.into();
         self.world

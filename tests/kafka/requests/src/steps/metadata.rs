@@ -10,7 +10,7 @@ use crate::cluster::{frame, text};
 use crate::dice::Dice;
 use crate::normalize::PLACED;
 use crate::run::Run;
-use crate::tree::int;
+use crate::tree::items;
 
 pub(super) fn api_versions(run: &mut Run<'_>, dice: &Dice) {
     let (to, version) = (
@@ -26,10 +26,15 @@ pub(super) fn api_versions(run: &mut Run<'_>, dice: &Dice) {
     let mut response = run
         .connection(to)
         .receive::<kafka::ApiVersionsRequest>(if version == 99 { 0 } else { version });
-    // The APIs and features that Trial lacks are set aside, so that the versions of the others must be equal.
-    if let Some(Value::Array(apis)) = response.get_mut("api_keys") {
-        let others = apis.extract_if(.., |api| !run.versions.contains_key(&(int(&api["api_key"]) as i16)));
-        response["other_apis"] = others.count().into();
+    // Each API becomes a field. All of Kafka's are recorded, so the recording still holds when Trial gains one.
+    if let Some(apis) = response.get_mut("api_keys") {
+        let field = |api: &Value| {
+            (
+                format!("key {}", api["api_key"]),
+                format!("{} to {}", api["min_version"], api["max_version"]),
+            )
+        };
+        *apis = items(apis).iter().map(field).collect();
     }
     for list in ["supported_features", "finalized_features"] {
         if let Some(Value::Array(features)) = response.get_mut(list) {
@@ -41,7 +46,11 @@ pub(super) fn api_versions(run: &mut Run<'_>, dice: &Dice) {
         response["finalized_features_epoch"] = "<offset>".into();
     }
     run.note(to, version, &request, response);
-    run.accept("other-apis", "other_apis");
+    for key in ApiKey::iter().map(|api| api as i16) {
+        if !run.versions.contains_key(&key) {
+            run.accept("other-apis", &format!("key {key}"));
+        }
+    }
 }
 
 pub(super) fn metadata(run: &mut Run<'_>, dice: &Dice) {

@@ -8,6 +8,7 @@ mod frames;
 mod groups;
 mod metadata;
 mod produce;
+mod tools;
 mod topics;
 mod transaction_admin;
 mod transactions;
@@ -137,6 +138,19 @@ const TRANSACTIONAL_THEMES: usize = 4;
 
 const STEPS: usize = 24;
 
+/// Every sequence ends with a few of these, which inspect what it has left.
+const TOOLS: &[Step] = &[
+    tools::describe_log_dirs,
+    tools::alter_replica_log_dirs,
+    tools::describe_quorum,
+    tools::list_config_resources,
+    tools::stored_offset,
+    tools::acls,
+    tools::sasl,
+    tools::delegation_tokens,
+];
+const TOOL_STEPS: usize = 4;
+
 /// Steps with their seeds.
 #[derive(Clone)]
 pub struct Sequence {
@@ -154,7 +168,10 @@ impl Sequence {
         let choices = weights.iter().copied().flatten();
         let choices = Vec::from_iter(choices.flat_map(|(weight, step)| std::iter::repeat_n(*step, *weight)));
         let rest = (1..STEPS).map(|_| dice.pick(&choices));
-        let steps = std::iter::once(topics::create_assigned as Step).chain(rest);
+        let tools = (0..TOOL_STEPS).map(|_| dice.pick(TOOLS));
+        let steps = std::iter::once(topics::create_assigned as Step)
+            .chain(rest)
+            .chain(tools);
         Sequence {
             classic_members,
             consumer_members,

@@ -1,0 +1,92 @@
+//! What tools ask about the cluster's logs and its metadata quorum.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+use core::ops::RangeInclusive;
+
+use super::ErrorCode;
+use super::declaration::{Api, Route};
+use crate::types::{LeaderEpoch, NodeId, Offset, Timestamp, TopicPartition};
+
+/// Lists the logs in a broker's one log directory (KIP-113).
+#[derive(Clone, Debug, Hash)]
+pub struct DescribeLogDirsRequest;
+
+/// The response to a [`DescribeLogDirsRequest`].
+#[derive(Clone, Debug, Hash)]
+pub struct DescribeLogDirsResponse {
+    /// An error for the request as a whole.
+    pub error: ErrorCode,
+    /// The size of each replica's segments, in bytes.
+    pub sizes: Vec<(TopicPartition, u64)>,
+}
+
+impl Api for DescribeLogDirsRequest {
+    type Response = DescribeLogDirsResponse;
+    const KEY: i16 = 35;
+    const VERSIONS: RangeInclusive<i16> = 1..=4;
+    const ROUTE: Route = Route::Broker;
+
+    fn error_response(&self, error: ErrorCode) -> DescribeLogDirsResponse {
+        DescribeLogDirsResponse {
+            error,
+            sizes: Vec::new(),
+        }
+    }
+
+    fn error_codes(response: &DescribeLogDirsResponse) -> Vec<ErrorCode> {
+        [response.error].into()
+    }
+}
+
+/// Describes the metadata quorum (KIP-595, KIP-836).
+#[derive(Clone, Debug, Hash)]
+pub struct DescribeQuorumRequest;
+
+/// The response to a [`DescribeQuorumRequest`].
+#[derive(Clone, Debug, Hash)]
+pub struct DescribeQuorumResponse {
+    /// The quorum, or why its leader did not answer.
+    pub quorum: Result<Box<QuorumDescription>, ErrorCode>,
+}
+
+impl Api for DescribeQuorumRequest {
+    type Response = DescribeQuorumResponse;
+    const KEY: i16 = 55;
+    const VERSIONS: RangeInclusive<i16> = 0..=2;
+    const ROUTE: Route = Route::Forwarded;
+
+    fn error_response(&self, error: ErrorCode) -> DescribeQuorumResponse {
+        DescribeQuorumResponse { quorum: Err(error) }
+    }
+
+    fn error_codes(response: &DescribeQuorumResponse) -> Vec<ErrorCode> {
+        response.quorum.as_ref().err().into_iter().copied().collect()
+    }
+}
+
+/// The metadata quorum as its leader sees it.
+#[derive(Clone, Debug, Hash)]
+pub struct QuorumDescription {
+    /// The leader.
+    pub leader: NodeId,
+    /// Its epoch.
+    pub epoch: LeaderEpoch,
+    /// The end of what is committed.
+    pub high_watermark: Offset,
+    /// Every voter, with its progress if it has fetched in this epoch.
+    pub voters: Vec<(NodeId, Option<ReplicaProgress>)>,
+    /// The other nodes that have fetched in the last five minutes.
+    pub observers: Vec<(NodeId, ReplicaProgress)>,
+}
+
+/// How far a replica of the metadata log is, by the leader's wall clock.
+#[derive(Clone, Copy, Debug, Hash)]
+pub struct ReplicaProgress {
+    /// The offset of its last fetch.
+    pub log_end_offset: Offset,
+    /// When that arrived.
+    pub last_fetch: Timestamp,
+    /// The latest time at which the leader had nothing that the replica lacks now.
+    pub last_caught_up: Option<Timestamp>,
+}

@@ -1,0 +1,15 @@
+//! Requests and responses of the cluster, and those of its logs; those of groups are in `groups`.
+
+mod controller;
+mod fetch;
+mod produce;
+mod quorum;
+mod topics;
+
+pub use controller::*;
+pub use fetch::*;
+pub use produce::*;
+pub use quorum::*;
+pub use topics::*;
+
+pub use crate::config::IsolationLevel;

@@ -1,0 +1,136 @@
+//! Elections of the metadata quorum.
+
+use alloc::vec::Vec;
+use core::ops::RangeInclusive;
+
+use crate::protocol::ErrorCode;
+use crate::protocol::declaration::{Api, Route};
+use crate::types::{LeaderEpoch, NodeId, Offset};
+
+/// A vote, please.
+#[derive(Clone, Debug, Hash)]
+pub struct VoteRequest {
+    /// The epoch of the election (for a pre-vote: the candidate's current epoch).
+    pub epoch: LeaderEpoch,
+    /// Who asks.
+    pub candidate: NodeId,
+    /// The epoch of the candidate's last entry.
+    pub last_epoch: LeaderEpoch,
+    /// The end of the candidate's log.
+    pub last_epoch_end_offset: Offset,
+    /// Only asked whether a vote would be granted; nothing is remembered (KIP-996).
+    pub pre_vote: bool,
+}
+
+/// The answer to a [`VoteRequest`].
+#[derive(Clone, Debug, Hash)]
+pub struct VoteResponse {
+    /// Success, or why the request is void.
+    pub error: ErrorCode,
+    /// The voter's epoch.
+    pub epoch: LeaderEpoch,
+    /// The leader of that epoch, if the voter knows it.
+    pub leader: Option<NodeId>,
+    /// The vote.
+    pub granted: bool,
+    /// Echo of the request.
+    pub pre_vote: bool,
+}
+
+impl Api for VoteRequest {
+    type Response = VoteResponse;
+    const KEY: i16 = 52;
+    const VERSIONS: RangeInclusive<i16> = 0..=2;
+    const ROUTE: Route = Route::Quorum;
+
+    fn error_response(&self, error: ErrorCode) -> VoteResponse {
+        VoteResponse {
+            error,
+            epoch: LeaderEpoch::NONE,
+            leader: None,
+            granted: false,
+            pre_vote: self.pre_vote,
+        }
+    }
+
+    fn error_codes(response: &VoteResponse) -> Vec<ErrorCode> {
+        [response.error].into()
+    }
+}
+
+/// "I lead epoch `epoch`."
+#[derive(Clone, Debug, Hash)]
+pub struct BeginQuorumEpochRequest {
+    /// The leader.
+    pub leader: NodeId,
+    /// Its epoch.
+    pub epoch: LeaderEpoch,
+}
+
+/// The answer to a [`BeginQuorumEpochRequest`].
+#[derive(Clone, Debug, Hash)]
+pub struct BeginQuorumEpochResponse {
+    /// Success, or FENCED_LEADER_EPOCH.
+    pub error: ErrorCode,
+    /// The receiver's epoch.
+    pub epoch: LeaderEpoch,
+    /// The leader of that epoch, if the receiver knows it.
+    pub leader: Option<NodeId>,
+}
+
+impl Api for BeginQuorumEpochRequest {
+    type Response = BeginQuorumEpochResponse;
+    const KEY: i16 = 53;
+    const VERSIONS: RangeInclusive<i16> = 0..=1;
+    const ROUTE: Route = Route::Quorum;
+
+    fn error_response(&self, error: ErrorCode) -> BeginQuorumEpochResponse {
+        BeginQuorumEpochResponse {
+            error,
+            epoch: LeaderEpoch::NONE,
+            leader: None,
+        }
+    }
+
+    fn error_codes(response: &BeginQuorumEpochResponse) -> Vec<ErrorCode> {
+        [response.error].into()
+    }
+}
+
+/// "I no longer lead epoch `epoch`."
+#[derive(Clone, Debug, Hash)]
+pub struct EndQuorumEpochRequest {
+    /// The leader that resigns.
+    pub leader: NodeId,
+    /// Its epoch.
+    pub epoch: LeaderEpoch,
+    /// Who should stand first, best first.
+    pub preferred_successors: Vec<NodeId>,
+}
+
+/// The answer to an [`EndQuorumEpochRequest`].
+#[derive(Clone, Debug, Hash)]
+pub struct EndQuorumEpochResponse {
+    /// Success, or FENCED_LEADER_EPOCH.
+    pub error: ErrorCode,
+    /// The receiver's epoch.
+    pub epoch: LeaderEpoch,
+}
+
+impl Api for EndQuorumEpochRequest {
+    type Response = EndQuorumEpochResponse;
+    const KEY: i16 = 54;
+    const VERSIONS: RangeInclusive<i16> = 0..=1;
+    const ROUTE: Route = Route::Quorum;
+
+    fn error_response(&self, error: ErrorCode) -> EndQuorumEpochResponse {
+        EndQuorumEpochResponse {
+            error,
+            epoch: LeaderEpoch::NONE,
+        }
+    }
+
+    fn error_codes(response: &EndQuorumEpochResponse) -> Vec<ErrorCode> {
+        [response.error].into()
+    }
+}

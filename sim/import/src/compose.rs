@@ -1,0 +1,317 @@
+//! The Kafka nodes and the Spring applications among the services of Compose files.
+
+use std::collections::BTreeMap;
+
+use sim_scenario::toml_file::kafka_keys::Kind;
+
+use super::message::Message;
+use super::placeholders::UNRESOLVED;
+use super::properties::Property;
+use super::source::{Found, Options, Settings, Size, Source, count};
+use super::variables::{self, BITNAMI_PREFIX, Variables, interpolate, starts_node};
+use super::{properties, yaml};
+use yaml::Node;
+
+const IMAGES: [&str; 6] = [
+    "kafka",
+    "kafka-native",
+    "cp-kafka",
+    "cp-server",
+    "cp-enterprise-kafka",
+    "confluent-local",
+];
+/// These are 1 in Kafka's sample `server.properties`, which some images start from.
+const OF_SAMPLE: [&str; 3] = [
+    "offsets.topic.replication.factor",
+    "transaction.state.log.replication.factor",
+    "transaction.state.log.min.isr",
+];
+const MAX_EXTENDS: usize = 8;
+/// How often `env_file` and `extends` may open a file.
+const MAX_OPENED: usize = 256;
+
+/// A service that is no node, and its variables.
+pub(crate) struct Application {
+    pub title: String,
+    pub name: String,
+    pub variables: Variables,
+}
+
+/// Reads files of which each overrides those before it. `given` overrides the `.env` beside the first.
+pub(crate) fn read(
+    files: &[(&Source, Node)],
+    given: &Variables,
+    options: Options<'_>,
+    found: &mut Found,
+) -> Result<Vec<Application>, Message> {
+    let Some((first, _)) = files.first() else {
+        return Ok(Vec::new());
+    };
+    let mut project = Project {
+        variables: Variables::new(),
+        options,
+        opened: 0,
+    };
+    if let Some(file) = options.beside(&first.path, ".env")? {
+        project.variables = variables::parse(&file, given)?;
+        found
+            .notes
+            .push(format!("{}: read for the placeholders of {}", file.path, first.path));
+    }
+    project.variables.extend(given.clone());
+    let mut services: BTreeMap<&str, Service> = BTreeMap::new();
+    for (_, file) in files {
+        if let Some(include) = file.get("include") {
+            found.leave_out(&include.location(), "`include`", "give each of its files with `--from`");
+        }
+        for (name, node) in file.get("services").map_or(&[][..], Node::entries) {
+            services
+                .entry(name)
+                .or_default()
+                .0
+                .extend(project.layers(file, node, 0)?);
+        }
+    }
+    let (mut applications, mut others) = (Vec::new(), Vec::new());
+    for (name, service) in services {
+        let title = format!("{}, service {name}", service.0[0].path());
+        let profiles = service.get("profiles").map_or(&[][..], Node::items);
+        if !profiles.is_empty()
+            && !options
+                .profiles
+                .iter()
+                .any(|active| profiles.iter().any(|it| it.text() == Some(active)))
+        {
+            found
+                .notes
+                .push(format!("{title}: skipped; `--profile` selects its profile"));
+            continue;
+        }
+        let variables = project.environment(&service, found)?;
+        let image = service
+            .get("image")
+            .and_then(Node::text)
+            .map(|image| project.repository(image));
+        if !service.is_node(image.as_deref(), &variables) {
+            others.push(name);
+            if first.kind.is_none_or(Kind::is_client) {
+                applications.push(Application {
+                    title,
+                    name: name.to_owned(),
+                    variables,
+                });
+            }
+            continue;
+        }
+        if [service.words("command"), service.words("volumes")].iter().any(|text| {
+            ["--override", "server.properties", "/mnt/shared/config"]
+                .iter()
+                .any(|word| text.contains(word))
+        }) {
+            found.leave_out(
+                &title,
+                "the settings in its command or volumes",
+                "give them with `--from`, as a properties file",
+            );
+        }
+        let instances = match service.get("deploy.replicas").or(service.get("scale")) {
+            Some(node) => count(
+                &node.location(),
+                "replicas",
+                &interpolate(node.text().unwrap_or_default(), &project.variables),
+            )?,
+            None => 1,
+        };
+        let properties = settings(&title, &image.unwrap_or_default(), &variables, found);
+        let size = Size {
+            instances: Some(instances),
+            ..Size::default()
+        };
+        if instances > 0 {
+            found.add(
+                first.kind,
+                Settings {
+                    title,
+                    kinds: vec![Kind::Broker],
+                    properties,
+                    size,
+                    ..Settings::default()
+                },
+            );
+        }
+    }
+    if !others.is_empty() {
+        found
+            .notes
+            .push(format!("{}: not Kafka nodes: {}", first.path, others.join(", ")));
+    }
+    Ok(applications)
+}
+
+/// The settings that an image makes of its variables.
+fn settings(title: &str, image: &str, variables: &Variables, found: &mut Found) -> Vec<Property> {
+    let is_bitnami = image.contains("bitnami");
+    let is_known = is_bitnami || image.contains("apache/") || image.contains("confluentinc/");
+    let mut settings = Vec::new();
+    for variable in variables.values() {
+        let Some(setting) = variables::setting(variable) else {
+            continue;
+        };
+        if !is_known || variable.name.starts_with(BITNAMI_PREFIX) == is_bitnami {
+            settings.push(setting);
+        } else if Kind::Broker.has(&setting.name) {
+            let why = "Bitnami's image takes settings from `KAFKA_CFG_NAME`, and the others from `KAFKA_NAME`";
+            found.leave_out(&variable.location(), &format!("`{}`", variable.name), why);
+        }
+    }
+    if is_bitnami || image.ends_with("confluent-local") || image.contains("apache/") && settings.is_empty() {
+        for name in OF_SAMPLE {
+            if settings.iter().all(|it| it.name != name) {
+                settings.push(Property::implied(format!("{title}, assumed for its image"), name, "1"));
+            }
+        }
+    }
+    settings
+}
+
+/// The definitions of a service, of which each overrides those before it.
+#[derive(Default)]
+struct Service(Vec<Node>);
+
+impl Service {
+    fn get(&self, path: &str) -> Option<&Node> {
+        self.0.iter().rev().find_map(|layer| layer.get(path))
+    }
+
+    fn words(&self, key: &str) -> String {
+        self.get(key).map(|node| node.property(key).value).unwrap_or_default()
+    }
+
+    /// The values of a key that is merged.
+    fn all(&self, key: &str) -> Vec<&Node> {
+        let mut all = Vec::from_iter(self.0.iter().filter_map(|layer| layer.get(key)));
+        all.split_off(all.iter().rposition(|node| node.replaces).unwrap_or(0))
+    }
+
+    /// Kafka's images also run its tools, and other services have variables that start with `KAFKA_` too.
+    fn is_node(&self, image: Option<&str>, variables: &Variables) -> bool {
+        let settings = Vec::from_iter(variables.values().filter_map(variables::setting));
+        let command = self.words("entrypoint") + &self.words("command");
+        let runs = |words: &[&str]| words.iter().any(|word| command.contains(word));
+        let is_kafka = match image {
+            Some(image) if image != UNRESOLVED => IMAGES.contains(&image.rsplit('/').next().unwrap_or_default()),
+            _ => {
+                self.get("build").is_none()
+                    && settings
+                        .iter()
+                        .any(|it| Kind::Broker.has(&it.name) && !Kind::Producer.has(&it.name))
+            }
+        };
+        match command.is_empty() || runs(&["kafka-server-start", "docker/run", "run.sh"]) {
+            true => is_kafka || starts_node(&settings),
+            false => starts_node(&settings) && !runs(&["kafka-topics", "kafka-configs", "kafka-console"]),
+        }
+    }
+}
+
+struct Project<'a> {
+    /// What placeholders stand for.
+    variables: Variables,
+    options: Options<'a>,
+    opened: usize,
+}
+
+impl Project<'_> {
+    /// An image without its tag, which is often a placeholder without a value.
+    fn repository(&self, image: &str) -> String {
+        let image = interpolate(image.split(":$").next().unwrap_or_default(), &self.variables);
+        let name = image.rfind('/').unwrap_or(0);
+        image[..image[name..].find([':', '@']).map_or(image.len(), |tag| name + tag)].to_owned()
+    }
+
+    fn open(&mut self, name: &Node) -> Result<Option<Source>, Message> {
+        self.opened += 1;
+        if self.opened > MAX_OPENED {
+            let text = format!("the services name more than {MAX_OPENED} files");
+            return Err(Message::new(
+                name.location(),
+                text,
+                "give the output of `docker compose config`",
+            ));
+        }
+        self.options.beside(
+            name.path(),
+            &interpolate(name.text().unwrap_or_default(), &self.variables),
+        )
+    }
+
+    /// A service of `file`, after those that it extends.
+    fn layers(&mut self, file: &Node, service: &Node, depth: usize) -> Result<Vec<Node>, Message> {
+        let Some(extends) = service.get("extends") else {
+            return Ok(vec![service.clone()]);
+        };
+        let broken = || {
+            let text = format!("`extends` names no service, or leads through more than {MAX_EXTENDS}");
+            Message::new(extends.location(), text, "check its `file` and `service`")
+        };
+        let file = match extends.get("file") {
+            None => file.clone(),
+            Some(name) => {
+                let Source { path, bytes, .. } = self.open(name)?.ok_or_else(broken)?;
+                yaml::parse(&path, &properties::text(&path, &bytes)?)?
+                    .pop()
+                    .ok_or_else(broken)?
+            }
+        };
+        let name = extends.text_at("service").or(extends.text());
+        let mut services = file.get("services").into_iter().flat_map(Node::entries);
+        let (_, base) = services
+            .find(|(other, _)| Some(other.as_str()) == name && depth < MAX_EXTENDS)
+            .ok_or_else(broken)?;
+        let mut layers = self.layers(&file, base, depth + 1)?;
+        layers.push(service.clone());
+        Ok(layers)
+    }
+
+    fn environment(&mut self, service: &Service, found: &mut Found) -> Result<Variables, Message> {
+        let mut all = Variables::new();
+        for entry in service.all("env_file").into_iter().flat_map(Node::items) {
+            match self.open(entry.get("path").unwrap_or(entry))? {
+                Some(file) => all.extend(variables::parse(&file, &self.variables)?),
+                None if entry.text_at("required") == Some("false") => {}
+                None => found.leave_out(&entry.location(), "this `env_file`", "it does not exist"),
+            }
+        }
+        for environment in service.all("environment") {
+            let listed = environment.items().iter().filter_map(|node| {
+                let text = node.text()?;
+                Some(
+                    text.split_once('=')
+                        .map_or((node, text, None), |(name, value)| (node, name, Some(value))),
+                )
+            });
+            let mapped = environment
+                .entries()
+                .iter()
+                .map(|(name, node)| (node, name.as_str(), node.text()));
+            for (node, name, value) in listed.chain(mapped) {
+                if node.replaces && value.is_none() {
+                    all.remove(name);
+                    continue;
+                }
+                // A name alone passes the variable through.
+                let value = interpolate(value.unwrap_or(&format!("${{{name}}}")), &self.variables)
+                    .trim()
+                    .to_owned();
+                all.insert(
+                    name.to_owned(),
+                    Property {
+                        value,
+                        ..node.property(name)
+                    },
+                );
+            }
+        }
+        Ok(all)
+    }
+}

@@ -1,0 +1,265 @@
+//! Sorts the settings of one node, topic or client into those that the scenario keeps, ignores and leaves out.
+
+use std::collections::BTreeMap;
+
+use broker_core::config::{Setting, SettingType};
+use toml::Value;
+
+use super::message::Message;
+use super::placeholders::is_unresolved;
+use super::properties::Property;
+use super::source::{Settings, Size};
+use sim_scenario::nearest::nearest;
+use sim_scenario::toml_file::interpret::{Meaning, interpret};
+use sim_scenario::toml_file::kafka_keys::Kind;
+use sim_scenario::toml_file::kafka_keys::definitions::KAFKA;
+use sim_scenario::toml_file::kafka_keys::groups::{self, Effect, SECURITY};
+use sim_scenario::toml_file::kafka_keys::librdkafka::{self, CLIENT_KEY, Client};
+use sim_scenario::toml_file::settings::bounds;
+
+/// A setting that goes into the scenario.
+#[derive(Clone, Debug)]
+pub(crate) struct Kept {
+    /// As the file has them.
+    pub name: String,
+    pub text: String,
+    /// As Trial reads them.
+    pub key: &'static str,
+    pub value: Value,
+    pub location: String,
+}
+
+/// A file as the settings of one kind.
+#[derive(Debug)]
+pub(crate) struct File {
+    pub path: String,
+    pub stem: String,
+    pub kind: Kind,
+    pub client: Client,
+    pub size: Size,
+    pub properties: Vec<Property>,
+    pub kept: Vec<Kept>,
+    /// Names by the reason why they change nothing.
+    pub ignored: BTreeMap<&'static str, Vec<String>>,
+    /// What may change the outcome on a real cluster.
+    pub left_out: Vec<Message>,
+    pub errors: Vec<Message>,
+}
+
+impl File {
+    /// `client` applies unless the settings name or imply one.
+    pub fn new(settings: &Settings, kind: Kind, client: Option<Client>) -> File {
+        let Settings {
+            name,
+            kinds,
+            properties,
+            ..
+        } = settings;
+        let mut named = properties.iter().rev().filter(|it| it.name == CLIENT_KEY);
+        let detected = || Client::of(properties.iter().map(|it| (&*it.name, &*it.value)));
+        let client = named
+            .find_map(|it| Client::named(&it.value))
+            .or(settings.client)
+            .or(client);
+        let mut file = File {
+            path: settings.title.clone(),
+            size: settings.size,
+            stem: if kinds.len() == 1 {
+                name.clone()
+            } else {
+                format!("{name}-{}", kind.name())
+            },
+            kind,
+            client: if kind.is_client() {
+                client.unwrap_or_else(detected)
+            } else {
+                Client::Java
+            },
+            properties: properties.to_vec(),
+            kept: Vec::new(),
+            ignored: BTreeMap::new(),
+            left_out: Vec::new(),
+            errors: Vec::new(),
+        };
+        let last: BTreeMap<&str, usize> = properties.iter().map(|it| file.target(&it.name)).zip(0..).collect();
+        let mut follows_secret = false;
+        for (index, property) in properties.iter().enumerate() {
+            let name = property.name.as_str();
+            if name == CLIENT_KEY && Client::named(&property.value).is_some() {
+                continue;
+            }
+            if !kinds.iter().any(|kind| kind.has(name)) {
+                file.unknown(property, follows_secret);
+                continue;
+            }
+            follows_secret = groups::of(name).is_some_and(|group| group.reason == SECURITY);
+            if last[file.target(name)] != index {
+                file.ignore(name, "a later line sets it again");
+            } else if kind.has(name) {
+                file.sort(property);
+            }
+        }
+        file
+    }
+
+    /// The name, or the one that it is an alias for.
+    fn target<'a>(&self, name: &'a str) -> &'a str {
+        let definition = librdkafka::definition(self.kind, name).filter(|_| self.client == Client::Librdkafka);
+        definition.map_or(name, |definition| definition.name)
+    }
+
+    /// The text of a setting, modelled or not.
+    pub fn text(&self, name: &str) -> Option<&str> {
+        let property = self.properties.iter().rev().find(|it| it.name == name);
+        property.map(|it| it.value.as_str())
+    }
+
+    /// Whether the scenario takes anything that was stated here.
+    pub fn contributes(&self) -> bool {
+        let is_kept = |it: &Property| it.line.is_some() && self.kept.iter().any(|kept| kept.name == it.name);
+        self.size != Size::default() || self.properties.iter().any(is_kept)
+    }
+
+    /// Removes a setting that the scenario states in another way.
+    pub fn take(&mut self, key: &str) -> Option<Kept> {
+        let index = self.kept.iter().position(|kept| kept.key == key)?;
+        Some(self.kept.remove(index))
+    }
+
+    pub fn ignore(&mut self, name: &str, reason: &'static str) {
+        self.ignored.entry(reason).or_default().push(name.to_owned());
+    }
+
+    fn message(&self, property: &Property, text: String, hint: impl Into<String>) -> Message {
+        Message::new(property.location(), text, hint)
+    }
+
+    fn leave_out(&mut self, property: &Property, why: impl Into<String>) {
+        let message = self.message(property, format!("left out `{}`", property.name), why);
+        self.left_out.push(message);
+    }
+
+    fn sort(&mut self, property: &Property) {
+        let Property { name, value: text, .. } = property;
+        let meaning = interpret(self.kind, self.client, name, text);
+        match meaning {
+            Meaning::Unmodelled(Effect::None, reason) => self.ignore(name, reason),
+            Meaning::Unmodelled(Effect::Minor, reason) => self.leave_out(property, reason),
+            Meaning::Unmodelled(Effect::Major, reason) => {
+                self.leave_out(
+                    property,
+                    format!("{reason}, so the scenario may pass where your cluster fails"),
+                );
+            }
+            Meaning::Foreign | Meaning::Unknown => {
+                let why = "it is librdkafka's, and Java's client ignores it; if this client is librdkafka, say `--client \
+                           librdkafka`";
+                self.leave_out(property, why);
+            }
+            // Without any id the producer would have no transactions.
+            _ if name == "transactional.id" && is_unresolved(text) => {
+                let hint = "it is a placeholder, so a fixed id stands in; if yours changes with each start, add \
+                            `id = \"random\"` to `transactions`";
+                self.left_out
+                    .push(self.message(property, format!("left out the value of `{name}`"), hint));
+                self.sort(&Property {
+                    value: "transactional".to_owned(),
+                    ..property.clone()
+                });
+            }
+            _ if is_unresolved(text) => {
+                self.leave_out(
+                    property,
+                    "its value is a placeholder; put the real one into the scenario",
+                );
+            }
+            _ if property.is_continued && text.contains(['=', '\n'])
+                || has_password(text) && matches!(meaning, Meaning::Sets(..)) =>
+            {
+                self.leave_out(
+                    property,
+                    "its value runs into another setting; check the backslashes, quotes and indentation",
+                );
+            }
+            Meaning::Sets(setting, ..) if text.is_empty() && setting.takes == SettingType::String => {
+                self.ignore(name, "it is empty");
+            }
+            Meaning::Sets(setting, value, _) if is_supported(setting, &value) => self.kept.push(Kept {
+                name: name.clone(),
+                text: text.clone(),
+                key: setting.key,
+                value,
+                location: property.location(),
+            }),
+            Meaning::Sets(setting, ..) | Meaning::Invalid(setting, _) if self.is_valid_in_kafka(setting, text) => {
+                self.leave_out(property, "Trial does not model this value, and uses the default");
+            }
+            Meaning::Sets(setting, ..) | Meaning::Invalid(setting, _) => {
+                let hint = match (text.contains('#'), text.contains(['"', '\''])) {
+                    (true, _) => "a comment needs a line of its own: after a value, `#` is part of it".to_owned(),
+                    (_, true) => "remove the quotes: they are part of the value".to_owned(),
+                    _ => format!("`trial explain {}` shows type and default", setting.key),
+                };
+                let error = self.message(property, format!("`{name}` cannot have this value"), hint);
+                self.errors.push(error);
+            }
+        }
+    }
+
+    fn is_valid_in_kafka(&self, setting: &Setting, text: &str) -> bool {
+        KAFKA
+            .get(self.kind, setting.key)
+            .is_some_and(|definition| match &definition.range {
+                Some(range) => text.parse().is_ok_and(|number| range.contains(&number)),
+                None => definition.type_name == "class" || setting.takes == SettingType::List,
+            })
+    }
+
+    /// A name is printed only if it looks like one. The rest of a password or a key that lacks its backslash does not, or
+    /// comes right after a security setting.
+    fn unknown(&mut self, property: &Property, follows_secret: bool) {
+        let name = &property.name;
+        let is_legal = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || matches!(c, '.' | '_' | '-');
+        let is_name = name.len() <= 100 && name.contains('.') && name.chars().all(is_legal);
+        let subject = match is_name && !follows_secret && !property.value.is_empty() {
+            true => format!("`{name}`"),
+            false => "this line".to_owned(),
+        };
+        let owner = Kind::ALL.into_iter().find(|kind| kind.has(name));
+        let near = || {
+            (name.len() <= 100)
+                .then(|| nearest(name, self.kind.all_names()))
+                .flatten()
+        };
+        let hint = match (owner, near()) {
+            (Some(owner), _) => format!("it is a setting of a {}", owner.name()),
+            (None, Some(near)) => format!("did you mean `{near}`?"),
+            (None, None) => "Kafka ignores it, unless a plugin reads it".to_owned(),
+        };
+        let message = self.message(
+            property,
+            format!("left out {subject}, which is not a known setting here"),
+            hint,
+        );
+        self.left_out.push(message);
+    }
+}
+
+fn has_password(text: &str) -> bool {
+    let text = text.to_lowercase();
+    ["password=", "password:", "secret="]
+        .iter()
+        .any(|mark| text.contains(mark))
+}
+
+/// Whether a scenario takes the value: a number within Trial's bounds, or assignors that are not users' classes.
+fn is_supported(setting: &Setting, value: &Value) -> bool {
+    match (setting.takes, value) {
+        (SettingType::Whole(_), Value::Integer(number)) => {
+            let (least, most) = bounds(setting);
+            (least..=most).contains(&number.unsigned_abs())
+        }
+        (_, Value::Array(items)) => !items.iter().filter_map(Value::as_str).any(|item| item.contains('.')),
+        _ => true,
+    }
+}

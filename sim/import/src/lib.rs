@@ -1,0 +1,144 @@
+//! From the settings of brokers, topics and clients to a scenario, for `trial init --from`.
+//!
+//! Only the values of modelled settings are ever copied, and no value is ever reported, so secrets stay in their files.
+//!
+//! `formats` turns the sources into settings under Kafka's names, `file` decides which of them are kept, `cluster`
+//! counts the nodes, and `text` writes the scenario.
+//!
+//! Internal to Trial: depend on `sim`, which re-exports what is stable.
+#![forbid(unsafe_code)]
+
+mod cluster;
+mod compose;
+mod file;
+mod formats;
+mod message;
+mod owner;
+mod placeholders;
+mod properties;
+mod source;
+mod spring;
+mod strimzi;
+mod syntax;
+mod text;
+mod variables;
+mod yaml;
+
+#[cfg(test)]
+mod tests;
+
+use cluster::Cluster;
+use file::File;
+use sim_scenario::scenario::notes::notes;
+use sim_scenario::scenario::parse::parse;
+use sim_scenario::toml_file::error::{Problem, ScenarioError};
+use sim_scenario::toml_file::kafka_keys::Kind;
+use sim_scenario::toml_file::kafka_keys::librdkafka::Client;
+use text::Text;
+
+pub use message::Message;
+pub use source::{Options, Source};
+
+/// A scenario, and how it was made.
+#[derive(Clone, Debug)]
+pub struct Import {
+    /// The text of a valid scenario file.
+    pub scenario: String,
+    /// Lines that say how each file was read, what was ignored, and what was assumed.
+    pub summary: Vec<String>,
+    /// Where the scenario may behave otherwise than the real cluster, or Kafka would refuse it.
+    pub warnings: Vec<Message>,
+}
+
+/// Makes a scenario of `sources`.
+///
+/// # Errors
+/// What cannot be read, what the real broker or client would not start with, or that nothing would be kept.
+pub fn import(sources: &[Source], options: Options<'_>) -> Result<Import, Vec<Message>> {
+    let found = formats::read(sources, options)?;
+    let mut files = Vec::new();
+    for settings in &found.settings {
+        files.extend(
+            settings
+                .kinds
+                .iter()
+                .map(|kind| File::new(settings, *kind, options.client)),
+        );
+    }
+    let errors = collect(&files, |file| &file.errors);
+    if !errors.is_empty() {
+        return Err(errors);
+    }
+    let cluster = Cluster::of(&mut files);
+    let mut summary = found.notes;
+    summary.extend(files.iter().flat_map(describe));
+    let mut warnings = [found.left_out, collect(&files, |file| &file.left_out)].concat();
+    if !cluster.has_evidence && !files.iter().any(File::contributes) {
+        let paths = Vec::from_iter(sources.iter().map(|source| source.path.as_str())).join(", ");
+        let lines = summary
+            .iter()
+            .map(|line| line.trim())
+            .chain(["`trial init` alone writes a starter scenario"]);
+        warnings.push(Message::new(
+            paths,
+            "nothing here would be kept in a scenario",
+            Vec::from_iter(lines).join("; "),
+        ));
+        return Err(warnings);
+    }
+    let (key, voters) = cluster.voters;
+    let nodes = format!("`brokers = {}`, `{key} = {voters}`", cluster.brokers);
+    summary.push(match cluster.is_counted {
+        true => format!("nodes: {nodes}; the load and faults are examples, so check them and the topics' sizes"),
+        false => format!("assumed: {nodes}, and an example of load and faults; check them and the topics' sizes"),
+    });
+    let text = Text::of(&cluster, &mut files, &warnings);
+    warnings.extend(found.misread);
+
+    let message = |problem: Problem| {
+        let hint = problem.hint.unwrap_or_default();
+        Message::new(text.origin(&problem.span), problem.message, hint)
+    };
+    let parsed = parse("scenario", "scenario.toml", &text.toml).map_err(|error| match error {
+        ScenarioError::Invalid { problems, .. } => problems.into_iter().map(message).collect::<Vec<_>>(),
+        error => unreachable!("no file is opened: {error}"),
+    })?;
+    let notes = notes(&parsed.scenario, &parsed.marks).into_iter();
+    warnings.extend(
+        notes
+            .filter(|note| note.level.is_warning())
+            .map(|note| message(note.problem)),
+    );
+    Ok(Import {
+        scenario: text.toml,
+        summary,
+        warnings,
+    })
+}
+
+/// Some messages of all files. A file that is for two kinds has each once.
+fn collect(files: &[File], messages: impl Fn(&File) -> &Vec<Message>) -> Vec<Message> {
+    let mut seen = std::collections::BTreeSet::new();
+    let all = files.iter().flat_map(messages);
+    all.filter(|it| seen.insert((&it.location, &it.text)))
+        .cloned()
+        .collect()
+}
+
+fn describe(file: &File) -> Vec<String> {
+    let owner = match (file.kind, file.client) {
+        (Kind::Broker, _) => match file.size.instances {
+            Some(0) => "the settings of nodes".to_owned(),
+            None | Some(1) => "a node".to_owned(),
+            Some(count) => format!("{count} nodes"),
+        },
+        (Kind::Topic, _) => "a topic".to_owned(),
+        (kind, Client::Java) => format!("a Java {}", kind.name()),
+        (kind, Client::Librdkafka) => format!("a librdkafka {}", kind.name()),
+    };
+    let (kept, all) = (file.kept.len(), file.properties.len());
+    let title = format!("{}: {owner}; kept {kept} of {all} settings", file.path);
+    let ignored = file.ignored.iter();
+    let ignored = ignored.map(|(reason, names)| format!("  ignored {}: {reason}", names.join(", ")));
+    [title].into_iter().chain(ignored).collect()
+}

@@ -1,0 +1,42 @@
+//! What an import has to say about a place in a file.
+
+use core::fmt;
+
+use reports::escape;
+
+/// An error or a warning. It never quotes a value or a line, since either may hold a password.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Message {
+    /// `path:line`, a path, or nothing.
+    pub location: String,
+    /// What is wrong.
+    pub text: String,
+    /// The way out, or the reason.
+    pub hint: String,
+}
+
+impl Message {
+    /// A message about `location`.
+    #[must_use]
+    pub fn new(location: impl Into<String>, text: impl Into<String>, hint: impl Into<String>) -> Message {
+        Message {
+            location: location.into(),
+            text: text.into(),
+            hint: hint.into(),
+        }
+    }
+}
+
+impl fmt::Display for Message {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if !self.location.is_empty() {
+            write!(f, "{}: ", escape::terminal(&self.location))?;
+        }
+        write!(
+            f,
+            "{}\n  hint: {}",
+            escape::terminal(&self.text),
+            escape::terminal(&self.hint)
+        )
+    }
+}

@@ -1,0 +1,105 @@
+//! `${NAME}`, as Compose and Spring replace it.
+
+/// Stands for a value that cannot be resolved. Settings with it are left out.
+pub(crate) const UNRESOLVED: &str = "${}";
+
+/// The limits of one value. They end cycles too.
+const MAX_PLACEHOLDERS: usize = 64;
+const MAX_BYTES: usize = 8 << 10;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Syntax {
+    /// `$NAME`, `${NAME:-default}`, `${NAME:+other}`, `${NAME:?error}`, the same without the colon, and `$$`.
+    Compose,
+    /// `${name:default}`, whose value may have placeholders again.
+    Spring,
+}
+
+/// The text with its placeholders replaced, or [`UNRESOLVED`].
+pub(crate) fn resolve<'a>(syntax: Syntax, text: &str, lookup: &dyn Fn(&str) -> Option<&'a str>) -> String {
+    let mut resolver = Resolver {
+        syntax,
+        lookup,
+        left: MAX_PLACEHOLDERS,
+    };
+    resolver.text(text).unwrap_or_else(|| UNRESOLVED.to_owned())
+}
+
+/// Whether some tool has yet to fill in or decrypt a value.
+pub(crate) fn is_unresolved(text: &str) -> bool {
+    ["${", "{{", "#{", "$(", "{cipher}", "ENC("]
+        .iter()
+        .any(|mark| text.contains(mark))
+        || text.starts_with('@') && text.ends_with('@')
+}
+
+struct Resolver<'a, 'b> {
+    syntax: Syntax,
+    lookup: &'b dyn Fn(&str) -> Option<&'a str>,
+    left: usize,
+}
+
+impl Resolver<'_, '_> {
+    fn text(&mut self, mut rest: &str) -> Option<String> {
+        let mut out = String::new();
+        while let Some((before, after)) = rest.split_once('$') {
+            let (value, length) = match (self.syntax, name_length(after)) {
+                _ if after.starts_with('{') => {
+                    let end = closing_brace(after)?;
+                    (self.placeholder(&after[1..end])?, end + 1)
+                }
+                (Syntax::Compose, 0) => ("$".to_owned(), usize::from(after.starts_with('$'))),
+                (Syntax::Compose, length) => (self.placeholder(&after[..length])?, length),
+                (Syntax::Spring, _) => ("$".to_owned(), 0),
+            };
+            out.extend([before, &value]);
+            rest = &after[length..];
+        }
+        (out.len() + rest.len() <= MAX_BYTES).then(|| out + rest)
+    }
+
+    fn placeholder(&mut self, inner: &str) -> Option<String> {
+        self.left = self.left.checked_sub(1)?;
+        let (name, rest) = inner.split_at(match self.syntax {
+            Syntax::Compose => name_length(inner),
+            Syntax::Spring => inner.find(':').unwrap_or(inner.len()),
+        });
+        let (value, after_colon) = ((self.lookup)(name), rest.strip_prefix(':'));
+        if is_secret(name) || value.is_some_and(|value| value.len() > MAX_BYTES) {
+            return None;
+        }
+        if self.syntax == Syntax::Spring {
+            return self.text(value.or(after_colon)?);
+        }
+        let value = value.filter(|value| after_colon.is_none() || !value.is_empty());
+        match (after_colon.unwrap_or(rest).split_at_checked(1), value) {
+            (Some(("-", other)), None) | (Some(("+", other)), Some(_)) => self.text(other),
+            (Some(("+", _)), None) => Some(String::new()),
+            (None | Some(("-" | "?", _)), value) => value.map(str::to_owned),
+            _ => None,
+        }
+    }
+}
+
+/// Such a variable is not copied even into a harmless setting.
+fn is_secret(name: &str) -> bool {
+    let name = name.to_lowercase();
+    ["passw", "secret", "token", "credential", "jaas"]
+        .iter()
+        .any(|word| name.contains(word))
+        || ["key", "pass", "pwd"].iter().any(|word| name.ends_with(word))
+}
+
+fn name_length(text: &str) -> usize {
+    text.find(|c: char| !c.is_ascii_alphanumeric() && c != '_')
+        .unwrap_or(text.len())
+}
+
+/// The position of the brace that closes the one at the start.
+fn closing_brace(text: &str) -> Option<usize> {
+    let mut depth = 0;
+    text.bytes().position(|byte| {
+        depth += i32::from(byte == b'{') - i32::from(byte == b'}');
+        depth == 0
+    })
+}

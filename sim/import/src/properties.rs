@@ -1,0 +1,193 @@
+//! Reads a properties file as `java.util.Properties` does, in the encodings that editors save.
+
+use super::message::Message;
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct Property {
+    pub name: String,
+    /// Without the spaces around it, which Kafka trims.
+    pub value: String,
+    /// Its file, or what implies it.
+    pub path: String,
+    /// The line on which it starts, from 1, unless it is implied.
+    pub line: Option<usize>,
+    /// Whether it has more than one line.
+    pub is_continued: bool,
+}
+
+impl Property {
+    /// A setting that no file states, such as a default of an image.
+    pub fn implied(origin: String, name: &str, value: &str) -> Property {
+        Property {
+            name: name.to_owned(),
+            value: value.to_owned(),
+            path: origin,
+            line: None,
+            is_continued: false,
+        }
+    }
+
+    pub fn location(&self) -> String {
+        self.line
+            .map_or_else(|| self.path.clone(), |line| format!("{}:{line}", self.path))
+    }
+}
+
+const BLANKS: [char; 3] = [' ', '\t', '\x0c'];
+const UTF8_MARK: &[u8] = b"\xef\xbb\xbf";
+
+/// The text of a file in any format, with Unix line endings.
+pub(crate) fn text(path: &str, bytes: &[u8]) -> Result<String, Message> {
+    let hint = "give a file with lines such as `acks=all`";
+    let text = decode(bytes).ok_or_else(|| Message::new(path, "this is not a text file", hint))?;
+    Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
+}
+
+pub(crate) fn parse(path: &str, bytes: &[u8]) -> Result<Vec<Property>, Message> {
+    let text = text(path, bytes)?;
+    let mut lines = (1..).zip(text.lines().map(|line| line.trim_start_matches(BLANKS)));
+    let mut properties = Vec::new();
+    while let Some((line, first)) = lines.next() {
+        if first.is_empty() || first.starts_with(['#', '!']) {
+            continue;
+        }
+        let (mut whole, mut part, mut is_continued) = (first.to_owned(), first, false);
+        while (part.len() - part.trim_end_matches('\\').len()) % 2 == 1 {
+            whole.pop();
+            part = lines.next().map_or("", |(_, next)| next);
+            whole.push_str(part);
+            is_continued = true;
+        }
+        let (name, value) = split(&whole);
+        let (Some(name), Some(value)) = (unescape(name), unescape(value)) else {
+            let text = "`\\u` is not followed by four hexadecimal digits";
+            return Err(Message::new(
+                format!("{path}:{line}"),
+                text,
+                "write a backslash as `\\\\`",
+            ));
+        };
+        properties.push(Property {
+            name,
+            value: value.trim().to_owned(),
+            path: path.to_owned(),
+            line: Some(line),
+            is_continued,
+        });
+    }
+    Ok(properties)
+}
+
+/// The warning about a file in which Kafka's `Utils.loadProps`, which reads Latin-1, misses settings that Trial finds.
+pub(crate) fn encoding_warning(path: &str, bytes: &[u8], properties: &[Property]) -> Option<Message> {
+    let hint = "save it as UTF-8 without a byte order mark, or remove from the scenario what your cluster lacks";
+    if bytes.contains(&0) {
+        let text = "the file is in UTF-16, so Kafka finds none of its settings; Trial has read them";
+        return Some(Message::new(path, text, hint));
+    }
+    let is_first_lost = bytes.starts_with(UTF8_MARK) && properties.first()?.line == Some(1);
+    let text = "Kafka ignores this setting, because a byte order mark precedes its name; Trial has read it";
+    is_first_lost.then(|| Message::new(format!("{path}:1"), text, hint))
+}
+
+/// UTF-16 by its byte order mark or its zero bytes, UTF-8 if it is valid, and otherwise Latin-1, which is Java's default.
+fn decode(bytes: &[u8]) -> Option<String> {
+    let utf16 = |unit: fn([u8; 2]) -> u16| {
+        let units: Vec<u16> = bytes.chunks_exact(2).map(|pair| unit([pair[0], pair[1]])).collect();
+        String::from_utf16(&units).ok()
+    };
+    let text = match bytes {
+        [0xff, 0xfe, ..] | [1..=255, 0, ..] => utf16(u16::from_le_bytes)?,
+        [0xfe, 0xff, ..] | [0, 1..=255, ..] => utf16(u16::from_be_bytes)?,
+        _ => {
+            let bytes = bytes.strip_prefix(UTF8_MARK).unwrap_or(bytes);
+            String::from_utf8(bytes.to_vec()).unwrap_or_else(|_| bytes.iter().copied().map(char::from).collect())
+        }
+    };
+    (!text.contains('\0')).then(|| text.trim_start_matches('\u{feff}').to_owned())
+}
+
+/// The name ends at the first `=`, `:` or blank that is not escaped.
+fn split(line: &str) -> (&str, &str) {
+    let mut is_escaped = false;
+    let end = line.find(|c: char| {
+        let ends = !is_escaped && (matches!(c, '=' | ':') || BLANKS.contains(&c));
+        is_escaped = !is_escaped && c == '\\';
+        ends
+    });
+    let (name, rest) = line.split_at(end.unwrap_or(line.len()));
+    let rest = rest.trim_start_matches(BLANKS);
+    (name, rest.strip_prefix(['=', ':']).unwrap_or(rest))
+}
+
+fn unescape(text: &str) -> Option<String> {
+    // Two `\u` escapes may be the halves of one character.
+    let mut units = Vec::new();
+    let mut chars = text.chars();
+    while let Some(c) = chars.next() {
+        let c = match (c, if c == '\\' { chars.next() } else { None }) {
+            (_, Some('u')) => {
+                let digit = |unit: u32, _| Some(unit * 16 + chars.next()?.to_digit(16)?);
+                units.push((0..4).try_fold(0, digit)? as u16);
+                continue;
+            }
+            (_, Some('t')) => '\t',
+            (_, Some('n')) => '\n',
+            (_, Some('r')) => '\r',
+            (_, Some('f')) => '\x0c',
+            (_, Some(c)) | (c, None) => c,
+        };
+        units.extend_from_slice(c.encode_utf16(&mut [0; 2]));
+    }
+    Some(String::from_utf16_lossy(&units))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(bytes: &[u8]) -> String {
+        let show = |it: Property| format!("{}:[{}]=[{}]", it.line.unwrap(), it.name, it.value);
+        match parse("f", bytes) {
+            Ok(properties) => properties.into_iter().map(show).collect::<Vec<_>>().join(" "),
+            Err(error) => format!("{}: {}", error.location, error.text),
+        }
+    }
+
+    #[test]
+    fn syntax_is_that_of_java() {
+        for (text, expected) in [
+            (
+                "a=1\nb:2\nc 3\n d \t= 4 \ne",
+                "1:[a]=[1] 2:[b]=[2] 3:[c]=[3] 4:[d]=[4] 5:[e]=[]",
+            ),
+            ("a==1\nb = :2\nc=x # y", "1:[a]=[=1] 2:[b]=[:2] 3:[c]=[x # y]"),
+            ("# a=1\n  ! b=2 \\\nc=3", "3:[c]=[3]"),
+            ("a=1\r\n\r\nb=2\rc=3", "1:[a]=[1] 3:[b]=[2] 4:[c]=[3]"),
+            ("a=x,\\\r\n   y,\\\n# z\nb=2", "1:[a]=[x,y,# z] 4:[b]=[2]"),
+            ("a=x\\\\\nb=y\\\n\nc=z\\", "1:[a]=[x\\] 2:[b]=[y] 4:[c]=[z]"),
+            (r"a\=b\ c=h\:1\tx\q", "1:[a=b c]=[h:1\txq]"),
+            (r"a=\u00e9\uD83D\uDE00", "1:[a]=[é😀]"),
+            ("\na=C:\\users", "f:2: `\\u` is not followed by four hexadecimal digits"),
+        ] {
+            assert_eq!(read(text.as_bytes()), expected, "{text:?}");
+        }
+    }
+
+    #[test]
+    fn encodings_give_the_same_text() {
+        let utf16 = |text: &str, bytes: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(bytes).collect::<Vec<u8>>();
+        for bytes in [
+            "a=é".into(),
+            "\u{feff}a=é".into(),
+            b"a=\xe9".to_vec(),
+            utf16("\u{feff}a=é", u16::to_le_bytes),
+            utf16("\u{feff}a=é", u16::to_be_bytes),
+            utf16("a=é", u16::to_le_bytes),
+            utf16("a=é", u16::to_be_bytes),
+        ] {
+            assert_eq!(read(&bytes), "1:[a]=[é]", "{bytes:?}");
+        }
+        assert_eq!(read(b"\xfe\xed\xfe\xed\0\0\0\x02"), "f: this is not a text file");
+    }
+}

@@ -1,0 +1,124 @@
+//! What an import is given, and what the reader of each format makes of it.
+
+use std::io;
+use std::path::Path;
+
+use sim_scenario::toml_file::kafka_keys::Kind;
+use sim_scenario::toml_file::kafka_keys::librdkafka::Client;
+
+use super::message::Message;
+use super::properties::Property;
+
+/// A file with settings.
+#[derive(Clone, Debug)]
+pub struct Source {
+    /// Its path, for messages and names.
+    pub path: String,
+    /// Whose settings to take from it, if the user said so.
+    pub kind: Option<Kind>,
+    /// Its content.
+    pub bytes: Vec<u8>,
+}
+
+/// How sources are read.
+#[derive(Clone, Copy)]
+pub struct Options<'a> {
+    /// The library of all producers and consumers, if the user said so.
+    pub client: Option<Client>,
+    /// The active profiles of Spring and Compose.
+    pub profiles: &'a [String],
+    /// Reads a file that a source implies, such as the `.env` beside a Compose file.
+    pub read: &'a dyn Fn(&Path) -> io::Result<Vec<u8>>,
+}
+
+impl Options<'_> {
+    /// The file that `name` means in the file at `path`, if it exists.
+    pub(crate) fn beside(&self, path: &str, name: &str) -> Result<Option<Source>, Message> {
+        let path = folder(path).join(name).display().to_string();
+        match (self.read)(Path::new(&path)) {
+            Ok(bytes) => Ok(Some(Source {
+                path,
+                kind: None,
+                bytes,
+            })),
+            Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::IsADirectory) => Ok(None),
+            Err(error) => Err(Message::new(
+                path,
+                format!("failed to read it: {error}"),
+                "a file that you gave depends on it",
+            )),
+        }
+    }
+}
+
+pub(crate) fn folder(path: &str) -> &Path {
+    Path::new(path).parent().unwrap_or(Path::new(""))
+}
+
+pub(crate) fn stem(path: &str) -> &str {
+    Path::new(path)
+        .file_stem()
+        .and_then(|stem| stem.to_str())
+        .unwrap_or_default()
+}
+
+/// The settings of a node, a topic or a client, under Kafka's names.
+#[derive(Default)]
+pub(crate) struct Settings {
+    /// The file, and the part of it.
+    pub title: String,
+    pub name: String,
+    /// One, or both kinds of client.
+    pub kinds: Vec<Kind>,
+    /// The library, if the format implies it.
+    pub client: Option<Client>,
+    pub properties: Vec<Property>,
+    pub size: Size,
+}
+
+/// The numbers that a deployment states besides its settings.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(crate) struct Size {
+    /// How many nodes or consumers have the settings.
+    pub instances: Option<u32>,
+    pub partitions: Option<u32>,
+    pub replicas: Option<u32>,
+}
+
+/// What the readers have found.
+#[derive(Default)]
+pub(crate) struct Found {
+    pub settings: Vec<Settings>,
+    /// Lines for the summary.
+    pub notes: Vec<String>,
+    /// What may change the outcome on a real cluster.
+    pub left_out: Vec<Message>,
+    /// Where Kafka would read a file otherwise.
+    pub misread: Vec<Message>,
+}
+
+impl Found {
+    /// Adds settings, unless the user wants only another kind from their source.
+    pub fn add(&mut self, wanted: Option<Kind>, settings: Settings) {
+        if wanted.is_none_or(|kind| settings.kinds.contains(&kind)) {
+            self.settings.push(settings);
+        }
+    }
+
+    pub fn leave_out(&mut self, location: &str, what: &str, why: &str) {
+        self.left_out
+            .push(Message::new(location, format!("left out {what}"), why));
+    }
+}
+
+/// A number of nodes, partitions, replicas or consumers.
+pub(crate) fn count(location: &str, name: &str, text: &str) -> Result<u32, Message> {
+    let count = text.trim().parse().ok().filter(|count| *count <= 10_000);
+    count.ok_or_else(|| {
+        Message::new(
+            location,
+            format!("`{name}` is not a number up to 10,000"),
+            "write the number itself",
+        )
+    })
+}

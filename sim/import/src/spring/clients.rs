@@ -1,0 +1,253 @@
+//! From `spring.kafka` to the settings of a producer and a consumer, as Spring Boot builds them.
+
+use std::collections::BTreeMap;
+
+use sim_scenario::toml_file::kafka_keys::Kind::{self, Consumer, Producer};
+use sim_scenario::toml_file::kafka_keys::librdkafka::Client;
+
+use super::environment::{Environment, after, relaxed};
+use crate::message::Message;
+use crate::placeholders::is_unresolved;
+use crate::properties::Property;
+use crate::source::{Found, Settings, Size, count};
+
+/// Turns Spring's spelling of a value into Kafka's. Without a result the value stays.
+type Convert = fn(&str) -> Option<String>;
+
+/// Spring's own keys, and the settings that they stand for.
+const KEYS: [(&str, &str, Convert); 19] = [
+    ("client-id", "client.id", same),
+    ("producer.acks", "acks", same),
+    ("producer.batch-size", "batch.size", bytes),
+    ("producer.buffer-memory", "buffer.memory", bytes),
+    ("producer.client-id", "client.id", same),
+    ("producer.compression-type", "compression.type", same),
+    ("producer.retries", "retries", same),
+    ("producer.transaction-id-prefix", "transactional.id", same),
+    ("consumer.auto-commit-interval", "auto.commit.interval.ms", millis),
+    ("consumer.auto-offset-reset", "auto.offset.reset", same),
+    ("consumer.client-id", "client.id", same),
+    ("consumer.enable-auto-commit", "enable.auto.commit", boolean),
+    ("consumer.fetch-max-wait", "fetch.max.wait.ms", millis),
+    ("consumer.fetch-min-size", "fetch.min.bytes", bytes),
+    ("consumer.group-id", "group.id", same),
+    ("consumer.heartbeat-interval", "heartbeat.interval.ms", millis),
+    ("consumer.isolation-level", "isolation.level", isolation),
+    ("consumer.max-poll-interval", "max.poll.interval.ms", millis),
+    ("consumer.max-poll-records", "max.poll.records", same),
+];
+
+/// How the relaxed names start that change nothing in a trial.
+const WITHOUT_EFFECT: &str = "bootstrapservers ssl security jaas admin template keyserializer valueserializer \
+                              keydeserializer valuedeserializer propertiesspring listenerobservation listenermissingtopics";
+
+const NOT_READ: [(&str, &str); 4] = [
+    (
+        "spring.kafka.streams",
+        "`trial exec` runs a Kafka Streams application itself",
+    ),
+    (
+        "spring.cloud.stream",
+        "only `spring.kafka` is read; `trial exec` runs the application itself",
+    ),
+    (
+        "spring.config.import",
+        "imports are not followed; copy their Kafka settings into this file",
+    ),
+    (
+        "spring.application.json",
+        "JSON is not read; write its Kafka settings as variables",
+    ),
+];
+
+/// A setting, and the client that it is for unless it is for both.
+struct Bound {
+    kind: Option<Kind>,
+    /// Whether it is below `properties`, which overrides Spring's own keys.
+    is_raw: bool,
+    property: Property,
+}
+
+pub(super) fn read(
+    environment: &Environment,
+    (title, name): (&str, &str),
+    wanted: Option<Kind>,
+    found: &mut Found,
+) -> Result<(), Message> {
+    for (prefix, why) in NOT_READ {
+        if let Some((_, first)) = environment.below(prefix).first() {
+            found.leave_out(&first.location(), &format!("`{prefix}`"), why);
+        }
+    }
+    let all = environment.below("spring.kafka");
+    if all.is_empty() {
+        found.notes.push(format!("{title}: has nothing below `spring.kafka`"));
+        return Ok(());
+    }
+    let (mut bound, mut instances) = (Vec::new(), None);
+    for (key, property) in all.into_iter().filter(|(_, it)| !it.value.is_empty()) {
+        match relaxed(&key).as_str() {
+            "listenerconcurrency" if !is_unresolved(&property.value) => {
+                instances = Some(count(&property.location(), "concurrency", &property.value)?);
+            }
+            "listenerackmode" if relaxed(&property.value) == "batch" => {}
+            "templatetransactionidprefix"
+                if environment.get("spring.kafka.producer.transaction-id-prefix").is_none() =>
+            {
+                found.leave_out(
+                    &property.location(),
+                    "the template's prefix",
+                    "only `producer.transaction-id-prefix` turns transactions on",
+                );
+            }
+            "propertiesisolationlevel" => {
+                let why =
+                    "Spring Boot overrides it with `consumer.isolation-level`, whose default is `read_uncommitted`";
+                found.leave_out(&property.location(), "`isolation.level`", why);
+            }
+            other if other.starts_with("streams") => {}
+            _ => bound.extend(bind(&key, property, found)),
+        }
+    }
+    bound.sort_by_key(|it| (it.kind.is_some(), it.is_raw));
+    let named = environment
+        .get("spring.application.name")
+        .filter(|it| !is_unresolved(&it.value) && !it.is_continued);
+    let name = named.as_ref().map_or(name, |it| &it.value);
+    for (kind, other) in [(Producer, Consumer), (Consumer, Producer)] {
+        let applies = |it: &&Bound| {
+            it.kind
+                .map_or(kind.has(&it.property.name) || !other.has(&it.property.name), |own| {
+                    own == kind
+                })
+        };
+        let default = (kind == Consumer).then(|| {
+            Property::implied(
+                "the default of Spring's listeners".to_owned(),
+                "enable.auto.commit",
+                "false",
+            )
+        });
+        let all = default
+            .iter()
+            .chain(bound.iter().filter(applies).map(|it| &it.property));
+        let settings = Settings {
+            title: title.to_owned(),
+            name: format!("{name}-{}", kind.name()),
+            kinds: vec![kind],
+            client: Some(Client::Java),
+            properties: BTreeMap::from_iter(all.map(|it| (&it.name, it.clone())))
+                .into_values()
+                .collect(),
+            size: Size {
+                instances: instances.filter(|_| kind == Consumer),
+                ..Size::default()
+            },
+        };
+        found.add(wanted, settings);
+    }
+    Ok(())
+}
+
+/// The setting that a key below `spring.kafka` stands for.
+fn bind(key: &str, property: Property, found: &mut Found) -> Option<Bound> {
+    let of_client = [Producer, Consumer]
+        .into_iter()
+        .find_map(|kind| Some((Some(kind), after(key, kind.name())?)));
+    let (kind, rest) = of_client.unwrap_or((None, key.to_owned()));
+    let (relaxed_key, relaxed_rest) = (relaxed(key), relaxed(&rest));
+    if WITHOUT_EFFECT.split(' ').any(|start| relaxed_rest.starts_with(start)) {
+        return None;
+    }
+    if let Some(name) = after(&rest, "properties") {
+        return Some(Bound {
+            kind,
+            is_raw: true,
+            property: Property { name, ..property },
+        });
+    }
+    if let Some((_, name, convert)) = KEYS.iter().find(|(own, ..)| relaxed(own) == relaxed_key) {
+        let (name, value) = ((*name).to_owned(), convert(&property.value).unwrap_or(property.value));
+        return Some(Bound {
+            kind,
+            is_raw: false,
+            property: Property {
+                name,
+                value,
+                ..property
+            },
+        });
+    }
+    let why = match key.split('.').next() {
+        Some("listener" | "retry") => {
+            "the scenario's workers stand in for the listener; adjust them, or use `trial exec`"
+        }
+        _ => "Spring Boot does not pass it to the client; Kafka's own names go below `properties`",
+    };
+    let is_name = key
+        .chars()
+        .all(|c| c.is_ascii_alphabetic() || matches!(c, '.' | '-' | '_'));
+    let what = if is_name {
+        format!("`spring.kafka.{key}`")
+    } else {
+        "this line".to_owned()
+    };
+    found.leave_out(&property.location(), &what, why);
+    None
+}
+
+fn same(_: &str) -> Option<String> {
+    None
+}
+
+fn boolean(text: &str) -> Option<String> {
+    match text.to_lowercase().as_str() {
+        "on" | "yes" | "1" => Some("true".to_owned()),
+        "off" | "no" | "0" => Some("false".to_owned()),
+        _ => None,
+    }
+}
+
+fn isolation(text: &str) -> Option<String> {
+    ["read_committed", "read_uncommitted"]
+        .into_iter()
+        .find(|level| relaxed(level) == relaxed(text))
+        .map(str::to_owned)
+}
+
+fn bytes(text: &str) -> Option<String> {
+    scaled(
+        &text.replace(' ', ""),
+        &[("KB", 1024.0), ("MB", 1_048_576.0), ("GB", 1_073_741_824.0), ("B", 1.0)],
+    )
+    .map(|size| size.to_string())
+}
+
+/// `90s`, or `PT1M30S`.
+fn millis(text: &str) -> Option<String> {
+    const UNITS: [(&str, f64); 7] = [
+        ("NS", 1e-6),
+        ("US", 1e-3),
+        ("MS", 1.0),
+        ("S", 1e3),
+        ("M", 6e4),
+        ("H", 3.6e6),
+        ("D", 8.64e7),
+    ];
+    let millis = match text.to_uppercase().strip_prefix('P') {
+        Some(iso) => iso
+            .replacen('T', "", 1)
+            .split_inclusive(char::is_alphabetic)
+            .map(|part| scaled(part, &UNITS))
+            .sum(),
+        None => scaled(text, &UNITS),
+    };
+    millis.map(|millis: f64| millis.to_string())
+}
+
+fn scaled(text: &str, units: &[(&str, f64)]) -> Option<f64> {
+    let text = text.to_uppercase();
+    units
+        .iter()
+        .find_map(|(unit, factor)| Some((text.strip_suffix(unit)?.parse::<f64>().ok()? * factor).round()))
+}

@@ -1,0 +1,52 @@
+//! Spring Boot's configuration. `profiles` decides which documents apply, and `clients` what they mean to Kafka.
+
+mod clients;
+mod environment;
+mod profiles;
+
+use super::compose::Application;
+use super::message::Message;
+use super::source::{Found, Options, Source, folder, stem};
+use super::variables::Variables;
+use environment::Environment;
+pub(crate) use environment::is_spring;
+
+/// Reads the applications that `files` configure, and those among the `services` of Compose.
+pub(crate) fn read(
+    files: &[&Source],
+    mut services: Vec<Application>,
+    given: &Variables,
+    options: Options<'_>,
+    found: &mut Found,
+) -> Result<(), Message> {
+    services.retain(|service| service.variables.keys().any(|name| is_spring(name)));
+    let mut applications: Vec<Vec<&Source>> = Vec::new();
+    for file in files {
+        let is_together = |other: &Source| {
+            folder(&other.path) == folder(&file.path) && profiles::is_standard(other) && profiles::is_standard(file)
+        };
+        match applications.iter_mut().find(|files| is_together(files[0])) {
+            Some(files) => files.push(file),
+            None => applications.push(vec![file]),
+        }
+    }
+    let mut variables = given.clone();
+    if let ([files], [service]) = (&applications[..], &services[..]) {
+        found
+            .notes
+            .push(format!("{}: its variables override {}", service.title, files[0].path));
+        variables.extend(services.remove(0).variables);
+    }
+    for files in applications {
+        let (environment, path) = (
+            profiles::environment(&files, &variables, options, found)?,
+            &files[0].path,
+        );
+        clients::read(&environment, (path, stem(path)), files[0].kind, found)?;
+    }
+    for service in services {
+        let environment = Environment::of([], &service.variables);
+        clients::read(&environment, (&service.title, &service.name), None, found)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,196 @@
+//! Writes the scenario of an import.
+
+use core::ops::Range;
+use std::collections::BTreeSet;
+
+use reports::escape;
+
+use super::cluster::Cluster;
+use super::file::{File, Kept};
+use super::message::Message;
+use sim_scenario::toml_file::kafka_keys::Kind;
+use sim_scenario::toml_file::kafka_keys::librdkafka::{CLIENT_KEY, Client};
+use sim_scenario::toml_file::writer::{quoted, texts};
+
+const HEAD: &str = r#"#:schema ./trial.schema.json
+# Written by `trial init --from`. Settings come from the files named beside them, and the others have the defaults of their
+# client or broker. Numbers of nodes and partitions are inferred, and the load and the fault are examples: adjust them.
+
+teaches = "What a broker crash does to records under these settings."
+duration = "60s"
+seeds = "0..3"
+
+# Uncomment to fail on these anomalies even where the settings allow them.
+# forbid = ["lost-write", "skipped-processing"]
+"#;
+
+/// A scenario file, and where its settings came from.
+#[derive(Default)]
+pub(crate) struct Text {
+    pub toml: String,
+    origins: Vec<(Range<usize>, String)>,
+    /// The names of topics and clients that are taken.
+    names: BTreeSet<String>,
+}
+
+impl Text {
+    pub fn of(cluster: &Cluster, files: &mut [File], left_out: &[Message]) -> Text {
+        let mut text = Text::default();
+        text.line(HEAD);
+        if !left_out.is_empty() {
+            text.line("\n# WARNING: this scenario lacks settings that may matter on your cluster.");
+        }
+        for message in left_out {
+            let Message {
+                location,
+                text: what,
+                hint,
+            } = message;
+            text.line(&format!(
+                "# {}",
+                escape::printable(&format!("{location}: {what}: {hint}"))
+            ));
+        }
+        let (key, voters) = cluster.voters;
+        text.line(&format!("\n[cluster]\nbrokers = {}\n{key} = {voters}", cluster.brokers));
+        text.settings("cluster.config", None, &cluster.config);
+
+        let mut topics = Vec::new();
+        let mut partitions = 0;
+        for file in of_kind(files, Kind::Topic) {
+            let name = text.name(file.as_deref(), "events");
+            let size = file.as_ref().map(|file| file.size).unwrap_or_default();
+            let origin = file.as_ref().map(|file| file.path.clone()).unwrap_or_default();
+            let kept = file.map_or(&[][..], |file| &file.kept);
+            let (count, replicas) = cluster.topic_size(kept);
+            let (count, replicas) = (size.partitions.unwrap_or(count), size.replicas.unwrap_or(replicas));
+            let start = text.toml.len();
+            text.line(&format!("\n[[topics]]\nname = {}", quoted(&name)));
+            text.line(&format!("partitions = {count}\nreplication_factor = {replicas}"));
+            text.origins.push((start..text.toml.len(), origin));
+            text.settings("topics.config", None, kept);
+            topics.push(name);
+            partitions = partitions.max(count);
+        }
+        for file in of_kind(files, Kind::Producer) {
+            text.producers(file.as_deref(), &topics);
+        }
+        for file in of_kind(files, Kind::Consumer) {
+            let count = file.as_ref().and_then(|file| file.size.instances);
+            text.workers(file, &topics, count.unwrap_or(partitions.min(2)));
+        }
+        let target = quoted(&format!("leader of {}/0", topics[0]));
+        text.line(&format!("\n[[faults]]\nat = \"30s\"\nfor = \"15s\"\nkill = {target}"));
+        text
+    }
+
+    /// The place in a file that the text at `span` came from, or nothing.
+    pub fn origin(&self, span: &Range<usize>) -> &str {
+        let origin = self.origins.iter().find(|(line, _)| line.contains(&span.start));
+        origin.map_or("", |(_, location)| location)
+    }
+
+    fn producers(&mut self, file: Option<&File>, topics: &[String]) {
+        let name = quoted(&self.name(file, "producer"));
+        self.line(&format!("\n[[producers]]\nname = {name}\ntopics = {}", texts(topics)));
+        self.line("rate = 100 # records per second\nrecord_size = 200 # bytes");
+        self.line("keys = { distribution = \"uniform\", count = 1000 }");
+        self.line("start = \"10s\" # after the groups have formed, since `latest` skips what is sent before");
+        if let Some(file) = file {
+            if file.kept.iter().any(|kept| kept.key == "transactional.id") {
+                self.line("transactions = { duration = \"100ms\", abort_rate = 0 } # adjust them to the application");
+            }
+            self.settings("producers.config", Some(file), &file.kept);
+        }
+    }
+
+    fn workers(&mut self, mut file: Option<&mut File>, topics: &[String], count: u32) {
+        let name = quoted(&self.name(file.as_deref(), "consumer"));
+        self.line(&format!(
+            "\n[[workers]]\nname = {name}\ncount = {count}\ntopics = {}",
+            texts(topics)
+        ));
+        self.line("processing = \"2ms\" # per record");
+        let mut take = |key| file.as_mut()?.take(key);
+        if let Some(group) = take("group.id") {
+            self.traced(&format!("group = {}", quoted(&group.text)), &group.location);
+        }
+        match take("enable.auto.commit") {
+            Some(kept) if kept.value.as_bool() == Some(false) => {
+                self.line("# Auto-commit is off. This assumes that the application commits after processing.");
+                self.traced("commit = \"after\"", &kept.location);
+            }
+            Some(kept) => self.traced("commit = \"auto\"", &kept.location),
+            None => self.line("commit = \"auto\" # the client's default"),
+        }
+        let kept = file.as_deref().map_or(&[][..], |file| &file.kept);
+        self.settings("workers.consumer", file.as_deref(), kept);
+        if kept.iter().all(|kept| kept.key != "auto.offset.reset") {
+            self.line("\"auto.offset.reset\" = \"latest\" # the client's default");
+        }
+    }
+
+    fn settings(&mut self, table: &str, client: Option<&File>, settings: &[Kept]) {
+        self.line(&format!("\n[{table}]"));
+        if let Some(file) = client {
+            let name = Client::NAMES[usize::from(file.client == Client::Librdkafka)];
+            self.line(&format!("\"{CLIENT_KEY}\" = \"{name}\""));
+        }
+        for Kept {
+            name, text, location, ..
+        } in settings
+        {
+            let is_number = text.parse::<i64>().is_ok_and(|number| number.to_string() == *text);
+            let value = match is_number || text.parse::<bool>().is_ok() {
+                true => text.clone(),
+                false => quoted(text),
+            };
+            self.traced(&format!("{} = {value}", quoted(name)), location);
+        }
+    }
+
+    /// A name that is valid for a topic and for a client, and that nothing else has.
+    fn name(&mut self, file: Option<&File>, otherwise: &str) -> String {
+        let legal = |c: char| {
+            if c.is_ascii_alphanumeric() || matches!(c, '.' | '_') {
+                c
+            } else {
+                '-'
+            }
+        };
+        let stem: String = file
+            .map_or("", |file| &file.stem)
+            .chars()
+            .take(100)
+            .map(legal)
+            .collect();
+        let stem = Some(stem.trim_matches(['-', '.', '_'])).filter(|stem| !stem.is_empty());
+        let stem = stem.unwrap_or(otherwise);
+        let mut names = (1..).map(|number| match number {
+            1 => stem.to_owned(),
+            _ => format!("{stem}-{number}"),
+        });
+        let name = names.find(|name| self.names.insert(name.clone()));
+        name.expect("there are more numbers than files")
+    }
+
+    fn traced(&mut self, line: &str, location: &str) {
+        let start = self.toml.len();
+        self.line(&format!("{line} # {}", escape::printable(location)));
+        self.origins.push((start..self.toml.len(), location.to_owned()));
+    }
+
+    fn line(&mut self, line: &str) {
+        self.toml.push_str(line.trim_end());
+        self.toml.push('\n');
+    }
+}
+
+/// The files of a kind, or one `None`: a scenario needs a topic, a producer and a consumer whatever was given.
+fn of_kind(files: &mut [File], kind: Kind) -> Vec<Option<&mut File>> {
+    let mut found: Vec<_> = files.iter_mut().filter(|file| file.kind == kind).map(Some).collect();
+    if found.is_empty() {
+        found.push(None);
+    }
+    found
+}

@@ -1,0 +1,125 @@
+//! Environment variables: `.env` files, and the names that Kafka's images give to settings.
+
+use std::collections::BTreeMap;
+
+use sim_scenario::toml_file::kafka_keys::Kind;
+use sim_scenario::toml_file::kafka_keys::definitions::matches;
+
+use super::message::Message;
+use super::placeholders::{Syntax, resolve};
+use super::properties::{self, Property};
+use super::source::Source;
+
+pub(crate) type Variables = BTreeMap<String, Property>;
+
+pub(crate) const BITNAMI_PREFIX: &str = "KAFKA_CFG_";
+
+/// What the images' scripts read themselves, written as settings.
+const OF_IMAGES: &str = "opts *.opts jmx.* log4j.* tools.* *cluster.id enable.kraft version tls.* ssl.* *.user *.users \
+                         *.password *.passwords client.listener.name";
+
+/// Reads a `.env` file as Compose does. Its placeholders may name earlier lines, and `outer`.
+pub(crate) fn parse(source: &Source, outer: &Variables) -> Result<Variables, Message> {
+    let text = properties::text(&source.path, &source.bytes)?;
+    let (mut lines, mut variables) = ((1..).zip(text.lines()), Variables::new());
+    while let Some((line, first)) = lines.next() {
+        let Some((name, rest)) = assignment(first) else {
+            continue;
+        };
+        let quote = rest.trim_start().chars().next().filter(|c| matches!(c, '"' | '\''));
+        let mut value = match quote {
+            None => rest
+                .replace('\t', " ")
+                .split(" #")
+                .next()
+                .unwrap_or_default()
+                .to_owned(),
+            Some(quote) => {
+                let parts = [&rest.trim_start()[1..]]
+                    .into_iter()
+                    .chain(lines.by_ref().map(|(_, next)| next));
+                let unclosed = || {
+                    Message::new(
+                        format!("{}:{line}", source.path),
+                        "this quote is never closed",
+                        "close it",
+                    )
+                };
+                quoted(quote, parts).ok_or_else(unclosed)?
+            }
+        };
+        if quote != Some('\'') {
+            value = resolve(Syntax::Compose, &value, &|name| {
+                Some(&outer.get(name).or(variables.get(name))?.value)
+            });
+        }
+        let property = Property {
+            name: name.to_owned(),
+            value: value.trim().to_owned(),
+            path: source.path.clone(),
+            line: Some(line),
+            is_continued: value.contains('\n'),
+        };
+        variables.insert(name.to_owned(), property);
+    }
+    Ok(variables)
+}
+
+/// The name and the rest of a line that sets a variable.
+pub(crate) fn assignment(line: &str) -> Option<(&str, &str)> {
+    let (name, rest) = line.split_once(['=', ':'])?;
+    let name = name.trim().trim_start_matches("export ").trim_start();
+    name.chars()
+        .all(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | '.' | '-'))
+        .then_some((name, rest))
+}
+
+/// The text up to the closing quote, which may be on a later line.
+fn quoted<'a>(quote: char, lines: impl Iterator<Item = &'a str>) -> Option<String> {
+    let (mut chars, mut text) = (lines.flat_map(|line| line.chars().chain(['\n'])), String::new());
+    loop {
+        match chars.next()? {
+            c if c == quote => return Some(text),
+            '\\' => match chars.next()? {
+                c if c == quote => text.push(c),
+                c => text.extend(['\\', c]),
+            },
+            c => text.push(c),
+        }
+    }
+}
+
+pub(crate) fn interpolate(text: &str, variables: &Variables) -> String {
+    resolve(Syntax::Compose, text, &|name| Some(&variables.get(name)?.value))
+}
+
+/// The setting that a variable stands for: `_` is a dot, `__` an underscore and `___` a hyphen.
+pub(crate) fn setting(variable: &Property) -> Option<Property> {
+    let name = variable
+        .name
+        .strip_prefix(BITNAMI_PREFIX)
+        .or(variable.name.strip_prefix("KAFKA_"))?;
+    let name = name
+        .to_lowercase()
+        .replace('_', ".")
+        .replace("...", "-")
+        .replace("..", "_");
+    let is_setting =
+        Kind::ALL.iter().any(|kind| kind.has(&name)) || !OF_IMAGES.split(' ').any(|pattern| matches(pattern, &name));
+    is_setting.then(|| Property {
+        name,
+        ..variable.clone()
+    })
+}
+
+/// Whether there is a setting that only a running node needs.
+pub(crate) fn starts_node(settings: &[Property]) -> bool {
+    const NAMES: [&str; 5] = [
+        "process.roles",
+        "node.id",
+        "listeners",
+        "advertised.listeners",
+        "controller.quorum.voters",
+    ];
+    settings.iter().any(|it| NAMES.contains(&it.name.as_str()))
+}

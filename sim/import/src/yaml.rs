@@ -1,0 +1,279 @@
+//! YAML documents as trees that know their lines, with aliases and merge keys resolved.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+
+use saphyr_parser::{Event, Parser, ScalarStyle, Span, StrInput};
+
+use super::message::Message;
+use super::properties::Property;
+
+/// The limits hold with every alias expanded.
+const MAX_DEPTH: usize = 64;
+const MAX_VALUES: usize = 200_000;
+const MAX_BYTES: usize = 8 << 20;
+/// How much text is parsed in all, before a lack of indentation is an error.
+const MAX_REPARSED: usize = 2 << 20;
+
+#[derive(Clone)]
+pub(crate) struct Node {
+    path: Rc<str>,
+    line: usize,
+    /// Whether Compose's `!override` or `!reset` makes it replace what an earlier file has.
+    pub replaces: bool,
+    content: Rc<Content>,
+}
+
+enum Content {
+    Null,
+    /// With whether it has several lines.
+    Text(String, bool),
+    List(Vec<Node>),
+    Map(Vec<(String, Node)>),
+}
+
+impl Node {
+    pub fn path(&self) -> &str {
+        &self.path
+    }
+
+    pub fn location(&self) -> String {
+        format!("{}:{}", self.path, self.line)
+    }
+
+    /// The value at a path such as `spec.replicas`.
+    pub fn get(&self, path: &str) -> Option<&Node> {
+        path.split('.').try_fold(self, |node, step| {
+            Some(&node.entries().iter().find(|(key, _)| key == step)?.1)
+        })
+    }
+
+    pub fn text(&self) -> Option<&str> {
+        match &*self.content {
+            Content::Text(text, _) => Some(text),
+            _ => None,
+        }
+    }
+
+    pub fn text_at(&self, path: &str) -> Option<&str> {
+        self.get(path)?.text()
+    }
+
+    pub fn entries(&self) -> &[(String, Node)] {
+        match &*self.content {
+            Content::Map(entries) => entries,
+            _ => &[],
+        }
+    }
+
+    /// The items of a list. A scalar is a list of itself.
+    pub fn items(&self) -> &[Node] {
+        match &*self.content {
+            Content::List(items) => items,
+            Content::Text(..) => core::slice::from_ref(self),
+            _ => &[],
+        }
+    }
+
+    /// A scalar or a list of scalars as a setting.
+    pub fn property(&self, name: &str) -> Property {
+        let value = Vec::from_iter(self.items().iter().filter_map(Node::text)).join(",");
+        Property {
+            name: name.to_owned(),
+            value: value.trim().to_owned(),
+            path: self.path.to_string(),
+            line: Some(self.line),
+            is_continued: matches!(*self.content, Content::Text(_, true)),
+        }
+    }
+
+    /// All that is below a mapping, named by its keys with dots between them.
+    pub fn flattened(&self) -> Vec<Property> {
+        fn visit(node: &Node, prefix: &str, all: &mut Vec<Property>) {
+            for (key, value) in node.entries() {
+                // No setting has a longer name, and every value below would repeat it.
+                let name: String = prefix.chars().chain(key.chars()).take(250).collect();
+                match &*value.content {
+                    // Spring and kubectl read YAML 1.1, in which these are booleans.
+                    Content::Text(text, _) if matches!(&**text, "yes" | "on" | "no" | "off") => all.push(Property {
+                        value: matches!(&**text, "yes" | "on").to_string(),
+                        ..value.property(&name)
+                    }),
+                    Content::Map(_) => visit(value, &format!("{name}."), all),
+                    _ => all.push(value.property(&name)),
+                }
+            }
+        }
+        let mut all = Vec::new();
+        visit(self, "", &mut all);
+        all
+    }
+}
+
+/// The documents that are not empty.
+///
+/// YAML 1.2 demands indentation between brackets and between quotes, where it means nothing. The parsers of Compose,
+/// Spring and kubectl do not, and files rely on that. So such a line is indented, and the text is parsed again.
+pub(crate) fn parse(path: &str, text: &str) -> Result<Vec<Node>, Message> {
+    let (mut lines, padding, mut parsed) = (
+        Vec::from_iter(text.lines().map(str::to_owned)),
+        " ".repeat(MAX_DEPTH),
+        0,
+    );
+    loop {
+        let text = lines.join("\n");
+        parsed += text.len();
+        let mut loader = Loader {
+            path: path.into(),
+            parser: Parser::new_from_str(&text),
+            anchors: BTreeMap::new(),
+            values: 0,
+            bytes: 0,
+            unindented: None,
+        };
+        let result = loader.documents();
+        let first = loader.unindented.filter(|_| parsed < MAX_REPARSED);
+        match first.and_then(|first| {
+            lines
+                .iter_mut()
+                .skip(first - 1)
+                .find(|line| !line.starts_with(&padding))
+        }) {
+            Some(line) => line.insert_str(0, &padding),
+            None => return result,
+        }
+    }
+}
+
+struct Loader<'a> {
+    path: Rc<str>,
+    parser: Parser<'a, StrInput<'a>>,
+    anchors: BTreeMap<usize, Node>,
+    values: usize,
+    bytes: usize,
+    /// The first line that may lack indentation between brackets or quotes.
+    unindented: Option<usize>,
+}
+
+impl<'a> Loader<'a> {
+    fn documents(&mut self) -> Result<Vec<Node>, Message> {
+        let mut documents = Vec::new();
+        loop {
+            match self.next()?.0 {
+                Event::DocumentStart(_) => {
+                    documents.extend(self.node(0)?.filter(|node| !matches!(*node.content, Content::Null)))
+                }
+                Event::StreamEnd => return Ok(documents),
+                _ => {}
+            }
+        }
+    }
+
+    fn next(&mut self) -> Result<(Event<'a>, Span), Message> {
+        let next = self
+            .parser
+            .next_event()
+            .unwrap_or(Ok((Event::StreamEnd, Span::default())));
+        next.map_err(|error| {
+            // What follows a colon is quoted from the file.
+            let why = error.info().split(": `").next().unwrap_or_default();
+            let line = error.marker().line();
+            self.unindented = match why {
+                "invalid indentation" | "invalid indentation in flow construct" => Some(line),
+                "invalid indentation in quoted scalar" => Some(line + 1),
+                _ => None,
+            };
+            self.invalid(line, why)
+        })
+    }
+
+    fn invalid(&self, line: usize, why: &str) -> Message {
+        Message::new(
+            format!("{}:{line}", self.path),
+            format!("invalid YAML: {why}"),
+            "check the keys, indentation and quotes here",
+        )
+    }
+
+    /// The next value, or `None` at the end of a list or mapping.
+    fn node(&mut self, depth: usize) -> Result<Option<Node>, Message> {
+        let (event, span) = self.next()?;
+        let line = span.start.line();
+        self.spend(line, depth, 0)?;
+        let (content, anchor, tag) = match event {
+            Event::Alias(anchor) => {
+                let node = self.anchors.get(&anchor).cloned();
+                let node = node.ok_or_else(|| self.invalid(line, "an alias is inside its own anchor"))?;
+                return self.expand(&node, line, depth).map(|()| Some(node));
+            }
+            Event::Scalar(text, ScalarStyle::Plain, anchor, tag) if matches!(&*text, "" | "~" | "null") => {
+                (Content::Null, anchor, tag)
+            }
+            Event::Scalar(text, _, anchor, tag) => {
+                (Content::Text(text.into_owned(), span.end.line() > line), anchor, tag)
+            }
+            Event::SequenceStart(anchor, tag) => {
+                let items = core::iter::from_fn(|| self.node(depth + 1).transpose());
+                (Content::List(items.collect::<Result<_, _>>()?), anchor, tag)
+            }
+            Event::MappingStart(anchor, tag) => (Content::Map(self.entries(depth + 1)?), anchor, tag),
+            _ => return Ok(None),
+        };
+        let replaces = tag.is_some_and(|tag| matches!(&*tag.suffix, "override" | "reset"));
+        let node = Node {
+            path: Rc::clone(&self.path),
+            line,
+            replaces,
+            content: Rc::new(content),
+        };
+        self.anchors.insert(anchor, node.clone());
+        Ok(Some(node))
+    }
+
+    fn entries(&mut self, depth: usize) -> Result<Vec<(String, Node)>, Message> {
+        let (mut own, mut merged, mut keys) = (Vec::new(), Vec::new(), BTreeSet::new());
+        while let Some(key) = self.node(depth)? {
+            let Some(value) = self.node(depth)? else { break };
+            match key.text() {
+                Some("<<") => merged.extend(value.items().iter().chain([&value]).flat_map(Node::entries).cloned()),
+                Some(name) if keys.insert(name.to_owned()) => own.push((name.to_owned(), value)),
+                Some(_) => return Err(self.invalid(key.line, "the mapping has this key twice")),
+                None => return Err(self.invalid(key.line, "a key is not text")),
+            }
+        }
+        merged.retain(|(key, _)| keys.insert(key.clone()));
+        merged.extend(own);
+        Ok(merged)
+    }
+
+    /// Counts what an alias stands for.
+    fn expand(&mut self, node: &Node, line: usize, depth: usize) -> Result<(), Message> {
+        self.spend(line, depth, node.text().map_or(0, str::len))?;
+        match &*node.content {
+            Content::List(items) => items.iter().try_for_each(|item| self.expand(item, line, depth + 1)),
+            _ => node.entries().iter().try_for_each(|(key, value)| {
+                self.spend(line, depth, key.len())?;
+                self.expand(value, line, depth + 1)
+            }),
+        }
+    }
+
+    fn spend(&mut self, line: usize, depth: usize, bytes: usize) -> Result<(), Message> {
+        (self.values, self.bytes) = (self.values + 1, self.bytes + bytes);
+        let text = if depth > MAX_DEPTH {
+            format!("the YAML nests more than {MAX_DEPTH} deep")
+        } else if self.values > MAX_VALUES || self.bytes > MAX_BYTES {
+            format!(
+                "with its aliases, the YAML has more than {MAX_VALUES} values or {} MiB",
+                MAX_BYTES >> 20
+            )
+        } else {
+            return Ok(());
+        };
+        Err(Message::new(
+            format!("{}:{line}", self.path),
+            text,
+            "give a file with only the part about Kafka",
+        ))
+    }
+}

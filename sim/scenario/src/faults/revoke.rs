@@ -1,0 +1,68 @@
+//! `revoke`: the brokers refuse a user's credentials.
+
+use core::time::Duration;
+
+use super::kind_keys::kind;
+use super::{Applied, Entry, FaultKind, Lasting, Objection, Primitives, Surroundings, Target};
+use crate::toml_file::keys::Type;
+use crate::toml_file::writer::text;
+
+/// See [`Revoke`].
+pub const ENTRY: Entry = Entry {
+    key: kind(
+        "revoke",
+        Type::String,
+        "makes the brokers refuse the password, tokens and certificate of the named user",
+    ),
+    allows: "the user's real clients fail to authenticate, which many treat as fatal. Open connections work until their \
+             sessions expire",
+    examples: &["\"billing\""],
+    read: |value| Some(Revoke(value.text()?.to_owned()).into()),
+    drawn: &[],
+};
+
+/// Every login of a user fails.
+#[derive(Clone, PartialEq, Debug)]
+pub struct Revoke(pub String);
+
+impl FaultKind for Revoke {
+    fn entry(&self) -> &'static Entry {
+        &ENTRY
+    }
+
+    fn write(&self) -> String {
+        text(&self.0)
+    }
+
+    fn text(&self, _: &dyn Fn(&Target) -> String) -> String {
+        format!("revoke the credentials of {}", self.0)
+    }
+
+    fn problems(&self, _: Duration, scenario: &Surroundings) -> Vec<Objection> {
+        Objection::of(ENTRY.key.name, scenario.user_exists(&self.0))
+    }
+
+    fn apply(&self, world: &mut dyn Primitives) -> Applied {
+        if !world.revoke(&self.0) {
+            return Applied::Nothing;
+        }
+        let (user, refused) = (self.0.clone(), world.refused_logins(&self.0));
+        Applied::Lasting(Box::new(Revoked { user, refused }))
+    }
+}
+
+/// A user whose credentials are revoked, with the number of logins that had been refused before.
+struct Revoked {
+    user: String,
+    refused: u64,
+}
+
+impl Lasting for Revoked {
+    fn has_effect(&self, world: &dyn Primitives) -> bool {
+        world.refused_logins(&self.user) > self.refused
+    }
+
+    fn undo(self: Box<Self>, world: &mut dyn Primitives) {
+        world.end_revoke(&self.user);
+    }
+}

@@ -1,0 +1,32 @@
+//! `[security]` and `revoke`.
+
+use crate::scenario::parse::parse;
+use crate::toml_file::error::ScenarioError;
+
+#[test]
+fn mistakes_are_refused() {
+    for (keys, expected) in [
+        ("", "nobody can log in"),
+        ("protocol = 'SSL'\nclient_auth = 'required'", "nobody can log in"),
+        ("protocol = 'SSL'\nmax_reauth = '1h'", "only SASL sessions expire"),
+        ("protocol = 'SASL_PLAINTEXT'\nclient_auth = 'requested'", "need TLS"),
+        ("mechanisms = ['GSSAPI']", "GSSAPI"),
+        ("mechanisms = []\nusers = [{ name = 'a' }]", "mechanisms"),
+        ("users = [{ name = '../a' }]", "cannot be the name of a user"),
+        ("users = [{ name = 'a' }, { name = 'A' }]", "named twice"),
+        ("users = [{ name = 'a', password = 'b' }]", "cannot hold a password"),
+        ("users = [{ name = 'a', password_env = '$B' }]", "environment variable"),
+        (
+            "users = [{ name = 'a' }]\n[[faults]]\nat = '1s'\nrevoke = 'b'",
+            "no user `b`",
+        ),
+    ] {
+        let Err(ScenarioError::Invalid { problems, .. }) = parse("a", "a.toml", &format!("[security]\n{keys}")) else {
+            panic!("accepted: {keys}");
+        };
+        assert!(
+            problems.iter().any(|problem| problem.message.contains(expected)),
+            "{keys}: {problems:?}"
+        );
+    }
+}

@@ -1,0 +1,27 @@
+//! What a registry needs of a format.
+
+use std::sync::Arc;
+
+use serde_json::Value;
+
+/// Appends the payload of a value, or says why it does not fit. Equal values give equal bytes.
+pub(crate) type Encode = Arc<dyn Fn(&Value, &mut Vec<u8>) -> Result<(), String> + Send + Sync>;
+
+/// The name and text of each schema that another one uses, directly or not. Each follows those that it uses itself.
+pub(crate) type Imports<'a> = [(&'a str, &'a str)];
+
+/// A parsed schema.
+pub(crate) trait Codec: Send + Sync {
+    /// The schema without its layout. For Protobuf this is the registry's `serialized` format.
+    fn canonical(&self) -> &str;
+
+    /// `message` selects one of a Protobuf file.
+    fn encoder(self: Arc<Self>, message: Option<&str>) -> Result<Encode, String>;
+
+    fn decode(&self, payload: &[u8]) -> Option<Value>;
+
+    /// About `size` bytes that deserializers skip after a payload.
+    fn padding(&self, size: usize) -> Vec<u8> {
+        vec![b' '; size]
+    }
+}

@@ -1,0 +1,32 @@
+//! The three formats, each on its library.
+
+mod avro;
+mod json;
+mod protobuf;
+
+use std::sync::Arc;
+
+use crate::codec::{Codec, Imports};
+use crate::schema::Format;
+
+/// The parsers recurse, so a deeper schema could overflow the stack.
+const MAX_NESTING: usize = 64;
+
+pub(crate) fn compile(format: Format, text: &str, imports: &Imports<'_>) -> Result<Arc<dyn Codec>, String> {
+    let mut depth = 0_usize;
+    for byte in text.bytes() {
+        match byte {
+            b'{' | b'[' if depth == MAX_NESTING => {
+                return Err(format!("its brackets nest more than {MAX_NESTING} deep"));
+            }
+            b'{' | b'[' => depth += 1,
+            b'}' | b']' => depth = depth.saturating_sub(1),
+            _ => {}
+        }
+    }
+    Ok(match format {
+        Format::Avro => Arc::new(avro::Avro::parse(text, imports)?),
+        Format::Protobuf => Arc::new(protobuf::Protobuf::parse(text, imports)?),
+        Format::Json => Arc::new(json::Json::parse(text, imports)?),
+    })
+}

@@ -1,0 +1,243 @@
+//! Protocol Buffers. The payload starts with the indexes that lead to its message in the file.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use prost_reflect::prost::Message as _;
+use prost_reflect::prost::encoding::{self, decode_varint, encode_varint};
+use prost_reflect::prost_types::DescriptorProto;
+use prost_reflect::{
+    DynamicMessage, FileDescriptor, Kind, MessageDescriptor, ReflectMessage as _, SerializeOptions, Value as Field,
+};
+use protox::file::{File, FileResolver, GoogleFileResolver};
+use serde_json::Value;
+
+use crate::codec::{Codec, Encode, Imports};
+
+/// The registry's name for a schema's own file.
+const ROOT: &str = "default";
+/// A field number that Protobuf reserves, so that no message has it.
+const UNUSED_FIELD: u32 = 19_999;
+
+/// Files that serializers import without registering them, besides `google/protobuf`.
+const BUILT_IN: [(&str, &str); 7] = [
+    (
+        "google/type/date.proto",
+        "message Date { int32 year = 1; int32 month = 2; int32 day = 3; }",
+    ),
+    ("google/type/decimal.proto", "message Decimal { string value = 1; }"),
+    (
+        "google/type/latlng.proto",
+        "message LatLng { double latitude = 1; double longitude = 2; }",
+    ),
+    (
+        "google/type/money.proto",
+        "message Money { string currency_code = 1; int64 units = 2; int32 nanos = 3; }",
+    ),
+    (
+        "google/type/timeofday.proto",
+        "message TimeOfDay { int32 hours = 1; int32 minutes = 2; int32 seconds = 3; int32 nanos = 4; }",
+    ),
+    (
+        "confluent/type/decimal.proto",
+        "message Decimal { bytes value = 1; uint32 precision = 2; int32 scale = 3; }",
+    ),
+    (
+        "confluent/meta.proto",
+        "import 'google/protobuf/descriptor.proto';
+         message Meta { string doc = 1; map<string, string> params = 2; repeated string tags = 3; }
+         extend google.protobuf.FileOptions { Meta file_meta = 1088; }
+         extend google.protobuf.MessageOptions { Meta message_meta = 1088; }
+         extend google.protobuf.FieldOptions { Meta field_meta = 1088; }
+         extend google.protobuf.EnumOptions { Meta enum_meta = 1088; }
+         extend google.protobuf.EnumValueOptions { Meta enum_value_meta = 1088; }",
+    ),
+];
+
+pub(super) struct Protobuf {
+    file: FileDescriptor,
+    canonical: String,
+}
+
+impl Protobuf {
+    pub fn parse(text: &str, imports: &Imports<'_>) -> Result<Protobuf, String> {
+        let files = imports.iter().copied().chain([(ROOT, text)]);
+        let files = Files(files.map(|(name, text)| (name.to_owned(), text.to_owned())).collect());
+        let mut compiler = protox::Compiler::with_file_resolver(files);
+        // Only this form of the error has the line and the column.
+        compiler
+            .open_file(ROOT)
+            .map_err(|error| format!("{error:?}").replacen(&format!("{ROOT}:"), "line ", 1))?;
+        let file = compiler
+            .descriptor_pool()
+            .get_file_by_name(ROOT)
+            .expect("it was compiled");
+        if let Some(entry) = file.parent_pool().all_messages().find(is_invalid_map_entry) {
+            return Err(format!("`{}` is not a valid entry of a map", entry.full_name()));
+        }
+        let mut descriptor = file.file_descriptor_proto().clone();
+        descriptor.source_code_info = None;
+        descriptor.message_type.iter_mut().for_each(remove_json_names);
+        Ok(Protobuf {
+            file,
+            canonical: STANDARD.encode(descriptor.encode_to_vec()),
+        })
+    }
+
+    fn message(&self, name: Option<&str>) -> Result<MessageDescriptor, String> {
+        let Some(name) = name else {
+            return self
+                .file
+                .messages()
+                .next()
+                .ok_or_else(|| "it has no message".to_owned());
+        };
+        let names = [name.to_owned(), format!("{}.{name}", self.file.package_name())];
+        let mut found = names
+            .iter()
+            .filter_map(|name| self.file.parent_pool().get_message_by_name(name));
+        let found = found.find(|message| message.parent_file() == self.file && !message.is_map_entry());
+        found.ok_or_else(|| format!("it has no message `{name}`"))
+    }
+}
+
+/// The library accepts such a descriptor, and panics at the first record.
+fn is_invalid_map_entry(message: &MessageDescriptor) -> bool {
+    let kind = |number| {
+        Some(
+            message
+                .get_field(number)
+                .filter(|field| !field.is_list() && !field.is_map())?
+                .kind(),
+        )
+    };
+    let has_key = !matches!(
+        kind(1),
+        None | Some(Kind::Double | Kind::Float | Kind::Bytes | Kind::Message(_) | Kind::Enum(_))
+    );
+    message.is_map_entry() && !(has_key && kind(2).is_some())
+}
+
+/// Some compilers write them, and others do not.
+fn remove_json_names(message: &mut DescriptorProto) {
+    message.field.iter_mut().for_each(|field| field.json_name = None);
+    message.nested_type.iter_mut().for_each(remove_json_names);
+}
+
+impl Codec for Protobuf {
+    fn canonical(&self) -> &str {
+        &self.canonical
+    }
+
+    fn encoder(self: Arc<Self>, message: Option<&str>) -> Result<Encode, String> {
+        let descriptor = self.message(message)?;
+        // A path has a field number of the descriptor before each index.
+        let mut indexes = Vec::from_iter(descriptor.path().iter().skip(1).step_by(2).map(|index| *index as u64));
+        if indexes == [0] {
+            indexes.clear();
+        }
+        indexes.insert(0, indexes.len() as u64);
+        Ok(Arc::new(move |value, out| {
+            let message = DynamicMessage::deserialize(descriptor.clone(), value).map_err(|error| error.to_string())?;
+            // They are zigzag numbers.
+            indexes.iter().for_each(|index| encode_varint(index << 1, out));
+            out.extend(encode(&message)?);
+            Ok(())
+        }))
+    }
+
+    fn decode(&self, mut payload: &[u8]) -> Option<Value> {
+        let mut next = || Some(decode_varint(&mut payload).ok().filter(|zigzag| zigzag & 1 == 0)? as usize >> 1);
+        let count = next()?;
+        let mut descriptor = self.file.messages().nth(if count == 0 { 0 } else { next()? })?;
+        for _ in 1..count {
+            let child = descriptor.child_messages().nth(next()?)?;
+            descriptor = child;
+        }
+        Some(json(&DynamicMessage::decode(descriptor, payload).ok()?))
+    }
+
+    fn padding(&self, size: usize) -> Vec<u8> {
+        let mut field = Vec::new();
+        encoding::bytes::encode(UNUSED_FIELD, &vec![b' '; size], &mut field);
+        field
+    }
+}
+
+/// A field that has no JSON form, such as an `Any` of an unknown type, is left out, so that the others still match.
+fn json(message: &DynamicMessage) -> Value {
+    let options = SerializeOptions::new()
+        .use_proto_field_name(true)
+        .skip_default_fields(false)
+        .stringify_64_bit_integers(false);
+    let convert = |message: &DynamicMessage| message.serialize_with_options(serde_json::value::Serializer, &options);
+    convert(message).unwrap_or_else(|_| {
+        let mut rest = DynamicMessage::new(message.descriptor());
+        for (field, value) in message.fields() {
+            if rest.try_set_field(&field, value.clone()).is_ok() && convert(&rest).is_err() {
+                rest.clear_field(&field);
+            }
+        }
+        convert(&rest).unwrap_or_default()
+    })
+}
+
+/// Encodes field by field, because the library writes maps in random order.
+fn encode(message: &DynamicMessage) -> Result<Vec<u8>, String> {
+    if let Some(field) = message
+        .descriptor()
+        .fields()
+        .find(|field| field.is_required() && !message.has_field(field))
+    {
+        return Err(format!("`{}` is missing, and is required", field.name()));
+    }
+    let (mut out, mut plain) = (Vec::new(), message.clone());
+    for (field, value) in message.fields().filter(|(field, _)| !field.is_group()) {
+        let Kind::Message(kind) = field.kind() else { continue };
+        let nested: Vec<DynamicMessage> = match value {
+            Field::Map(entries) => Vec::from_iter(BTreeMap::from_iter(entries).into_iter().map(|(key, value)| {
+                let mut entry = DynamicMessage::new(kind.clone());
+                entry.set_field(&kind.map_entry_key_field(), key.clone().into());
+                entry.set_field(&kind.map_entry_value_field(), value.clone());
+                entry
+            })),
+            Field::List(items) => items.iter().filter_map(Field::as_message).cloned().collect(),
+            one => one.as_message().into_iter().cloned().collect(),
+        };
+        for message in &nested {
+            encoding::bytes::encode(field.number(), &encode(message)?, &mut out);
+        }
+        plain.clear_field(&field);
+    }
+    Ok([plain.encode_to_vec(), out].concat())
+}
+
+/// Schemas by the names under which they are imported. No file is opened.
+struct Files(BTreeMap<String, String>);
+
+impl FileResolver for Files {
+    fn open_file(&self, name: &str) -> Result<File, protox::Error> {
+        let Some(text) = self.0.get(name) else {
+            return match (BUILT_IN.iter().find(|(path, _)| *path == name), name.rsplit_once('/')) {
+                (Some((_, body)), Some((folder, _))) => File::from_source(
+                    name,
+                    &format!("syntax = 'proto3'; package {}; {body}", folder.replace('/', ".")),
+                ),
+                _ => GoogleFileResolver::new().open_file(name),
+            };
+        };
+        let Ok(mut descriptor) = STANDARD.decode(text) else {
+            return File::from_source(name, text);
+        };
+        // The last value of a field holds, and the first field is the file's name.
+        encoding::string::encode(1, &name.to_owned(), &mut descriptor);
+        let file = File::decode_file_descriptor_proto(&descriptor[..]).map_err(protox::Error::new)?;
+        match file.file_descriptor_proto().syntax.as_deref() {
+            None | Some("proto2" | "proto3") => Ok(file),
+            // The library panics while it reports this.
+            Some(_) => Err(protox::Error::new("its syntax is neither proto2 nor proto3")),
+        }
+    }
+}

@@ -1,0 +1,24 @@
+//! TLS and SASL for real clients, as a Kafka broker does them.
+//!
+//! A [`Realm`] has a trial's secrets, and makes a [`Tls`] and a [`Sasl`] for each connection. Neither has a socket or a
+//! clock, and all their randomness comes from the realm's [`Entropy`], so that a seed can repeat every byte.
+//!
+//! Internal to Trial: only the `trial` command depends on it.
+#![forbid(unsafe_code)]
+
+mod certificates;
+mod entropy;
+mod realm;
+mod redact;
+mod sasl;
+#[cfg(test)]
+mod tests;
+mod tls;
+mod users;
+
+pub use entropy::Entropy;
+pub use realm::{Files, Realm};
+pub use redact::Redactor;
+pub use sasl::{Answer, Route, Sasl, without_credentials};
+pub use tls::Tls;
+pub use users::{Failure, Session};

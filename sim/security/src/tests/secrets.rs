@@ -1,0 +1,50 @@
+use super::client::*;
+use crate::without_credentials;
+
+fn redacted(text: &str, chunk: usize) -> String {
+    let mut redactor = crate::Redactor::new([PASSWORD]);
+    let mut output: Vec<u8> = text
+        .as_bytes()
+        .chunks(chunk)
+        .flat_map(|part| redactor.push(part))
+        .collect();
+    output.extend(redactor.finish());
+    String::from_utf8(output).unwrap()
+}
+
+#[test]
+fn secrets_are_redacted_however_the_output_is_cut() {
+    let text = format!("open {PASSWORD:?}\r\neyJust {0} é {0}c2ln\n{PASSWORD}", token());
+    for chunk in 1..=text.len() {
+        assert_eq!(
+            redacted(&text, chunk),
+            "open \"[redacted]\"\r\neyJust [redacted] é [redacted]\n[redacted]"
+        );
+    }
+    assert_eq!(redacted(&PASSWORD.repeat(20_000), 1_000), "[redacted]".repeat(20_000));
+}
+
+#[test]
+fn a_stray_request_loses_its_credentials() {
+    for version in 0..=2 {
+        let mut frame = authenticate(version, PASSWORD.into());
+        assert_eq!(
+            without_credentials(frame.clone().into()),
+            authenticate(version, Vec::new())
+        );
+        frame.pop();
+        assert_eq!(without_credentials(frame.into()), vec![0, 36]);
+    }
+}
+
+#[test]
+fn a_password_that_cannot_be_redacted_is_refused() {
+    for (password, why) in [
+        ("qwerty", "8 to"),
+        ("two long\nlines", "one line"),
+        ("mechanisms", "occurs in"),
+    ] {
+        let error = try_realm(1, password).err().unwrap().to_string();
+        assert!(error.contains(why) && !error.contains(password), "{error}");
+    }
+}
