@@ -9,7 +9,8 @@ TRIAL=$(realpath "${TRIAL:-$root/target/release/trial}")
 [[ -x $TRIAL ]] || { echo "$TRIAL is missing: run \`cargo build --release\`, or set TRIAL" >&2 && exit 64; }
 export TRIAL
 export PATH=$installed/python/bin:$PATH:$installed/openjdk/bin:$installed/maven/bin:$installed/nodejs/bin:$installed/go/bin
-export PYTHONPATH=$interop:$root/tests/kafka PYTHONPYCACHEPREFIX=$installed/pycache
+PATH+=:$installed/sqlite/bin:$installed/postgresql/bin
+export PYTHONPATH=$interop:$root/tests/kafka PYTHONDONTWRITEBYTECODE=1
 export NODE_PATH=$installed/node/node_modules
 export MAVEN_OPTS="-Xmx256m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC"
 
@@ -55,4 +56,15 @@ install_kafka() {
     for tool in $(grep -o '^kafka-[a-z-]*' "$interop/apache-kafka/run-class"); do
         ln -sf "$interop/apache-kafka/run-class" "$home/bin/$tool.sh"
     done
+}
+
+# Builds the services of scenarios/programs. This compiles the Java ones with -Xlint:all -Werror.
+install_services() {
+    require npm nodejs 22
+    require javac openjdk 17
+    require mvn maven 3.9
+    require go go 1.26
+    require sqlite3 sqlite 3
+    compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || require initdb postgresql 17
+    "$root/scenarios/programs/install" python java spring javascript go postgresql
 }

@@ -46,13 +46,13 @@ class Outcome:
 class Server:
     """A `trial serve` on free loopback ports. Its files and its standard error go to `folder`."""
 
-    def __init__(self, folder: Path, scenario: Path | None = None) -> None:
+    def __init__(self, folder: Path, scenario: Path | None = None, *flags: str) -> None:
         folder.mkdir(parents=True, exist_ok=True)
         self.out = folder / "out"
         self.log = folder / "trial.log"
         command = [TRIAL, "serve", *([str(scenario)] if scenario else []), "--port", "0", "--out", str(self.out)]
         with self.log.open("w") as log:
-            self.process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=log, text=True)
+            self.process = subprocess.Popen([*command, *flags], stdout=subprocess.PIPE, stderr=log, text=True)
         assert self.process.stdout is not None
         key, _, self.bootstrap = self.process.stdout.readline().strip().partition("=")
         if key != "bootstrap.servers":
@@ -67,6 +67,10 @@ class Server:
     def __exit__(self, kind: type | None, error: BaseException | None, traceback: TracebackType | None) -> None:
         self.process.kill()
         self.process.wait()
+
+    def path(self, name: str) -> Path:
+        """The `ca` or the `credentials` of a scenario with `[security]`."""
+        return Path(dict(line.partition("=")[::2] for line in self.log.read_text().splitlines())[name])
 
     def fault(self, fault: dict[str, Any]) -> int:
         """Injects a fault, given as the keys of a `[[faults]]` entry, and returns its id."""

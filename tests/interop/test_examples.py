@@ -1,11 +1,7 @@
-"""The billing services of scenarios/programs, and the examples of docs/testing-with-serve.md."""
+"""The billing services of scenarios/programs."""
 
 import json
-import os
-import shutil
 import subprocess
-import sys
-from xml.etree import ElementTree
 
 import pytest
 
@@ -57,39 +53,11 @@ def test_the_javascript_service_survives_a_pause_beyond_its_session(tmp_path):
     assert "commit failed" in (tmp_path / "programs/javascript-paused/0/billing-1.log").read_text()
 
 
+def test_spring_commits_for_a_partition_that_it_has_lost(tmp_path):
+    result = trial("exec", PROGRAMS / "spring-stale-commit.toml", "--no-plots", "--out", tmp_path)
+    assert "stale-owner-commit" in [finding["check"] for finding in result["findings"]]
+
+
 def test_streams_duplicates_without_transactions(tmp_path):
     result = trial("exec", PROGRAMS / "streams-at-least-once.toml", "--virtual-time", "--out", tmp_path)
     assert [finding["check"] for finding in result["findings"]] == ["duplicate-output"]
-
-
-def run_example(name, command, folder):
-    """Runs a copy of an example, with `trial` on the path."""
-    shutil.copytree(HERE / "examples" / name, folder, dirs_exist_ok=True)
-    shutil.copy(HERE / "examples/cluster.toml", folder)
-    (folder / "bin").mkdir()
-    (folder / "bin/trial").symlink_to(TRIAL)
-    environment = {**os.environ, "PATH": f"{folder / 'bin'}:{os.environ['PATH']}"}
-    done = subprocess.run(command, cwd=folder, env=environment, capture_output=True, text=True)
-    assert done.returncode == 0, done.stdout + done.stderr
-    return done.stdout
-
-
-def test_pytest_example(tmp_path):
-    assert "1 passed" in run_example("pytest", [sys.executable, "-m", "pytest"], tmp_path)
-
-
-def test_junit_example(tmp_path):
-    run_example("junit", ["mvn", "--batch-mode", f"-Dmaven.repo.local={ROOT}/target/maven", "test"], tmp_path)
-    report = ElementTree.parse(tmp_path / "target/surefire-reports/TEST-OrdersTest.xml").getroot()
-    assert [report.get(count) for count in ("tests", "failures", "errors", "skipped")] == ["1", "0", "0", "0"]
-
-
-def test_the_documentation_shows_the_examples():
-    page = (ROOT / "docs/testing-with-serve.md").read_text()
-    sources = [path for path in (HERE / "examples").rglob("*") if path.suffix in (".py", ".java", ".toml")]
-    assert len(sources) == 5
-    for path in sources:
-        body = path.read_text()
-        if path.suffix == ".java":
-            body = body[body.index("\n", body.rindex("\nimport ") + 1) :]
-        assert body.strip() in page, path

@@ -6,6 +6,7 @@ import tomllib
 
 import pytest
 
+from bugs.hunts import COLLECTION, SERVICES
 from harness import HERE, ROOT, TRIAL
 
 BILLING = [sys.executable, ROOT / "scenarios/programs/python/billing.py"]
@@ -35,6 +36,26 @@ def test_the_correct_service_survives_with_the_users_records(tmp_path):
     scenario = tomllib.loads((tmp_path / "scenario.toml").read_text())
     assert scenario["producers"][0]["values_file"] == "orders.jsonl"
     assert "took effect/tried" in trial(tmp_path, "hunt", "scenario.toml", "--exec", "--trials", "4", "--no-plots")
+
+
+@pytest.mark.parametrize(
+    ("bug", "finding"),
+    [
+        ("ledger-plain-insert", "and repeated its effect"),
+        ("outbox-delete-before-ack", "which the service accepted, has no output"),
+        ("intake-ok-before-ack", "which the service accepted, has no output"),
+    ],
+)
+def test_a_bug_of_the_collection_is_found(bug, finding, tmp_path):
+    hunt = ["hunt", COLLECTION / f"{bug}.toml", "--exec", "--trials", "10", "--fail-fast", "--no-shrink", "--no-plots"]
+    assert finding in trial(tmp_path, *hunt, code=1)
+
+
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("service", SERVICES)
+def test_a_correct_form_survives_the_first_faults(service, tmp_path):
+    printed = trial(tmp_path, "hunt", COLLECTION / f"{service}.toml", "--exec", "--trials", "1", "--no-plots")
+    assert "took effect/tried" in printed
 
 
 @pytest.mark.parametrize(("consumers", "code"), [("4", 0), ("8", 1)])
