@@ -25,7 +25,7 @@ spec:
       securityContext: { runAsNonRoot: true, runAsUser: 1000, fsGroup: 1000 }
       containers:
         - name: trial
-          image: registry.example.com/trial:VERSION
+          image: registry.example.com/trial:VERSION # Built from sim/packages/Dockerfile.
           # For a hunt: [hunt, "shipped:swarm", --for, 30m]
           args: [run, "shipped:swarm", --seeds, 0..1000]
           command:

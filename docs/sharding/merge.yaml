@@ -12,7 +12,7 @@ spec:
       securityContext: { runAsNonRoot: true, runAsUser: 1000, fsGroup: 1000 }
       containers:
         - name: trial
-          image: registry.example.com/trial:VERSION
+          image: registry.example.com/trial:VERSION # Built from sim/packages/Dockerfile.
           args: [--shards, "8"]
           command:
             - /bin/sh
