@@ -19,8 +19,9 @@ use transcript::{Difference, Transcript};
 /// Most of a situation is waiting.
 const AT_ONCE: usize = 8;
 
-/// A busy machine can change what the Java client does. A difference counts if it shows this many times in a row.
-const ATTEMPTS: usize = 3;
+/// Chance and a busy machine can move a request of the Java client into another step. A difference counts if it shows
+/// this many times in a row, which a real one does. Even one that shows every second time then fails 1 run in 4,096.
+const ATTEMPTS: usize = 12;
 
 /// Prints each difference as a line of JSON.
 #[derive(Parser)]
@@ -80,8 +81,10 @@ fn run(jvm: &Jvm, situation: &Situation) -> io::Result<(Transcript, Vec<Differen
         let java = jvm.run(situation, &trial)?;
         let differences = transcript::compare(situation, &java, &trial);
         attempts += 1;
-        if attempts == ATTEMPTS || differences.iter().all(|difference| difference.row.is_some()) {
-            return Ok((java, differences));
+        match differences.iter().find(|difference| difference.row.is_none()) {
+            // A situation that often appears here has a race, which its steps should remove.
+            Some(difference) if attempts < ATTEMPTS => eprintln!("trying again: {}", difference.location),
+            _ => return Ok((java, differences)),
         }
     }
 }

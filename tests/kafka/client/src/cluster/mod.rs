@@ -123,6 +123,7 @@ impl Cluster {
                 },
                 lasts: verb == "refuse",
             }),
+            ["fail", api, how, times] => (0..number::<u32>(times)).for_each(|_| _ = self.command(&["fail", api, how])),
             ["mend"] => self.faults.clear(),
             ["hold", api] => self.held.push(api.to_owned()),
             ["release"] => self.held.clear(),
