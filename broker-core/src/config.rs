@@ -10,20 +10,26 @@ use serde::{Deserialize, Serialize};
 
 mod auto_offset_reset;
 mod cleanup_policy;
+mod dynamic;
 mod limit;
 mod quirks;
+mod quotas;
 mod ratio;
 mod setting;
+mod throttles;
 mod topic_settings;
 
 use crate::types::{Compression, TimestampType};
 pub use auto_offset_reset::{AutoOffsetReset, UnknownReset};
 pub use cleanup_policy::CleanupPolicy;
+pub use dynamic::{BrokerConfigs, ConfiguredTopic, DynamicKey, Properties, TOPIC_SYNONYMS, change_broker_configs};
 pub use limit::Limit;
 pub use quirks::{Quirks, UnknownQuirk};
+pub use quotas::{ANONYMOUS, ByteRates, ClientIdentity, ClientQuotas, EntityName, Quota, QuotaEntity, QuotaKind};
 pub use ratio::Ratio;
 use setting::Typed;
 pub use setting::{Setting, SettingType};
+pub use throttles::{ThrottleSide, ThrottledReplicas};
 pub use topic_settings::{ConfigChange, INERT_TOPIC_KEYS, TopicSettings};
 
 /// Kafka's "for ever" and "never": `Long.MAX_VALUE`.
@@ -223,6 +229,14 @@ config! {
         default_replication_factor: u16 = 1, "default.replication.factor";
         /// The largest answer to a fetch.
         fetch_max_bytes: u32 = 57_671_680, "fetch.max.bytes";
+        /// Over how many windows a client's rate is measured for its quota.
+        quota_window_num: u32 = 11, "quota.window.num";
+        /// The length of each window of a client's rate, in seconds.
+        quota_window_size_seconds: u32 = 1, "quota.window.size.seconds";
+        /// Over how many windows the rate of throttled replication is measured.
+        replication_quota_window_num: u32 = 11, "replication.quota.window.num";
+        /// The length of each window of that rate, in seconds.
+        replication_quota_window_size_seconds: u32 = 1, "replication.quota.window.size.seconds";
         /// How many fetch sessions a broker remembers; readers beyond name all their partitions in each fetch.
         max_incremental_fetch_session_cache_slots: u32 = 1_000, "max.incremental.fetch.session.cache.slots";
         /// How many bytes of the newest batches of each partition stay in memory; older ones are read from the disk. The metadata log has

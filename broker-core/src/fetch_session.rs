@@ -118,6 +118,8 @@ impl FetchSession {
     pub fn on_response(&mut self, response: &FetchResponse) -> bool {
         let asked = self.next;
         let (next, counts) = match response.error {
+            // The broker keeps no session for a full fetch that it throttles.
+            ErrorCode::None if asked.is_full() && response.throttle_time_ms > 0 => (FetchMetadata::INITIAL, false),
             ErrorCode::None if self.is_answered_by(response) => {
                 let next = match response.session_id {
                     0 => FetchMetadata::INITIAL,
@@ -181,6 +183,7 @@ mod tests {
     fn answer(error: ErrorCode, session_id: i32, partitions: &[i32]) -> FetchResponse {
         let nothing = |partition: &i32| FetchPartitionResponse::error(id(*partition), ErrorCode::None);
         FetchResponse {
+            throttle_time_ms: 0,
             error,
             session_id,
             partitions: partitions.iter().map(nothing).collect(),

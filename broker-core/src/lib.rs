@@ -31,6 +31,7 @@ pub mod machine;
 pub mod protocol;
 pub mod quorum;
 pub mod random;
+mod rate;
 pub mod replica;
 pub mod replicated;
 pub mod sorted;

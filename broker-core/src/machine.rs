@@ -220,6 +220,13 @@ pub enum Input {
     /// The process is asked to shut down gracefully, as SIGTERM does. A broker or controller answers with
     /// [`Output::Halt`] once it has; clients are closed by their programs and ignore it.
     Stop,
+    /// The peer of a connection has logged in. It comes before the requests that are this user's.
+    LoggedIn {
+        /// The connection.
+        connection: ConnectionId,
+        /// The name of the user.
+        user: alloc::string::String,
+    },
 }
 
 /// What a machine asks of its host.

@@ -4,15 +4,20 @@
 //! `SocketServer` mutes the channel of a request in progress, which keeps answers in order). A fetch that waits for records
 //! delays what follows it as a join does that waits for other members.
 //!
+//! A connection whose client is above its quota is not read either, until its throttle time is over.
+//!
 //! One without use for `connections.max.idle.ms` is closed, and so is one over which a request comes that its listener does
 //! not serve.
 
 use alloc::collections::VecDeque;
+use alloc::string::String;
+use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::Running;
+use crate::config::{ANONYMOUS, ClientIdentity};
 use crate::idle::IdleCheck;
-use crate::machine::{ConnectionId, Context, Instant, ReplyTo, RequestId};
+use crate::machine::{ConnectionId, Context, Instant, ReplyTo, RequestId, earliest};
 use crate::protocol::Request;
 use crate::sorted::SortedMap;
 use crate::types::{ClientId, Listener};
@@ -24,6 +29,8 @@ type Waiting = VecDeque<(ReplyTo, Request)>;
 pub(super) struct Inbound {
     open: SortedMap<ConnectionId, Connection>,
     idle: IdleCheck,
+    /// Until when each throttled connection is not read.
+    throttled: SortedMap<ConnectionId, Instant>,
 }
 
 struct Connection {
@@ -31,6 +38,8 @@ struct Connection {
     listener: Listener,
     /// What the peer calls itself.
     client_id: Option<ClientId>,
+    /// Who has logged in.
+    user: Option<String>,
     /// When a request or an answer last passed it.
     used_at: Instant,
     in_progress: Option<RequestId>,
@@ -43,6 +52,7 @@ impl Inbound {
         Inbound {
             open: SortedMap::new(),
             idle: IdleCheck::new(max_idle),
+            throttled: SortedMap::new(),
         }
     }
 
@@ -53,6 +63,7 @@ impl Inbound {
         let connection = self.open.entry(connection).or_insert_with(|| Connection {
             listener,
             client_id: None,
+            user: None,
             used_at: now,
             in_progress: None,
             behind: Waiting::new(),
@@ -65,12 +76,36 @@ impl Inbound {
         self.open.get(&connection)?.client_id.as_ref()
     }
 
+    /// The peer of a connection has logged in.
+    pub fn logged_in(&mut self, connection: ConnectionId, user: String) {
+        if let Some(connection) = self.open.get_mut(&connection) {
+            connection.user = Some(user);
+        }
+    }
+
+    /// Whose quotas apply to a connection.
+    pub fn identity_of(&self, connection: ConnectionId) -> ClientIdentity {
+        let user = self.open.get(&connection).and_then(|open| open.user.as_deref());
+        ClientIdentity {
+            user: user.unwrap_or(ANONYMOUS).into(),
+            client_id: self.client_of(connection).map_or("", |id| &id.0).into(),
+        }
+    }
+
+    /// Stops reading the connections that were throttled since the last call.
+    #[inline]
+    fn notice_throttled(&mut self, ctx: &mut Context<'_>) {
+        while let Some((connection, until)) = ctx.out.next_muted() {
+            self.throttled.insert(connection, until);
+        }
+    }
+
     /// Takes a request; gives it back, with the listener that it reached, if it need not wait for the one before it. Nothing is read of a connection that is not
     /// open, as of one that was closed before its requests were read.
     fn take(&mut self, now: Instant, reply_to: ReplyTo, request: Request) -> Option<(Listener, Request)> {
         let connection = self.open.get_mut(&reply_to.connection)?;
         connection.used_at = now;
-        if connection.in_progress.is_none() {
+        if connection.in_progress.is_none() && !self.throttled.contains_key(&reply_to.connection) {
             return Some((connection.listener, request));
         }
         connection.behind.push_back((reply_to, request));
@@ -100,6 +135,7 @@ impl Inbound {
     /// The connection is gone, and what nobody has read of it.
     fn forget(&mut self, connection: ConnectionId) {
         self.open.remove(&connection);
+        self.throttled.remove(&connection);
     }
 
     fn next_idle(&mut self, now: Instant) -> Option<ConnectionId> {
@@ -107,9 +143,9 @@ impl Inbound {
         self.idle.next(now, used)
     }
 
-    /// When a connection may have been idle for too long.
+    /// When a connection may have been idle for too long, or is read again.
     pub fn deadline(&self) -> Option<Instant> {
-        self.idle.deadline()
+        earliest([self.idle.deadline(), self.throttled.values().copied().min()])
     }
 }
 
@@ -125,6 +161,7 @@ impl Running {
             return ctx.out.hang_up(connection);
         }
         self.on_request(ctx, listener, reply_to, request);
+        self.inbound.notice_throttled(ctx);
         if is_answered && !ctx.out.has_answered(connection, id) {
             self.inbound.mute(connection, id);
         }
@@ -133,6 +170,7 @@ impl Running {
     /// Goes on with the connections whose requests have been answered; false if nothing waits on them.
     pub(super) fn read_on(&mut self, ctx: &mut Context<'_>) -> bool {
         let mut has_read = false;
+        self.inbound.notice_throttled(ctx);
         while let Some((connection, id)) = ctx.out.next_answered() {
             // The first one may wait for its answer again, and the others behind it.
             for (reply_to, request) in self.inbound.answered(ctx.now, connection, id) {
@@ -141,6 +179,18 @@ impl Running {
             }
         }
         has_read
+    }
+
+    /// Goes on with the connections whose throttle time is over.
+    pub(super) fn end_throttling(&mut self, ctx: &mut Context<'_>) {
+        let now = ctx.now;
+        let over: Vec<_> = self.inbound.throttled.extract_if(|_, until| *until <= now).collect();
+        for (connection, _) in over {
+            let open = self.inbound.open.get_mut(&connection);
+            for (reply_to, request) in open.map(|open| core::mem::take(&mut open.behind)).unwrap_or_default() {
+                self.read(ctx, reply_to, request);
+            }
+        }
     }
 
     /// Closes the connections without use.

@@ -6,10 +6,7 @@ use alloc::vec::Vec;
 use crate::controller::image::{ClusterImage, PartitionImage, TopicImage};
 use crate::controller::records::MetadataRecord;
 use crate::machine::Context;
-use crate::protocol::{
-    DescribeConfigsRequest, DescribeConfigsResponse, ErrorCode, MetadataPartition, MetadataRequest, MetadataResponse,
-    MetadataTopic,
-};
+use crate::protocol::{ErrorCode, MetadataPartition, MetadataRequest, MetadataResponse, MetadataTopic};
 use crate::trace::{self, Event};
 use crate::types::{Listener, Offset, PartitionIndex, TopicId, TopicName};
 
@@ -24,14 +21,6 @@ pub(super) fn describe(image: &ClusterImage, request: &MetadataRequest, listener
     MetadataResponse {
         brokers: live.collect(),
         topics,
-    }
-}
-
-pub(super) fn configs(image: &ClusterImage, request: &DescribeConfigsRequest) -> DescribeConfigsResponse {
-    let topic = image.topic_ids.get(&request.topic).and_then(|id| image.topics.get(id));
-    let settings = topic.map(|topic| Box::new(topic.settings()));
-    DescribeConfigsResponse {
-        settings: settings.ok_or(ErrorCode::UnknownTopicOrPartition),
     }
 }
 
@@ -103,8 +92,24 @@ pub(super) fn trace(ctx: &mut Context<'_>, image: &ClusterImage, offset: Offset,
                 topic: *id,
                 config: Box::new(settings.config.clone()),
                 min_isr_override: settings.min_isr_override().map(Box::from),
+                overrides: settings.overrides.clone(),
             }))
         }
+        MetadataRecord::BrokerConfigs {
+            broker,
+            configs,
+            clears_elr,
+        } => ctx.out.trace(Event::BrokerConfigured(trace::BrokerConfigured {
+            offset,
+            broker: *broker,
+            configs: configs.clone(),
+            clears_elr: *clears_elr,
+        })),
+        MetadataRecord::ClientQuota { entity, rates } => ctx.out.trace(Event::QuotaChanged(trace::QuotaChanged {
+            offset,
+            entity: entity.clone(),
+            rates: *rates,
+        })),
         MetadataRecord::RemoveTopic { id } => {
             let topic = *id;
             ctx.out

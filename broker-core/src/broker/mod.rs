@@ -6,6 +6,7 @@
 
 mod auto_topics;
 mod boot;
+mod configs;
 mod coordinators;
 mod forwarding;
 mod inbound;
@@ -32,7 +33,7 @@ use crate::broker::lifecycle::Lifecycle;
 use crate::broker::producer_ids::ProducerIds;
 use crate::broker::shutdown::Shutdown;
 use crate::broker::transactions::Participant;
-use crate::config::{BrokerConfig, Quirks, millis};
+use crate::config::{BrokerConfig, Quirks, TopicConfig, millis};
 use crate::controller::Controller;
 use crate::controller::image::ClusterImage;
 use crate::controller::records::MetadataRecord;
@@ -198,6 +199,10 @@ struct BrokerRole {
     /// A broker accepts connections once it has been unfenced in this run (`BrokerServer.startup`).
     is_listening: bool,
     forwarding: Forwarding,
+    /// The defaults of topics in this broker's file.
+    topic_defaults: TopicConfig,
+    /// The quirk `retention-synonym-forgotten`, if the file gives the retention by a synonym.
+    forgets_retention_synonyms: bool,
 }
 
 impl Running {
@@ -256,6 +261,9 @@ impl Running {
                 follows_metadata: false,
                 is_listening: false,
                 forwarding: Forwarding::new(&identity.config),
+                topic_defaults: identity.config.topic_defaults(),
+                forgets_retention_synonyms: identity.quirks.retention_synonym_forgotten
+                    && identity.config.log_retention_ms.is_none(),
             }),
             inbound: Inbound::new(millis(identity.config.connections_max_idle_ms)),
             transaction_version: identity.config.transaction_protocol(),
@@ -276,6 +284,7 @@ impl Running {
                 client_id,
                 ..
             } => self.inbound.opened(ctx.now, connection, listener, client_id),
+            Input::LoggedIn { connection, user } => self.inbound.logged_in(connection, user),
             // What was sent over it is on its way already.
             Input::Connected { connection } => {
                 ctx.out.connected(connection);
@@ -344,6 +353,8 @@ impl Running {
             (_, request) => match &mut self.broker {
                 Some(broker) => {
                     let controller = self.quorum.leader();
+                    let identity = || self.inbound.identity_of(reply_to.connection);
+                    broker.replicas.meter(reply_to.connection, &request, identity);
                     let client = self.inbound.client_of(reply_to.connection);
                     broker.on_client_request(ctx, (&self.image, controller), (listener, client), reply_to, request);
                 }
@@ -510,6 +521,7 @@ impl Running {
             }
             broker.forwarding.on_wake(ctx, self.quorum.leader());
         }
+        self.end_throttling(ctx);
         self.close_idle(ctx);
         Ok(())
     }

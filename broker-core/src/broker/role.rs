@@ -5,7 +5,7 @@ use crate::controller::image::ClusterImage;
 use crate::controller::records::MetadataRecord;
 use crate::group::Topics as _;
 use crate::machine::{Context, HaltReason, ReplyTo};
-use crate::protocol::{CoordinatorType, ErrorCode, Request, Route};
+use crate::protocol::{CoordinatorType, DescribeClientQuotasResponse, ErrorCode, Request, Route};
 use crate::replica::PartitionState;
 use crate::types::{ClientId, Listener, NodeId, PartitionEpoch, TopicPartition};
 
@@ -43,7 +43,12 @@ impl BrokerRole {
                 ctx.out
                     .respond(reply_to, metadata::describe(image, &body, listener).into());
             }
-            Request::DescribeConfigs(body) => ctx.out.respond(reply_to, metadata::configs(image, &body).into()),
+            Request::DescribeConfigs(body) => ctx.out.respond(reply_to, self.describe_configs(image, &body).into()),
+            Request::DescribeClientQuotas(_) => {
+                let (error, quotas) = (ErrorCode::None, image.client_quotas.clone());
+                ctx.out
+                    .respond(reply_to, DescribeClientQuotasResponse { error, quotas }.into());
+            }
             Request::DescribeLogDirs(_) => ctx.out.respond(reply_to, self.replicas.describe_log_dirs().into()),
             Request::ListGroups(_) => ctx.out.respond(reply_to, self.groups.list().into()),
             Request::InitProducerId(_) if route == Route::Broker => {
@@ -111,13 +116,14 @@ impl BrokerRole {
             for record in changed {
                 match record {
                     MetadataRecord::Partition { partition, .. } => self.take_partition(ctx, image, *partition),
-                    MetadataRecord::TopicSettings { id, settings } => {
-                        self.replicas.configure(ctx, *id, &settings.config)
-                    }
+                    MetadataRecord::TopicSettings { id, settings } => self.configure_topic(ctx, image, *id, settings),
+                    MetadataRecord::BrokerConfigs { .. } => self.configure_broker(ctx, image),
+                    MetadataRecord::ClientQuota { .. } => self.replicas.set_client_quotas(&image.client_quotas),
                     _ => {}
                 }
             }
         } else {
+            self.take_limits(ctx, image);
             for (partition, _) in image.partitions() {
                 self.take_partition(ctx, image, partition);
             }
@@ -167,7 +173,8 @@ impl BrokerRole {
             leader_epoch: state.leader_epoch,
             partition_epoch: state.partition_epoch,
         };
-        self.replicas.apply(ctx, partition, &topic.config, state);
+        let config = self.topic_config(image, topic.configured());
+        self.replicas.apply(ctx, partition, &config, state);
     }
 }
 

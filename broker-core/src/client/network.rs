@@ -58,6 +58,8 @@ struct Connection<K> {
     is_given_up: bool,
     /// When a request or an answer last passed it, while it is open.
     used_at: Option<Instant>,
+    /// Nothing is sent before, because the broker has asked for a pause (KIP-219). It outlasts the connection.
+    throttled_until: Option<Instant>,
 }
 
 struct InFlight<K> {
@@ -76,7 +78,7 @@ pub(super) enum Availability {
     Ready,
     /// Once one is connected that is being connected to; no other is, beside it.
     Connecting,
-    /// One may be connected to from then on; at the end of time if there is none.
+    /// One may be connected to from then on, or its throttle time ends; at the end of time if there is none.
     From(Instant),
 }
 
@@ -114,7 +116,7 @@ impl<K> Network<K> {
         let max_in_flight = self.max_in_flight;
         let connection = self.connection(to);
         match connection.state {
-            State::Ready => connection.has_room(max_in_flight),
+            State::Ready => connection.has_room(max_in_flight) && !connection.is_throttled(cx.now),
             State::Connecting | State::CheckingApiVersions => false,
             State::Disconnected => {
                 if connection.retry_at <= cx.now {
@@ -161,6 +163,7 @@ impl<K> Network<K> {
         };
         let connection = self.connection(to);
         connection.used_at = Some(cx.now);
+        connection.throttled_until.take_if(|until| *until <= cx.now);
         connection.in_flight.push_back(request);
     }
 
@@ -183,6 +186,15 @@ impl<K> Network<K> {
         let request = connection.in_flight.remove(at)?;
         if let Some(what) = request.what {
             connection.failures = 0;
+            let pause = body.throttle_time();
+            if !pause.is_zero() {
+                connection.throttled_until = connection.throttled_until.max(Some(now + pause));
+                // The broker does not read the requests behind it meanwhile, so that time does not count against them.
+                for request in &mut connection.in_flight {
+                    request.expires = request.expires + pause;
+                }
+                self.is_uneven = true;
+            }
             return Some((what, body));
         }
         match body {
@@ -269,8 +281,15 @@ impl<K> Network<K> {
         match connection.state {
             State::Disconnected => Some(connection.retry_at),
             State::Connecting | State::CheckingApiVersions => None,
-            State::Ready => connection.has_room(self.max_in_flight).then_some(Instant(0)),
+            State::Ready => connection
+                .has_room(self.max_in_flight)
+                .then_some(connection.throttled_until.unwrap_or(Instant(0))),
         }
+    }
+
+    /// Whether `peer` has asked for a pause since the last request.
+    pub fn was_throttled(&self, peer: Peer) -> bool {
+        self.connections.get(&peer).is_some_and(|c| c.throttled_until.is_some())
     }
 
     /// Whether one of `nodes` can be asked what any node can answer.
@@ -281,6 +300,17 @@ impl<K> Network<K> {
             let state = connection.map_or(State::Disconnected, |connection| connection.state);
             match (state, connection) {
                 (State::Ready, Some(c)) if !c.has_room(self.max_in_flight) => {}
+                (
+                    State::Ready,
+                    Some(Connection {
+                        throttled_until: Some(until),
+                        ..
+                    }),
+                ) => {
+                    if let Availability::From(at) = &mut found {
+                        *at = (*until).min(*at);
+                    }
+                }
                 (State::Ready, _) => return Availability::Ready,
                 (State::Connecting | State::CheckingApiVersions, _) => found = Availability::Connecting,
                 (State::Disconnected, connection) => {
@@ -298,16 +328,18 @@ impl<K> Network<K> {
     /// (Kafka's `leastLoadedNode`).
     pub fn least_loaded(&self, cx: &mut Context<'_>, nodes: &[NodeId]) -> Option<NodeId> {
         // The smallest is the best.
+        let now = cx.now;
         let rank = |node: &NodeId| {
             let peer = (*node, Channel::Client);
             let Some(connection) = self.connections.get(&peer) else {
                 return Some((2, 0));
             };
             match connection.state {
+                State::Ready if connection.is_throttled(now) => None,
                 State::Ready if connection.has_room(self.max_in_flight) => Some((0, connection.in_flight.len() as u64)),
                 State::Ready => None,
                 State::Connecting | State::CheckingApiVersions => Some((1, 0)),
-                State::Disconnected => (connection.retry_at <= cx.now).then_some((2, connection.opened_at.0)),
+                State::Disconnected => (connection.retry_at <= now).then_some((2, connection.opened_at.0)),
             }
         };
         let best = nodes.iter().filter_map(rank).min()?;
@@ -345,11 +377,16 @@ impl<K> Network<K> {
             opened_at: Instant(0),
             is_given_up: false,
             used_at: None,
+            throttled_until: None,
         })
     }
 }
 
 impl<K> Connection<K> {
+    fn is_throttled(&self, now: Instant) -> bool {
+        self.throttled_until.is_some_and(|until| until > now)
+    }
+
     /// Whether one more request may be sent. While the connection has not taken the last one, none is (Kafka
     /// `InFlightRequests.canSendMore`).
     fn has_room(&self, max_in_flight: usize) -> bool {

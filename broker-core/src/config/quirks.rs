@@ -155,4 +155,12 @@ quirks! {
         "a producer bumps its epoch in the middle of a transaction and then commits the rest of it (librdkafka 1.8.0)";
     cleaner_drops_marker_early = "cleaner-drops-marker-early",
         "compaction removes a transaction's marker while records of the transaction remain (KAFKA-8351)";
+    removed_quota_stays = "removed-quota-stays",
+        "a broker keeps enforcing the default user's quota after it was removed, until it restarts (KAFKA-9658)";
+    fetch_exceeds_quota_window = "fetch-exceeds-quota-window",
+        "a fetch may be larger than the quota allows in all windows together, so it is throttled for ever (KAFKA-9677)";
+    sleeps_past_throttle = "sleeps-past-throttle",
+        "a producer that waits for a throttled coordinator sleeps for request.timeout.ms instead of the throttle time (KAFKA-17455)";
+    retention_synonym_forgotten = "retention-synonym-forgotten",
+        "a dynamic change of any log setting resets a retention that the file gives in hours or minutes (KAFKA-17584)";
 }

@@ -9,7 +9,8 @@ use serde::{Deserialize, Serialize};
 
 use super::TopicConfig;
 
-/// Topic configs of Kafka 4.1 that are stored but have no effect here, with their defaults.
+/// Topic configs of Kafka 4.1 that are only stored as text, with their defaults. None has an effect here, except the lists
+/// of [throttled replicas](super::ThrottledReplicas).
 pub const INERT_TOPIC_KEYS: &[(&str, &str)] = &[
     ("compression.gzip.level", "-1"),
     ("compression.lz4.level", "9"),
@@ -121,7 +122,7 @@ impl TopicSettings {
         Ok(())
     }
 
-    fn set(&mut self, key: &str, text: String) -> Result<(), String> {
+    pub(super) fn set(&mut self, key: &str, text: String) -> Result<(), String> {
         if text.len() > i16::MAX as usize {
             return Err(format!("The value of {key} is too long."));
         }

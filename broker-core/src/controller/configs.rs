@@ -1,16 +1,21 @@
-//! Changes of topic configs (Kafka's `ConfigurationControlManager`).
+//! Changes of configs (Kafka's `ConfigurationControlManager`).
 
 use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use super::broker_configs;
 use super::records::MetadataRecord;
 use super::view::{Decision, View};
-use crate::config::{TopicConfig, TopicSettings};
-use crate::protocol::{ErrorCode, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse};
+use crate::config::TopicSettings;
+use crate::protocol::{ConfigResource, ErrorCode, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse};
 
-pub(super) fn alter(view: &View<'_>, defaults: &TopicConfig, request: &IncrementalAlterConfigsRequest) -> Decision {
-    let (records, error, message) = match records(view, defaults, request) {
+pub(super) fn alter(view: &View<'_>, request: &IncrementalAlterConfigsRequest) -> Decision {
+    let records = match request.resource {
+        ConfigResource::Topic => topic_records(view, request),
+        ConfigResource::Broker(broker) => broker_configs::records(view, broker, request),
+    };
+    let (records, error, message) = match records {
         Ok(_) if request.validate_only => (Vec::new(), ErrorCode::None, None),
         Ok(records) => (records, ErrorCode::None, None),
         Err((error, message)) => (Vec::new(), error, message),
@@ -21,11 +26,11 @@ pub(super) fn alter(view: &View<'_>, defaults: &TopicConfig, request: &Increment
     }
 }
 
-fn records(
+fn topic_records(
     view: &View<'_>,
-    defaults: &TopicConfig,
     request: &IncrementalAlterConfigsRequest,
 ) -> Result<Vec<MetadataRecord>, (ErrorCode, Option<String>)> {
+    let defaults = view.topic_defaults;
     // In Kafka's order: operations, the name, values, and only then whether the topic exists.
     let id = view.image.topic_ids.get(&request.topic).copied();
     let before = match id.filter(|_| !request.replaces_all) {

@@ -13,7 +13,7 @@ use crate::types::{LeaderEpoch, NodeId, PartitionEpoch, TopicId, TopicPartition}
 impl View<'_> {
     /// A change to `target_isr` under the rules of a topic that exists.
     pub fn change<'a>(&self, topic: TopicId, target_isr: &'a [NodeId]) -> PartitionChange<'a> {
-        let config = &self.image.topics[&topic].config;
+        let config = self.topic_config(topic);
         PartitionChange {
             target_isr,
             unclean_shutdown: None,

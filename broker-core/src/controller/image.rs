@@ -2,8 +2,9 @@
 
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::hash::{Hash, Hasher};
 
-use crate::config::{TopicConfig, TopicSettings};
+use crate::config::{BrokerConfigs, ClientQuotas, ConfiguredTopic, TopicConfig, TopicSettings};
 use crate::controller::records::MetadataRecord;
 use crate::digest::digest_of;
 use crate::sorted::SortedMap;
@@ -13,7 +14,7 @@ use crate::types::{
 };
 
 /// Brokers, topics and partitions. Brokers and the controller replay the same records into it.
-#[derive(Clone, PartialEq, Debug, Default, Hash)]
+#[derive(Clone, PartialEq, Debug, Default)]
 pub struct ClusterImage {
     /// Registered brokers.
     pub brokers: SortedMap<NodeId, BrokerImage>,
@@ -25,6 +26,29 @@ pub struct ClusterImage {
     pub deleted_topics: SortedMap<TopicId, TopicName>,
     /// The next producer id to give away.
     pub next_producer_id: ProducerId,
+    /// The dynamic configs of brokers.
+    pub broker_configs: BrokerConfigs,
+    /// The client quotas.
+    pub client_quotas: ClientQuotas,
+}
+
+/// Dynamic configs and quotas count only if there are any, so the digests of other trials do not depend on them.
+impl Hash for ClusterImage {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        let ClusterImage {
+            brokers,
+            topics,
+            topic_ids,
+            deleted_topics,
+            next_producer_id,
+            broker_configs,
+            client_quotas,
+        } = self;
+        (brokers, topics, topic_ids, deleted_topics, next_producer_id).hash(state);
+        if *broker_configs != BrokerConfigs::default() || *client_quotas != ClientQuotas::default() {
+            (broker_configs, client_quotas).hash(state);
+        }
+    }
 }
 
 /// A registered broker.
@@ -57,7 +81,7 @@ impl BrokerImage {
 pub struct TopicImage {
     /// Its name.
     pub name: TopicName,
-    /// Its settings.
+    /// Its own settings over those of the brokers' file. [`BrokerConfigs::topic_config`] adds dynamic defaults.
     pub config: TopicConfig,
     /// Those that an administrator has set, as text.
     pub overrides: Vec<(String, String)>,
@@ -88,6 +112,16 @@ pub struct PartitionImage {
 }
 
 impl TopicImage {
+    /// What decides which dynamic defaults apply to it.
+    #[must_use]
+    pub fn configured(&self) -> ConfiguredTopic<'_> {
+        ConfiguredTopic {
+            name: &self.name,
+            config: &self.config,
+            overrides: &self.overrides,
+        }
+    }
+
     /// Its configs.
     #[must_use]
     pub fn settings(&self) -> TopicSettings {
@@ -231,6 +265,19 @@ impl ClusterImage {
                 topic.config.clone_from(&settings.config);
                 topic.overrides.clone_from(&settings.overrides);
             }
+            MetadataRecord::BrokerConfigs {
+                broker,
+                configs,
+                clears_elr,
+            } => {
+                self.broker_configs.set(*broker, configs.clone());
+                if *clears_elr {
+                    for partition in self.topics.values_mut().flat_map(|topic| &mut topic.partitions) {
+                        (partition.elr, partition.last_known_leader) = (Vec::new(), None);
+                    }
+                }
+            }
+            MetadataRecord::ClientQuota { entity, rates } => self.client_quotas.set((**entity).clone(), *rates),
             MetadataRecord::RemoveTopic { id } => {
                 let topic = self.topics.remove(id).ok_or("an unknown topic")?;
                 self.topic_ids.remove(&topic.name);

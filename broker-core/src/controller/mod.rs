@@ -5,11 +5,13 @@
 //! leadership drops all of it: the next active controller has the log.
 
 mod alter_partition;
+mod broker_configs;
 mod brokers;
 mod configs;
 mod elections;
 pub mod image;
 mod partition_change;
+mod quotas;
 pub mod records;
 mod sessions;
 #[cfg(test)]
@@ -160,6 +162,7 @@ impl Controller {
         let view = View {
             image: &active.image,
             has_elr: self.has_elr,
+            topic_defaults: &self.topic_defaults,
         };
         let decision = match &request {
             Request::BrokerRegistration(body) => {
@@ -171,7 +174,8 @@ impl Controller {
             Request::CreateTopics(body) => topics::create_topics(&view, ctx.rng, body),
             Request::DeleteTopics(body) => topics::delete_topics(&view, body),
             Request::CreatePartitions(body) => topics::create_partitions(&view, ctx.rng, body),
-            Request::IncrementalAlterConfigs(body) => configs::alter(&view, &self.topic_defaults, body),
+            Request::IncrementalAlterConfigs(body) => configs::alter(&view, body),
+            Request::AlterClientQuotas(body) => quotas::alter(&view, body),
             Request::ElectLeaders(body) => elections::on_request(&view, body),
             // It reads no metadata, so it does not wait for a commit.
             Request::DescribeQuorum(_) => return ctx.out.respond(reply_to, quorum.describe(ctx.wall).into()),
@@ -231,6 +235,7 @@ impl Controller {
             let view = View {
                 image: &active.image,
                 has_elr: self.has_elr,
+                topic_defaults: &self.topic_defaults,
             };
             let records = match task {
                 Task::FenceStaleBroker => {

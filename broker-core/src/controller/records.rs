@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::config::{TopicConfig, TopicSettings};
+use crate::config::{ByteRates, Properties, QuotaEntity, TopicConfig, TopicSettings};
 use crate::types::{
     BrokerEpoch, DirectoryId, LeaderEpoch, Listeners, NodeId, PartitionEpoch, ProducerId, TopicId, TopicName,
     TopicPartition,
@@ -95,6 +95,22 @@ pub enum MetadataRecord {
     ControlledShutdown {
         /// The broker.
         broker: NodeId,
+    },
+    /// An administrator set dynamic configs of a broker; the whole new state.
+    BrokerConfigs {
+        /// The broker; `None` for the cluster default.
+        broker: Option<NodeId>,
+        /// Its configs.
+        configs: Properties,
+        /// Every partition loses its eligible leader replicas.
+        clears_elr: bool,
+    },
+    /// An administrator set or removed client quotas; the whole new state.
+    ClientQuota {
+        /// Whose quotas.
+        entity: Box<QuotaEntity>,
+        /// Its quotas.
+        rates: ByteRates,
     },
 }
 

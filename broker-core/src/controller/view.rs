@@ -1,15 +1,20 @@
 //! The state that the controller bases its decisions on.
 
+use alloc::borrow::Cow;
+
 use super::image::{BrokerImage, ClusterImage};
 use super::records::MetadataRecord;
+use crate::config::TopicConfig;
 use crate::protocol::{ErrorCode, Response};
-use crate::types::{BrokerEpoch, NodeId};
+use crate::types::{BrokerEpoch, NodeId, TopicId};
 
 /// The state of the cluster at the end of the active controller's log, committed or not.
 pub(super) struct View<'a> {
     pub image: &'a ClusterImage,
     /// Whether partitions have eligible leader replicas (KIP-966).
     pub has_elr: bool,
+    /// The defaults of topics in the controller's file.
+    pub topic_defaults: &'a TopicConfig,
 }
 
 /// What the log gets (all of it or nothing), and what the asker is answered once that is committed.
@@ -19,6 +24,12 @@ pub(super) struct Decision {
 }
 
 impl View<'_> {
+    /// The configs by which the controller decides about a topic that exists.
+    pub fn topic_config(&self, topic: TopicId) -> Cow<'_, TopicConfig> {
+        let topic = self.image.topics[&topic].configured();
+        self.image.broker_configs.topic_config(None, topic, self.topic_defaults)
+    }
+
     /// Whether the broker may lead and join ISRs.
     pub fn is_active(&self, broker: NodeId) -> bool {
         self.image.brokers.get(&broker).is_some_and(BrokerImage::is_active)

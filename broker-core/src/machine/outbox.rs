@@ -50,6 +50,8 @@ pub struct Outbox {
     answered: VecDeque<(ConnectionId, RequestId)>,
     /// The connections of peers that were closed here, until they are asked for.
     hung_up: VecDeque<ConnectionId>,
+    /// The connections of peers that are not to be read until then, until they are asked for.
+    muted: VecDeque<(ConnectionId, Instant)>,
     requests: u64,
     operations: u64,
     connections: Connections,
@@ -258,6 +260,15 @@ impl Outbox {
     /// The next connection that a module has closed.
     pub fn next_hung_up(&mut self) -> Option<ConnectionId> {
         self.hung_up.pop_front()
+    }
+
+    /// Stops reading a peer's connection for a while. Its machine learns of it by [`Outbox::next_muted`].
+    pub(crate) fn mute(&mut self, connection: ConnectionId, until: Instant) {
+        self.muted.push_back((connection, until));
+    }
+
+    pub(crate) fn next_muted(&mut self) -> Option<(ConnectionId, Instant)> {
+        self.muted.pop_front()
     }
 
     /// Queues an answer.

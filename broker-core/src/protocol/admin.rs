@@ -8,22 +8,38 @@ use core::ops::RangeInclusive;
 use bytes::Bytes;
 
 use super::declaration::{Api, Route};
-use crate::config::{ConfigChange, TopicSettings};
+use crate::config::{BrokerConfigs, ConfigChange, TopicSettings};
 use crate::protocol::ErrorCode;
-use crate::types::{AssignorName, ClientId, GroupEpoch, GroupId, GroupInstanceId, MemberId, TopicName, TopicPartition};
+use crate::types::{
+    AssignorName, ClientId, GroupEpoch, GroupId, GroupInstanceId, MemberId, NodeId, TopicName, TopicPartition,
+};
 
-/// Reads the configs of a topic.
-#[derive(Clone, Debug, Hash)]
+/// Whose configs a request is about.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Default)]
+pub enum ConfigResource {
+    /// Those of the request's topic.
+    #[default]
+    Topic,
+    /// Those of one broker, or the cluster default. The request's topic is ignored.
+    Broker(Option<NodeId>),
+}
+
+/// Reads the configs of a topic, or of the broker that is asked.
+#[derive(Clone, Debug)]
 pub struct DescribeConfigsRequest {
+    /// Whose configs.
+    pub resource: ConfigResource,
     /// The topic.
     pub topic: TopicName,
 }
 
 /// The response to a [`DescribeConfigsRequest`].
-#[derive(Clone, Debug, Hash)]
+#[derive(Clone, Debug)]
 pub struct DescribeConfigsResponse {
-    /// The configs in the broker's metadata, or UNKNOWN_TOPIC_OR_PARTITION.
+    /// The topic's own configs over those of the broker's file, or UNKNOWN_TOPIC_OR_PARTITION.
     pub settings: Result<Box<TopicSettings>, ErrorCode>,
+    /// The dynamic configs of the broker, and the cluster default.
+    pub broker_configs: BrokerConfigs,
 }
 
 impl Api for DescribeConfigsRequest {
@@ -33,7 +49,10 @@ impl Api for DescribeConfigsRequest {
     const ROUTE: Route = Route::Broker;
 
     fn error_response(&self, error: ErrorCode) -> DescribeConfigsResponse {
-        DescribeConfigsResponse { settings: Err(error) }
+        DescribeConfigsResponse {
+            settings: Err(error),
+            broker_configs: BrokerConfigs::default(),
+        }
     }
 
     fn error_codes(response: &DescribeConfigsResponse) -> Vec<ErrorCode> {
@@ -41,9 +60,11 @@ impl Api for DescribeConfigsRequest {
     }
 }
 
-/// Changes the configs of a topic (KIP-339).
-#[derive(Clone, Debug, Hash)]
+/// Changes the configs of a topic or broker (KIP-339).
+#[derive(Clone, Debug)]
 pub struct IncrementalAlterConfigsRequest {
+    /// Whose configs.
+    pub resource: ConfigResource,
     /// The topic.
     pub topic: TopicName,
     /// Start from the defaults, as the older AlterConfigs does.
@@ -59,7 +80,7 @@ pub struct IncrementalAlterConfigsRequest {
 pub struct IncrementalAlterConfigsResponse {
     /// Success, or why not.
     pub error: ErrorCode,
-    /// With INVALID_CONFIG: what is wrong.
+    /// With INVALID_CONFIG or INVALID_REQUEST: what is wrong.
     pub message: Option<String>,
 }
 

@@ -9,6 +9,7 @@ use super::declaration::{Api, Route};
 use super::groups::*;
 use super::inspection::*;
 use super::messages::*;
+use super::quotas::*;
 use super::transactions::*;
 use crate::protocol::ErrorCode;
 use crate::types::{Listener, TransactionVersion};
@@ -170,9 +171,9 @@ api! {
     OffsetFetch(OffsetFetchRequest, OffsetFetchResponse);
     /// Which APIs does the listener serve, and in which versions (KIP-35)?
     ApiVersions(ApiVersionsRequest, ApiVersionsResponse);
-    /// Read the configs of a topic.
+    /// Read the configs of a topic or broker.
     DescribeConfigs(DescribeConfigsRequest, DescribeConfigsResponse);
-    /// Change the configs of a topic; a broker forwards it to the controller.
+    /// Change the configs of a topic or broker; a broker forwards it to the controller.
     IncrementalAlterConfigs(IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse);
     /// Elect leaders; a broker forwards it to the controller.
     ElectLeaders(ElectLeadersRequest, ElectLeadersResponse);
@@ -204,6 +205,10 @@ api! {
     DescribeLogDirs(DescribeLogDirsRequest, DescribeLogDirsResponse);
     /// Describe the metadata quorum; a broker forwards it to the controller.
     DescribeQuorum(DescribeQuorumRequest, DescribeQuorumResponse);
+    /// List the client quotas.
+    DescribeClientQuotas(DescribeClientQuotasRequest, DescribeClientQuotasResponse);
+    /// Set or remove client quotas; a broker forwards it to the controller.
+    AlterClientQuotas(AlterClientQuotasRequest, AlterClientQuotasResponse);
 }
 
 impl ApiKey {

@@ -1,5 +1,6 @@
 //! Any well-typed request and response, for tests: plausible values, wrong ones, and the ends of their ranges.
 
+mod quotas;
 mod responses;
 mod transactions;
 
@@ -280,8 +281,15 @@ impl Arbitrary<'_> {
     }
 
     fn admin_request(&mut self) -> Request {
+        if self.0.chance(0.15) {
+            return self.quota_request();
+        }
         match self.0.below(11) {
-            0 => DescribeConfigsRequest { topic: self.topic() }.into(),
+            0 => DescribeConfigsRequest {
+                resource: ConfigResource::Topic,
+                topic: self.topic(),
+            }
+            .into(),
             1 => ElectLeadersRequest {
                 is_unclean: self.bool(),
                 partitions: self.some(|draw| draw.list(Self::partition)),
@@ -298,6 +306,7 @@ impl Arbitrary<'_> {
             6 => DescribeLogDirsRequest.into(),
             7 => DescribeQuorumRequest.into(),
             _ => IncrementalAlterConfigsRequest {
+                resource: ConfigResource::Topic,
                 topic: self.topic(),
                 replaces_all: self.0.chance(0.2),
                 changes: [self.config_change()].into(),

@@ -1,13 +1,14 @@
-//! How messages with optional transactional fields enter a trial's digest.
+//! How messages with optional fields enter a trial's digest.
 //!
-//! A field counts only when it is set, so the digest of a trial without transactions does not depend on them.
+//! A field counts only when it is set, so the digest of a trial does not depend on the features that it leaves unused.
 
 use alloc::vec::Vec;
 use core::hash::{Hash, Hasher};
 
 use super::{
-    ApiKey, ApiVersion, ApiVersionsResponse, FetchPartitionResponse, FindCoordinatorRequest, InitProducerIdRequest,
-    OffsetFetchResponse, ProduceRequest,
+    ApiKey, ApiVersion, ApiVersionsResponse, DescribeConfigsRequest, DescribeConfigsResponse, FetchPartitionResponse,
+    FetchResponse, FindCoordinatorRequest, IncrementalAlterConfigsRequest, InitProducerIdRequest, OffsetFetchResponse,
+    ProduceRequest, ProduceResponse,
 };
 
 fn hash_if_set<T: Hash + Default + PartialEq>(field: &T, state: &mut impl Hasher) {
@@ -34,6 +35,11 @@ hash! {
         partition, error, high_watermark, last_stable_offset, log_start_offset, diverging_epoch, current_leader, records;
         aborted_transactions
     }
+    ProduceResponse { partitions; throttle_time_ms }
+    FetchResponse { error, session_id, partitions; throttle_time_ms }
+    DescribeConfigsRequest { topic; resource }
+    DescribeConfigsResponse { settings; broker_configs }
+    IncrementalAlterConfigsRequest { topic, replaces_all, changes, validate_only; resource }
     InitProducerIdRequest { current; transactional_id, transaction_timeout }
     FindCoordinatorRequest { group; key_type }
     OffsetFetchResponse { error, partitions; unstable }

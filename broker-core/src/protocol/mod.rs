@@ -17,6 +17,7 @@ mod inspection;
 mod key_hash;
 pub mod messages;
 pub mod murmur2;
+mod quotas;
 pub mod record_batch;
 mod transactions;
 mod varint;
@@ -30,6 +31,7 @@ pub use error::ErrorCode;
 pub use groups::*;
 pub use inspection::*;
 pub use messages::*;
+pub use quotas::*;
 pub use record_batch::{
     BatchBuilder, Codecs, Compacted, CorruptBatch, Decoded, EndTxnMarker, Header, Record, RecordBatch, RecordView,
 };

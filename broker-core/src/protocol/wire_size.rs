@@ -1,9 +1,10 @@
 //! About how many bytes messages have on the wire.
 
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use super::api::{Request, Response};
-use crate::protocol::{Acks, RecordBatch};
+use crate::protocol::{Acks, FetchResponse, RecordBatch};
 
 /// A header with client id and correlation id, and the frame's length.
 const ENVELOPE: u64 = 32;
@@ -62,17 +63,21 @@ impl Request {
 }
 
 impl Response {
+    /// How long the client is asked to pause.
+    #[must_use]
+    pub fn throttle_time(&self) -> Duration {
+        Duration::from_millis(u64::from(match self {
+            Response::Produce(body) => body.throttle_time_ms,
+            Response::Fetch(body) => body.throttle_time_ms,
+            _ => 0,
+        }))
+    }
+
     /// About how many bytes the response has on the wire; exact for the records in it.
     #[must_use]
     pub fn wire_size(&self) -> u64 {
         let entries = match self {
-            Response::Fetch(body) => {
-                let sizes = body.partitions.iter().map(|of| {
-                    let records: u64 = of.records.iter().map(RecordBatch::size).sum();
-                    ENTRY + records + ABORTED_TRANSACTION * of.aborted_transactions.len() as u64
-                });
-                return ENVELOPE + sizes.sum::<u64>();
-            }
+            Response::Fetch(body) => return body.wire_size(),
             Response::Produce(body) => body.partitions.len(),
             Response::ListOffsets(body) => body.partitions.len(),
             Response::OffsetForLeaderEpoch(body) => body.partitions.len(),
@@ -98,5 +103,15 @@ impl Response {
             _ => 1,
         };
         ENVELOPE + ENTRY * entries as u64
+    }
+}
+
+impl FetchResponse {
+    pub(crate) fn wire_size(&self) -> u64 {
+        let sizes = self.partitions.iter().map(|of| {
+            let records: u64 = of.records.iter().map(RecordBatch::size).sum();
+            ENTRY + records + ABORTED_TRANSACTION * of.aborted_transactions.len() as u64
+        });
+        ENVELOPE + sizes.sum::<u64>()
     }
 }

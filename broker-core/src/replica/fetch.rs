@@ -5,8 +5,9 @@ use alloc::vec::Vec;
 use core::ops::Range;
 use core::time::Duration;
 
+use crate::config::{QuotaKind, ThrottleSide};
 use crate::log::{FileRead, Read};
-use crate::machine::{Context, ReplyTo};
+use crate::machine::{Context, Instant, ReplyTo};
 use crate::protocol::{
     AbortedTransaction, ErrorCode, FetchPartition, FetchPartitionResponse, FetchRequest, FetchResponse,
     FetchingReplica, IsolationLevel, RecordBatch,
@@ -17,6 +18,7 @@ use crate::replica::partition_map::PartitionMap;
 use crate::replica::purgatory::ParkedId;
 use crate::replica::reads::{AnswerId, ReadFor};
 use crate::replica::sessions::{High, Said, Session, SessionId};
+use crate::replica::throttles::{OverRate, trace_throttled};
 use crate::replica::{Replicas, led};
 use crate::trace::{self, Event};
 use crate::types::{LeaderEpoch, Offset, TopicPartition};
@@ -38,6 +40,8 @@ pub(super) struct ReadingFetch {
     pub reads: usize,
     /// How many bytes the answer may have, and each of its partitions that is read from the disk, by its place.
     limits: (u64, Vec<(usize, u64)>),
+    /// The size that was counted against its reader's quota.
+    charged: Option<u64>,
 }
 
 impl ReadingFetch {
@@ -68,6 +72,8 @@ impl ReadingFetch {
 struct Found {
     partitions: Vec<FetchPartitionResponse>,
     reads: Vec<WantedRead>,
+    /// The partitions whose records a throttle has left out.
+    withheld: Vec<TopicPartition>,
 }
 
 struct WantedRead {
@@ -119,7 +125,9 @@ impl Replicas {
         {
             self.refuse_parked(ctx, parked);
         }
-        let (min_bytes, max_bytes) = (u64::from(request.min_bytes), request.max_bytes);
+        let quota_limit = self.quotas.max_fetch_bytes(reply_to.connection);
+        let min_bytes = u64::from(request.min_bytes.min(quota_limit));
+        let max_bytes = request.max_bytes.min(quota_limit);
         let max_wait = Duration::from_millis(u64::from(request.max_wait_ms));
         let session = match self.sessions.take(ctx.now, reply_to.connection, request) {
             Ok(session) => session,
@@ -131,7 +139,7 @@ impl Replicas {
         }
         self.note_follower(ctx, session);
         let must_answer = min_bytes == 0 || max_wait.is_zero();
-        if must_answer || self.has_enough(session, min_bytes) {
+        if must_answer || self.has_enough(ctx.now, session, min_bytes) {
             self.answer_fetch(ctx, reply_to, session, max_bytes);
         } else {
             let fetch = ParkedFetch {
@@ -185,12 +193,14 @@ impl Replicas {
 
     /// Whether a session has the bytes that its reader waits for, or something that does not wait. What turns out to be
     /// no news is looked at no more.
-    fn has_enough(&mut self, id: SessionId, min_bytes: u64) -> bool {
+    fn has_enough(&mut self, now: Instant, id: SessionId, min_bytes: u64) -> bool {
         let Some(session) = self.sessions.get_mut(id) else {
             return true;
         };
         let (replica, mut bytes, mut is_enough) = (session.replica, 0, session.is_empty());
         let reader = Reader::of(session);
+        let is_exceeded = replica.is_some() && self.throttles.is_exceeded(ThrottleSide::Leader, now);
+        let over_rate = self.throttles.over_rate(is_exceeded, replica);
         session.settle(|fetch, known| {
             if is_enough {
                 return false;
@@ -199,6 +209,7 @@ impl Replicas {
             match news(partition, fetch, reader, min_bytes - bytes) {
                 News::NoBytes(high) => return known == Some(high) && has_settled(partition, replica),
                 News::Urgent => is_enough = true,
+                News::Bytes(_) if is_withheld(over_rate, fetch.partition, partition) => {}
                 News::Bytes(more) => {
                     bytes += more;
                     is_enough = bytes >= min_bytes;
@@ -216,15 +227,31 @@ impl Replicas {
         };
         let reader = Reader::of(session);
         let max_bytes = u64::from(max_bytes.min(self.config.fetch_max_bytes));
-        let mut found = find(&self.partitions, session, max_bytes);
+        let replica = session.replica;
+        let is_exceeded = replica.is_some() && self.throttles.is_exceeded(ThrottleSide::Leader, ctx.now);
+        let over_rate = self.throttles.over_rate(is_exceeded, replica);
+        // A throttled response tells the reader nothing, so it must leave the session as it was.
+        let before = self.quotas.is_metered(reply_to.connection).then(|| session.clone());
+        let mut found = find(&self.partitions, session, max_bytes, over_rate);
+        if let Some(follower) = replica {
+            for id in &found.withheld {
+                trace_throttled(ctx, *id, follower.id, ThrottleSide::Leader);
+            }
+        }
         for answer in &mut found.partitions {
             answer.error = self.refusal(answer.partition, answer.error);
         }
-        let response = FetchResponse {
-            error: ErrorCode::None,
-            session_id: self.sessions.answered(id),
-            partitions: found.partitions,
-        };
+        let mut response = FetchResponse::of_all(found.partitions);
+        let mut charged = None;
+        if let Some(before) = before {
+            let on_disk: u64 = found.reads.iter().map(|wanted| wanted.read.len.min(wanted.room)).sum();
+            let size = response.wire_size() + on_disk.min(max_bytes);
+            match self.quotas.charge(ctx, reply_to, QuotaKind::Fetch, size) {
+                0 => charged = Some(size),
+                throttle_time_ms => return self.respond_throttled(ctx, reply_to, (id, before), throttle_time_ms),
+            }
+        }
+        response.session_id = self.sessions.answered(id);
         if found.reads.is_empty() {
             return self.respond_fetch(ctx, reply_to, reader, response);
         }
@@ -235,6 +262,7 @@ impl Replicas {
             response,
             reader,
             reads: found.reads.len(),
+            charged,
             limits: (
                 max_bytes,
                 found.reads.iter().map(|wanted| (wanted.index, wanted.room)).collect(),
@@ -248,6 +276,27 @@ impl Replicas {
             self.reads
                 .begin(ctx, partition, read, ReadFor::Answer { answer, index });
         }
+    }
+
+    /// Responds without partitions, and restores the session. A full fetch gets no session.
+    fn respond_throttled(
+        &mut self,
+        ctx: &mut Context<'_>,
+        reply_to: ReplyTo,
+        (id, before): (SessionId, Session),
+        throttle_time_ms: u32,
+    ) {
+        if before.answers_all() {
+            self.sessions.end(id);
+        } else if let Some(session) = self.sessions.get_mut(id) {
+            *session = before;
+        }
+        let response = FetchResponse {
+            throttle_time_ms,
+            session_id: self.sessions.answered(id),
+            ..FetchResponse::of_all(Vec::new())
+        };
+        ctx.out.respond(reply_to, response.into());
     }
 
     /// What the disk had for one partition of an answer.
@@ -271,6 +320,11 @@ impl Replicas {
             && let Some(mut reading) = self.readings.remove(&answer)
         {
             reading.trim();
+            if let Some(charged) = reading.charged {
+                let difference = reading.response.wire_size().cast_signed() - charged.cast_signed();
+                self.quotas
+                    .correct_fetch(ctx.now, reading.reply_to.connection, difference);
+            }
             self.respond_fetch(ctx, reading.reply_to, reading.reader, reading.response);
         }
     }
@@ -284,7 +338,7 @@ impl Replicas {
         }
     }
 
-    fn respond_fetch(&self, ctx: &mut Context<'_>, reply_to: ReplyTo, reader: Reader, response: FetchResponse) {
+    fn respond_fetch(&mut self, ctx: &mut Context<'_>, reply_to: ReplyTo, reader: Reader, response: FetchResponse) {
         if let Reader::Consumer(isolation) = reader {
             for answer in &response.partitions {
                 let (Some(first), Some(last)) = (answer.records.first(), answer.records.last()) else {
@@ -301,6 +355,8 @@ impl Replicas {
                     stable: (isolation == IsolationLevel::ReadCommitted).then(|| stable_read(answer)),
                 }));
             }
+        } else {
+            self.throttles.count_sent(ctx.now, &response);
         }
         ctx.out.respond(reply_to, response.into());
     }
@@ -321,6 +377,10 @@ impl Replicas {
             // What changed may be nothing to a reader: a high watermark to a follower, a log end to a consumer.
             match news(partition, fetch, reader, waiting.min_bytes) {
                 News::NoBytes(_) => {}
+                // Only a look at the whole session tells whether a throttle withholds them.
+                News::Bytes(_) if self.throttles.lists(ThrottleSide::Leader, id) => {
+                    woken.push((parked, waiting.min_bytes))
+                }
                 News::Bytes(bytes) => woken.push((parked, waiting.min_bytes.saturating_sub(bytes))),
                 News::Urgent => woken.push((parked, 0)),
             }
@@ -331,7 +391,7 @@ impl Replicas {
                 .get(parked)
                 .map(|waiting| (waiting.session, waiting.min_bytes));
             if let Some((session, min_bytes)) = waiting
-                && (missing == 0 || self.has_enough(session, min_bytes))
+                && (missing == 0 || self.has_enough(ctx.now, session, min_bytes))
             {
                 self.answer_parked(ctx, parked);
             }
@@ -383,13 +443,25 @@ fn has_settled(partition: Option<&Partition>, replica: Option<FetchingReplica>) 
     replica.is_none_or(|replica| partition.is_some_and(|partition| partition.isr().contains(&replica.id)))
 }
 
+fn is_withheld(over_rate: Option<OverRate<'_>>, id: TopicPartition, partition: Option<&Partition>) -> bool {
+    over_rate
+        .zip(partition)
+        .is_some_and(|(over_rate, partition)| over_rate.withholds(id, partition))
+}
+
 /// Reads what a session has to answer, and notes in it what the answer says.
-fn find(partitions: &PartitionMap<Partition>, session: &mut Session, max_bytes: u64) -> Found {
+fn find(
+    partitions: &PartitionMap<Partition>,
+    session: &mut Session,
+    max_bytes: u64,
+    over_rate: Option<OverRate<'_>>,
+) -> Found {
     let answers_all = session.take_answers_all();
     let (replica, reader) = (session.replica, Reader::of(session));
     let mut found = Found {
         partitions: Vec::with_capacity(session.news_count()),
         reads: Vec::new(),
+        withheld: Vec::new(),
     };
     let mut bytes = 0;
     session.answer(|fetch, known| {
@@ -399,8 +471,12 @@ fn find(partitions: &PartitionMap<Partition>, session: &mut Session, max_bytes: 
             // The first batch is given whatever its size, or its reader would never get past it (KIP-74).
             is_first: bytes == 0,
         };
-        let (answer, read) = read_partition(partition, fetch, reader, room)
+        let (mut answer, mut read) = read_partition(partition, fetch, reader, room)
             .unwrap_or_else(|error| (refused(partition, fetch.partition, error), None));
+        if is_withheld(over_rate, fetch.partition, partition) && (read.take().is_some() || !answer.records.is_empty()) {
+            answer.records.clear();
+            found.withheld.push(fetch.partition);
+        }
         let in_memory = answer.records.iter().map(RecordBatch::size).sum::<u64>();
         let size = in_memory + read.as_ref().map_or(0, |read| read.len);
         bytes += size;
@@ -524,6 +600,7 @@ fn refused(partition: Option<&Partition>, id: TopicPartition, error: ErrorCode) 
 /// There is no such session, or this fetch is not its next.
 fn refuse(ctx: &mut Context<'_>, reply_to: ReplyTo, error: ErrorCode) {
     let response = FetchResponse {
+        throttle_time_ms: 0,
         error,
         session_id: 0,
         partitions: Vec::new(),
@@ -555,12 +632,14 @@ mod tests {
                     id: RequestId(1),
                 },
                 response: FetchResponse {
+                    throttle_time_ms: 0,
                     error: ErrorCode::None,
                     session_id: 0,
                     partitions: [0, 1].map(two).into(),
                 },
                 reader: Reader::Follower,
                 reads: 0,
+                charged: None,
                 limits: (
                     most * batch.size(),
                     [0, 1].map(|place| (place, of_each * batch.size())).into(),

@@ -1,7 +1,9 @@
 //! Following: fetchers, each with one fetch at a time, for every broker that leads something this broker replicates (Kafka
 //! `AbstractFetcherManager`, `AbstractFetcherThread`).
 
-use crate::config::{BrokerConfig, Quirks, millis, wire_millis};
+use alloc::vec::Vec;
+
+use crate::config::{BrokerConfig, Quirks, ThrottleSide, millis, wire_millis};
 use crate::fetch_session::FetchSession;
 use crate::log::FileRead;
 use crate::machine::{Channel, Context, Instant, RequestId};
@@ -11,6 +13,7 @@ use crate::protocol::{
 use crate::replica::Replicas;
 use crate::replica::partition::{Moved, Partition};
 use crate::replica::reads::ReadFor;
+use crate::replica::throttles::trace_throttled;
 use crate::sorted::{SortedMap, SortedSet};
 use crate::types::{DirectoryId, LeaderEpoch, NodeId, Offset, TopicPartition};
 
@@ -22,7 +25,7 @@ pub(super) struct Fetcher {
     session: FetchSession,
     /// Partitions that the next fetch may have to say something about.
     changed: SortedSet<TopicPartition>,
-    /// Partitions that wait after an error.
+    /// Partitions that wait after an error, or for a throttle.
     delayed: SortedMap<TopicPartition, Instant>,
     in_flight: Option<InFlight>,
     /// Nothing is sent before this time, after the leader could not be reached.
@@ -56,7 +59,7 @@ impl Fetcher {
 
     /// The fetch that is under way, and what it reads.
     #[cfg(test)]
-    pub(super) fn in_flight(&self) -> Option<(RequestId, alloc::vec::Vec<TopicPartition>)> {
+    pub(super) fn in_flight(&self) -> Option<(RequestId, Vec<TopicPartition>)> {
         let in_flight = self.in_flight.as_ref()?;
         Some((in_flight.id, self.session.partitions().collect()))
     }
@@ -70,10 +73,10 @@ impl Fetcher {
 
 impl Replicas {
     pub(super) fn start_following(&mut self, id: TopicPartition) {
-        let leader = self
-            .partitions
-            .get(&id)
-            .and_then(|partition| partition.current_leader().leader);
+        let leader = self.partitions.get_mut(&id).and_then(|partition| {
+            partition.is_caught_up = None;
+            partition.current_leader().leader
+        });
         if let Some(leader) = leader {
             let fetcher = self.fetchers.entry((leader, self.fetcher_of(id))).or_default();
             fetcher.following.insert(id);
@@ -124,9 +127,21 @@ impl Replicas {
             if fetcher.retry_at.is_some_and(|at| ctx.now < at) {
                 continue;
             }
+            let mut throttled: Vec<TopicPartition> = Vec::new();
+            if !fetcher.following.is_empty() && self.throttles.is_exceeded(ThrottleSide::Follower, ctx.now) {
+                // Kafka's `RemoteLeaderEndPoint.shouldFollowerThrottle`.
+                throttled.extend(fetcher.following.iter().filter(|id| {
+                    self.throttles.lists(ThrottleSide::Follower, **id)
+                        && !fetcher.delayed.contains_key(id)
+                        && self.partitions.get(id).is_some_and(|of| of.is_caught_up != Some(true))
+                }));
+                fetcher.changed.extend(throttled.iter().copied());
+            }
             let mut is_flushed = true;
             for id in &fetcher.changed {
-                let is_wanted = fetcher.following.contains(id) && !fetcher.delayed.contains_key(id);
+                let is_wanted = fetcher.following.contains(id)
+                    && !fetcher.delayed.contains_key(id)
+                    && throttled.binary_search(id).is_err();
                 match self
                     .partitions
                     .get(id)
@@ -144,6 +159,16 @@ impl Replicas {
                 continue;
             }
             fetcher.changed.clear();
+            for id in throttled {
+                trace_throttled(ctx, id, self.own.id, ThrottleSide::Follower);
+                // A fetcher with nothing else to ask for backs off. Otherwise its next fetch decides anew.
+                if fetcher.session.is_empty() {
+                    let back_off = millis(self.config.replica_fetch_backoff_ms.max(1));
+                    fetcher.delayed.insert(id, ctx.now + back_off);
+                } else {
+                    fetcher.changed.insert(id);
+                }
+            }
             if fetcher.session.is_empty() {
                 continue;
             }
@@ -236,6 +261,10 @@ impl Replicas {
             }
             (ErrorCode::None, None) => {
                 let ok = partition.append_fetched(ctx, answer);
+                if !answer.records.is_empty() || partition.is_caught_up.is_none() {
+                    partition.is_caught_up = Some(partition.log().log_end_offset() >= answer.high_watermark);
+                }
+                self.throttles.count_fetched(ctx.now, answer.partition, &answer.records);
                 let moved = Moved {
                     high_watermark: partition.high_watermark() > before,
                     ..Moved::default()

@@ -16,6 +16,8 @@
 //! | `coordinated` | coordinators on this broker | their partitions' logs |
 //! | `record_deletion` | administrators | records that are to go before their time |
 //! | `log_dirs` | administrators | the sizes of logs |
+//! | `quotas` | producers and consumers | how long they have to pause |
+//! | `throttles` | leaders and followers | how fast replicas may catch up |
 //! | `deletion` | everybody who waits | topics that are no more |
 //! | `upkeep` | nobody | what need not be kept |
 //! | `cleaner` | nobody | logs that are compacted |
@@ -36,12 +38,14 @@ mod partition;
 mod partition_map;
 mod produce;
 mod purgatory;
+mod quotas;
 mod reads;
 mod record_deletion;
 mod sessions;
 mod state;
 #[cfg(test)]
 mod tests;
+mod throttles;
 mod upkeep;
 mod verification;
 
@@ -71,10 +75,12 @@ use partition::{Moved, Partition, Transition};
 use partition_map::PartitionMap;
 use produce::{ParkedProduce, Waiter};
 use purgatory::{Parked, ParkedId, Waiting, came_over};
+use quotas::Quotas;
 use reads::{AnswerId, Reads};
 use record_deletion::ParkedDeletion;
 use sessions::Sessions;
 use state::View;
+use throttles::Throttles;
 use upkeep::Upkeep;
 use verification::Verifications;
 
@@ -130,6 +136,8 @@ pub struct Replicas {
     moved: Vec<(TopicPartition, Moved)>,
     upkeep: Upkeep,
     cleaner: Cleaner,
+    quotas: Quotas,
+    throttles: Throttles,
     next_isr_check: Instant,
     next_checkpoint: Instant,
     checkpoint_is_stale: bool,
@@ -206,6 +214,8 @@ impl Replicas {
             moved: Vec::new(),
             upkeep: Upkeep::new(now, config),
             cleaner: Cleaner::new(now, config),
+            quotas: Quotas::new(config, quirks),
+            throttles: Throttles::new(now, id, config),
             next_isr_check: now + rng.duration(Duration::ZERO, isr_check_interval(config)),
             next_checkpoint: now + millis(config.replica_high_watermark_checkpoint_interval_ms),
             checkpoint_is_stale: false,
@@ -282,6 +292,12 @@ impl Replicas {
         self.settle(ctx);
     }
 
+    /// Whether every replica of a topic on this broker has these configs.
+    pub(crate) fn is_configured(&self, topic: TopicId, config: &TopicConfig) -> bool {
+        let mut of_topic = self.partitions.iter().filter(|(id, _)| id.topic == topic);
+        of_topic.all(|(_, partition)| partition.config() == config)
+    }
+
     fn create(&mut self, ctx: &mut Context<'_>, id: TopicPartition, config: &TopicConfig) {
         let log_config = LogConfig::of_topic(config, self.config.log_tail_cache_bytes, self.quirks);
         let log = match self.take_found(ctx, id) {
@@ -316,6 +332,7 @@ impl Replicas {
         self.produces
             .discard(|request| matches!(&request.waiter, Waiter::Producer(to) if came_over(to, connection)));
         self.verifications.on_closed(connection);
+        self.quotas.on_closed(connection);
         self.deletions
             .discard(|request| came_over(&request.reply_to, connection));
         self.sessions.end_all_of(connection);

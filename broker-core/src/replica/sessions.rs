@@ -32,6 +32,7 @@ pub(super) struct Sessions {
 }
 
 /// What one reader wants.
+#[derive(Clone)]
 pub(super) struct Session {
     connection: ConnectionId,
     /// The replica that reads, as its latest fetch says.
@@ -69,6 +70,7 @@ pub(super) struct Said {
 }
 
 /// What a session wants of one partition.
+#[derive(Clone)]
 struct Wanted {
     fetch: FetchPartition,
     /// Partitions are read in this order, and one that gave records goes to the end.
@@ -316,6 +318,11 @@ impl Session {
     /// What is wanted where there may be something to say, in the order in which it is read.
     pub fn news(&self) -> impl Iterator<Item = &FetchPartition> {
         self.news.iter().map(|(_, id)| &self.partitions[id].fetch)
+    }
+
+    /// Whether the answer that is due is that to a full fetch.
+    pub fn answers_all(&self) -> bool {
+        self.answers_all
     }
 
     /// Whether the answer that is due names all partitions. From now on answers name what is new.

@@ -3,7 +3,7 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use crate::config::TopicConfig;
+use crate::config::{Properties, TopicConfig};
 use crate::types::{BrokerEpoch, LeaderEpoch, NodeId, Offset, PartitionEpoch, TopicId, TopicName, TopicPartition};
 
 /// A topic was created.
@@ -20,17 +20,27 @@ pub struct TopicCreated {
 }
 
 /// An administrator set configs of a topic.
-#[derive(Clone, Debug, Hash)]
+#[derive(Clone, Debug)]
 pub struct TopicConfigured {
     /// The offset of the record in the metadata log.
     pub offset: Offset,
     /// The topic.
     pub topic: TopicId,
-    /// All of its configs from now on.
+    /// Its own configs from now on, over those of the brokers' file.
     pub config: Box<TopicConfig>,
     /// The text of its `min.insync.replicas`, if an administrator has set that. Any change of it clears the ELR.
     pub min_isr_override: Option<Box<str>>,
+    /// Every key that an administrator has set, with its text.
+    pub overrides: Properties,
 }
+
+// Digests see the overrides in the request and in the metadata log.
+hash_fields!(TopicConfigured {
+    offset,
+    topic,
+    config,
+    min_isr_override
+});
 
 /// A topic was deleted, with its partitions. Its id never names another one.
 #[derive(Clone, Debug, Hash)]

@@ -20,6 +20,7 @@ mod group;
 mod log;
 mod metadata;
 mod quorum;
+mod quota;
 mod replication;
 mod transaction;
 
@@ -41,6 +42,7 @@ pub use log::{
 };
 pub use metadata::{BrokerChanged, PartitionChanged, TopicConfigured, TopicCreated, TopicDeleted};
 pub use quorum::{MetadataApplied, QuorumRole, QuorumRoleChanged, VoteGranted, VoteRecovered, VoteStored};
+pub use quota::{BrokerConfigured, ClientThrottled, QuotaChanged, ReplicaThrottled};
 pub use replication::{
     BecameFollower, BecameLeader, FetchServed, FollowerFetched, HighWatermarkChanged, IsrChanged, IsrProposalRejected,
     IsrProposed, OffsetListed, ProduceAnswered, RecordsDeleted,
@@ -127,6 +129,12 @@ pub enum Event {
     TxnOffsetCommitted(Box<TxnOffsetCommitted>),
     TxnOffsetApplied(TxnOffsetApplied),
     LastStableOffsetChanged(LastStableOffsetChanged),
+
+    // ---- dynamic configs, quotas and throttles
+    BrokerConfigured(BrokerConfigured),
+    QuotaChanged(QuotaChanged),
+    ClientThrottled(ClientThrottled),
+    ReplicaThrottled(ReplicaThrottled),
 }
 
 // Facts are moved by value.

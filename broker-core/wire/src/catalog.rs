@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use broker_core::config::BrokerConfigs;
 use broker_core::random::Random;
 use broker_core::trace::{Event, PartitionChanged};
-use broker_core::types::{TopicId, TopicName, TopicPartition};
+use broker_core::types::{Offset, TopicId, TopicName, TopicPartition};
 
 /// Every topic that any node has learned of. A broker that lags still refuses an id that it does not know.
 #[derive(Default, Debug)]
@@ -15,6 +16,9 @@ pub struct Catalog {
     topics: BTreeMap<TopicId, (TopicName, i32)>,
     /// The latest state of each partition.
     partitions: BTreeMap<TopicPartition, PartitionChanged>,
+    /// The dynamic configs of brokers, as of `configured_at` in the metadata log.
+    pub(crate) broker_configs: BrokerConfigs,
+    configured_at: Option<Offset>,
 }
 
 impl Catalog {
@@ -35,6 +39,10 @@ impl Catalog {
             Event::TopicCreated(fact) if !self.topics.contains_key(&fact.topic) => {
                 self.ids.insert(fact.name.to_string(), fact.topic);
                 self.topics.insert(fact.topic, (fact.name.clone(), 0));
+            }
+            Event::BrokerConfigured(fact) if self.configured_at < Some(fact.offset) => {
+                self.configured_at = Some(fact.offset);
+                self.broker_configs.set(fact.broker, fact.configs.clone());
             }
             Event::TopicDeleted(fact) => self.ids.retain(|_, id| *id != fact.topic),
             Event::PartitionChanged(fact) => {

@@ -7,6 +7,7 @@
 mod facts;
 mod history;
 mod messages;
+mod quotas;
 #[cfg(test)]
 mod tests;
 mod transactions;

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Display, Formatter};
 
+use broker_core::config::{QuotaKind, ThrottleSide};
 use broker_core::protocol::{ApiKey, ErrorCode, Response};
 use broker_core::trace::{
     Branch, Event, GroupState, LogState, QuorumRole, RemovalCause, ReplicaRole, ResetCause, StartCause,
@@ -80,6 +81,12 @@ facts! {
     Event::MetadataApplied(_) => "metadata was applied",
     Event::TopicCreated(_) => "a topic was created",
     Event::TopicConfigured(_) => "a topic's configs were set",
+    Event::BrokerConfigured(_) => "a broker's dynamic configs were set",
+    Event::QuotaChanged(_) => "a client quota was set or removed",
+    Event::ClientThrottled(fact) if fact.kind == QuotaKind::Produce => "a producer was throttled",
+    Event::ClientThrottled(_) => "a consumer was throttled",
+    Event::ReplicaThrottled(fact) if fact.side == ThrottleSide::Leader => "a leader throttled a follower",
+    Event::ReplicaThrottled(_) => "a follower throttled itself",
     Event::TopicDeleted(_) => "a topic was deleted",
     Event::PartitionChanged(fact) if fact.leader.is_none() => "no replica could be elected",
     Event::PartitionChanged(fact) if !fact.elr.is_empty() => "a partition had eligible leader replicas",

@@ -3,7 +3,7 @@
 use super::*;
 use crate::config::{ConfigChange, Limit, TopicConfig, TopicSettings};
 use crate::protocol::{
-    CreatePartitionsRequest, CreateTopicsRequest, DescribeConfigsRequest, ElectLeadersRequest,
+    ConfigResource, CreatePartitionsRequest, CreateTopicsRequest, DescribeConfigsRequest, ElectLeadersRequest,
     IncrementalAlterConfigsRequest, MetadataRequest, MetadataTopic, NewTopic,
 };
 
@@ -43,6 +43,7 @@ fn metadata(names: &[&str], allow_auto_topic_creation: bool) -> MetadataRequest 
 
 fn setting(topic: &str, key: &str, value: &str) -> IncrementalAlterConfigsRequest {
     IncrementalAlterConfigsRequest {
+        resource: ConfigResource::Topic,
         topic: topic.into(),
         replaces_all: false,
         changes: [(key.into(), ConfigChange::Set(value.into()))].into(),
@@ -93,7 +94,13 @@ impl Cluster {
     }
 
     fn settings(&mut self, through: u32, topic: &str) -> Result<TopicSettings, ErrorCode> {
-        match self.ask(through, DescribeConfigsRequest { topic: topic.into() }) {
+        match self.ask(
+            through,
+            DescribeConfigsRequest {
+                resource: ConfigResource::Topic,
+                topic: topic.into(),
+            },
+        ) {
             Response::DescribeConfigs(body) => body.settings.map(|settings| *settings),
             other => panic!("{other:?}"),
         }

@@ -343,6 +343,7 @@ impl Machine for Consumer {
             }
             // A client serves nobody and has no disk, and all that a consumer asks is answered.
             Input::Opened { .. }
+            | Input::LoggedIn { .. }
             | Input::Request { .. }
             | Input::Sent { .. }
             | Input::Disk { .. }

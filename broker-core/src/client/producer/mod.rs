@@ -424,7 +424,12 @@ impl Machine for Producer {
                 }
             }
             // A client serves nobody and has no disk.
-            Input::Opened { .. } | Input::Request { .. } | Input::Disk { .. } | Input::Wake | Input::Stop => {}
+            Input::Opened { .. }
+            | Input::LoggedIn { .. }
+            | Input::Request { .. }
+            | Input::Disk { .. }
+            | Input::Wake
+            | Input::Stop => {}
         }
         self.run_once(now);
     }

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::config::ConfigChange;
-use crate::protocol::IncrementalAlterConfigsRequest;
+use crate::protocol::{ConfigResource, IncrementalAlterConfigsRequest};
 
 /// A partition with `min.insync.replicas=2` whose brokers were fenced in the order 3, 2, 1.
 fn offline() -> (Cell, TopicPartition) {
@@ -39,6 +39,7 @@ fn set(cell: &mut Cell, partition: TopicPartition, key: &str, value: &str) {
 
 fn alter(cell: &mut Cell, partition: TopicPartition, key: &str, change: ConfigChange) {
     let request = IncrementalAlterConfigsRequest {
+        resource: ConfigResource::Topic,
         topic: cell.committed.topics[&partition.topic].name.clone(),
         changes: [(key.into(), change)].into(),
         replaces_all: false,

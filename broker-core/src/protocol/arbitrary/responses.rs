@@ -19,7 +19,11 @@ impl Arbitrary<'_> {
                     log_start_offset: draw.offset(),
                     current_leader: draw.some(Self::leader),
                 });
-                ProduceResponse { partitions }.into()
+                ProduceResponse {
+                    throttle_time_ms: 0,
+                    partitions,
+                }
+                .into()
             }
             Request::Fetch(body) => {
                 let asked: Vec<TopicPartition> = body.partitions.iter().map(|fetch| fetch.partition).collect();
@@ -35,6 +39,7 @@ impl Arbitrary<'_> {
                     aborted_transactions: draw.list(Self::aborted_transaction).into(),
                 });
                 FetchResponse {
+                    throttle_time_ms: 0,
                     error: self.error(),
                     session_id: self.one_of(&[0, 1, body.metadata.session_id, i32::MAX]),
                     partitions,

@@ -106,8 +106,10 @@ pub struct FetchPartition {
 }
 
 /// The answer to a [`FetchRequest`].
-#[derive(Clone, Debug, Hash)]
+#[derive(Clone, Debug)]
 pub struct FetchResponse {
+    /// How long the client should pause, because it is above its quota. Then there are no partitions (KIP-219).
+    pub throttle_time_ms: u32,
     /// Success, or what is wrong with the session (FETCH_SESSION_ID_NOT_FOUND, INVALID_FETCH_SESSION_EPOCH).
     pub error: ErrorCode,
     /// The session that the next request may continue; 0 if there is none.
@@ -122,6 +124,7 @@ impl FetchResponse {
     #[must_use]
     pub fn of_all(partitions: Vec<FetchPartitionResponse>) -> FetchResponse {
         FetchResponse {
+            throttle_time_ms: 0,
             error: ErrorCode::None,
             session_id: 0,
             partitions,
@@ -146,6 +149,7 @@ impl Api for FetchRequest {
         let asked = self.partitions.iter().map(|fetch| fetch.partition);
         let partitions = asked.map(|partition| FetchPartitionResponse::error(partition, error));
         FetchResponse {
+            throttle_time_ms: 0,
             error,
             session_id: 0,
             partitions: partitions.collect(),

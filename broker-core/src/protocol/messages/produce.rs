@@ -33,8 +33,10 @@ pub struct ProduceRequest {
 }
 
 /// The answer to a [`ProduceRequest`] with acks other than none.
-#[derive(Clone, Debug, Hash)]
+#[derive(Clone, Debug)]
 pub struct ProduceResponse {
+    /// How long the client should pause, because it is above its quota (KIP-219).
+    pub throttle_time_ms: u32,
     /// One answer per partition of the request.
     pub partitions: Vec<ProducePartitionResponse>,
 }
@@ -55,7 +57,10 @@ impl Api for ProduceRequest {
             current_leader: None,
         };
         let partitions = self.partitions.iter().map(refused).collect();
-        ProduceResponse { partitions }
+        ProduceResponse {
+            throttle_time_ms: 0,
+            partitions,
+        }
     }
 
     fn error_codes(response: &ProduceResponse) -> Vec<ErrorCode> {

@@ -35,6 +35,8 @@ pub struct Partition {
     high_watermark: Offset,
     /// The last stable offset that this leader has stated, if that was below its high watermark.
     stated_stable: Option<Offset>,
+    /// As a follower: whether it had all that was committed when its leader last sent records. A throttle goes by this.
+    pub(super) is_caught_up: Option<bool>,
 }
 
 /// What an operation moved.
@@ -92,6 +94,7 @@ impl Partition {
             leader: None,
             high_watermark,
             stated_stable: None,
+            is_caught_up: None,
         }
     }
 
@@ -115,6 +118,11 @@ impl Partition {
             IsolationLevel::ReadUncommitted => self.high_watermark,
             IsolationLevel::ReadCommitted => self.last_stable_offset(),
         }
+    }
+
+    /// The configs of its topic.
+    pub fn config(&self) -> &TopicConfig {
+        &self.config
     }
 
     /// Its log.

@@ -299,13 +299,22 @@ impl Replicas {
             // Nobody reads an answer. The end of the connection says that something is wrong, and the client asks for metadata
             // (Kafka `KafkaApis.handleProduceRequest`).
             Waiter::Producer(reply_to) if parked.acks == Acks::None => {
+                self.quotas.charge_produce(ctx, reply_to);
                 if partitions.any(|answer| !answer.error.is_ok()) {
                     ctx.out.hang_up(reply_to.connection);
                 }
             }
             Waiter::Producer(reply_to) => {
                 let partitions = partitions.collect();
-                ctx.out.respond(reply_to, ProduceResponse { partitions }.into());
+                let throttle_time_ms = self.quotas.charge_produce(ctx, reply_to);
+                ctx.out.respond(
+                    reply_to,
+                    ProduceResponse {
+                        throttle_time_ms,
+                        partitions,
+                    }
+                    .into(),
+                );
             }
         }
     }

@@ -122,6 +122,7 @@ pub(super) fn fetch(cx: Context<'_>, call: Call, request: kafka::FetchRequest) -
         });
         kafka::FetchResponse::default()
             .with_error_code(answer.error as i16)
+            .with_throttle_time_ms(answer.throttle_time_ms.cast_signed())
             .with_session_id(answer.session_id)
             .with_responses(topics.chain(unknown).collect())
             .with_node_endpoints(endpoints.collect())

@@ -1,5 +1,6 @@
 //! The APIs that are served: from a frame to the plan for its response.
 
+mod config_entries;
 mod configs;
 mod convert;
 mod disabled;
@@ -12,6 +13,7 @@ mod metadata;
 mod offsets;
 mod offsets_topic;
 mod produce;
+mod quotas;
 mod sasl;
 mod topics;
 mod transaction_admin;
@@ -105,6 +107,8 @@ apis! {
     ElectLeaders => topics::elect_leaders,
     IncrementalAlterConfigs => configs::alter,
     OffsetDelete => offsets::delete,
+    DescribeClientQuotas => quotas::describe,
+    AlterClientQuotas => quotas::alter,
     DescribeQuorum => inspection::describe_quorum,
     DescribeCluster 0..=2 => metadata::describe_cluster,
     DescribeProducers => transaction_admin::describe_producers,

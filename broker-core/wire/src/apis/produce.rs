@@ -142,6 +142,7 @@ pub(super) fn produce(cx: Context<'_>, call: Call, request: kafka::ProduceReques
                 .with_port(port)
         });
         kafka::ProduceResponse::default()
+            .with_throttle_time_ms(answer.throttle_time_ms.cast_signed())
             .with_responses(topics.collect())
             .with_node_endpoints(endpoints.collect())
     })

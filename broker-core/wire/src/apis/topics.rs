@@ -15,7 +15,7 @@ use kafka_protocol::messages::{self as kafka, BrokerId, TopicName};
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
-use super::configs;
+use super::config_entries::Sources;
 use super::convert::{Layout, by_name, dedup, error_text, millis, text, topic_id, unsigned, uuid};
 use crate::plan::{Call, Context, MAX_KEYS, Plan, Refusal};
 
@@ -86,7 +86,10 @@ pub(super) fn create(
                     Err((error, message)) => return result.with_error_code(error as i16).with_error_message(message),
                 };
                 let (config, overrides) = (new.config, new.overrides);
-                let entries = configs::of_topic(cx, &TopicSettings { config, overrides }).into_iter();
+                let entries = Sources::new(cx, &cx.catalog.broker_configs, None);
+                let entries = entries
+                    .of_topic(&new.name, &TopicSettings { config, overrides })
+                    .into_iter();
                 let entries = entries.filter(|_| call.version >= 5).map(|entry| {
                     let as_sent = topic.configs.iter().rfind(|config| config.name == entry.name);
                     CreatableTopicConfigs::default()

@@ -406,6 +406,24 @@ impl Names {
                     })]
                 })]
             }),
+            ApiKey::DescribeClientQuotas => of!(DescribeClientQuotasRequest {
+                components: vec![message!(describe_client_quotas_request::ComponentData {
+                    entity_type: name("client-id"),
+                    _match: Some(name("noisy"))
+                })]
+            }),
+            ApiKey::AlterClientQuotas => of!(AlterClientQuotasRequest {
+                entries: vec![message!(alter_client_quotas_request::EntryData {
+                    entity: vec![message!(alter_client_quotas_request::EntityData {
+                        entity_type: name("client-id"),
+                        entity_name: Some(name("noisy"))
+                    })],
+                    ops: vec![message!(alter_client_quotas_request::OpData {
+                        key: name("producer_byte_rate"),
+                        value: 1024.0
+                    })]
+                })]
+            }),
             ApiKey::DescribeQuorum => of!(DescribeQuorumRequest {
                 topics: vec![message!(describe_quorum_request::TopicData {
                     topic_name: name("__cluster_metadata"),

@@ -1,7 +1,7 @@
 //! Topic settings that an administrator has changed take effect, and only compacted topics are compacted.
 
 use broker_core::config::{ConfigChange, TopicConfig};
-use broker_core::protocol::{Request, Response};
+use broker_core::protocol::{ConfigResource, Request, Response};
 use broker_core::trace::{Event, SegmentCleaned};
 use broker_core::types::{Offset, TopicId};
 
@@ -57,7 +57,7 @@ impl Rule for AlteredConfigs {
         else {
             return;
         };
-        if request.validate_only || !response.error.is_ok() {
+        if request.resource != ConfigResource::Topic || request.validate_only || !response.error.is_ok() {
             return;
         }
         let is_named = |topic| {

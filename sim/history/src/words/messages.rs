@@ -8,6 +8,7 @@ use broker_core::protocol::{
 use broker_core::types::{Listener, NodeId, TopicPartition, TransactionResult};
 use reports::numbers::counted;
 
+use super::quotas::config_resource;
 use super::{Words, acks, error_name, listed, offsets};
 
 impl Words<'_> {
@@ -42,6 +43,7 @@ impl Words<'_> {
                 let peer = self.peer(at, *connection);
                 format!("accepted a connection from {peer} on its {listener} listener")
             }
+            Input::LoggedIn { connection, user } => format!("{} logged in as {user}", self.peer(at, *connection)),
             Input::Connected { connection } => format!("connected to {}", self.peer(at, *connection)),
             Input::Closed { connection, reason } => {
                 let peer = self.peer(at, *connection);
@@ -147,12 +149,13 @@ impl Words<'_> {
             Request::CreatePartitions(body) => {
                 format!("topic {} to {}", body.topic, counted(body.count.into(), "partition"))
             }
-            Request::DescribeConfigs(body) => format!("topic {}", body.topic),
+            Request::DescribeConfigs(body) => config_resource(body.resource, &body.topic),
+            Request::AlterClientQuotas(body) => format!("quotas of {}", body.entity),
             Request::IncrementalAlterConfigs(body) => {
                 format!(
-                    "{} of topic {}",
+                    "{} of {}",
                     listed(body.changes.iter().map(|(key, _)| key.clone())),
-                    body.topic
+                    config_resource(body.resource, &body.topic)
                 )
             }
             Request::ElectLeaders(body) => listed(body.partitions.iter().flatten().map(partition)),

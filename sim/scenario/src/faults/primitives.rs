@@ -1,6 +1,6 @@
 //! What a world can do for faults.
 
-use broker_core::config::ConfigChange;
+use broker_core::config::{ConfigChange, QuotaEntity, QuotaKind};
 use broker_core::disk::DiskError;
 use broker_core::protocol::{ApiKey, Response};
 use broker_core::types::NodeId;
@@ -121,6 +121,14 @@ pub trait Primitives {
     fn make_topic_anew(&mut self, topic: &str);
     /// Has settings of a topic changed. Returns false if there is no such topic, or no administrator to do it.
     fn alter_config(&mut self, _topic: &str, _changes: Vec<(String, ConfigChange)>) -> bool {
+        false
+    }
+    /// Has dynamic configs of a broker changed, or the cluster default. Returns false if there is no administrator.
+    fn alter_broker_config(&mut self, _broker: Option<NodeId>, _changes: Vec<(String, ConfigChange)>) -> bool {
+        false
+    }
+    /// Has client quotas set, or removed with `None`. Returns false if there is no administrator.
+    fn alter_quota(&mut self, _entity: QuotaEntity, _changes: Vec<(QuotaKind, Option<u64>)>) -> bool {
         false
     }
 

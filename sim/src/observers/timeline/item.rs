@@ -88,11 +88,14 @@ pub(super) fn kind_of_fact(event: &Event) -> Option<Kind> {
         Event::LogRecovered(_) | Event::VoteRecovered(_) | Event::ProducerIdAssigned(_) => Kind::Node,
         Event::TopicCreated(_)
         | Event::TopicConfigured(_)
+        | Event::BrokerConfigured(_)
+        | Event::QuotaChanged(_)
         | Event::TopicDeleted(_)
         | Event::PartitionChanged(_)
         | Event::BrokerChanged(_) => Kind::Metadata,
         Event::OffsetCommitted(_)
         | Event::OffsetListed(_)
+        | Event::ClientThrottled(_)
         | Event::TransactionChanged(_)
         | Event::TxnOffsetCommitted(_)
         | Event::TxnOffsetApplied(_) => Kind::Record,
@@ -105,6 +108,7 @@ pub(super) fn kind_of_fact(event: &Event) -> Option<Kind> {
         | Event::HighWatermarkChanged(_)
         | Event::LastStableOffsetChanged(_)
         | Event::VoteStored(_)
+        | Event::ReplicaThrottled(_)
         | Event::Branch(_) => Kind::Replication,
     })
 }
@@ -144,6 +148,8 @@ pub(super) fn metadata_offset(event: &Event) -> Option<Offset> {
     match event {
         Event::TopicCreated(fact) => Some(fact.offset),
         Event::TopicConfigured(fact) => Some(fact.offset),
+        Event::BrokerConfigured(fact) => Some(fact.offset),
+        Event::QuotaChanged(fact) => Some(fact.offset),
         Event::TopicDeleted(fact) => Some(fact.offset),
         Event::PartitionChanged(fact) => Some(fact.offset),
         Event::BrokerChanged(fact) => Some(fact.offset),

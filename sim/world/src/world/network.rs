@@ -153,6 +153,8 @@ pub(super) struct ConnectionState {
     pub(super) listener: Listener,
     /// What the client calls itself.
     pub(super) client_id: Option<ClientId>,
+    /// The user that has logged in, until the server learns of it with the next request.
+    pub(super) login: Option<String>,
     /// Whether the server's process has it: it is notified of it with the first message.
     pub(super) is_accepted: bool,
     /// Which run of the client's process made it.
@@ -430,6 +432,7 @@ impl Network {
             server,
             listener,
             client_id,
+            login: None,
             is_accepted: false,
             client_incarnation: client.1,
             server_incarnation: NOBODY,

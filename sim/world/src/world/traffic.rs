@@ -440,7 +440,7 @@ impl World<'_> {
         if state.hole[direction as usize] {
             return;
         }
-        let mut accepted_by = None;
+        let (mut accepted_by, mut login) = (None, None);
         let is_expected = match &message.body {
             Body::Request(request) => {
                 let is_expected =
@@ -449,6 +449,7 @@ impl World<'_> {
                     state.is_accepted = true;
                     accepted_by = Some((state.listener, state.client_id.clone()));
                 }
+                login = state.login.take();
                 if is_expected && request.is_answered() {
                     state.asked(message.id, request, self.now);
                 }
@@ -486,6 +487,9 @@ impl World<'_> {
                 client_id,
             };
             self.receive(to, received, opened, 0);
+        }
+        if let Some(user) = login {
+            self.receive(to, received, Input::LoggedIn { connection: name, user }, 0);
         }
         let node = self.nodes[from].id;
         let input = || match message.body {

@@ -151,7 +151,7 @@ impl World<'_> {
                 self.show(self.connection_of(index, *connection), traffic);
             }
             Input::Wake => self.count_wake(index),
-            Input::Opened { .. } | Input::Sent { .. } | Input::Disk { .. } | Input::Stop => {}
+            Input::Opened { .. } | Input::LoggedIn { .. } | Input::Sent { .. } | Input::Disk { .. } | Input::Stop => {}
         }
         let cost = cost + self.measured_time(index, &input);
         let waited = self.nodes[index].usage.writes;

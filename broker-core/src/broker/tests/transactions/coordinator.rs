@@ -3,7 +3,8 @@
 use super::*;
 use crate::config::ConfigChange;
 use crate::protocol::{
-    DeleteTopicsRequest, ElectLeadersRequest, IncrementalAlterConfigsRequest, ListTransactionsRequest, TopicReference,
+    ConfigResource, DeleteTopicsRequest, ElectLeadersRequest, IncrementalAlterConfigsRequest, ListTransactionsRequest,
+    TopicReference,
 };
 use crate::trace::TransactionPhase;
 use crate::types::TopicId;
@@ -30,6 +31,7 @@ impl Producer {
 
     fn configure_log(&mut self, key: &str, value: &str) {
         let request = IncrementalAlterConfigsRequest {
+            resource: ConfigResource::Topic,
             topic: TopicName::TRANSACTION_STATE.into(),
             replaces_all: false,
             changes: [(key.into(), ConfigChange::Set(value.into()))].into(),

@@ -132,7 +132,7 @@ impl Fetcher {
         if session.on_response(&answer) {
             return Fetched::Partitions(answer.partitions);
         }
-        if answer.error.is_lost_session() {
+        if answer.error.is_lost_session() || answer.throttle_time_ms > 0 {
             return Fetched::Failed(Vec::new());
         }
         let asked = |place: &usize| assigned.at(*place).fetched_from() == Some(from);

@@ -259,6 +259,7 @@ fn within_a_session_a_fetch_names_what_changed() {
     assert_eq!(fifth.fetched(), [(0, 0), (1, 0)]);
     // The broker has lost the session: all is named, at once.
     let lost = FetchResponse {
+        throttle_time_ms: 0,
         error: ErrorCode::FetchSessionIdNotFound,
         ..FetchResponse::of_all(vec![])
     };

@@ -295,7 +295,14 @@ impl Bench {
             log_append_time: None,
         };
         let partitions = sent.produce().partitions.iter().map(of).collect();
-        self.respond(sent, ProduceResponse { partitions }.into());
+        self.respond(
+            sent,
+            ProduceResponse {
+                throttle_time_ms: 0,
+                partitions,
+            }
+            .into(),
+        );
     }
 
     /// How sends ended since the last call.

@@ -158,7 +158,11 @@ impl World {
                         log_append_time: None,
                     });
                 }
-                ProduceResponse { partitions }.into()
+                ProduceResponse {
+                    throttle_time_ms: 0,
+                    partitions,
+                }
+                .into()
             }
             other => panic!("{other:?}"),
         };

@@ -301,6 +301,11 @@ impl Producer {
     pub(super) fn transaction_deadline(&self) -> Option<Instant> {
         let transactions = self.transactions.as_ref()?;
         let sends_at = transactions.active.as_ref().and_then(|(_, phase)| match *phase {
+            Phase::Connecting(Some(node), until)
+                if self.quirks.sleeps_past_throttle && self.network.was_throttled((node, Channel::Client)) =>
+            {
+                Some(until)
+            }
             Phase::Connecting(Some(node), until) => {
                 earliest([self.network.ready_at((node, Channel::Client)), Some(until)])
             }

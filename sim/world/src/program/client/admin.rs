@@ -3,11 +3,12 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use broker_core::config::ConfigChange;
+use broker_core::config::{ConfigChange, QuotaEntity, QuotaKind};
 use broker_core::machine::{Channel, Context, Input, Instant, Machine, Now, Outbox, Output, RequestId};
 use broker_core::protocol::{
-    CreatePartitionsRequest, CreateTopicsRequest, DeleteRecordsRequest, DeleteTopicsRequest, ErrorCode,
-    IncrementalAlterConfigsRequest, MetadataRequest, NewTopic, Request, Response, TopicReference,
+    AlterClientQuotasRequest, ConfigResource, CreatePartitionsRequest, CreateTopicsRequest, DeleteRecordsRequest,
+    DeleteTopicsRequest, ErrorCode, IncrementalAlterConfigsRequest, MetadataRequest, NewTopic, Request, Response,
+    TopicReference,
 };
 use broker_core::random::Random;
 use broker_core::types::{Endpoint, Listener, NodeId, Offset, TopicId, TopicName, TopicPartition};
@@ -58,8 +59,10 @@ enum Order {
     Delete(TopicId),
     /// A deleted topic is recreated.
     Create(TopicName),
-    /// A topic gets other settings.
-    Configure(TopicName, Vec<(String, ConfigChange)>),
+    /// A topic or a broker gets other settings.
+    Configure(ConfigResource, TopicName, Vec<(String, ConfigChange)>),
+    /// Clients get other quotas.
+    Quota(AlterClientQuotasRequest),
 }
 
 impl Admin {
@@ -111,7 +114,30 @@ impl Admin {
 
     /// Changes settings of a topic.
     pub(crate) fn alter_config(&mut self, now: Now, topic: TopicName, changes: Vec<(String, ConfigChange)>) {
-        self.take(now, Order::Configure(topic, changes));
+        self.take(now, Order::Configure(ConfigResource::Topic, topic, changes));
+    }
+
+    /// Changes dynamic configs of a broker, or the cluster default.
+    pub(crate) fn alter_broker_config(
+        &mut self,
+        now: Now,
+        broker: Option<NodeId>,
+        changes: Vec<(String, ConfigChange)>,
+    ) {
+        self.take(
+            now,
+            Order::Configure(ConfigResource::Broker(broker), "".into(), changes),
+        );
+    }
+
+    /// Sets or removes client quotas.
+    pub(crate) fn alter_quota(&mut self, now: Now, entity: QuotaEntity, changes: Vec<(QuotaKind, Option<u64>)>) {
+        let request = AlterClientQuotasRequest {
+            entity: Box::new(entity),
+            changes,
+            validate_only: false,
+        };
+        self.take(now, Order::Quota(request));
     }
 
     /// Deletes a topic.
@@ -153,7 +179,9 @@ impl Admin {
                 topics: [TopicReference::Id(*id)].into(),
             }
             .into(),
-            Some(Order::Configure(topic, changes)) => IncrementalAlterConfigsRequest {
+            Some(Order::Quota(request)) => request.clone().into(),
+            Some(Order::Configure(resource, topic, changes)) => IncrementalAlterConfigsRequest {
+                resource: *resource,
                 topic: topic.clone(),
                 replaces_all: false,
                 changes: changes.clone(),
@@ -294,6 +322,16 @@ impl Machine for Admin {
             } if self.asked.is_some_and(|(asked, _)| asked == id) => {
                 // A deleted topic is only recreated by a later order.
                 if !body.error.is_retriable() || body.error == ErrorCode::UnknownTopicOrPartition {
+                    self.orders.pop_front();
+                }
+                self.pause(now);
+            }
+            Input::Response {
+                id,
+                body: Response::AlterClientQuotas(body),
+                ..
+            } if self.asked.is_some_and(|(asked, _)| asked == id) => {
+                if !body.error.is_retriable() {
                     self.orders.pop_front();
                 }
                 self.pause(now);

@@ -31,6 +31,9 @@ impl World<'_> {
                 // A token may outlast what the clock can count.
                 let nanos = lifetime.and_then(|lifetime| u64::try_from(lifetime.as_nanos()).ok());
                 of.expires = nanos.and_then(|nanos| self.now.checked_add(nanos)).map(SimTime);
+                let (node, number) = of.link;
+                let link = self.nodes[node].opened[number as usize - 1];
+                self.network.connections[link as usize].login = Some(user.clone());
                 of.user = Some(user);
             }
             Login::Failed { revoked } => {

@@ -1,6 +1,6 @@
 //! What the world does for faults.
 
-use broker_core::config::ConfigChange;
+use broker_core::config::{ConfigChange, QuotaEntity, QuotaKind};
 use broker_core::disk::DiskError;
 use broker_core::machine::Input;
 use broker_core::types::{NodeId, Offset};
@@ -303,6 +303,17 @@ impl Primitives for Acting<'_, World<'_>> {
                 .order(|admin, now| admin.alter_config(now, topic.into(), changes));
         }
         exists
+    }
+
+    fn alter_broker_config(&mut self, broker: Option<NodeId>, changes: Vec<(String, ConfigChange)>) -> bool {
+        self.world
+            .order(|admin, now| admin.alter_broker_config(now, broker, changes));
+        true
+    }
+
+    fn alter_quota(&mut self, entity: QuotaEntity, changes: Vec<(QuotaKind, Option<u64>)>) -> bool {
+        self.world.order(|admin, now| admin.alter_quota(now, entity, changes));
+        true
     }
 
     fn make_topic_anew(&mut self, topic: &str) {

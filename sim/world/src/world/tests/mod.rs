@@ -183,7 +183,7 @@ impl Machine for Puppet {
                     self.act(now, act);
                 }
             }
-            Input::Opened { .. } => {}
+            Input::Opened { .. } | Input::LoggedIn { .. } => {}
             Input::Connected { connection } => {
                 self.out.connected(connection);
             }

@@ -1,0 +1,93 @@
+//! Applies dynamic configs to a broker's replicas, and describes them.
+
+use alloc::borrow::Cow;
+use alloc::boxed::Box;
+
+use super::BrokerRole;
+use crate::config::{ConfiguredTopic, ThrottleSide, ThrottledReplicas, TopicConfig, TopicSettings};
+use crate::controller::image::{ClusterImage, TopicImage};
+use crate::machine::Context;
+use crate::protocol::{ConfigResource, DescribeConfigsRequest, DescribeConfigsResponse, ErrorCode};
+use crate::types::TopicId;
+
+impl BrokerRole {
+    /// The configs of a topic that are in effect on this broker.
+    pub(super) fn topic_config<'a>(&self, image: &ClusterImage, topic: ConfiguredTopic<'a>) -> Cow<'a, TopicConfig> {
+        let (id, configs) = (self.lifecycle.id(), &image.broker_configs);
+        let mut config = configs.topic_config(Some(id), topic, &self.topic_defaults);
+        if self.forgets_retention_synonyms
+            && configs.has_topic_defaults(id)
+            && config.retention_ms == self.topic_defaults.retention_ms
+        {
+            config.to_mut().retention_ms = TopicConfig::default().retention_ms;
+        }
+        config
+    }
+
+    /// The configs of a topic have changed.
+    pub(super) fn configure_topic(
+        &mut self,
+        ctx: &mut Context<'_>,
+        image: &ClusterImage,
+        id: TopicId,
+        settings: &TopicSettings,
+    ) {
+        if let Some(topic) = image.topics.get(&id) {
+            let throttled = ThrottledReplicas::of(&settings.overrides);
+            self.replicas.set_throttled_replicas(ctx.now, id, throttled);
+            let topic = ConfiguredTopic {
+                name: &topic.name,
+                config: &settings.config,
+                overrides: &settings.overrides,
+            };
+            let config = self.topic_config(image, topic);
+            self.replicas.configure(ctx, id, &config);
+        }
+    }
+
+    /// The dynamic configs of this broker, or the cluster default, have changed.
+    pub(super) fn configure_broker(&mut self, ctx: &mut Context<'_>, image: &ClusterImage) {
+        self.take_throttled_rates(image);
+        for (id, topic) in &image.topics {
+            let config = self.topic_config(image, topic.configured());
+            if !self.replicas.is_configured(*id, &config) {
+                self.replicas.configure(ctx, *id, &config);
+            }
+        }
+    }
+
+    /// Takes over the throttles and quotas of a whole image.
+    pub(super) fn take_limits(&mut self, ctx: &mut Context<'_>, image: &ClusterImage) {
+        self.take_throttled_rates(image);
+        self.replicas.set_client_quotas(&image.client_quotas);
+        for (id, topic) in &image.topics {
+            let throttled = ThrottledReplicas::of(&topic.overrides);
+            self.replicas.set_throttled_replicas(ctx.now, *id, throttled);
+        }
+    }
+
+    fn take_throttled_rates(&mut self, image: &ClusterImage) {
+        for side in ThrottleSide::ALL {
+            let rate = image.broker_configs.throttled_rate(self.lifecycle.id(), side);
+            self.replicas.set_throttled_rate(side, rate);
+        }
+    }
+
+    pub(super) fn describe_configs(
+        &self,
+        image: &ClusterImage,
+        request: &DescribeConfigsRequest,
+    ) -> DescribeConfigsResponse {
+        let settings = match request.resource {
+            ConfigResource::Topic => {
+                let topic = image.topic_ids.get(&request.topic).and_then(|id| image.topics.get(id));
+                topic.map(TopicImage::settings)
+            }
+            ConfigResource::Broker(_) => Some(TopicSettings::new(self.topic_defaults.clone())),
+        };
+        DescribeConfigsResponse {
+            settings: settings.map(Box::new).ok_or(ErrorCode::UnknownTopicOrPartition),
+            broker_configs: image.broker_configs.seen_by(self.lifecycle.id()),
+        }
+    }
+}

@@ -1,0 +1,354 @@
+//! Broker configs that administrators change at run time (KIP-226).
+//!
+//! A value comes from the topic, this broker, the cluster default, the file or Kafka's default, in that order.
+
+use alloc::borrow::Cow;
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use super::{ConfigChange, ThrottleSide, TopicConfig, TopicSettings};
+use crate::sorted::SortedMap;
+use crate::types::{NodeId, TopicName};
+
+/// Each topic config with the broker configs that give its default. Only the first of those can change at run time.
+pub const TOPIC_SYNONYMS: &[(&str, &[&str])] = &[
+    ("cleanup.policy", &["log.cleanup.policy"]),
+    ("compression.gzip.level", &["compression.gzip.level"]),
+    ("compression.lz4.level", &["compression.lz4.level"]),
+    ("compression.type", &["compression.type"]),
+    ("compression.zstd.level", &["compression.zstd.level"]),
+    ("delete.retention.ms", &["log.cleaner.delete.retention.ms"]),
+    ("file.delete.delay.ms", &["log.segment.delete.delay.ms"]),
+    ("flush.messages", &["log.flush.interval.messages"]),
+    (
+        "flush.ms",
+        &["log.flush.interval.ms", "log.flush.scheduler.interval.ms"],
+    ),
+    ("index.interval.bytes", &["log.index.interval.bytes"]),
+    ("local.retention.bytes", &["log.local.retention.bytes"]),
+    ("local.retention.ms", &["log.local.retention.ms"]),
+    ("max.compaction.lag.ms", &["log.cleaner.max.compaction.lag.ms"]),
+    ("max.message.bytes", &["message.max.bytes"]),
+    (
+        "message.timestamp.after.max.ms",
+        &["log.message.timestamp.after.max.ms"],
+    ),
+    (
+        "message.timestamp.before.max.ms",
+        &["log.message.timestamp.before.max.ms"],
+    ),
+    ("message.timestamp.type", &["log.message.timestamp.type"]),
+    ("min.cleanable.dirty.ratio", &["log.cleaner.min.cleanable.ratio"]),
+    ("min.compaction.lag.ms", &["log.cleaner.min.compaction.lag.ms"]),
+    ("min.insync.replicas", &["min.insync.replicas"]),
+    ("preallocate", &["log.preallocate"]),
+    ("retention.bytes", &["log.retention.bytes"]),
+    (
+        "retention.ms",
+        &["log.retention.ms", "log.retention.minutes", "log.retention.hours"],
+    ),
+    ("segment.bytes", &["log.segment.bytes"]),
+    ("segment.index.bytes", &["log.index.size.max.bytes"]),
+    ("segment.jitter.ms", &["log.roll.jitter.ms"]),
+    ("segment.ms", &["log.roll.ms", "log.roll.hours"]),
+    ("unclean.leader.election.enable", &["unclean.leader.election.enable"]),
+];
+
+/// Whole numbers that are stored and have no effect here, with their least values.
+const INERT_NUMBERS: &[(&str, i64)] = &[
+    ("background.threads", 1),
+    ("log.cleaner.backoff.ms", 0),
+    ("log.cleaner.dedupe.buffer.size", 1),
+    ("log.cleaner.io.buffer.size", 0),
+    ("log.cleaner.threads", 1),
+    ("num.io.threads", 1),
+    ("num.network.threads", 1),
+    ("num.recovery.threads.per.data.dir", 1),
+    ("num.replica.fetchers", 1),
+    ("replica.alter.log.dirs.io.max.bytes.per.second", 0),
+    ("sasl.kerberos.min.time.before.relogin", i64::MIN),
+];
+
+/// Kafka changes these at run time, and Trial cannot. Storing them would promise an effect.
+const UNSUPPORTED: &[&str] = &[
+    "log.cleaner.io.max.bytes.per.second",
+    "max.connection.creation.rate",
+    "max.connections",
+    "max.connections.per.ip",
+    "max.connections.per.ip.overrides",
+    "producer.id.expiration.ms",
+    "transaction.partition.verification.enable",
+];
+
+/// Configs by key, as text.
+pub type Properties = Vec<(String, String)>;
+
+/// What Kafka does with a broker config at run time.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum DynamicKey {
+    /// It is the default of this topic config.
+    TopicDefault(&'static str),
+    /// It is the rate of a replication throttle.
+    ThrottledRate,
+    /// Trial stores a number of at least this, without effect.
+    Inert(i64),
+    /// Trial refuses to change it.
+    Unsupported,
+}
+
+impl DynamicKey {
+    /// `None` for a key that is read-only or unknown.
+    #[must_use]
+    pub fn of(key: &str) -> Option<DynamicKey> {
+        if let Some((topic_key, _)) = TOPIC_SYNONYMS.iter().find(|(_, keys)| keys[0] == key) {
+            Some(DynamicKey::TopicDefault(topic_key))
+        } else if ThrottleSide::ALL.iter().any(|side| side.rate_key() == key) {
+            Some(DynamicKey::ThrottledRate)
+        } else if let Some((_, least)) = INERT_NUMBERS.iter().find(|(inert, _)| *inert == key) {
+            Some(DynamicKey::Inert(*least))
+        } else {
+            (UNSUPPORTED.contains(&key) || key.starts_with("listener.name.")).then_some(DynamicKey::Unsupported)
+        }
+    }
+}
+
+/// The dynamic configs of all brokers. The key `None` stands for the cluster default.
+#[derive(Clone, PartialEq, Eq, Debug, Hash, Default)]
+pub struct BrokerConfigs(SortedMap<Option<NodeId>, Properties>);
+
+impl BrokerConfigs {
+    /// What is set for one broker, or as the cluster default.
+    #[must_use]
+    pub fn get(&self, broker: Option<NodeId>) -> &[(String, String)] {
+        self.0.get(&broker).map_or(&[], Vec::as_slice)
+    }
+
+    /// Replaces that.
+    pub fn set(&mut self, broker: Option<NodeId>, properties: Properties) {
+        match properties.is_empty() {
+            true => self.0.remove(&broker),
+            false => self.0.insert(broker, properties),
+        };
+    }
+
+    /// The brokers that have configs of their own.
+    pub fn brokers(&self) -> impl Iterator<Item = NodeId> {
+        self.0.keys().copied().flatten()
+    }
+
+    /// Only what concerns `broker`.
+    #[must_use]
+    pub fn seen_by(&self, broker: NodeId) -> BrokerConfigs {
+        let mut seen = self.clone();
+        seen.0.retain(|of, _| of.is_none_or(|of| of == broker));
+        seen
+    }
+
+    /// What is in effect on a broker, the cluster default first: a later entry replaces an earlier one.
+    fn layers(&self, broker: Option<NodeId>) -> impl Iterator<Item = &(String, String)> {
+        let own = broker.map_or(&[][..], |_| self.get(broker));
+        self.get(None).iter().chain(own)
+    }
+
+    /// The bytes per second of a broker's replication throttle.
+    #[must_use]
+    pub fn throttled_rate(&self, broker: NodeId, side: ThrottleSide) -> Option<u64> {
+        let set = self.layers(Some(broker)).filter(|(key, _)| key == side.rate_key());
+        set.last()?.1.parse().ok()
+    }
+
+    /// The configs of a topic on `broker`, or on one without configs of its own. `config` has the topic's values over
+    /// the file's, which are `file_defaults`.
+    #[must_use]
+    pub fn topic_config<'a>(
+        &self,
+        broker: Option<NodeId>,
+        topic: ConfiguredTopic<'a>,
+        file_defaults: &TopicConfig,
+    ) -> Cow<'a, TopicConfig> {
+        let mut config = Cow::Borrowed(topic.config);
+        for (key, text) in self.layers(broker) {
+            if let Some(DynamicKey::TopicDefault(key)) = DynamicKey::of(key)
+                && !topic.overrides(key, file_defaults)
+                && let Ok(parsed) = parse_topic_default(key, text)
+            {
+                config.to_mut().copy_setting(key, &parsed);
+            }
+        }
+        config
+    }
+
+    /// Whether a broker has a default of topics that is not from its file.
+    #[must_use]
+    pub fn has_topic_defaults(&self, broker: NodeId) -> bool {
+        let mut keys = self.layers(Some(broker)).map(|(key, _)| DynamicKey::of(key));
+        keys.any(|key| matches!(key, Some(DynamicKey::TopicDefault(_))))
+    }
+}
+
+/// A topic as the metadata log has it.
+#[derive(Clone, Copy)]
+pub struct ConfiguredTopic<'a> {
+    /// Its name.
+    pub name: &'a TopicName,
+    /// Its own values, and the file's for the other keys.
+    pub config: &'a TopicConfig,
+    /// The keys that an administrator has set.
+    pub overrides: &'a [(String, String)],
+}
+
+impl ConfiguredTopic<'_> {
+    /// Whether the topic has a value of its own for `key`. Topics of a scenario and internal ones are created without a
+    /// list of overrides, so a value that differs from the file's counts as one.
+    #[must_use]
+    pub fn overrides(&self, key: &str, file_defaults: &TopicConfig) -> bool {
+        let fixed: &[&str] = match &*self.name.0 {
+            TopicName::CONSUMER_OFFSETS => &["cleanup.policy", "compression.type", "segment.bytes"],
+            TopicName::TRANSACTION_STATE => &[
+                "cleanup.policy",
+                "compression.type",
+                "min.insync.replicas",
+                "segment.bytes",
+                "unclean.leader.election.enable",
+            ],
+            _ => &[],
+        };
+        let mut inherited = self.config.clone();
+        inherited.copy_setting(key, file_defaults);
+        inherited != *self.config || fixed.contains(&key) || self.overrides.iter().any(|(set, _)| set == key)
+    }
+}
+
+/// A config that has the value of a broker's default at `topic_key`.
+fn parse_topic_default(topic_key: &str, text: &str) -> Result<TopicConfig, String> {
+    let text = match (topic_key, text.parse::<i64>()) {
+        ("retention.ms", Ok(0)) => return Err("log.retention.ms must be unlimited (-1) or at least 1".into()),
+        ("retention.ms", Ok(..0)) => "-1",
+        _ => text,
+    };
+    let mut settings = TopicSettings::new(TopicConfig::default());
+    settings.set(topic_key, text.into())?;
+    Ok(settings.config)
+}
+
+/// The dynamic configs of a broker, or of the cluster if there is none, after `changes`.
+///
+/// # Errors
+/// Why a broker refuses them.
+pub fn change_broker_configs(
+    broker: Option<NodeId>,
+    mut properties: Properties,
+    changes: &[(String, ConfigChange)],
+) -> Result<Properties, String> {
+    for (key, change) in changes {
+        let index = properties.iter().position(|(known, _)| known == key);
+        let old = index.map(|index| properties.remove(index).1);
+        let text = match change {
+            ConfigChange::Delete => continue,
+            ConfigChange::Set(text) => text.trim().into(),
+            ConfigChange::Append(items) | ConfigChange::Subtract(items) if key == "log.cleanup.policy" => {
+                let is_added = matches!(change, ConfigChange::Append(_));
+                let mut list: Vec<&str> = old.as_deref().unwrap_or("delete").split(',').collect();
+                list.retain(|known| !items.split(',').any(|item| item == *known));
+                list.extend(items.split(',').filter(|_| is_added));
+                list.join(",")
+            }
+            _ => {
+                return Err(format!(
+                    "Can't append to or subtract from {key}, because it is not a list"
+                ));
+            }
+        };
+        check(broker, key, &text)?;
+        properties.push((key.clone(), text));
+    }
+    properties.sort();
+    Ok(properties)
+}
+
+fn check(broker: Option<NodeId>, key: &str, text: &str) -> Result<(), String> {
+    let least = match DynamicKey::of(key) {
+        None => return Err(format!("Cannot update these configs dynamically: {key}")),
+        Some(DynamicKey::Unsupported) => return Err(format!("Trial cannot change {key} at run time")),
+        Some(DynamicKey::TopicDefault(topic_key)) => return parse_topic_default(topic_key, text).map(drop),
+        Some(DynamicKey::ThrottledRate) => 0,
+        Some(DynamicKey::Inert(least)) => least,
+    };
+    if broker.is_none() && key.starts_with("sasl.") {
+        return Err(format!("Cannot update {key} as a cluster default; name a broker"));
+    }
+    match text.len() <= i16::MAX as usize && text.parse().is_ok_and(|value: i64| value >= least) {
+        true => Ok(()),
+        false => Err(format!(
+            "Invalid value {text} for configuration {key}: it must be a whole number of at least {least}"
+        )),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Limit;
+
+    const BROKER: Option<NodeId> = Some(NodeId(1));
+
+    fn set(broker: Option<NodeId>, key: &str, text: &str) -> Result<Properties, String> {
+        change_broker_configs(broker, Vec::new(), &[(key.into(), ConfigChange::Set(text.into()))])
+    }
+
+    #[test]
+    fn a_topic_goes_before_its_broker_the_cluster_and_the_file() {
+        let file = TopicConfig {
+            retention_ms: Limit::at(4),
+            ..TopicConfig::default()
+        };
+        let mut configs = BrokerConfigs::default();
+        let retention = |configs: &BrokerConfigs, broker, overrides: &[(String, String)]| {
+            let topic = ConfiguredTopic {
+                name: &"orders".into(),
+                config: &file,
+                overrides,
+            };
+            configs
+                .topic_config(Some(NodeId(broker)), topic, &file)
+                .retention_ms
+                .get()
+        };
+        assert_eq!(retention(&configs, 1, &[]), Some(4));
+        configs.set(None, set(None, "log.retention.ms", "3").unwrap());
+        configs.set(BROKER, set(BROKER, "log.retention.ms", "2").unwrap());
+        assert_eq!(
+            [1, 2].map(|broker| retention(&configs, broker, &[])),
+            [Some(2), Some(3)]
+        );
+        assert_eq!(retention(&configs, 1, &[("retention.ms".into(), "4".into())]), Some(4));
+    }
+
+    #[test]
+    fn every_topic_config_has_a_broker_default() {
+        for key in TopicConfig::KEYS {
+            assert!(TOPIC_SYNONYMS.iter().any(|(known, _)| known == key), "{key}");
+        }
+    }
+
+    #[test]
+    fn values_are_accepted_where_kafka_accepts_them() {
+        for (broker, key, text, is_valid) in [
+            (None, "log.retention.ms", "-5", true),
+            (None, "log.retention.ms", "0", false),
+            (None, "log.retention.hours", "1", false),
+            (None, "replica.lag.time.max.ms", "1000", false),
+            (None, "min.insync.replicas", "0", false),
+            (BROKER, "leader.replication.throttled.rate", "0", true),
+            (BROKER, "follower.replication.throttled.rate", "-1", false),
+            (BROKER, "follower.replication.throttled.rate", "fast", false),
+            (BROKER, "sasl.kerberos.min.time.before.relogin", "58000", true),
+            (None, "sasl.kerberos.min.time.before.relogin", "58000", false),
+            (None, "max.connections", "10", false),
+        ] {
+            let result = set(broker, key, text);
+            assert_eq!(result.is_ok(), is_valid, "{key}={text}: {result:?}");
+        }
+    }
+}

@@ -1,0 +1,142 @@
+//! Replication throttles (Kafka's `ReplicationQuotaManager`).
+//!
+//! All traffic of listed replicas counts against a broker's rate, but only replicas that are out of sync are held back.
+
+use crate::config::{BrokerConfig, ThrottleSide, ThrottledReplicas};
+use crate::machine::{Context, Instant};
+use crate::protocol::{FetchResponse, FetchingReplica, RecordBatch};
+use crate::rate::{Rate, Windows};
+use crate::replica::Replicas;
+use crate::replica::partition::Partition;
+use crate::sorted::SortedMap;
+use crate::trace::{Event, ReplicaThrottled};
+use crate::types::{NodeId, TopicId, TopicPartition};
+
+/// The throttles of one broker.
+pub(super) struct Throttles {
+    broker: NodeId,
+    windows: Windows,
+    started: Instant,
+    /// Only topics that list some replica.
+    topics: SortedMap<TopicId, ThrottledReplicas>,
+    /// Bytes per second, by side.
+    limits: [Option<u64>; 2],
+    /// What was sent to followers, from the first time that a replica was listed.
+    sent: Option<Rate>,
+    fetched: Rate,
+}
+
+/// A follower whose leader is above its rate.
+#[derive(Clone, Copy)]
+pub(super) struct OverRate<'a> {
+    throttles: &'a Throttles,
+    follower: NodeId,
+}
+
+impl OverRate<'_> {
+    /// Whether the follower gets no records of a partition (`ReplicaManager.shouldLeaderThrottle`).
+    pub fn withholds(self, id: TopicPartition, partition: &Partition) -> bool {
+        self.throttles.lists(ThrottleSide::Leader, id) && !partition.isr().contains(&self.follower)
+    }
+}
+
+impl Throttles {
+    pub fn new(now: Instant, broker: NodeId, config: &BrokerConfig) -> Throttles {
+        let windows = Windows::new(
+            config.replication_quota_window_num,
+            config.replication_quota_window_size_seconds,
+        );
+        Throttles {
+            broker,
+            windows,
+            started: now,
+            topics: SortedMap::new(),
+            limits: [None; 2],
+            sent: None,
+            fetched: Rate::new(windows),
+        }
+    }
+
+    /// Whether this broker's replica of a partition is throttled on that side.
+    pub fn lists(&self, side: ThrottleSide, id: TopicPartition) -> bool {
+        let listed = self.topics.get(&id.topic);
+        listed.is_some_and(|listed| listed.contains(side, id.partition, self.broker))
+    }
+
+    /// Whether this broker is above its rate on that side.
+    #[inline]
+    pub fn is_exceeded(&mut self, side: ThrottleSide, now: Instant) -> bool {
+        let Some(limit) = self.limits[side as usize].filter(|_| !self.topics.is_empty()) else {
+            return false;
+        };
+        match side {
+            ThrottleSide::Leader => self.sent.as_mut().is_some_and(|sent| sent.exceeds(now, limit)),
+            ThrottleSide::Follower => self.fetched.exceeds(now, limit),
+        }
+    }
+
+    /// What a reader has to do without, if it is a follower and the leader's rate `is_exceeded`.
+    pub fn over_rate(&self, is_exceeded: bool, reader: Option<FetchingReplica>) -> Option<OverRate<'_>> {
+        let follower = reader.filter(|_| is_exceeded)?.id;
+        Some(OverRate {
+            throttles: self,
+            follower,
+        })
+    }
+
+    /// Counts a response to a follower.
+    #[inline]
+    pub fn count_sent(&mut self, now: Instant, response: &FetchResponse) {
+        if self.sent.is_none() {
+            return;
+        }
+        let listed = response.partitions.iter();
+        let listed = listed.filter(|answer| self.lists(ThrottleSide::Leader, answer.partition));
+        let bytes: u64 = listed.map(|answer| size(&answer.records)).sum();
+        if let Some(sent) = &mut self.sent {
+            sent.record(now, bytes.cast_signed());
+        }
+    }
+
+    /// Counts records that a leader has sent.
+    #[inline]
+    pub fn count_fetched(&mut self, now: Instant, id: TopicPartition, records: &[RecordBatch]) {
+        if self.lists(ThrottleSide::Follower, id) {
+            self.fetched.record(now, size(records).cast_signed());
+        }
+    }
+}
+
+fn size(records: &[RecordBatch]) -> u64 {
+    records.iter().map(RecordBatch::size).sum()
+}
+
+pub(super) fn trace_throttled(ctx: &mut Context<'_>, partition: TopicPartition, follower: NodeId, side: ThrottleSide) {
+    ctx.out.trace(Event::ReplicaThrottled(ReplicaThrottled {
+        partition,
+        follower,
+        side,
+    }));
+}
+
+impl Replicas {
+    /// Sets the bytes per second of one side's throttle, or removes the limit.
+    pub fn set_throttled_rate(&mut self, side: ThrottleSide, limit: Option<u64>) {
+        self.throttles.limits[side as usize] = limit;
+    }
+
+    /// Sets which replicas of a topic are throttled.
+    pub fn set_throttled_replicas(&mut self, now: Instant, topic: TopicId, replicas: ThrottledReplicas) {
+        let throttles = &mut self.throttles;
+        if replicas.is_empty() {
+            throttles.topics.remove(&topic);
+            return;
+        }
+        throttles.topics.insert(topic, replicas);
+        // Kafka samples every response to a follower, so a new throttle finds its windows open and empty.
+        let (windows, started) = (throttles.windows, throttles.started);
+        throttles
+            .sent
+            .get_or_insert_with(|| Rate::idle_since(windows, started, now));
+    }
+}
