@@ -1,6 +1,6 @@
 //! Throughput, lag, latency, storage and groups over time, as SVG and PNG.
 //!
-//! A record becomes a `Scene`, the scene becomes files: `throughput`, `lag`, `latency`, `storage` and `groups` decide what is shown, `compare`
+//! A record becomes a `Scene`, the scene becomes files: `throughput`, `lag`, `latency`, `storage`, `operations` and `groups` decide what is shown, `compare`
 //! draws several records side by side, `table` figures that somebody has made of them, `frame` is what the plots of one record share (`events`, `lanes`, `ticks`), `svg` and `raster` paint it with plotters. Equal records give equal files.
 
 mod capacity;
@@ -11,6 +11,7 @@ mod groups;
 mod lag;
 mod lanes;
 mod latency;
+mod operations;
 mod paint;
 mod palette;
 mod raster;
@@ -62,7 +63,8 @@ pub enum PlotError {
 
 /// Draws `throughput` and `lag`, if records were timed `latency` and `latency-distribution`, if there were disks `storage`,
 /// if there were transactions `last-stable-offset`, and if there were consumer groups `group-lag`,
-/// `assignment` and `processing`, each as `.svg` and `.png`, into the folder `dir`, which is created if need be, and
+/// `assignment` and `processing`, and as far as it has their series `network-in`, `network-out`, `reassignment` and
+/// `throttle-time`, each as `.svg` and `.png`, into the folder `dir`, which is created if need be, and
 /// returns their paths in this order. Each file is there whole or not at all.
 ///
 /// # Errors
@@ -88,11 +90,13 @@ pub fn write_plots(record: &RunRecord, dir: &Path) -> Result<Vec<PathBuf>, PlotE
         scenes.push(("assignment".to_owned(), groups::assignment_scene(record)));
         scenes.push(("processing".to_owned(), groups::processing_scene(record)));
     }
+    scenes.extend(operations::scenes(record));
     write(scenes, dir)
 }
 
 /// Draws the lag of several runs side by side, in the same scale, into `compare-<name>.svg` and `.png` in the folder
-/// `dir`; each run in a field of its own, the worst first.
+/// `dir`; each run in a field of its own, the worst first. Up to four runs of which any has a reassignment or was throttled
+/// get a column each instead, with latency, the load of brokers and the progress of the move below the lag.
 ///
 /// # Errors
 /// As [`write_plots`].

@@ -8,10 +8,12 @@
 
 mod file;
 mod json;
+mod operations;
 mod owners;
 
 pub use file::{LoadError, SaveError, load, save};
 pub use json::to_json;
+pub use operations::{MoveSeries, NetworkSeries, Operations, ThrottleSeries};
 
 use serde::{Deserialize, Serialize};
 
@@ -93,6 +95,9 @@ pub struct RunRecord {
     /// The last stable offset of each partition that had transactions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub stable: Vec<StableSeries>,
+    /// The load of brokers, reassignments and throttling.
+    #[serde(flatten)]
+    pub operations: Operations,
 }
 
 /// Counts of records.
@@ -485,6 +490,9 @@ impl RunRecord {
         }
         for disk in &self.storage {
             same(format!("storage of {}", disk.node), disk.bytes.len())?;
+        }
+        for (name, values) in self.operations.all() {
+            same(name, values.len())?;
         }
         for latency in &self.latencies {
             let values = [("p50", &latency.p50), ("p99", &latency.p99), ("max", &latency.max)];

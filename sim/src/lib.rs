@@ -140,10 +140,10 @@ pub mod scenario {
         Backpressure, Bounds, Cases, ClientAuth, Cluster, Command, CommitMode, ConsumerGroup, ConsumerStep, Evidence,
         Expectation, Failure, Filter, Fork, Guarantee, Hardware, KeyStrategy, Keys, Limits, MainCommand, Match,
         Measure, Mechanism, NemesisSpec, Network, OddRecords, OnFenced, OutputOrder, Pipeline, ProducerGroup, Profile,
-        ProgramGroup, Query, Ready, RecordKeys, RecordSchema, Restart, Scenario, ScheduledStep, Security,
-        SecurityProtocol, SeekTarget, Service, TOP, Template, Time, Timestamps, Topic, TransactionalIds, Transactions,
-        User, Weights, WorkerGroup, WorkerProgram, cost, examples, keys, lint, measures, notes, parse, parse_fault,
-        samples, schema, validate, write,
+        ProgramGroup, Query, RateChange, RateCurve, Ready, RecordKeys, RecordSchema, Restart, Scenario, ScheduledStep,
+        Security, SecurityProtocol, SeekTarget, Service, TOP, Template, Time, Timestamps, Topic, TransactionalIds,
+        Transactions, User, Weights, WorkerGroup, WorkerProgram, cost, examples, keys, lint, measures, notes, parse,
+        parse_fault, rate_file, samples, schema, validate, write,
     };
 
     pub use crate::load::{files, shipped};

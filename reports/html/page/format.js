@@ -29,9 +29,10 @@ function formatSpan({ from, to }) {
   return to > from ? `${formatTime(from)} to ${formatTime(to)} (${formatDuration(to - from)})` : formatTime(from);
 }
 
-/** @param {number} value @param {string} unit */
+/** @param {number} value @param {string} unit @returns {string} */
 function formatValue(value, unit) {
   if (unit === "ms") return formatDuration(value / 1e3);
+  if (unit === "bytes/s") return `${formatValue(value, "bytes")}/s`;
   if (unit !== "bytes") return `${formatNumber(value)} ${unit}`;
   const power = clamp(Math.floor(Math.log10(value) / 3), 0, 4);
   return `${formatNumber(value / 1e3 ** power)} ${["B", "kB", "MB", "GB", "TB"][power]}`;

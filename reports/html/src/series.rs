@@ -107,6 +107,25 @@ pub(crate) fn series(record: &RunRecord, lag: Lag) -> Vec<Series> {
     for disk in &record.storage {
         add("disk", disk.node.clone(), "bytes", &mut counts(&disk.bytes));
     }
+    let operations = &record.operations;
+    for card in &operations.network {
+        add("received", card.node.clone(), "bytes/s", &mut counts(&card.received));
+    }
+    for card in &operations.network {
+        add("sent", card.node.clone(), "bytes/s", &mut counts(&card.sent));
+    }
+    for topic in &operations.moves {
+        add(
+            "moving",
+            topic.topic.clone(),
+            "partitions",
+            &mut counts(&topic.partitions),
+        );
+        add("uncopied", topic.topic.clone(), "records", &mut counts(&topic.records));
+    }
+    for client in &operations.throttles {
+        add("throttle", client.client.clone(), "ms", &mut counts(&client.millis));
+    }
     all
 }
 

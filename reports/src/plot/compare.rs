@@ -1,6 +1,7 @@
-//! The lag of several runs side by side.
+//! Several runs side by side: their lag, and what else tells them apart if they move partitions or are throttled.
 
-use super::lag::HOT;
+use super::lag::{HOT, OTHERS};
+use super::operations::{self, Line, PUBLISH_LATENCY, RECEIVED, THROTTLE_TIME, TO_COPY, Unit};
 use super::scene::{Anchor, Colour, HEIGHT, Mark, Scene, Text, WIDTH};
 use super::sheet::{INK, QUIET, SMALL};
 use super::{text, ticks};
@@ -15,6 +16,8 @@ const AXIS: Colour = Colour::hex(0x9a_a1ab);
 /// A partition that is not the worst.
 const OTHER: Colour = Colour::hex(0x8a_9bb5);
 const LABEL: f64 = 11.0;
+/// The most runs that get a column each.
+const COLUMNS: usize = 4;
 
 /// One run: its partitions' lag, the worst first.
 struct Field<'a> {
@@ -24,6 +27,11 @@ struct Field<'a> {
 
 /// Fields in a grid, the worst first, in the same scale: what is low in one is low in all.
 pub fn scene(name: &str, records: &[RunRecord]) -> Scene {
+    let is_operated =
+        |record: &RunRecord| !(record.operations.moves.is_empty() && record.operations.throttles.is_empty());
+    if records.len() <= COLUMNS && records.iter().any(is_operated) {
+        return in_columns(name, records);
+    }
     let mut fields: Vec<Field<'_>> = records.iter().map(Field::of).collect();
     // The sort is stable: equals stay in the given order.
     fields.sort_by_key(|field| core::cmp::Reverse(field.peak()));
@@ -61,6 +69,64 @@ pub fn scene(name: &str, records: &[RunRecord]) -> Scene {
             seconds,
         };
         panel.paint(&mut scene, field, &values);
+    }
+    scene
+}
+
+/// A column for each run, in the given order, and a row for each quantity that any of them has.
+fn in_columns(name: &str, records: &[RunRecord]) -> Scene {
+    let lag = |record| {
+        let series = Field::of(record).series;
+        series
+            .iter()
+            .map(|(partition, lag)| operations::line(partition, lag))
+            .collect()
+    };
+    let mut rows: Vec<(&str, Unit, Vec<Vec<Line>>)> = vec![("Lag", Unit::Records, records.iter().map(lag).collect())];
+    let charts = [PUBLISH_LATENCY, RECEIVED, TO_COPY, THROTTLE_TIME];
+    rows.extend(charts.map(|chart| (chart.title, chart.unit, records.iter().map(chart.lines).collect())));
+    rows.retain(|(_, _, runs)| runs.iter().any(|lines| !lines.is_empty()));
+
+    let mut scene = Scene {
+        title: format!("Compared: {name}"),
+        ..Scene::default()
+    };
+    scene.text(Text::new((MARGIN, 44.0), 22.0, INK, format!("{name} — compared")).bold());
+    let said =
+        "a line for each partition (lag), broker (bytes in), topic or client; the panels of a row share one scale";
+    scene.text(Text::new((MARGIN, 66.0), 14.0, QUIET, said));
+    let (left, top) = (MARGIN + 92.0, TOP + 14.0);
+    let width = (WIDTH - MARGIN - left) / records.len() as f64;
+    let height = (HEIGHT - top - 24.0) / rows.len() as f64;
+    let seconds = records.iter().map(|record| record.sim_seconds).fold(1.0, f64::max);
+    for (row, (title, unit, runs)) in rows.iter().enumerate() {
+        let max = runs.iter().flatten().map(operations::peak).fold(0.0, f64::max);
+        let (unit, factor) = unit.multiple(max);
+        let values = ticks::upto(max / factor, 4);
+        let middle = top + (row as f64 + 0.5) * height;
+        scene.text(Text::new((MARGIN, middle), 13.0, INK, *title).bold());
+        scene.text(Text::new((MARGIN, middle + 17.0), SMALL, QUIET, unit));
+        for (column, (record, lines)) in records.iter().zip(runs).enumerate() {
+            let panel = Panel {
+                left: left + column as f64 * width + 56.0,
+                right: left + (column + 1) as f64 * width - 8.0,
+                top: top + row as f64 * height + 14.0,
+                bottom: top + (row + 1) as f64 * height - 8.0,
+                max: *values.last().expect("an axis has ticks"),
+                seconds,
+            };
+            panel.grid(&mut scene, record, &values);
+            if row == 0 {
+                panel.heading(&mut scene, record, panel.top - 12.0);
+            }
+            if row + 1 == rows.len() {
+                panel.times(&mut scene);
+            }
+            for (line, colour) in lines.iter().zip(OTHERS.into_iter().cycle()) {
+                let points = operations::points(line, record).map(|(time, value)| panel.at(time, value / factor));
+                scene.line(points.collect(), colour, 1.5);
+            }
+        }
     }
     scene
 }
@@ -106,8 +172,7 @@ impl Panel {
         (x, self.bottom - (self.bottom - self.top) * value / self.max)
     }
 
-    fn paint(&self, scene: &mut Scene, field: &Field<'_>, values: &[f64]) {
-        let record = field.record;
+    fn grid(&self, scene: &mut Scene, record: &RunRecord, values: &[f64]) {
         for fault in &record.faults {
             let (left, right) = (self.at(fault.from, 0.0).0, self.at(fault.to, 0.0).0);
             scene.rect(
@@ -123,18 +188,31 @@ impl Panel {
             scene.text(label.anchored(Anchor::End));
         }
         scene.line(vec![(self.left, self.bottom), (self.right, self.bottom)], AXIS, 1.5);
+    }
+
+    fn times(&self, scene: &mut Scene) {
         let times = ticks::times(self.seconds);
         let every = times.len().div_ceil(6).max(1);
         for (time, label) in times.into_iter().step_by(every) {
             let (x, y) = self.at(time, 0.0);
             scene.text(Text::new((x, y + 16.0), LABEL, QUIET, label).anchored(Anchor::Middle));
         }
+    }
+
+    fn heading(&self, scene: &mut Scene, record: &RunRecord, y: f64) {
         let name = record.scenario.rsplit('/').next().unwrap_or(&record.scenario);
         let room = self.right - self.left;
         // A long name gets smaller before it is cut.
         let size = (15.0 * room / text::width(name, 15.0, true)).floor().clamp(9.0, 15.0);
         let name = text::cut(name, size, true, room);
-        scene.text(Text::new((self.left, self.top - 24.0), size, INK, name).bold());
+        scene.text(Text::new((self.left, y), size, INK, name).bold());
+    }
+
+    fn paint(&self, scene: &mut Scene, field: &Field<'_>, values: &[f64]) {
+        let (record, room) = (field.record, self.right - self.left);
+        self.grid(scene, record, values);
+        self.times(scene);
+        self.heading(scene, record, self.top - 24.0);
         let said = match field.series.first() {
             Some((partition, _)) if field.peak() > 0 => {
                 format!("{partition}: peak lag {}", counted(field.peak(), "record"))

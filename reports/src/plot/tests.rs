@@ -483,6 +483,72 @@ fn runs_are_compared_in_one_picture() {
     apart("compared", &scene);
 }
 
+/// A run in which a second broker takes over half of the load, and a client is throttled meanwhile.
+fn operated() -> RunRecord {
+    use crate::record::{MoveSeries, NetworkSeries, Operations, ThrottleSeries};
+    let record = calm();
+    let buckets = 0..record.throughput.produced.len() as u64;
+    let series = |value: &dyn Fn(u64) -> u64| buckets.clone().map(value).collect::<Vec<u64>>();
+    let during = |value: u64| {
+        series(&|bucket| {
+            if (20..40).contains(&bucket) {
+                value * (40 - bucket)
+            } else {
+                0
+            }
+        })
+    };
+    let card = |node: &str, before: u64| NetworkSeries {
+        node: node.to_owned(),
+        received: series(&|bucket| if bucket < 40 { before } else { 6_000_000 }),
+        sent: series(&|bucket| if bucket < 40 { 2 * before } else { 12_000_000 }),
+    };
+    let operations = Operations {
+        network: vec![card("broker 1", 12_000_000), card("broker 2", 0)],
+        moves: vec![MoveSeries {
+            topic: "orders".to_owned(),
+            partitions: during(1),
+            records: during(1_000),
+        }],
+        throttles: vec![ThrottleSeries {
+            client: "batch".to_owned(),
+            millis: during(30),
+        }],
+    };
+    RunRecord { operations, ..record }
+}
+
+#[test]
+fn load_moves_and_throttles_have_plots_with_their_peaks() {
+    assert_eq!(operations::scenes(&calm()).count(), 0);
+    let expected = [
+        ("network-in", "12.0 MB/s"),
+        ("network-out", "24.0 MB/s"),
+        ("reassignment", "20,000"),
+        ("throttle-time", "600 ms"),
+    ];
+    let record = operated();
+    let scenes: Vec<_> = operations::scenes(&record).collect();
+    assert_eq!(scenes.len(), expected.len());
+    for ((file, scene), (name, peak)) in scenes.into_iter().zip(expected) {
+        assert_eq!(file, name);
+        assert!(scene.texts().any(|text| text.text == peak), "{name}");
+        apart(name, &scene.fitted());
+    }
+    let mut short = record;
+    short.operations.moves[0].records.pop();
+    assert!(matches!(short.validate(), Err(Invalid::Length { .. })));
+}
+
+#[test]
+fn runs_with_a_move_are_compared_in_columns() {
+    let scene = compare::scene("move", &[calm(), operated(), calm(), hot()]);
+    for row in ["Lag", "Bytes in", "Left to copy", "Throttle time"] {
+        assert_eq!(scene.texts().filter(|text| text.text == row).count(), 1, "{row}");
+    }
+    apart("columns", &scene);
+}
+
 #[test]
 #[ignore = "long"]
 fn the_files_are_what_their_names_say() {

@@ -86,6 +86,7 @@ pub(crate) fn sample() -> RunRecord {
             records: vec![1, 2, 1, 0],
         }],
         stable: Vec::new(),
+        operations: Default::default(),
         storage: vec![DiskSeries {
             node: "broker 1".into(),
             bytes: vec![4_096, 8_192, 8_192, 1_024],

@@ -723,7 +723,11 @@ pub trait Observer {
     /// The files of a node take up this many bytes of its disk from now on; so many of them are segments.
     fn stored(&mut self, _at: At, _node: NodeId, _bytes: u64, _segments: u64) {}
 
-    /// Whether to call [`Observer::stored`], which is due at every write. Asked once, at the start.
+    /// The network card of a broker or controller has carried so many bytes since the trial began. Called every half
+    /// second, and at the end.
+    fn carried(&mut self, _at: At, _node: NodeId, _received: u64, _sent: u64) {}
+
+    /// Whether to call [`Observer::stored`], which is due at every write, and [`Observer::carried`]. Asked once, at the start.
     fn wants_stored(&self) -> bool {
         true
     }

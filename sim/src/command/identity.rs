@@ -7,6 +7,7 @@ use std::sync::OnceLock;
 use twox_hash::XxHash3_64;
 
 use crate::load::files::Loaded;
+use crate::toml_file::sources::Sources;
 
 /// A hash of several texts as 16 hex digits, the same on every machine.
 #[must_use]
@@ -45,11 +46,28 @@ pub fn fingerprint(mut file: File) -> io::Result<u64> {
 #[must_use]
 pub fn scenario_key(loaded: &Loaded) -> String {
     let Loaded { scenario, sources, .. } = loaded;
+    let attachments = attachments(sources);
     let overrides = scenario.quirks.iter().chain(&scenario.allow).map(String::as_str);
     hash(
         [build(), &scenario.name]
             .into_iter()
             .chain(sources.texts())
+            .chain(attachments.iter().map(String::as_str))
             .chain(overrides),
     )
+}
+
+/// A hash of all files of a scenario.
+pub fn source(sources: &Sources) -> String {
+    hash(sources.texts().chain(attachments(sources).iter().map(String::as_str)))
+}
+
+/// A hash of each file of data.
+fn attachments(sources: &Sources) -> Vec<String> {
+    let contents = sources
+        .attachments()
+        .filter_map(|attachment| attachment.content.as_ref().ok());
+    contents
+        .map(|content| format!("{:016x}", XxHash3_64::oneshot(content)))
+        .collect()
 }

@@ -60,6 +60,14 @@ impl Path {
         matches!(self.0.first(), Some(Step::Key(key)) if key == top)
     }
 
+    /// How many steps it leads into the schedule of a group of producers: 1 to a change of their rate, 2 to a key of it.
+    pub fn depth_in_schedule(&self) -> usize {
+        match &self.0[..] {
+            [Step::Key(top), _, Step::Key(key), rest @ ..] if top == "producers" && key == "schedule" => rest.len(),
+            _ => 0,
+        }
+    }
+
     /// Whether it leads to a table of Kafka's settings.
     pub fn is_settings(&self) -> bool {
         self.key().is_some_and(|key| SETTINGS.contains(&key))
@@ -169,6 +177,8 @@ impl Document {
         let Ok(scenario) = self.read("", programs) else { return };
         let paths = self.values().into_iter().map(|(path, _)| path);
         let paths = paths.filter(|path| path.key().is_some() && !path.is_below("faults") && !keep(path));
+        // A schedule has no defaults, and may have hundreds of entries.
+        let paths = paths.filter(|path| path.depth_in_schedule() == 0);
         // A table is tried after its keys, when it may be empty.
         for path in paths.collect::<Vec<_>>().iter().rev() {
             let is_filled = |value: &Value| value.as_table().is_some_and(|table| !table.is_empty());

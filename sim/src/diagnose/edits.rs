@@ -125,6 +125,12 @@ pub(super) fn faults(document: &Document, _: Duration) -> Vec<Edit> {
     in_chunks(&document.items("faults").map(|(path, _)| path).collect::<Vec<_>>())
 }
 
+/// The changes of the producers' rates, in chunks.
+pub(super) fn rate_changes(document: &Document, _: Duration) -> Vec<Edit> {
+    let paths = document.values().into_iter().map(|(path, _)| path);
+    in_chunks(&paths.filter(|path| path.depth_in_schedule() == 1).collect::<Vec<_>>())
+}
+
 /// Each group of clients, service and topic.
 pub(super) fn named(document: &Document, _: Duration) -> Vec<Edit> {
     let items = NAMED.iter().flat_map(|list| document.items(list));

@@ -20,7 +20,14 @@ use crate::toml_file::writer::quoted;
 const SEEDS: [u64; 3] = [1, 4, 16];
 
 /// The passes that remove the most, which are worth the most seeds.
-const COARSE: [Pass; 5] = [edits::endings, edits::faults, edits::named, edits::amounts, edits::gaps];
+const COARSE: [Pass; 6] = [
+    edits::endings,
+    edits::faults,
+    edits::named,
+    edits::rate_changes,
+    edits::amounts,
+    edits::gaps,
+];
 
 /// The passes that mostly make the file shorter.
 const FINE: [Pass; 2] = [edits::settings, edits::keys];

@@ -1,15 +1,16 @@
 //! `include`: a scenario file says only how it differs from another.
 
 use core::ops::Range;
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use toml::de::DeTable;
 
 use super::shipped;
-use super::source_file::{canonical, read, show};
-use crate::scenario::keys;
+use super::source_file::{canonical, read, read_bytes, show};
+use crate::scenario::{keys, rate_file};
 use crate::toml_file::error::{Problem, ScenarioError};
-use crate::toml_file::sources::Sources;
+use crate::toml_file::sources::{Attachment, Sources};
 
 /// The longest chain of includes.
 const MOST_INCLUDES: usize = 32;
@@ -22,6 +23,7 @@ const MOST_CHAIN_BYTES: usize = 2 << 20;
 /// When the file itself cannot be read, or one of the others, or when the chain is a cycle or exceeds a limit.
 pub(super) fn with_included(file: &Path) -> Result<Sources, ScenarioError> {
     let mut sources = Sources::one(&show(file), &read(file)?);
+    attach_rate_files(&mut sources, file);
     let (mut file, mut seen) = (file.to_owned(), vec![canonical(file)]);
     while let Some((name, span)) = included(sources.last()) {
         let next = beside(&file, &name);
@@ -40,6 +42,7 @@ pub(super) fn with_included(file: &Path) -> Result<Sources, ScenarioError> {
                 }
                 Ok(text) => {
                     sources.include(&show(&next), &text);
+                    attach_rate_files(&mut sources, &next);
                     seen.push(canonical(&next));
                     file = next;
                     continue;
@@ -52,6 +55,25 @@ pub(super) fn with_included(file: &Path) -> Result<Sources, ScenarioError> {
         return Err(ScenarioError::Invalid { sources, problems });
     }
     Ok(sources)
+}
+
+/// Reads the files of rates that the last of the sources names, which is `file`.
+fn attach_rate_files(sources: &mut Sources, file: &Path) {
+    let mut known = BTreeMap::new();
+    for (name, place) in rate_file::named_in(sources.last()) {
+        let attachment = known.entry(name).or_insert_with_key(|name| {
+            let path = file.parent().unwrap_or(Path::new("")).join(name);
+            let content = read_bytes(&path, rate_file::MOST_BYTES);
+            Attachment {
+                path: show(&path),
+                content: content.map(Into::into).map_err(|error| match error {
+                    ScenarioError::TooLarge { path, bytes, .. } => format!("{path} is too large: it has {bytes} bytes"),
+                    error => error.to_string(),
+                }),
+            }
+        });
+        sources.attach(place, attachment.clone());
+    }
 }
 
 /// What the text of a file includes, and where it says so.

@@ -10,16 +10,24 @@ use crate::toml_file::error::ScenarioError;
 /// The largest file that is read.
 pub const MOST_BYTES: u64 = 1 << 20;
 
-/// The file's text. Its size is asked before its content, and no more than the limit is ever read.
+/// The text of a file.
 pub(super) fn read(path: &Path) -> Result<String, ScenarioError> {
     if let Some(text) = shipped::filter(path).and_then(shipped::text) {
         return Ok(text.to_owned());
     }
+    String::from_utf8(read_bytes(path, MOST_BYTES)?).map_err(|error| ScenarioError::NotUtf8 {
+        path: show(path),
+        offset: error.utf8_error().valid_up_to(),
+    })
+}
+
+/// The content of a file. Its size is asked first, and no more than the limit is ever read.
+pub(super) fn read_bytes(path: &Path, limit: u64) -> Result<Vec<u8>, ScenarioError> {
     let failed = |error: io::Error| unreadable(path, &error);
     let too_large = |bytes| ScenarioError::TooLarge {
         path: show(path),
         bytes,
-        limit: MOST_BYTES,
+        limit,
     };
     let metadata = fs::metadata(path).map_err(failed)?;
     if metadata.is_dir() {
@@ -28,22 +36,19 @@ pub(super) fn read(path: &Path) -> Result<String, ScenarioError> {
     if !metadata.is_file() {
         return Err(ScenarioError::NotAFile { path: show(path) });
     }
-    if metadata.len() > MOST_BYTES {
+    if metadata.len() > limit {
         return Err(too_large(metadata.len()));
     }
     let mut bytes = Vec::new();
     File::open(path)
         .map_err(failed)?
-        .take(MOST_BYTES + 1)
+        .take(limit + 1)
         .read_to_end(&mut bytes)
         .map_err(failed)?;
-    if bytes.len() as u64 > MOST_BYTES {
+    if bytes.len() as u64 > limit {
         return Err(too_large(bytes.len() as u64));
     }
-    String::from_utf8(bytes).map_err(|error| ScenarioError::NotUtf8 {
-        path: show(path),
-        offset: error.utf8_error().valid_up_to(),
-    })
+    Ok(bytes)
 }
 
 /// The file without links on its path. One that leads nowhere stands for itself: its reading says what is wrong.

@@ -10,7 +10,9 @@ use broker_core::protocol::RecordBatch;
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::{self, Event, ReplicaRole, StartCause};
 use broker_core::types::{NodeId, Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
-use reports::record::{DiskSeries, FaultBand, GroupSeries, LagSeries, LatencySeries, StableSeries, Throughput};
+use reports::record::{
+    DiskSeries, FaultBand, GroupSeries, LagSeries, LatencySeries, Operations, StableSeries, Throughput,
+};
 
 use crate::history::{
     At, Entry, Environment, Observer, PolledRecord, ProcessEnded, SendFailed, SendUnknown, SendsOk, SimTime, Sought,
@@ -20,6 +22,7 @@ use crate::scenario::measures::Quantity;
 
 mod groups;
 mod measured;
+mod operations;
 mod progress;
 mod steps;
 mod times;
@@ -28,6 +31,7 @@ mod work;
 
 use groups::Groups;
 pub use measured::Length;
+use operations::{Network, Throttles};
 use progress::{Position, Progress, Reader};
 use steps::Steps;
 pub use times::{Timer, Times};
@@ -56,6 +60,8 @@ pub struct Metrics {
     read_committed: SortedSet<NodeId>,
     /// What each node has on its disk.
     disks: SortedMap<NodeId, Stored>,
+    network: Network,
+    throttles: Throttles,
     open: SortedMap<(NodeId, Held), SimTime>,
     bands: Vec<FaultBand>,
     healed: Option<SimTime>,
@@ -80,6 +86,8 @@ pub struct Series {
     pub storage: Vec<DiskSeries>,
     /// The last stable offset of each partition that had transactions.
     pub stable: Vec<StableSeries>,
+    /// The load of brokers, reassignments and throttling.
+    pub operations: Operations,
     /// How long records took.
     pub latencies: Vec<LatencySeries>,
     /// The same, time by time.
@@ -146,6 +154,8 @@ impl Metrics {
             has_transactions: false,
             read_committed: SortedSet::new(),
             disks: SortedMap::new(),
+            network: Network::default(),
+            throttles: Throttles::default(),
             open: SortedMap::new(),
             bands: Vec::new(),
             healed: None,
@@ -221,6 +231,16 @@ impl Metrics {
                 of_topic.add(bucket, count);
             });
         }
+        let operations = Operations {
+            network: self
+                .network
+                .series(buckets, bucket_seconds, |node| self.node_name(node)),
+            throttles: self.throttles.series(buckets, |node| match self.clients.get(&node) {
+                Some(group) => self.groups[*group].clone(),
+                None => self.program_name(node),
+            }),
+            ..Operations::default()
+        };
         let (produced, consumed) = (self.work.total(Quantity::Sent), self.work.total(Quantity::Consumed));
         let mut counts = self.work.by_name(&self.groups);
         counts.extend(of_topics.into_iter().map(|(of, counts)| (of, counts.0)));
@@ -228,6 +248,7 @@ impl Metrics {
             lag,
             groups,
             storage,
+            operations,
             stable: stable.into_iter().map(|(_, series)| series).collect(),
             latencies: times.series(&self.clock, buckets),
             times,
@@ -265,6 +286,11 @@ impl Observer for Metrics {
         stored.segments.set(bucket, segments as i64);
     }
 
+    fn carried(&mut self, at: At, node: NodeId, received: u64, sent: u64) {
+        let bucket = self.bucket_at(at.time);
+        self.network.set(bucket, node, received, sent);
+    }
+
     fn fact(&mut self, at: At, node: NodeId, event: &Event) {
         match event {
             Event::HighWatermarkChanged(trace::HighWatermarkChanged {
@@ -286,6 +312,12 @@ impl Observer for Metrics {
             Event::FetchServed(fact) if fact.stable.is_some() => {
                 self.read_committed.insert(fact.reader);
                 self.consumer_groups.reads_committed(fact.reader);
+            }
+            Event::ClientThrottled(fact) => {
+                let first = self.bucket_at(at.time);
+                let last = self.clock.of(at.time + fact.delay).min(first + Metrics::MAX_BUCKETS);
+                self.throttles
+                    .add(fact.client, first..last + 1, fact.delay.as_millis() as u64);
             }
             Event::LogStartRaised(trace::LogStartRaised {
                 cause: StartCause::Age | StartCause::Size,
@@ -560,6 +592,8 @@ impl Metrics {
         while time.0.div_ceil(self.clock.width) > Metrics::MAX_BUCKETS as u64 {
             self.clock.width *= 2;
             self.work.halve();
+            self.network.halve();
+            self.throttles.halve();
             self.consumer_groups.halve();
             let positions = self.positions.values_mut().map(|position| &mut position.steps);
             positions.for_each(Steps::halve);

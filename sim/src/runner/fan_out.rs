@@ -74,6 +74,7 @@ impl Observer for FanOut {
         fn traffic(at: At, link: Link, traffic: Traffic<'_>);
         fn look(at: At, awaited: &[NodeId], hindered: &[NodeId]);
         fn stored(at: At, node: NodeId, bytes: u64, segments: u64);
+        fn carried(at: At, node: NodeId, received: u64, sent: u64);
         fn congested(at: At);
         fn node_congested(at: At, node: NodeId, until: SimTime);
     }

@@ -121,6 +121,10 @@ impl Observer for FromWire {
         self.observers.stored(at, node, bytes, segments);
     }
 
+    fn carried(&mut self, at: At, node: NodeId, received: u64, sent: u64) {
+        self.observers.carried(at, node, received, sent);
+    }
+
     fn wants_stored(&self) -> bool {
         self.observers.wants_stored()
     }

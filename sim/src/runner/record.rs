@@ -48,6 +48,7 @@ pub(super) fn record_of(
             .collect(),
         storage: series.storage,
         stable: series.stable,
+        operations: series.operations,
         disk_size: scenario.cluster.hardware.disk_size,
         latencies: series.latencies,
     }

@@ -61,6 +61,7 @@ pub fn scaled(scenario: &Scenario, factor: f64) -> Scenario {
     let mut scenario = scenario.clone();
     for producer in &mut scenario.producers {
         producer.rate *= factor;
+        producer.schedule.iter_mut().for_each(|change| change.rate *= factor);
     }
     let limits = &mut scenario.limits;
     for limit in [&mut limits.events, &mut limits.records, &mut limits.memory] {
@@ -70,11 +71,14 @@ pub fn scaled(scenario: &Scenario, factor: f64) -> Scenario {
 }
 
 /// The scenario as it is after a long time: its page caches are nearly full. Its load lasts for `duration`, or else long
-/// enough for a steady state.
+/// enough for a steady state. A rate that changes stays at its peak, and a key that becomes hot is hot throughout.
 pub(crate) fn sustained(scenario: &Scenario, duration: Option<Duration>) -> Scenario {
     let mut sustained = scenario.clone();
     sustained.duration = duration.unwrap_or(scenario.duration.max(last_start(scenario) + LEAST_LOAD));
     for group in &mut sustained.producers {
+        group.rate = group.peak_rate(scenario.duration);
+        group.schedule.clear();
+        (group.keys.start, group.keys.stop) = (None, None);
         group.stop = group.stop.filter(|stop| *stop < scenario.duration);
     }
     let times = sustained.duration.div_duration_f64(scenario.duration).max(1.0);
@@ -108,17 +112,15 @@ pub(crate) fn final_rate(scenario: &Scenario) -> f64 {
         .producers
         .iter()
         .filter(|group| group.start < scenario.duration && group.stop.is_none_or(|stop| stop >= scenario.duration));
-    sending.map(|group| f64::from(group.count) * group.rate).sum()
+    sending
+        .map(|group| f64::from(group.count) * group.peak_rate(scenario.duration))
+        .sum()
 }
 
 /// How many records a second the producers are to send together, on average between these times.
 #[must_use]
 pub fn offered(scenario: &Scenario, from: Duration, until: Duration) -> f64 {
-    let of_group = |group: &ProducerGroup| {
-        let stop = group.stop.map_or(until, |stop| stop.min(until));
-        let active = stop.saturating_sub(group.start.max(from));
-        f64::from(group.count) * group.rate * active.as_secs_f64()
-    };
+    let of_group = |group: &ProducerGroup| group.records(from, until);
     let records: f64 = scenario.producers.iter().map(of_group).sum();
     records / (until - from).as_secs_f64()
 }

@@ -530,10 +530,7 @@ fn loads(contract: &Contract, names: &SortedMap<NodeId, String>) -> SortedMap<No
 
 /// About how many records the producers will send, so that the list of them need not be moved as it grows.
 fn expected(contract: &Contract) -> usize {
-    let of_group = |group: &ProducerGroup| {
-        let stop = group.stop.unwrap_or(contract.duration).min(contract.duration);
-        f64::from(group.count) * group.rate * stop.saturating_sub(group.start).as_secs_f64()
-    };
+    let of_group = |group: &ProducerGroup| group.records(core::time::Duration::ZERO, contract.duration);
     let records: f64 = contract.producers.iter().map(of_group).sum();
     (records * 1.1).min(1e6) as usize
 }

@@ -446,6 +446,8 @@ pub fn scenario(contract: Contract) -> Scenario {
             }),
             tombstones: 0.0,
             rate: 1.0,
+            schedule: Vec::new(),
+            rate_file: None,
             record_size: 9,
             compression_ratio: None,
             keys: Keys::None.into(),

@@ -59,7 +59,11 @@ pub fn estimate(scenario: &Scenario) -> Cost {
         let stop = group.stop.unwrap_or(scenario.duration).min(scenario.duration);
         let span = stop.saturating_sub(group.start).as_secs_f64();
         let linger = Duration::from_millis(group.config.linger_ms).as_secs_f64();
-        let rate = group.rate / group.topics.len().max(1) as f64;
+        let rate = match group.schedule.is_empty() || span == 0.0 {
+            true => group.rate,
+            false => group.records(group.start, stop) / f64::from(group.count) / span,
+        };
+        let rate = rate / group.topics.len().max(1) as f64;
         for topic in scenario
             .topics
             .iter()

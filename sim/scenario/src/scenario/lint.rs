@@ -158,7 +158,7 @@ impl Lint<'_> {
         let mut producers = scenario.producers.iter();
         if scenario.has_unknown_traffic() {
             // Real clients may send and read anything.
-        } else if producers.clone().all(|group| group.rate == 0.0) {
+        } else if producers.clone().all(|group| group.highest_rate() == 0.0) {
             self.add(
                 "producers",
                 "no record is ever sent, so nothing can be lost or found",

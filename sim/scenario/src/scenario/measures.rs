@@ -106,6 +106,9 @@ pub enum Quantity {
     Gap,
     Pause,
     Unowned,
+    BytesIn,
+    BytesOut,
+    ThrottleTime,
 }
 
 /// How a quantity is read.
@@ -299,6 +302,30 @@ impl Quantity {
             Reading::Time,
             "ms",
             "the longest time in which a partition had no owner in a consumer group that had owned it",
+        ),
+        (
+            Quantity::BytesIn,
+            "bytes_in",
+            Whose::Broker,
+            Reading::Rate,
+            "MB/s",
+            "millions of bytes that a broker receives, from clients and by replication",
+        ),
+        (
+            Quantity::BytesOut,
+            "bytes_out",
+            Whose::Broker,
+            Reading::Rate,
+            "MB/s",
+            "millions of bytes that a broker sends, to clients and by replication",
+        ),
+        (
+            Quantity::ThrottleTime,
+            "throttle_time",
+            Whose::Programs,
+            Reading::Level,
+            "ms",
+            "the longest time for which a quota makes programs wait, in milliseconds; 0 while none does",
         ),
     ];
 

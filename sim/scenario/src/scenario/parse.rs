@@ -153,7 +153,7 @@ impl Cases {
     }
 
     fn read(&self, document: &DeTable<'_>, seed: u64) -> Result<Case, Vec<Problem>> {
-        read_case(&self.name, document, &self.own, self.imposed, seed)
+        read_case(&self.name, &self.sources, document, &self.own, self.imposed, seed)
     }
 
     /// The cases of those of `seeds` that can be read, possible or not. The text is parsed at most once.

@@ -6,6 +6,8 @@ use broker_core::config::ProducerConfig;
 use sim_schemas::Serializer;
 
 use super::clients::{CLIENTS_NAME, PRODUCER_SETTINGS};
+use super::rate::{self, MOST_RATE, RATE_CHANGE, RateChange, RateCurve, nanos};
+use super::rate_file::{RATE_FILE, RateFile};
 use super::record_keys::{KEYS, Keys, RecordKeys};
 use super::template::{self, Template};
 use super::topic::Topic;
@@ -13,7 +15,7 @@ use super::transactions::{self, Transactions};
 use crate::toml_file::keys::Rule;
 use crate::toml_file::reader::Table;
 use crate::toml_file::section::{Field as _, derived, optional, section, settings, together, value as binding};
-use crate::toml_file::writer::{Written, list, quoted, text, texts};
+use crate::toml_file::writer::{Written, float, list, quoted, text, texts};
 
 section! {
     /// Equal producers.
@@ -22,6 +24,7 @@ section! {
         meaning: "a group of identical producers",
         rules: &[
             Rule::ExactlyOne(&["topic", "topics"]),
+            Rule::ExactlyOne(&["rate", "rate_file"]),
             Rule::Excludes("value", &["values", "values_file"]),
             Rule::Excludes("values", &["values_file"]),
         ],
@@ -35,8 +38,14 @@ section! {
         key("topic", String, Words("none: it or `topics` must be given"), "where they send to"),
         key("topics", NonEmpty(&String), Words("`topic` alone"),
             "several topics to send to in turn, instead of `topic`");
-    rate: f64,
-        key("rate", Number(0.0, 1e9), Required, "records per second, per producer");
+    rate: f64 => together(read_rate, |rate: &f64, written| written.put("rate", float(*rate))),
+        key("rate", Number(0.0, MOST_RATE), Words("none: it or `rate_file` must be given"),
+            "records per second, per producer");
+    schedule: Vec<RateChange> => binding(rate::read, |changes| rate::write(changes)),
+        key("schedule", Tables(&RATE_CHANGE), Value("[]"), "how the rate changes: steps, ramps and bursts");
+    /// Reading a scenario replaces it with `rate` and `schedule`.
+    rate_file: Option<RateFile> => optional(RateFile::read, RateFile::write),
+        key("rate_file", Table(&RATE_FILE), Words("none"), "a CSV file that gives the rate over time, instead of `rate`");
     record_size: u32,
         key("record_size", Bytes(8, 100 << 20), Value("100"), "bytes of a record's value, at least 8");
     compression_ratio: Option<f64>,
@@ -106,6 +115,38 @@ impl ProducerGroup {
     #[must_use]
     pub fn config_of(&self, number: u32) -> ProducerConfig {
         transactions::numbered(&self.config, number)
+    }
+
+    /// The rate of each of them over time, whatever their `start` and `stop`.
+    #[must_use]
+    pub fn rate_curve(&self) -> RateCurve {
+        RateCurve::new(self.rate, &self.schedule)
+    }
+
+    /// How many records all of them are to send between two times, on average.
+    #[must_use]
+    pub fn records(&self, from: Duration, until: Duration) -> f64 {
+        let (from, until) = (self.start.max(from), self.stop.map_or(until, |stop| stop.min(until)));
+        match self.schedule.is_empty() {
+            true => f64::from(self.count) * self.rate * until.saturating_sub(from).as_secs_f64(),
+            false => f64::from(self.count) * self.rate_curve().records(nanos(from), nanos(until)),
+        }
+    }
+
+    /// The highest rate of each of them in a scenario of this duration.
+    #[must_use]
+    pub fn peak_rate(&self, duration: Duration) -> f64 {
+        let until = self.stop.map_or(duration, |stop| stop.min(duration));
+        match self.schedule.is_empty() {
+            true => self.rate,
+            false => self.rate_curve().peak(nanos(self.start), nanos(until)),
+        }
+    }
+
+    /// The highest rate that its keys name, whenever that applies.
+    #[must_use]
+    pub fn highest_rate(&self) -> f64 {
+        self.schedule.iter().map(|change| change.rate).fold(self.rate, f64::max)
     }
 
     /// The templates of its values, which are used in turn. Without any, values have Trial's marker.
@@ -190,6 +231,18 @@ fn default_keys(topics: &[String], all: &[Topic]) -> RecordKeys {
         true => Keys::Uniform { count: 1_000 }.into(),
         false => Keys::None.into(),
     }
+}
+
+/// `rate`, unless a file gives it.
+fn read_rate(table: &Table<'_>) -> Option<f64> {
+    if table.get("rate_file").is_none() {
+        return table.required("rate")?.number();
+    }
+    table.get("rate")?.problem(
+        "`rate` and `rate_file` exclude each other",
+        "remove `rate`; `scale` in `rate_file` multiplies the rates of the file",
+    );
+    None
 }
 
 /// `values`, and the conflicts among the keys that give values.

@@ -3,13 +3,13 @@
 
 use toml::de::DeTable;
 
-use super::{Evidence, Scenario, TOP, Time, keys, validate};
+use super::{Evidence, Scenario, TOP, Time, keys, rate_file, validate};
 use crate::toml_file::dotted::join_keys;
 use crate::toml_file::draws::{Draws, Numbers, draw};
 use crate::toml_file::error::Problem;
 use crate::toml_file::overlay::overlay;
 use crate::toml_file::reader::{Marks, Notes, Table};
-use crate::toml_file::sources::Sources;
+use crate::toml_file::sources::{Attachment, Sources};
 
 /// Among the marks of a scenario in which user-defined programs take part.
 pub(super) const USER_PROGRAMS: &str = "#programs";
@@ -45,6 +45,7 @@ pub(super) struct Imposed {
 /// What is wrong for every seed that draws it.
 pub(super) fn read_case(
     name: &str,
+    sources: &Sources,
     document: &DeTable<'_>,
     own: &[(String, u32)],
     imposed: Imposed,
@@ -78,12 +79,39 @@ pub(super) fn read_case(
     if !problems.is_empty() {
         return Err(problems);
     }
+    read_rate_files(&mut scenario, sources, &marks).map_err(|problem| vec![problem])?;
     scenario.register_schemas(&marks).map_err(|problem| vec![problem])?;
     Ok(Case {
         conflicts: validate::problems(&scenario, &marks, own),
         parsed: Parsed { scenario, marks },
         draws,
     })
+}
+
+/// Replaces each `rate_file` with the steps that it gives. Those of a `schedule` come on top.
+fn read_rate_files(scenario: &mut Scenario, sources: &Sources, marks: &Marks) -> Result<(), Problem> {
+    for (index, group) in scenario.producers.iter_mut().enumerate() {
+        let Some(file) = group.rate_file.take() else { continue };
+        let span = validate::place(marks, &format!("producers.{index}.rate_file.path"));
+        let problem = |message: String, hint: &str| Problem::new(span.clone(), message).hint(hint);
+        let Some(Attachment { path, content }) = sources.attachment(span.start) else {
+            let hint = "load the scenario from a file, or give the rates in `schedule`";
+            return Err(problem("only a scenario file can name a `rate_file`".to_owned(), hint));
+        };
+        let content = content.as_ref().map_err(|why| {
+            let hint = format!(
+                "give a CSV file of at most {} MiB, relative to the file that names it",
+                rate_file::MOST_BYTES >> 20
+            );
+            problem(why.clone(), &hint)
+        })?;
+        let mut steps = file
+            .steps(content, group.count, group.start..group.end(scenario.duration))
+            .map_err(|why| problem(format!("cannot use {path}: {}", why.message), &why.hint))?;
+        group.rate = steps.remove(0).rate;
+        group.schedule.extend(steps);
+    }
+    Ok(())
 }
 
 /// A file laid over those that it includes.

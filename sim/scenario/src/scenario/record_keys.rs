@@ -1,5 +1,7 @@
 //! `keys` of producers: which keys their records have.
 
+use core::time::Duration;
+
 use crate::toml_file::keys::{Rule, belongs};
 use crate::toml_file::reader::{Table, Value};
 use crate::toml_file::section::{section, together};
@@ -14,6 +16,8 @@ section! {
         rules: &[
             belongs("exponent", "distribution", &["zipf"], &[]),
             belongs("share", "distribution", &["hot"], &[]),
+            belongs("start", "distribution", &["hot"], &[]),
+            belongs("stop", "distribution", &["hot"], &[]),
             Rule::Excludes("salted", &["compound"]),
         ],
     }
@@ -29,9 +33,19 @@ section! {
         key("compound", Whole(1, 1_000_000), Words("none: the key as it is"),
             "adds a second field with this many values to each key, so that a hot key spreads and each pair keeps \
              its order");
+    start: Option<Duration>,
+        key("start", Duration, Words("from the beginning"), "of `hot`: when the key becomes hot; until then keys are uniform");
+    stop: Option<Duration>,
+        key("stop", Duration, Words("never"), "of `hot`: when keys become uniform again");
 }
 
 impl RecordKeys {
+    /// Whether a hot key is hot at this time of the scenario.
+    #[must_use]
+    pub fn is_hot_at(&self, time: Duration) -> bool {
+        self.start.is_none_or(|start| start <= time) && self.stop.is_none_or(|stop| time < stop)
+    }
+
     /// Reads `"none"`, or a table.
     pub(super) fn read_value(value: &Value<'_>) -> Option<RecordKeys> {
         if value.is_table() {
@@ -58,8 +72,10 @@ impl RecordKeys {
 
 impl From<Keys> for RecordKeys {
     fn from(distribution: Keys) -> RecordKeys {
-        let strategy = KeyStrategy::Plain;
-        RecordKeys { distribution, strategy }
+        RecordKeys {
+            distribution,
+            ..RecordKeys::default()
+        }
     }
 }
 

@@ -208,6 +208,7 @@ fn add_rule(schema: &mut Value, section: &Section, rule: Rule) {
     match rule {
         // They are among no properties, and so refused.
         Rule::Planned(_) | Rule::Refused(_) => {}
+        Rule::ExactlyOne(keys) if schema.get("oneOf").is_some() => add_demand(schema, json!({ "oneOf": each(keys) })),
         Rule::ExactlyOne(keys) => schema["oneOf"] = each(keys),
         Rule::AtLeastOne(keys) => schema["anyOf"] = each(keys),
         Rule::Excludes(key, others) => {
@@ -231,12 +232,16 @@ fn add_rule(schema: &mut Value, section: &Section, rule: Rule) {
             schema["dependentSchemas"][key] = has_words(words);
             if !required_by.is_empty() {
                 let demand = json!({ "if": has_words(required_by), "then": { "required": [key] } });
-                match schema["allOf"].as_array_mut() {
-                    Some(demands) => demands.push(demand),
-                    None => schema["allOf"] = json!([demand]),
-                }
+                add_demand(schema, demand);
             }
         }
+    }
+}
+
+fn add_demand(schema: &mut Value, demand: Value) {
+    match schema["allOf"].as_array_mut() {
+        Some(demands) => demands.push(demand),
+        None => schema["allOf"] = json!([demand]),
     }
 }
 

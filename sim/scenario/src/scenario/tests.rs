@@ -4,6 +4,7 @@ mod cases;
 mod lint;
 mod notes;
 mod programs;
+mod rates;
 mod records;
 mod security;
 mod settings;
@@ -79,9 +80,11 @@ fn the_full_file_really_has_every_key() {
     };
     for section in sections() {
         for key in section.keys {
-            // A cluster has either kind of controllers, and the full file needs no other.
+            // A cluster has either kind of controllers, and the full file needs no other: those keys are in comments.
             assert!(
-                has(key.name) || ["dedicated_controllers", INCLUDE].contains(&key.name),
+                has(key.name)
+                    || ["dedicated_controllers", "rate_file", INCLUDE].contains(&key.name)
+                    || section.name == "producers.rate_file",
                 "full.toml lacks `{}` of `{}`",
                 key.name,
                 section.name

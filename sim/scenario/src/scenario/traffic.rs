@@ -146,7 +146,7 @@ impl Scenario {
     /// The producers that send records to a topic.
     pub(super) fn writers<'a>(&'a self, topic: &'a Topic) -> impl Iterator<Item = &'a ProducerGroup> + Clone {
         let producers = self.producers.iter();
-        producers.filter(|group| group.rate > 0.0 && group.topics.contains(&topic.name))
+        producers.filter(|group| group.highest_rate() > 0.0 && group.topics.contains(&topic.name))
     }
 
     /// Whether workers write to a topic, at a rate that the settings do not tell.
@@ -178,9 +178,9 @@ impl Scenario {
 }
 
 impl ProducerGroup {
-    /// Records per second to each of its topics, from all instances together.
+    /// Records per second to each of its topics, from all instances together, at their highest rate.
     pub(super) fn rate_per_topic(&self) -> f64 {
-        self.rate * f64::from(self.count) / self.topics.len() as f64
+        self.highest_rate() * f64::from(self.count) / self.topics.len() as f64
     }
 
     /// Bytes of values per second to each of its topics, before compression.
@@ -222,7 +222,7 @@ impl ProducerGroup {
             return 0.0;
         };
         match self.keys.distribution {
-            Keys::Hot { share, .. } if count > 1 => share,
+            Keys::Hot { share, .. } if count > 1 && self.keys.start.or(self.keys.stop).is_none() => share,
             Keys::Zipf { exponent, .. } => {
                 // Beyond the first keys, an integral bounds the sum of the weights from above.
                 let summed = count.min(1_000);

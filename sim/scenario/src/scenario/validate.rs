@@ -2,6 +2,7 @@
 
 mod measures;
 mod programs;
+mod rates;
 mod security;
 mod transactions;
 mod workers;
@@ -47,7 +48,9 @@ pub fn problems(scenario: &Scenario, marks: &Marks, own: &[(String, u32)]) -> Ve
     judge.pipelines();
     judge.backpressure();
     judge.client_names();
-    judge.load();
+    if judge.rates() {
+        judge.load();
+    }
     judge.faults();
     judge.nemesis();
     judge.measures();
@@ -342,12 +345,15 @@ impl Judge<'_> {
         let scenario = self.scenario;
         let mut records = 0.0;
         for (index, group) in scenario.producers.iter().enumerate() {
-            let stop = group.stop.unwrap_or(scenario.duration).min(scenario.duration);
-            records += group.rate * f64::from(group.count) * stop.saturating_sub(group.start).as_secs_f64();
+            records += group.records(Duration::ZERO, scenario.duration);
             if records > scenario.limits.records as f64 {
                 let message = format!("the producers would send about {records:.0} records, above the limit");
                 let hint = format!(
-                    "lower `rate`, or raise `records` in `[limits]` above {}",
+                    "lower {}, or raise `records` in `[limits]` above {}",
+                    match self.marks.contains_key(&format!("producers.{index}.rate_file")) {
+                        true => "`scale` in `rate_file`",
+                        false => "`rate`",
+                    },
                     show_count(scenario.limits.records)
                 );
                 self.add(&format!("producers.{index}.rate"), message, hint);

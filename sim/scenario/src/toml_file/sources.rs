@@ -1,6 +1,7 @@
 //! A file together with those that it includes.
 
 use core::ops::Range;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::excerpt::excerpt;
@@ -12,6 +13,17 @@ use super::excerpt::excerpt;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Sources {
     files: Vec<Source>,
+    /// By the place where their names begin.
+    attachments: BTreeMap<usize, Attachment>,
+}
+
+/// A file of data that one of the texts names.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Attachment {
+    /// For messages.
+    pub path: String,
+    /// Its bytes, or why they could not be read.
+    pub content: Result<Arc<[u8]>, String>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -27,7 +39,10 @@ impl Sources {
     /// A file that includes no other. `path` is for messages.
     #[must_use]
     pub fn one(path: &str, text: &str) -> Sources {
-        let mut sources = Sources { files: Vec::new() };
+        let mut sources = Sources {
+            files: Vec::new(),
+            attachments: BTreeMap::new(),
+        };
         sources.include(path, text);
         sources
     }
@@ -44,6 +59,22 @@ impl Sources {
             start,
             text: (padding + text).into(),
         });
+    }
+
+    /// Adds the file whose name begins at this place.
+    pub fn attach(&mut self, place: usize, attachment: Attachment) {
+        self.attachments.insert(place, attachment);
+    }
+
+    /// The file whose name begins at this place.
+    #[must_use]
+    pub fn attachment(&self, place: usize) -> Option<&Attachment> {
+        self.attachments.get(&place)
+    }
+
+    /// All files of data, in the order of their places.
+    pub fn attachments(&self) -> impl Iterator<Item = &Attachment> {
+        self.attachments.values()
     }
 
     /// The path of the file itself.

@@ -355,6 +355,16 @@ fn every_word_behind_a_key_is_explained() {
             "producers.keys.distribution" => {
                 is_read(&with("producers", &format!("keys = {{ {example}, count = 10 }}")));
             }
+            key if key.starts_with("producers.rate_file") => {
+                let file = format!("rate_file = {{ path = \"a.csv\", {example} }}");
+                let producers = format!("producers = [{{ name = \"f\", topic = \"orders\", {file} }}]");
+                // The file is asked for once its keys have been read.
+                let error = parse("example", "example.toml", &producers).expect_err("text has no files");
+                assert!(
+                    error.render(false).contains("only a scenario file can name"),
+                    "{example}"
+                );
+            }
             key if key.starts_with("consumers.schedule") => {
                 let then = match key.ends_with(".pause") {
                     true => ", { at = \"6s\", resume = \"all\" }",

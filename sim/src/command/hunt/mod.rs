@@ -241,7 +241,7 @@ fn open(args: &HuntArgs, scenarios: &[Loaded], voice: &mut Voice) -> Result<Corp
     }
     let (stored_cases, stored_trials) = (corpus.cases(), corpus.trials());
     for loaded in scenarios {
-        let source = identity::hash(loaded.sources.texts());
+        let source = identity::source(&loaded.sources);
         corpus.rebase(&loaded.scenario.name, source, identity::scenario_key(loaded));
     }
     if stored_cases > 0 {

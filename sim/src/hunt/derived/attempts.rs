@@ -110,7 +110,7 @@ impl Odd {
             .iter()
             .filter(|topic| group.topics.contains(&topic.name));
         group.has_templates()
-            && group.rate > 0.0
+            && group.highest_rate() > 0.0
             && match self {
                 Odd::Tombstones => group.keys.distribution != Keys::None,
                 Odd::MissingKeys => !topics.any(|topic| topic.config.cleanup_policy.compacts()),
@@ -124,7 +124,7 @@ impl Odd {
                 continue;
             }
             let (group, duration) = (&mut scenario.producers[index], ODD_SPAN.as_secs_f64());
-            let share = ((ODD_RECORDS / (group.rate * duration) * 1e3).ceil() / 1e3).min(0.5);
+            let share = ((ODD_RECORDS / (group.highest_rate() * duration) * 1e3).ceil() / 1e3).min(0.5);
             let odd = || OddRecords {
                 missing_keys: 0.0,
                 duplicates: 0.0,

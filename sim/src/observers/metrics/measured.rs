@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use broker_core::sorted::SortedMap;
 use reports::numbers::{decimal, time};
-use reports::record::{DiskSeries, GroupSeries, Measured};
+use reports::record::{GroupSeries, Measured};
 
 use super::Series;
 use super::times::{Time, rank};
@@ -54,6 +54,7 @@ impl Series {
             None => format!("{what} was never measured, {bounds} wanted{space}{window}"),
             Some(Figure { value, at }) => {
                 let shown = |value: f64| match measure.quantity.reading() {
+                    Reading::Rate if measure.quantity.unit() == "MB/s" => format!("{} MB/s", decimal(value)),
                     Reading::Rate => format!("{}/s", decimal(value)),
                     Reading::Time => time(value),
                     Reading::Level | Reading::Count => decimal(value),
@@ -122,6 +123,14 @@ impl Series {
             is_there.then(|| sum(&mut all.iter().map(Vec::as_slice)))
         };
         let whole = |rates: &[f64]| rates.iter().map(|rate| (rate * self.bucket_seconds).round()).collect();
+        // The sum of the series with the name that is asked for, in a unit of this size.
+        let of_named = |series: &mut dyn Iterator<Item = (&String, &Vec<u64>)>, unit: f64| {
+            let named = series.filter(|(name, _)| of.is_none_or(|of| of == *name));
+            let in_unit = |values: &Vec<u64>| values.iter().map(|value| *value as f64 / unit).collect();
+            let all: Vec<Vec<f64>> = named.map(|(_, values)| in_unit(values)).collect();
+            (of.is_none() || !all.is_empty()).then(|| sum(&mut all.iter().map(Vec::as_slice)))
+        };
+        let network = self.operations.network.iter();
         match quantity {
             Quantity::Lag => self.lag_of(of?),
             Quantity::Sent | Quantity::Acked | Quantity::Consumed | Quantity::Committed => {
@@ -132,13 +141,15 @@ impl Series {
             Quantity::Processed => of_groups(&|group| group.processed.clone()),
             Quantity::Retried => of_groups(&|group| whole(&group.retried)),
             Quantity::DeadLettered => of_groups(&|group| whole(&group.dead_lettered)),
-            Quantity::Stored => {
-                let disks = self.storage.iter().filter(|disk| of.is_none_or(|of| of == disk.node));
-                let megabytes = |disk: &DiskSeries| disk.bytes.iter().map(|bytes| *bytes as f64 / 1e6).collect();
-                let disks: Vec<Vec<f64>> = disks.map(megabytes).collect();
-                let is_there = of.is_none() || !disks.is_empty();
-                is_there.then(|| sum(&mut disks.iter().map(Vec::as_slice)))
+            Quantity::Stored => of_named(&mut self.storage.iter().map(|disk| (&disk.node, &disk.bytes)), 1e6),
+            Quantity::ThrottleTime => {
+                let throttles = self.operations.throttles.iter();
+                let named = throttles.filter(|it| of.is_none_or(|of| of == it.client));
+                let longest = |bucket| named.clone().map(|it| it.millis[bucket]).max().unwrap_or(0) as f64;
+                Some((0..buckets).map(longest).collect())
             }
+            Quantity::BytesIn => of_named(&mut network.map(|card| (&card.node, &card.received)), 1e6),
+            Quantity::BytesOut => of_named(&mut network.map(|card| (&card.node, &card.sent)), 1e6),
             Quantity::PublishLatency
             | Quantity::EndToEndLatency
             | Quantity::ProcessedLatency

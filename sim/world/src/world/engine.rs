@@ -41,6 +41,8 @@ use crate::scenario::Scenario;
 const SETTLE_INTERVAL: Duration = Duration::from_millis(100);
 /// How often the observer checks its deadlines.
 const TICK_INTERVAL: Duration = Duration::from_secs(1);
+/// How often the observer is shown what network cards have carried, in nanoseconds.
+const SAMPLE_INTERVAL: u64 = 500_000_000;
 /// So many deadlines may fall on one instant, besides one for each node.
 const MOST_WAKES: usize = 10_000;
 
@@ -118,6 +120,7 @@ pub(super) struct World<'a> {
     next_gauge_update: u64,
     /// The time of the observer's next tick.
     next_tick: u64,
+    next_sample: u64,
     /// The instant at which a machine was last woken, and how often any was then.
     wakes: (u64, usize),
     pub(super) end: Option<End>,
@@ -210,6 +213,7 @@ impl<'a> World<'a> {
             gauge: setup.gauge,
             next_gauge_update: 0,
             next_tick: 0,
+            next_sample: SAMPLE_INTERVAL,
             wakes: (0, 0),
             end: None,
         }
@@ -236,6 +240,9 @@ impl<'a> World<'a> {
                     return End::NotSettled(vec!["no events are left".to_owned()]);
                 };
                 self.now = time;
+                if time > self.next_sample {
+                    self.sample_network(self.next_sample);
+                }
                 if time >= self.next_tick {
                     self.tick_observer();
                 }
@@ -505,6 +512,22 @@ impl<'a> World<'a> {
         self.observer.caught_up().look(at, &awaited, &hindered);
     }
 
+    /// Shows the observer the counters of the servers' network cards, which have not changed since `time`.
+    #[cold]
+    fn sample_network(&mut self, time: u64) {
+        if !self.observer.wants_stored {
+            self.next_sample = u64::MAX;
+            return;
+        }
+        self.next_sample = self.now.next_multiple_of(SAMPLE_INTERVAL);
+        let mut at = self.at();
+        at.time = SimTime(time);
+        let observer = self.observer.caught_up();
+        for node in self.nodes.iter().filter(|node| node.kind == super::node::Kind::Server) {
+            observer.carried(at, node.id, node.usage.received_bytes, node.usage.sent_bytes);
+        }
+    }
+
     fn update_gauge(&mut self) -> Option<End> {
         self.next_gauge_update = self.step + gauge::EVENTS;
         let reason = self.gauge?.note(self.step, self.now)?;
@@ -519,7 +542,8 @@ impl<'a> World<'a> {
             .collect()
     }
 
-    fn finish(self, end: End) -> Report {
+    fn finish(mut self, end: End) -> Report {
+        self.sample_network(self.now);
         let report = Report {
             digest: self.digest.finish(),
             events: self.step,

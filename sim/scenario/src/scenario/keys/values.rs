@@ -161,6 +161,11 @@ pub const VALUES: &[NamedValue] = &[
         "hot",
         "one key has `share` of all records, and the others have the rest evenly",
     ),
+    value("producers.rate_file.series", "all", "the sum of all series of the file"),
+    value("producers.rate_file.decimal", "point", "`1,234.5` is a number"),
+    value("producers.rate_file.decimal", "comma", "`1.234,5` is a number"),
+    value("producers.rate_file.dates", "day-first", "`01/02/2024` is in February"),
+    value("producers.rate_file.dates", "month-first", "`01/02/2024` is in January"),
     value(
         "consumers.schedule.seek",
         "beginning",

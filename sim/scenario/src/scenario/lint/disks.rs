@@ -62,7 +62,8 @@ impl<'a> Lint<'a> {
     /// The producers of a topic whose bytes per second follow from the settings.
     fn known_writers(&self, topic: &'a Topic) -> impl Iterator<Item = &'a ProducerGroup> {
         let writers = self.scenario.writers(topic);
-        writers.filter(move |group| !group.is_compressed(topic) && group.backpressure.is_none() && self.accepts(group))
+        let is_steady = |group: &ProducerGroup| group.backpressure.is_none() && group.schedule.is_empty();
+        writers.filter(move |group| !group.is_compressed(topic) && is_steady(group) && self.accepts(group))
     }
 
     /// A lower bound of the bytes that all replicas of a topic hold at their peak within the first `seconds`.

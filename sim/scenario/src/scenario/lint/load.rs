@@ -85,10 +85,10 @@ impl<'a> Lint<'a> {
             let writers = topics.iter().flat_map(|topic| scenario.writers(topic));
             let (mut steady, mut records) = (0.0, 0.0);
             for group in writers.filter(|group| group.backpressure.is_none() && self.accepts(group)) {
-                let rate = group.rate_per_topic() * share(group);
-                let active = group.end(scenario.duration).saturating_sub(group.start.max(start));
-                steady += if group.stop.is_none() { rate } else { 0.0 };
-                records += rate * active.as_secs_f64();
+                if group.stop.is_none() && group.schedule.is_empty() {
+                    steady += group.rate_per_topic() * share(group);
+                }
+                records += group.records(start, scenario.duration) * share(group) / group.topics.len() as f64;
             }
             let mean = records / scenario.duration.saturating_sub(start).as_secs_f64();
             match records > capacity * time {

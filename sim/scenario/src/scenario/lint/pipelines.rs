@@ -8,7 +8,8 @@ impl Lint<'_> {
         let scenario = self.scenario;
         for (index, pipeline) in scenario.pipelines.iter().enumerate() {
             let producers = scenario.producers.iter();
-            for group in producers.filter(|group| group.rate > 0.0 && group.topics.contains(&pipeline.input)) {
+            for group in producers.filter(|group| group.highest_rate() > 0.0 && group.topics.contains(&pipeline.input))
+            {
                 if let Some((reason, hint)) = mismatch(&pipeline.matches, group) {
                     let (name, input) = (&group.name, &pipeline.input);
                     let message =

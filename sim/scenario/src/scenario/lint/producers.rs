@@ -14,7 +14,7 @@ impl Lint<'_> {
         let scenario = self.scenario;
         for (index, group) in scenario.producers.iter().enumerate() {
             let path = format!("producers.{index}");
-            if group.rate == 0.0 {
+            if group.highest_rate() == 0.0 {
                 self.add(
                     &format!("{path}.rate"),
                     format!("the producers `{}` send nothing", group.name),
@@ -23,6 +23,28 @@ impl Lint<'_> {
                 continue;
             }
             self.record_size(&path, group);
+            let end = group.end(scenario.duration);
+            if let Some(late) = group.schedule.iter().position(|change| change.at >= end) {
+                let at = show_duration(group.schedule[late].at);
+                self.add(
+                    &format!("{path}.schedule.{late}.at"),
+                    format!(
+                        "the producers end at {}, before their rate changes at {at}",
+                        show_duration(end)
+                    ),
+                    "raise `duration` or `stop`, or change the rate earlier",
+                );
+            }
+            if let Some(start) = group.keys.start.filter(|start| *start >= end) {
+                self.add(
+                    &format!("{path}.keys.start"),
+                    format!(
+                        "the producers end before their key becomes hot at {}",
+                        show_duration(start)
+                    ),
+                    "raise `duration` or `stop`, or make it hot earlier",
+                );
+            }
             if let Some(stop) = group.stop.filter(|stop| *stop > scenario.duration) {
                 let message = format!("the producers end with the scenario, before {}", show_duration(stop));
                 self.add(&format!("{path}.stop"), message, "remove `stop`, or raise `duration`");

@@ -38,7 +38,7 @@ impl<'a> Lint<'a> {
         let owned = partitions.div_ceil(if reader.group.is_some() { 1 } else { reader.count });
         // The first batch of a response is returned even if it exceeds the limit.
         let batch = |group: &ProducerGroup| {
-            let lingering = group.rate * group.config.linger_ms as f64 / 1e3 * f64::from(group.record_size);
+            let lingering = group.highest_rate() * group.config.linger_ms as f64 / 1e3 * f64::from(group.record_size);
             group.least_batch_size() + (lingering as u64).min(group.config.batch_size.into())
         };
         let writers = reader.topics.iter().flat_map(|topic| self.scenario.writers(topic));

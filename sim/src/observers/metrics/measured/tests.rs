@@ -1,6 +1,6 @@
 use broker_core::sorted::SortedMap;
 
-use reports::record::{LagSeries, OwnerBand, PartitionLag, Throughput};
+use reports::record::{DiskSeries, LagSeries, OwnerBand, PartitionLag, Throughput};
 
 use super::*;
 use crate::observers::metrics::times::tests::times;
@@ -65,6 +65,7 @@ fn series() -> Series {
             got("reader", [0, 1, 2, 3, 4, 5, 6, 7, 8, 9]),
         ],
         stable: Vec::new(),
+        operations: Default::default(),
         storage: vec![disk("broker 1", 500_000), disk("broker 2", 250_000)],
         groups: vec![group],
         latencies: Vec::new(),

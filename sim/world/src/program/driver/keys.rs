@@ -37,11 +37,13 @@ impl KeySource {
         }
     }
 
-    pub(super) fn draw(&self, random: &mut Random) -> Option<Bytes> {
+    /// A hot key is one like the others unless `is_hot`.
+    pub(super) fn draw(&self, is_hot: bool, random: &mut Random) -> Option<Bytes> {
         let count = self.names.ends.len() as u64 - 1;
         let index = match &self.shape {
             Shape::None => return None,
             Shape::Uniform => random.below(count),
+            Shape::Hot(_) if !is_hot => random.below(count),
             Shape::Weighted(sums) => sums.find(random.unit()) as u64,
             Shape::Hot(share) if count == 1 || random.chance(*share) => 0,
             Shape::Hot(_) => 1 + random.below(count - 1),
@@ -140,7 +142,7 @@ mod tests {
         let mut random = Random::new(1, "keys");
         let mut counts = [0u32; 3];
         for _ in 0..20_000 {
-            let key = source.draw(&mut random).expect("keys");
+            let key = source.draw(true, &mut random).expect("keys");
             let number: usize = std::str::from_utf8(&key[4..]).unwrap().parse().unwrap();
             if number <= 3 {
                 counts[number - 1] += 1;
@@ -177,7 +179,7 @@ mod tests {
             }
         }
         assert_eq!(
-            KeySource::new(&Keys::None, KeyStrategy::Plain).draw(&mut Random::new(1, "keys")),
+            KeySource::new(&Keys::None, KeyStrategy::Plain).draw(true, &mut Random::new(1, "keys")),
             None
         );
     }
@@ -202,7 +204,7 @@ mod tests {
         let draw = |strategy, count: usize| -> broker_core::sorted::SortedSet<String> {
             let source = KeySource::new(&keys, strategy);
             let mut random = Random::new(1, "keys");
-            let draws = (0..count).map(|_| source.draw(&mut random).expect("a key"));
+            let draws = (0..count).map(|_| source.draw(true, &mut random).expect("a key"));
             draws.map(|key| String::from_utf8(key.to_vec()).unwrap()).collect()
         };
         let plain = draw(KeyStrategy::Plain, 1000);

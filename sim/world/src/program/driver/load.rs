@@ -1,5 +1,6 @@
 //! The load: sends records at a rate.
 
+use core::time::Duration;
 use std::sync::Arc;
 
 use broker_core::client::producer::SendRefused;
@@ -16,7 +17,7 @@ use super::{Pause, Step};
 use crate::history::{Decision, SimTime};
 use crate::program::station::Station;
 use crate::scaled::exponential;
-use crate::scenario::ProducerGroup;
+use crate::scenario::{ProducerGroup, RateCurve};
 
 /// Records that are due within this time of each other are sent together, as a load generator that sleeps by the
 /// millisecond does.
@@ -33,6 +34,10 @@ pub(crate) struct Load {
     brake: Option<LagBrake>,
     random: Random,
     mean_gap: f64,
+    /// Present if the rate changes.
+    curve: Option<RateCurve>,
+    /// The time from which those of the scenario count.
+    origin: u64,
     stop: u64,
     /// When it has handed over what it has sent, if that takes time.
     busy_until: u64,
@@ -80,6 +85,8 @@ impl Load {
             brake,
             random,
             mean_gap: 1e9 / group.rate,
+            curve: (!group.schedule.is_empty()).then(|| group.rate_curve()),
+            origin: 0,
             stop: group.stop.map_or(until, |stop| SimTime::after(stop).min(until)).0,
             busy_until: 0,
             until,
@@ -98,7 +105,8 @@ impl Load {
         if cost > 0 {
             self.busy_until = self.busy_until.max(due) + cost;
         }
-        let key = self.keys.draw(&mut self.random);
+        let is_hot = self.shape.group.keys.is_hot_at(Duration::from_nanos(due - self.origin));
+        let key = self.keys.draw(is_hot, &mut self.random);
         let record = self.shape.record(station, self.client, key, &mut self.random);
         if let Some(transactor) = &mut self.transactor {
             transactor.before_send(station);
@@ -145,11 +153,19 @@ impl Load {
 
     fn after_record(&mut self, station: &Station, due: u64, turn: u64) -> State {
         let slowed = self.brake.as_ref().map_or(1.0, |brake| brake.factor(station));
-        let gap = exponential(self.mean_gap * slowed, &mut self.random);
-        State::Sending {
-            due: due.saturating_add(gap),
-            turn,
-        }
+        let due = self.next_due(due, slowed);
+        State::Sending { due, turn }
+    }
+
+    /// When the record after one at `time` is due, if the rate is divided by `slowed`.
+    fn next_due(&mut self, time: u64, slowed: f64) -> u64 {
+        let Some(curve) = &self.curve else {
+            return time.saturating_add(exponential(self.mean_gap * slowed, &mut self.random));
+        };
+        // A Poisson process of rate 1, on a clock that runs as fast as the curve says.
+        let records = -libm::log(1.0 - self.random.unit()) * slowed;
+        let due = curve.time_of(records, time - self.origin, self.stop - self.origin);
+        due.map_or(u64::MAX, |due| due + self.origin)
     }
 }
 
@@ -172,8 +188,9 @@ impl Step for Load {
                         return Pause::until(start);
                     }
                     (self.stop, self.until) = ((SimTime(self.stop) + origin).0, self.until + origin);
+                    self.origin = SimTime::after(origin).0;
                     // At a rate of 0 nothing is ever due.
-                    let due = now.saturating_add(exponential(self.mean_gap, &mut self.random));
+                    let due = self.next_due(now, 1.0);
                     self.state = State::Sending { due, turn: 0 };
                 }
                 State::Sending { due, .. } if busy_until.max(*due) >= self.stop => {

@@ -33,6 +33,8 @@ pub(super) fn add_load(stage: &mut Stage, rate: f64) {
         timestamps: None,
         tombstones: 0.0,
         rate,
+        schedule: Vec::new(),
+        rate_file: None,
         record_size: 100,
         compression_ratio: None,
         keys: Keys::Uniform { count: 10 }.into(),

@@ -1,0 +1,170 @@
+//! The load of each broker, the progress of reassignments, and throttle times.
+
+use super::frame::{Frame, Values, title};
+use super::lag::{Entry, OTHERS, list};
+use super::scene::{Scene, Text};
+use super::sheet::{LEGEND, QUIET, SMALL};
+use crate::latency::Span;
+use crate::numbers::{size, thousands, time};
+use crate::record::RunRecord;
+
+/// One quantity over time, with a line for each broker, topic or client.
+pub struct Chart {
+    /// The name of its files.
+    pub file: &'static str,
+    pub title: &'static str,
+    subtitle: &'static str,
+    pub unit: Unit,
+    /// The lines of a run, each with its name and a value per bucket. A bucket without one is left out.
+    pub lines: fn(&RunRecord) -> Vec<Line>,
+}
+
+pub type Line = (String, Vec<Option<f64>>);
+
+#[derive(Clone, Copy)]
+pub enum Unit {
+    BytesPerSecond,
+    Records,
+    Millis,
+}
+
+impl Unit {
+    /// The largest multiple of which there are ten, since an axis shows whole ones: its name and its factor.
+    pub fn multiple(self, max: f64) -> (&'static str, f64) {
+        let multiples: &[(&str, f64)] = match self {
+            Unit::BytesPerSecond => &[("GB/s", 1e9), ("MB/s", 1e6), ("kB/s", 1e3), ("B/s", 1.0)],
+            Unit::Records => &[("records", 1.0)],
+            Unit::Millis => &[("s", 1e3), ("ms", 1.0)],
+        };
+        let fits = multiples.iter().find(|(_, factor)| max >= 10.0 * factor);
+        *fits.unwrap_or(&multiples[multiples.len() - 1])
+    }
+
+    fn show(self, value: f64) -> String {
+        match self {
+            Unit::BytesPerSecond => format!("{}/s", size(value as u64)),
+            Unit::Records => thousands(value as u64),
+            Unit::Millis => time(value),
+        }
+    }
+}
+
+pub const RECEIVED: Chart = Chart {
+    file: "network-in",
+    title: "Bytes in",
+    subtitle: "per broker, with replication",
+    unit: Unit::BytesPerSecond,
+    lines: |record| Vec::from_iter(record.operations.network.iter().map(|it| line(&it.node, &it.received))),
+};
+
+const SENT: Chart = Chart {
+    file: "network-out",
+    title: "Bytes out",
+    subtitle: "per broker, with replication",
+    unit: Unit::BytesPerSecond,
+    lines: |record| Vec::from_iter(record.operations.network.iter().map(|it| line(&it.node, &it.sent))),
+};
+
+pub const TO_COPY: Chart = Chart {
+    file: "reassignment",
+    title: "Left to copy",
+    subtitle: "by new replicas, per topic",
+    unit: Unit::Records,
+    lines: |record| Vec::from_iter(record.operations.moves.iter().map(|it| line(&it.topic, &it.records))),
+};
+
+pub const THROTTLE_TIME: Chart = Chart {
+    file: "throttle-time",
+    title: "Throttle time",
+    subtitle: "the longest, per client",
+    unit: Unit::Millis,
+    lines: |record| {
+        Vec::from_iter(
+            record
+                .operations
+                .throttles
+                .iter()
+                .map(|it| line(&it.client, &it.millis)),
+        )
+    },
+};
+
+/// Only in comparisons: a run has a plot of its latencies.
+pub const PUBLISH_LATENCY: Chart = Chart {
+    file: "latency",
+    title: "Publish p99",
+    subtitle: "",
+    unit: Unit::Millis,
+    lines: |record| {
+        let published = record.latencies.iter().filter(|it| it.span == Span::Publish);
+        published.map(|it| ("p99".to_owned(), it.p99.clone())).collect()
+    },
+};
+
+pub fn line(name: &str, values: &[u64]) -> Line {
+    (
+        name.to_owned(),
+        values.iter().map(|value| Some(*value as f64)).collect(),
+    )
+}
+
+pub fn peak((_, values): &Line) -> f64 {
+    values.iter().flatten().copied().fold(0.0, f64::max)
+}
+
+/// The points of a line, as seconds and values.
+pub fn points((_, values): &Line, record: &RunRecord) -> impl Iterator<Item = (f64, f64)> {
+    let values = values.iter().enumerate();
+    values.filter_map(|(bucket, value)| Some(((bucket + 1) as f64 * record.bucket_seconds, (*value)?)))
+}
+
+/// The plots for which a run has series, each with the name of its files.
+pub fn scenes(record: &RunRecord) -> impl Iterator<Item = (String, Scene)> {
+    let charts = [RECEIVED, SENT, TO_COPY, THROTTLE_TIME].into_iter();
+    charts.filter_map(|chart| Some((chart.file.to_owned(), scene(&chart, record)?)))
+}
+
+fn scene(chart: &Chart, record: &RunRecord) -> Option<Scene> {
+    let mut lines = (chart.lines)(record);
+    let max = lines.iter().map(peak).reduce(f64::max)?;
+    let hidden = lines.len().saturating_sub(OTHERS.len());
+    // As long as all fit, a broker has the same colour in every plot.
+    if hidden > 0 {
+        lines.sort_by(|one, other| peak(other).total_cmp(&peak(one)));
+    }
+    let (unit, factor) = chart.unit.multiple(max);
+    let values = Values {
+        title: chart.title,
+        subtitle: chart.subtitle,
+        unit,
+        max: max / factor,
+        empty: None,
+        least: None,
+        nines: None,
+        rows: &[],
+    };
+    let mut scene = Scene {
+        title: format!("{}: {}", chart.title, title(record)),
+        ..Scene::default()
+    };
+    let frame = Frame::paint(&mut scene, record, &values);
+    let (mut y, mut entries) = (frame.legend_top(), Vec::new());
+    for (line, colour) in lines.iter().zip(OTHERS) {
+        let points = points(line, record).map(|(seconds, value)| frame.at(seconds, value / factor));
+        scene.line(points.collect(), colour, 1.8);
+        y += 21.0;
+        scene.line(vec![(LEGEND, y - 4.5), (LEGEND + 22.0, y - 4.5)], colour, 2.5);
+        entries.push(Entry {
+            y,
+            name: line.0.clone(),
+            figure: chart.unit.show(peak(line)),
+            bold: false,
+        });
+    }
+    list(&mut scene, &frame, "peak", entries);
+    if hidden > 0 {
+        let said = format!("and {} with lower peaks", thousands(hidden as u64));
+        scene.text(Text::new((LEGEND, y + 21.0), SMALL, QUIET, said));
+    }
+    Some(scene)
+}

@@ -1,0 +1,68 @@
+//! The series by which a cluster is operated: the load of brokers, reassignments and throttling.
+
+use serde::{Deserialize, Serialize};
+
+/// Each series has one value per bucket. Older records have none of them.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Operations {
+    /// What passed the network card of each broker.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub network: Vec<NetworkSeries>,
+    /// The progress of reassignments, by topic.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub moves: Vec<MoveSeries>,
+    /// The clients that quotas throttled.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub throttles: Vec<ThrottleSeries>,
+}
+
+/// Bytes per second over a network card, of clients and of replication.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct NetworkSeries {
+    /// Whose it is: `broker 1`.
+    pub node: String,
+    /// In.
+    pub received: Vec<u64>,
+    /// Out.
+    pub sent: Vec<u64>,
+}
+
+/// How far the reassignments of a topic are, at the end of each bucket.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct MoveSeries {
+    /// The topic.
+    pub topic: String,
+    /// Partitions with a reassignment in progress.
+    pub partitions: Vec<u64>,
+    /// Committed records that their new replicas have yet to copy.
+    pub records: Vec<u64>,
+}
+
+/// How long brokers told clients to wait.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct ThrottleSeries {
+    /// The programs' name in the scenario.
+    pub client: String,
+    /// The longest throttle time that was in effect in each bucket, in milliseconds.
+    pub millis: Vec<u64>,
+}
+
+impl Operations {
+    /// Every series, with its name in messages.
+    pub(super) fn all(&self) -> impl Iterator<Item = (String, &[u64])> {
+        let network = self.network.iter().flat_map(|it| {
+            [("received", &it.received), ("sent", &it.sent)].map(|(what, values)| (what, &it.node, values))
+        });
+        let moves = self.moves.iter().flat_map(|it| {
+            [("moving partitions", &it.partitions), ("records to copy", &it.records)]
+                .map(|(what, values)| (what, &it.topic, values))
+        });
+        let throttles = self
+            .throttles
+            .iter()
+            .map(|it| ("throttle time", &it.client, &it.millis));
+        let all = network.chain(moves).chain(throttles);
+        all.map(|(what, whose, values)| (format!("{what} of {whose}"), &values[..]))
+    }
+}
