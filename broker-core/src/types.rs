@@ -226,10 +226,12 @@ impl fmt::Debug for Sequence {
 }
 
 mod endpoint;
+mod reassignment;
 mod topic_id;
 mod transaction;
 
 pub use endpoint::{Endpoint, Listener, Listeners};
+pub use reassignment::Reassignment;
 pub use topic_id::{NoTopicId, TopicId};
 pub use transaction::{TransactionResult, TransactionState, TransactionVersion};
 

@@ -8,7 +8,7 @@ use crate::controller::records::MetadataRecord;
 use crate::machine::Context;
 use crate::protocol::{ErrorCode, MetadataPartition, MetadataRequest, MetadataResponse, MetadataTopic};
 use crate::trace::{self, Event};
-use crate::types::{Listener, Offset, PartitionIndex, TopicId, TopicName};
+use crate::types::{LeaderEpoch, Listener, Offset, PartitionIndex, TopicId, TopicName};
 
 /// Answers a client by what this broker knows, which may be old.
 pub(super) fn describe(image: &ClusterImage, request: &MetadataRequest, listener: Listener) -> MetadataResponse {
@@ -21,6 +21,18 @@ pub(super) fn describe(image: &ClusterImage, request: &MetadataRequest, listener
     MetadataResponse {
         brokers: live.collect(),
         topics,
+    }
+}
+
+/// The quirk `reassignment-hides-epoch`.
+pub(super) fn forget_epochs_of_moves(image: &ClusterImage, response: &mut MetadataResponse) {
+    for topic in &mut response.topics {
+        let states = topic.id.iter().flat_map(|id| &image.topics[id].partitions);
+        for (partition, state) in topic.partitions.iter_mut().zip(states) {
+            if state.reassignment.is_in_progress() {
+                partition.leader_epoch = LeaderEpoch(0);
+            }
+        }
     }
 }
 
@@ -70,7 +82,24 @@ pub(super) fn learn(ctx: &mut Context<'_>, record: &MetadataRecord) {
 
 /// States what a committed record changed; the image has it already.
 pub(super) fn trace(ctx: &mut Context<'_>, image: &ClusterImage, offset: Offset, record: &MetadataRecord) {
+    if let MetadataRecord::Partition {
+        partition,
+        reassignment,
+        ..
+    } = record
+        && reassignment.is_in_progress()
+    {
+        ctx.out.trace(Event::PartitionReassigning(trace::PartitionReassigning {
+            offset,
+            partition: *partition,
+            reassignment: reassignment.clone(),
+        }));
+    }
     match record {
+        &MetadataRecord::UnregisterBroker { broker } => {
+            let fact = trace::BrokerUnregistered { offset, broker };
+            ctx.out.trace(Event::BrokerUnregistered(fact));
+        }
         MetadataRecord::RegisterBroker { broker, .. } | MetadataRecord::BrokerRegistrationChange { broker, .. } => {
             let state = image.brokers.get(broker).expect("the record was replayed");
             ctx.out.trace(Event::BrokerChanged(trace::BrokerChanged {

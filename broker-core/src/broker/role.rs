@@ -40,8 +40,11 @@ impl BrokerRole {
                     let missing = named.filter(|name| image.topic(name).is_none() && name.is_legal());
                     self.auto_topics.want(missing);
                 }
-                ctx.out
-                    .respond(reply_to, metadata::describe(image, &body, listener).into());
+                let mut response = metadata::describe(image, &body, listener);
+                if self.replicas.quirks().reassignment_hides_epoch {
+                    metadata::forget_epochs_of_moves(image, &mut response);
+                }
+                ctx.out.respond(reply_to, response.into());
             }
             Request::DescribeConfigs(body) => ctx.out.respond(reply_to, self.describe_configs(image, &body).into()),
             Request::DescribeClientQuotas(_) => {
@@ -94,7 +97,8 @@ impl BrokerRole {
             }
         }
         let registration = image.brokers.get(&self.lifecycle.id());
-        if !registration.is_some_and(|broker| self.lifecycle.is_of_this_run(broker)) {
+        // A broker that is unregistered while it runs must still give up its leaderships.
+        if !self.follows_metadata && !registration.is_some_and(|broker| self.lifecycle.is_of_this_run(broker)) {
             return;
         }
         if registration.is_some_and(|broker| !broker.fenced) && !core::mem::replace(&mut self.is_listening, true) {
@@ -157,14 +161,14 @@ impl BrokerRole {
         }
     }
 
-    /// Hands over a partition's state, if this broker has a replica of it.
+    /// Hands over a partition's state, or removes a replica that is no longer assigned to this broker.
     fn take_partition(&mut self, ctx: &mut Context<'_>, image: &ClusterImage, partition: TopicPartition) {
         let topic = image.topics.get(&partition.topic);
         let Some((topic, state)) = topic.zip(image.partition(partition)) else {
             return;
         };
         if !state.replicas.contains(&self.lifecycle.id()) {
-            return;
+            return self.replicas.remove(ctx, partition);
         }
         let state = PartitionState {
             replicas: state.replicas.clone(),

@@ -163,4 +163,10 @@ quirks! {
         "a producer that waits for a throttled coordinator sleeps for request.timeout.ms instead of the throttle time (KAFKA-17455)";
     retention_synonym_forgotten = "retention-synonym-forgotten",
         "a dynamic change of any log setting resets a retention that the file gives in hours or minutes (KAFKA-17584)";
+    reassignment_shrinks_isr = "reassignment-shrinks-isr",
+        "a reassignment completes once the added replicas are in sync, although others of its target are not (KAFKA-15665)";
+    cancel_keeps_log = "cancel-keeps-log",
+        "a replica that is removed while it is out of sync, as by a cancelled reassignment, keeps running and keeps its log (KAFKA-13972)";
+    reassignment_hides_epoch = "reassignment-hides-epoch",
+        "Metadata responses have leader epoch 0 for a partition that is being reassigned (KAFKA-9212)";
 }

@@ -27,13 +27,17 @@ pub(super) fn alter_partitions(view: &View<'_>, quirks: Quirks, request: &AlterP
                 if is_changed {
                     records.push(state.to_record(proposal.partition));
                 }
-                AlterPartitionResult {
-                    partition: proposal.partition,
-                    error: ErrorCode::None,
-                    leader: state.leader,
-                    leader_epoch: state.leader_epoch,
-                    isr: state.isr,
-                    partition_epoch: state.partition_epoch,
+                match state.leader == Some(request.broker) {
+                    true => AlterPartitionResult {
+                        partition: proposal.partition,
+                        error: ErrorCode::None,
+                        leader: state.leader,
+                        leader_epoch: state.leader_epoch,
+                        isr: state.isr,
+                        partition_epoch: state.partition_epoch,
+                    },
+                    // The proposal has completed a reassignment that removes its sender.
+                    false => refused(proposal.partition, ErrorCode::NewLeaderElected),
                 }
             }
         };

@@ -9,7 +9,7 @@ use super::view::{Decision, View};
 use crate::config::Quirks;
 use crate::protocol::{
     AllocateProducerIdsRequest, AllocateProducerIdsResponse, BrokerHeartbeatRequest, BrokerHeartbeatResponse,
-    BrokerRegistrationRequest, BrokerRegistrationResponse, ErrorCode,
+    BrokerRegistrationRequest, BrokerRegistrationResponse, ErrorCode, UnregisterBrokerResponse,
 };
 use crate::types::{BrokerEpoch, DirectoryId, NodeId, Offset, ProducerId};
 
@@ -52,7 +52,8 @@ pub(super) fn register(
         listeners: request.listeners.clone(),
     }];
     let has_same_directory = request.directory == former.map_or(DirectoryId::FIRST, |former| former.directory);
-    let was_clean = has_same_directory && request.previous_broker_epoch == former.map(|former| former.broker_epoch);
+    let was_clean =
+        has_same_directory && former.is_some_and(|former| request.previous_broker_epoch == Some(former.broker_epoch));
     records.extend(match was_clean || quirks.last_replica_standing {
         true => without_broker(view, request.broker),
         false => after_unclean_shutdown(view, request.broker),
@@ -64,6 +65,19 @@ pub(super) fn register(
         });
     }
     answer(records, ErrorCode::None, broker_epoch)
+}
+
+/// Takes a broker out of ISRs and leaderships, and forgets it. If it still runs, its heartbeats are refused until it restarts.
+pub(super) fn unregister(view: &View<'_>, broker: NodeId) -> Decision {
+    let (mut records, mut error) = (Vec::new(), ErrorCode::BrokerIdNotRegistered);
+    if view.image.brokers.contains_key(&broker) {
+        (records, error) = (without_broker(view, broker), ErrorCode::None);
+        records.push(MetadataRecord::UnregisterBroker { broker });
+    }
+    Decision {
+        records,
+        response: UnregisterBrokerResponse { error }.into(),
+    }
 }
 
 /// Fences a broker whose session has expired.

@@ -14,10 +14,17 @@ impl View<'_> {
     /// A change to `target_isr` under the rules of a topic that exists.
     pub fn change<'a>(&self, topic: TopicId, target_isr: &'a [NodeId]) -> PartitionChange<'a> {
         let config = self.topic_config(topic);
+        let partitions = &self.image.topics[&topic].partitions;
+        // Kafka takes the replication factor from partition 0 (`getTopicEffectiveMinIsr`).
+        let replication_factor = partitions.first().map_or(u32::MAX, |first| first.replicas.len() as u32);
         PartitionChange {
             target_isr,
+            target: None,
+            quirks: self.quirks,
             unclean_shutdown: None,
-            min_isr: self.has_elr.then_some(config.min_insync_replicas),
+            min_isr: self
+                .has_elr
+                .then_some(config.min_insync_replicas.min(replication_factor)),
             allow_unclean: config.unclean_leader_election_enable,
         }
     }

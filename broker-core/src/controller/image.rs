@@ -9,8 +9,8 @@ use crate::controller::records::MetadataRecord;
 use crate::digest::digest_of;
 use crate::sorted::SortedMap;
 use crate::types::{
-    BrokerEpoch, DirectoryId, LeaderEpoch, Listeners, NodeId, Offset, PartitionEpoch, ProducerId, TopicId, TopicName,
-    TopicPartition,
+    BrokerEpoch, DirectoryId, LeaderEpoch, Listeners, NodeId, Offset, PartitionEpoch, ProducerId, Reassignment,
+    TopicId, TopicName, TopicPartition,
 };
 
 /// Brokers, topics and partitions. Brokers and the controller replay the same records into it.
@@ -109,6 +109,8 @@ pub struct PartitionImage {
     pub elr: Vec<NodeId>,
     /// Its last leader, while it has none. It is elected once ISR and ELR are both empty.
     pub last_known_leader: Option<NodeId>,
+    /// The replicas that it is gaining and losing.
+    pub reassignment: Reassignment,
 }
 
 impl TopicImage {
@@ -145,6 +147,7 @@ impl PartitionImage {
             partition_epoch: self.partition_epoch,
             elr: self.elr.clone(),
             last_known_leader: self.last_known_leader,
+            reassignment: self.reassignment.clone(),
         }
     }
 
@@ -212,30 +215,30 @@ impl ClusterImage {
                 partition_epoch,
                 elr,
                 last_known_leader,
+                reassignment,
             } => {
                 let topic = self.topics.get_mut(&partition.topic);
                 let topic = topic.ok_or("an unknown topic")?;
                 let index = usize::try_from(partition.partition.0).ok();
                 let index = index.filter(|index| *index <= topic.partitions.len());
                 let index = index.ok_or("a partition out of sequence")?;
-                if !isr
-                    .iter()
-                    .chain(elr)
-                    .chain(leader)
-                    .all(|member| replicas.contains(member))
-                {
+                // The ELR may still name a replica that a reassignment has dropped.
+                if !isr.iter().chain(leader).all(|member| replicas.contains(member)) {
                     return Err("a leader or ISR member that is no replica");
                 }
                 let before = topic.partitions.get(index);
+                let mut left_isr = before.map_or_else(Vec::new, |before| before.left_isr_after(isr));
+                left_isr.retain(|replica| replicas.contains(replica));
                 let state = PartitionImage {
                     replicas: replicas.clone(),
                     isr: isr.clone(),
-                    left_isr: before.map_or_else(Vec::new, |before| before.left_isr_after(isr)),
+                    left_isr,
                     leader: *leader,
                     leader_epoch: *leader_epoch,
                     partition_epoch: *partition_epoch,
                     elr: elr.clone(),
                     last_known_leader: *last_known_leader,
+                    reassignment: reassignment.clone(),
                 };
                 if index == topic.partitions.len() {
                     topic.partitions.push(state);
@@ -249,6 +252,9 @@ impl ClusterImage {
                     .get_mut(broker)
                     .ok_or("an unknown broker")?
                     .in_controlled_shutdown = true;
+            }
+            MetadataRecord::UnregisterBroker { broker } => {
+                self.brokers.remove(broker).ok_or("an unknown broker")?;
             }
             MetadataRecord::NoOp => {}
             MetadataRecord::TopicSettings { id, settings } => {

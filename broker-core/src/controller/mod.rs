@@ -12,6 +12,7 @@ mod elections;
 pub mod image;
 mod partition_change;
 mod quotas;
+mod reassignments;
 pub mod records;
 mod sessions;
 #[cfg(test)]
@@ -163,6 +164,7 @@ impl Controller {
             image: &active.image,
             has_elr: self.has_elr,
             topic_defaults: &self.topic_defaults,
+            quirks: self.quirks,
         };
         let decision = match &request {
             Request::BrokerRegistration(body) => {
@@ -177,6 +179,9 @@ impl Controller {
             Request::IncrementalAlterConfigs(body) => configs::alter(&view, body),
             Request::AlterClientQuotas(body) => quotas::alter(&view, body),
             Request::ElectLeaders(body) => elections::on_request(&view, body),
+            Request::AlterPartitionReassignments(body) => reassignments::alter(&view, body),
+            Request::ListPartitionReassignments(body) => reassignments::list(&view, body),
+            Request::UnregisterBroker(body) => brokers::unregister(&view, body.broker),
             // It reads no metadata, so it does not wait for a commit.
             Request::DescribeQuorum(_) => return ctx.out.respond(reply_to, quorum.describe(ctx.wall).into()),
             Request::AllocateProducerIds(body) => brokers::allocate_producer_ids(&view, body),
@@ -236,6 +241,7 @@ impl Controller {
                 image: &active.image,
                 has_elr: self.has_elr,
                 topic_defaults: &self.topic_defaults,
+                quirks: self.quirks,
             };
             let records = match task {
                 Task::FenceStaleBroker => {

@@ -4,17 +4,21 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use super::image::PartitionImage;
-use crate::types::{LeaderEpoch, NodeId, PartitionEpoch};
+use crate::config::Quirks;
+use crate::types::{LeaderEpoch, NodeId, PartitionEpoch, Reassignment};
 
 /// What is to change about a partition, and the rules of its topic.
 pub(super) struct PartitionChange<'a> {
     pub target_isr: &'a [NodeId],
+    /// Other replicas, and the move between them, if an administrator asks for that.
+    pub target: Option<(&'a [NodeId], &'a Reassignment)>,
     /// A replica that did not shut down cleanly, and may have lost records.
     pub unclean_shutdown: Option<NodeId>,
-    /// `min.insync.replicas`; `None` in a cluster without eligible leader replicas.
+    /// `min.insync.replicas`, but at most the replication factor; `None` in a cluster without eligible leader replicas.
     pub min_isr: Option<u32>,
     /// Whether any replica may lead if none is eligible.
     pub allow_unclean: bool,
+    pub quirks: Quirks,
 }
 
 impl PartitionChange<'_> {
@@ -27,50 +31,75 @@ impl PartitionChange<'_> {
     /// 4. in an unclean election, any replica.
     ///
     /// Without eligible leader replicas the ISR is never emptied: its last member is waited for. The leader epoch counts
-    /// changes of the leader, and the partition epoch all changes.
+    /// changes of the leader and removals of replicas, and the partition epoch all changes.
+    ///
+    /// A reassignment completes first, if its whole target is in the ISR.
     pub fn apply(&self, current: &PartitionImage, is_acceptable: impl Fn(NodeId) -> bool) -> Option<PartitionImage> {
-        let mut isr = match (self.target_isr, self.min_isr) {
-            ([], None) => current.isr.clone(),
-            (target, _) => target.to_vec(),
-        };
-        let mut elr = self.elr(current);
+        let (replicas, reassignment) = self.target.unwrap_or((&current.replicas, &current.reassignment));
+        let (mut replicas, mut reassignment) = (replicas.to_vec(), reassignment.clone());
+        let mut isr = self.target_isr.to_vec();
+        if self.completes(&replicas, &reassignment) {
+            let removed = core::mem::take(&mut reassignment).removing;
+            replicas.retain(|replica| !removed.contains(replica));
+            isr.retain(|replica| !removed.contains(replica));
+        }
+        let mut elr = self.elr(current, &isr);
+        if isr.is_empty() && self.min_isr.is_none() {
+            isr.clone_from(&current.isr);
+        }
         let eligible = match (&isr[..], &elr[..]) {
             ([], []) => current.last_known_leader.as_slice(),
             ([], elr) => elr,
             (isr, _) => isr,
         };
-        let mut replicas = current.replicas.iter().copied();
-        let mut candidates = current.leader.into_iter().chain(replicas.clone());
+        let mut any = replicas.iter().copied();
+        let mut candidates = current.leader.into_iter().chain(any.clone());
         let clean = candidates.find(|replica| eligible.contains(replica) && is_acceptable(*replica));
-        let leader = clean.or_else(|| replicas.find(|replica| self.allow_unclean && is_acceptable(*replica)));
+        let leader = clean.or_else(|| any.find(|replica| self.allow_unclean && is_acceptable(*replica)));
         if let Some(leader) = leader.filter(|leader| !isr.contains(leader)) {
             isr = vec![leader];
             elr.retain(|replica| clean.is_some() && *replica != leader);
         }
-        if (leader, &isr, &elr) == (current.leader, &current.isr, &current.elr) {
+        if (leader, &isr, &elr) == (current.leader, &current.isr, &current.elr)
+            && (&replicas, &reassignment) == (&current.replicas, &current.reassignment)
+        {
             return None;
         }
+        // The new epoch fences the fetches of a removed replica.
+        let is_new_epoch = leader != current.leader || current.replicas.iter().any(|old| !replicas.contains(old));
         let last_known_leader = current.leader.or(current.last_known_leader);
         Some(PartitionImage {
-            replicas: current.replicas.clone(),
+            replicas,
+            reassignment,
             isr,
             left_isr: current.left_isr.clone(),
             leader,
-            leader_epoch: LeaderEpoch(current.leader_epoch.0 + i32::from(leader != current.leader)),
+            leader_epoch: LeaderEpoch(current.leader_epoch.0 + i32::from(is_new_epoch)),
             partition_epoch: PartitionEpoch(current.partition_epoch.0 + 1),
             elr,
             last_known_leader: last_known_leader.filter(|_| leader.is_none() && self.min_isr.is_some()),
         })
     }
 
-    /// Below `min.insync.replicas` the high watermark stands still, so replicas that leave the ISR stay complete.
-    fn elr(&self, current: &PartitionImage) -> Vec<NodeId> {
-        let min_isr = self.min_isr.map_or(0, |min| current.replicas.len().min(min as usize));
-        if self.target_isr.len() >= min_isr {
+    /// Whether a reassignment is in progress, and its target is in sync (`maybeCompleteReassignment`).
+    fn completes(&self, replicas: &[NodeId], reassignment: &Reassignment) -> bool {
+        let stays = |replica: &&NodeId| !reassignment.removing.contains(replica);
+        let is_awaited =
+            |replica: &&NodeId| !self.quirks.reassignment_shrinks_isr || reassignment.adding.contains(replica);
+        let mut awaited = replicas.iter().filter(stays).filter(is_awaited);
+        reassignment.is_in_progress()
+            && self.target_isr.iter().any(|member| stays(&member))
+            && awaited.all(|replica| self.target_isr.contains(replica))
+    }
+
+    /// Below `min.insync.replicas` the high watermark stands still, so replicas that leave the ISR stay complete. As in
+    /// Kafka, that includes those that a reassignment drops, although they delete their logs.
+    fn elr(&self, current: &PartitionImage, isr: &[NodeId]) -> Vec<NodeId> {
+        if isr.len() >= self.min_isr.unwrap_or(0) as usize {
             return Vec::new();
         }
         let mut elr = [&current.elr[..], &current.isr].concat();
-        elr.retain(|replica| !self.target_isr.contains(replica) && Some(*replica) != self.unclean_shutdown);
+        elr.retain(|replica| !isr.contains(replica) && Some(*replica) != self.unclean_shutdown);
         elr.sort_unstable();
         elr
     }
@@ -98,6 +127,7 @@ mod tests {
             elr: fields[2].clone(),
             last_known_leader: fields[3].first().copied(),
             left_isr: Vec::new(),
+            reassignment: Reassignment::default(),
             leader_epoch: LeaderEpoch(100),
             partition_epoch: PartitionEpoch(200),
         }
@@ -123,8 +153,8 @@ mod tests {
         1 213 - - | 2 21  123 - clean   | 1 21  - - | at the minimum nobody becomes eligible
         1 21  - - | 2 1   123 - clean   | 1 1   2 - | below it, who leaves is eligible
         1 213 - - | 2 1   123 - clean   | 1 1  23 - | also several at once
-        1 213 - - | 5 21  123 - clean   | 1 21  3 - | the minimum is at most the replication factor
-        1 21  3 - | 5 213 123 - clean   | 1 213 - - | and can be reached
+        1 213 - - | 3 21  123 - clean   | 1 21  3 - | the minimum may be the replication factor
+        1 21  3 - | 3 213 123 - clean   | 1 213 - - | and can be reached
         1 1   2 - | 2 13  123 - clean   | 1 13  - - | reaching the minimum clears the ELR
         1 1   2 - | 2 -   23  - clean   | 2 2   1 - | an eligible replica takes over
         1 1   2 - | 2 -   3   - clean   | - -  12 1 | or is waited for
@@ -145,6 +175,8 @@ mod tests {
             let input: Vec<&str> = cells[1].split_whitespace().collect();
             let change = PartitionChange {
                 min_isr: input[0].parse().ok(),
+                target: None,
+                quirks: Quirks::NONE,
                 target_isr: &nodes(input[1]),
                 unclean_shutdown: nodes(input[3]).pop(),
                 allow_unclean: input[4] == "unclean",

@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::{ByteRates, Properties, QuotaEntity, TopicConfig, TopicSettings};
 use crate::types::{
-    BrokerEpoch, DirectoryId, LeaderEpoch, Listeners, NodeId, PartitionEpoch, ProducerId, TopicId, TopicName,
-    TopicPartition,
+    BrokerEpoch, DirectoryId, LeaderEpoch, Listeners, NodeId, PartitionEpoch, ProducerId, Reassignment, TopicId,
+    TopicName, TopicPartition,
 };
 
 /// A change of the cluster's state (Kafka's `metadata/src/main/resources/common/metadata`).
@@ -64,6 +64,9 @@ pub enum MetadataRecord {
         elr: Vec<NodeId>,
         /// Its last leader, while it has none.
         last_known_leader: Option<NodeId>,
+        /// Its move, if there is one. Like a tagged field, it follows the record and is left out when empty.
+        #[serde(skip)]
+        reassignment: Reassignment,
     },
     /// Producer ids below `next_producer_id` are given away.
     ProducerIds {
@@ -112,14 +115,24 @@ pub enum MetadataRecord {
         /// Its quotas.
         rates: ByteRates,
     },
+    /// An administrator deleted a broker's registration.
+    UnregisterBroker {
+        /// The broker.
+        broker: NodeId,
+    },
 }
 
 impl MetadataRecord {
     /// The record as the value of a log record.
     #[must_use]
     pub fn encode(&self) -> Bytes {
-        let bytes = postcard::to_allocvec(self).expect("a record is always serialisable into memory");
-        bytes.into()
+        let bytes = match self {
+            MetadataRecord::Partition { reassignment, .. } if reassignment.is_in_progress() => {
+                postcard::to_allocvec(&(self, reassignment))
+            }
+            _ => postcard::to_allocvec(self),
+        };
+        bytes.expect("a record is always serialisable into memory").into()
     }
 
     /// The record in a value.
@@ -127,10 +140,16 @@ impl MetadataRecord {
     /// # Errors
     /// When the value was not written by [`MetadataRecord::encode`].
     pub fn decode(value: &Bytes) -> Result<MetadataRecord, String> {
-        match postcard::take_from_bytes(value) {
-            Ok((record, [])) => Ok(record),
-            Ok((_, rest)) => Err(format!("{} bytes follow a metadata record", rest.len())),
-            Err(error) => Err(format!("malformed metadata record: {error}")),
+        let malformed = |error| format!("malformed metadata record: {error}");
+        let (mut record, mut rest) = postcard::take_from_bytes(value).map_err(malformed)?;
+        if let MetadataRecord::Partition { reassignment, .. } = &mut record
+            && !rest.is_empty()
+        {
+            (*reassignment, rest) = postcard::take_from_bytes(rest).map_err(malformed)?;
+        }
+        match rest.len() {
+            0 => Ok(record),
+            count => Err(format!("{count} bytes follow a metadata record")),
         }
     }
 }
@@ -183,7 +202,12 @@ mod tests {
                 partition_epoch: PartitionEpoch(9),
                 elr: vec![NodeId(3)],
                 last_known_leader: Some(NodeId(1)),
+                reassignment: Reassignment {
+                    adding: vec![NodeId(3)],
+                    removing: Vec::new(),
+                },
             },
+            MetadataRecord::UnregisterBroker { broker: NodeId(1) },
             MetadataRecord::ControlledShutdown { broker: NodeId(1) },
             MetadataRecord::ProducerIds {
                 next_producer_id: ProducerId(1000),

@@ -55,7 +55,7 @@ impl Sessions {
 
     /// A session belongs to one registration.
     pub fn replay(&mut self, record: &MetadataRecord) {
-        if let MetadataRecord::RegisterBroker { broker, .. } = record {
+        if let MetadataRecord::RegisterBroker { broker, .. } | MetadataRecord::UnregisterBroker { broker } = record {
             self.sessions.remove(broker);
         }
     }

@@ -13,7 +13,7 @@ use crate::protocol::{
 };
 use crate::random::Random;
 use crate::sorted::{SortedMap, SortedSet};
-use crate::types::{LeaderEpoch, NodeId, PartitionEpoch, TopicId, TopicName, TopicPartition};
+use crate::types::{LeaderEpoch, NodeId, PartitionEpoch, Reassignment, TopicId, TopicName, TopicPartition};
 
 /// The most partitions that one decision creates (`ReplicationControlManager.MAX_PARTITIONS_PER_BATCH`).
 const MAX_PARTITIONS: u32 = 10_000;
@@ -194,6 +194,7 @@ fn new_partition(view: &View<'_>, replicas: Vec<NodeId>) -> PartitionImage {
         left_isr: Vec::new(),
         elr: Vec::new(),
         last_known_leader: None,
+        reassignment: Reassignment::default(),
         replicas,
         leader_epoch: LeaderEpoch(0),
         partition_epoch: PartitionEpoch(0),

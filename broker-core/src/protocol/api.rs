@@ -10,6 +10,7 @@ use super::groups::*;
 use super::inspection::*;
 use super::messages::*;
 use super::quotas::*;
+use super::reassignments::*;
 use super::transactions::*;
 use crate::protocol::ErrorCode;
 use crate::types::{Listener, TransactionVersion};
@@ -209,6 +210,12 @@ api! {
     DescribeClientQuotas(DescribeClientQuotasRequest, DescribeClientQuotasResponse);
     /// Set or remove client quotas; a broker forwards it to the controller.
     AlterClientQuotas(AlterClientQuotasRequest, AlterClientQuotasResponse);
+    /// Start or cancel moves of partitions; a broker forwards it to the controller.
+    AlterPartitionReassignments(AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse);
+    /// List the moves in progress; a broker forwards it to the controller.
+    ListPartitionReassignments(ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse);
+    /// Delete a broker's registration; a broker forwards it to the controller.
+    UnregisterBroker(UnregisterBrokerRequest, UnregisterBrokerResponse);
 }
 
 impl ApiKey {

@@ -284,7 +284,7 @@ impl Arbitrary<'_> {
         if self.0.chance(0.15) {
             return self.quota_request();
         }
-        match self.0.below(11) {
+        match self.0.below(15) {
             0 => DescribeConfigsRequest {
                 resource: ConfigResource::Topic,
                 topic: self.topic(),
@@ -305,6 +305,16 @@ impl Arbitrary<'_> {
             .into(),
             6 => DescribeLogDirsRequest.into(),
             7 => DescribeQuorumRequest.into(),
+            11 | 12 => AlterPartitionReassignmentsRequest {
+                partitions: self.list(|draw| (draw.partition(), draw.some(|draw| draw.list(Self::node)))),
+                allow_replication_factor_change: self.bool(),
+            }
+            .into(),
+            13 => ListPartitionReassignmentsRequest {
+                partitions: self.some(|draw| draw.list(Self::partition)),
+            }
+            .into(),
+            14 => UnregisterBrokerRequest { broker: self.node() }.into(),
             _ => IncrementalAlterConfigsRequest {
                 resource: ConfigResource::Topic,
                 topic: self.topic(),

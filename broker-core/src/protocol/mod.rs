@@ -18,6 +18,7 @@ mod key_hash;
 pub mod messages;
 pub mod murmur2;
 mod quotas;
+mod reassignments;
 pub mod record_batch;
 mod transactions;
 mod varint;
@@ -32,6 +33,7 @@ pub use groups::*;
 pub use inspection::*;
 pub use messages::*;
 pub use quotas::*;
+pub use reassignments::*;
 pub use record_batch::{
     BatchBuilder, Codecs, Compacted, CorruptBatch, Decoded, EndTxnMarker, Header, Record, RecordBatch, RecordView,
 };

@@ -117,6 +117,13 @@ impl Replicas {
         }
     }
 
+    /// Abandons the pass over a log that is being removed.
+    pub(super) fn stop_cleaning(&mut self, ctx: &Context<'_>, id: TopicPartition) {
+        if self.cleaner.work.as_ref().is_some_and(|work| work.partition == id) {
+            self.rest(ctx);
+        }
+    }
+
     /// Looks again only after a while.
     fn rest(&mut self, ctx: &Context<'_>) {
         self.cleaner.work = None;

@@ -19,7 +19,7 @@ impl Replicas {
     /// from now on, UNKNOWN_TOPIC_ID.
     pub fn delete_topic(&mut self, ctx: &mut Context<'_>, topic: TopicId) {
         for id in of_topic(self.partitions.iter().map(|(id, _)| id), topic) {
-            self.delete(ctx, id);
+            self.delete(ctx, id, ErrorCode::UnknownTopicOrPartition);
         }
         if !self.quirks.topic_recreate_confusion {
             for id in of_topic(self.found.keys().copied(), topic) {
@@ -31,8 +31,9 @@ impl Replicas {
         self.settle(ctx);
     }
 
-    fn delete(&mut self, ctx: &mut Context<'_>, id: TopicPartition) {
-        self.refuse_appends(ctx, id, ErrorCode::UnknownTopicOrPartition);
+    /// Stops a replica and removes its files. The appends that wait for it fail with `error`.
+    pub(super) fn delete(&mut self, ctx: &mut Context<'_>, id: TopicPartition, error: ErrorCode) {
+        self.refuse_appends(ctx, id, error);
         let Some(mut partition) = self.partitions.remove(&id) else {
             return;
         };
@@ -46,7 +47,7 @@ impl Replicas {
     }
 
     /// Removes the files of a partition of which this run of the broker has no replica.
-    fn delete_found(&mut self, ctx: &mut Context<'_>, id: TopicPartition) {
+    pub(super) fn delete_found(&mut self, ctx: &mut Context<'_>, id: TopicPartition) {
         self.checkpoint.remove(&id);
         let Some(files) = self.found.remove(&id) else { return };
         if !files.beginning.is_empty() {
@@ -72,6 +73,7 @@ impl Replicas {
     pub(super) fn refusal(&self, id: TopicPartition, error: ErrorCode) -> ErrorCode {
         match error {
             ErrorCode::UnknownTopicOrPartition if self.deleted.contains(&id.topic) => ErrorCode::UnknownTopicId,
+            ErrorCode::UnknownTopicOrPartition if self.elsewhere.get(&id).is_some() => ErrorCode::NotLeaderOrFollower,
             error => error,
         }
     }

@@ -70,6 +70,17 @@ impl FollowerFetch {
 }
 
 impl Follower {
+    fn new(id: NodeId, caught_up_at: Option<Instant>) -> Follower {
+        Follower {
+            id,
+            broker_epoch: None,
+            end: None,
+            caught_up_at,
+            last_fetch: None,
+            start: None,
+        }
+    }
+
     /// Kafka `Replica.isCaughtUp`: it has everything, or had everything not too long ago.
     fn is_caught_up(&self, now: Instant, lag_time_max: Duration, leader_end: Offset) -> bool {
         self.end == Some(leader_end) || self.caught_up_at.is_some_and(|at| now.since(at) <= lag_time_max)
@@ -85,16 +96,18 @@ impl Leader {
             isr: state.isr.clone(),
             proposal: None,
             followers: others
-                .map(|replica| Follower {
-                    id: *replica,
-                    broker_epoch: None,
-                    end: None,
-                    caught_up_at: state.isr.contains(replica).then_some(now),
-                    last_fetch: None,
-                    start: None,
-                })
+                .map(|replica| Follower::new(*replica, state.isr.contains(replica).then_some(now)))
                 .collect(),
             quirks,
+        }
+    }
+
+    /// A reassignment adds replicas within an epoch. Removing one starts a new epoch.
+    pub fn add_followers(&mut self, id: NodeId, state: &PartitionState) {
+        for replica in state.replicas.iter().filter(|replica| **replica != id) {
+            if self.followers.iter().all(|follower| follower.id != *replica) {
+                self.followers.push(Follower::new(*replica, None));
+            }
         }
     }
 

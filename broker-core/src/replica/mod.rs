@@ -19,6 +19,7 @@
 //! | `quotas` | producers and consumers | how long they have to pause |
 //! | `throttles` | leaders and followers | how fast replicas may catch up |
 //! | `deletion` | everybody who waits | topics that are no more |
+//! | `removal` | everybody who waits | replicas that have moved to another broker |
 //! | `upkeep` | nobody | what need not be kept |
 //! | `cleaner` | nobody | logs that are compacted |
 
@@ -41,6 +42,7 @@ mod purgatory;
 mod quotas;
 mod reads;
 mod record_deletion;
+mod removal;
 mod sessions;
 mod state;
 #[cfg(test)]
@@ -103,6 +105,8 @@ pub struct Replicas {
     found: SortedMap<TopicPartition, LogFiles>,
     /// Topics of which this run of the broker knows that they were deleted.
     deleted: SortedSet<TopicId>,
+    /// The partitions that are known to have their replicas on other brokers.
+    elsewhere: PartitionMap<()>,
     /// High watermarks of the checkpoint file found at the start.
     checkpoint: SortedMap<TopicPartition, Checkpoint>,
     produces: Parked<ParkedProduce>,
@@ -192,6 +196,7 @@ impl Replicas {
             partitions: PartitionMap::default(),
             found,
             deleted: SortedSet::new(),
+            elsewhere: PartitionMap::default(),
             checkpoint: checkpoint::decode(checkpoint),
             produces: Parked::default(),
             for_isr: Waiting::default(),
@@ -230,6 +235,10 @@ impl Replicas {
         self
     }
 
+    pub(crate) fn quirks(&self) -> &Quirks {
+        &self.quirks
+    }
+
     /// This broker was registered.
     pub fn set_registration(&mut self, broker_epoch: BrokerEpoch) {
         self.own.broker_epoch = Some(broker_epoch);
@@ -253,6 +262,7 @@ impl Replicas {
     /// files if there are any.
     pub fn apply(&mut self, ctx: &mut Context<'_>, id: TopicPartition, config: &TopicConfig, state: PartitionState) {
         if self.partitions.get(&id).is_none() {
+            self.elsewhere.remove(&id);
             self.create(ctx, id, config);
         }
         let partition = self.partitions.get_mut(&id).expect("it was just created");
@@ -264,6 +274,12 @@ impl Replicas {
             Transition::IsrChanged => {
                 self.alter.forget(id);
                 self.notify_readers(id, |_| true);
+            }
+            // The appends that wait are still in the leader's log.
+            Transition::EpochBumped => {
+                self.alter.forget(id);
+                self.answer_deletions(ctx);
+                self.notify_all_readers(ctx, id);
             }
             Transition::BecameLeader => {
                 self.alter.forget(id);

@@ -49,6 +49,8 @@ struct Outstanding {
     partition: TopicPartition,
     read: FileRead,
     purpose: ReadFor,
+    /// Its log was removed, and the partition may have a new one.
+    is_orphan: bool,
 }
 
 impl Reads {
@@ -60,8 +62,17 @@ impl Reads {
             partition,
             read,
             purpose,
+            is_orphan: false,
         };
         self.0.insert(op, outstanding);
+    }
+
+    /// A partition's log is removed. Only reads that a response waits for are kept, and they will fail.
+    pub fn orphan(&mut self, partition: TopicPartition) {
+        self.0.retain(|_, read| {
+            read.is_orphan |= read.partition == partition;
+            !read.is_orphan || matches!(read.purpose, ReadFor::Answer { .. } | ReadFor::Offset { .. })
+        });
     }
 
     /// Nobody wants what a coordinator asked for at this partition.
@@ -78,15 +89,19 @@ impl Replicas {
             partition,
             read,
             purpose,
+            is_orphan,
         }) = self.reads.0.remove(&op)
         else {
             return false;
         };
         let verifies = self.config.trial_verify_reads && !self.quirks.bit_rot_served;
-        let replica = self
-            .partitions
-            .get_mut(&partition)
-            .ok_or(ErrorCode::UnknownTopicOrPartition);
+        let replica = match is_orphan {
+            true => Err(ErrorCode::NotLeaderOrFollower),
+            false => self
+                .partitions
+                .get_mut(&partition)
+                .ok_or(ErrorCode::UnknownTopicOrPartition),
+        };
         let (batches, is_damaged) = match replica {
             Ok(replica) if read.is_of_index() => match replica.log_mut().open_index(&read, result) {
                 Ok(Some(next)) => {

@@ -4,7 +4,9 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use crate::config::{Properties, TopicConfig};
-use crate::types::{BrokerEpoch, LeaderEpoch, NodeId, Offset, PartitionEpoch, TopicId, TopicName, TopicPartition};
+use crate::types::{
+    BrokerEpoch, LeaderEpoch, NodeId, Offset, PartitionEpoch, Reassignment, TopicId, TopicName, TopicPartition,
+};
 
 /// A topic was created.
 #[derive(Clone, Debug, Hash)]
@@ -83,4 +85,24 @@ pub struct BrokerChanged {
     pub broker_epoch: BrokerEpoch,
     /// Whether it may lead and join ISRs.
     pub fenced: bool,
+}
+
+/// A partition is being reassigned. Precedes each [`PartitionChanged`] for which that holds, with the same offset.
+#[derive(Clone, Debug, Hash)]
+pub struct PartitionReassigning {
+    /// Of the metadata record.
+    pub offset: Offset,
+    /// The partition.
+    pub partition: TopicPartition,
+    /// The replicas that it is gaining and losing.
+    pub reassignment: Reassignment,
+}
+
+/// An administrator deleted a broker's registration.
+#[derive(Clone, Debug, Hash)]
+pub struct BrokerUnregistered {
+    /// Of the metadata record.
+    pub offset: Offset,
+    /// The broker.
+    pub broker: NodeId,
 }

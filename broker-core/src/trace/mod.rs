@@ -40,12 +40,15 @@ pub use log::{
     Appended, Flushed, FoundSegment, LogCleaned, LogRecovered, LogStartRaised, LogState, LogStateRebuilt,
     LogWentOffline, ProducerState, ReplicaRole, SegmentBegun, SegmentCleaned, StartCause, Truncated, TruncationCause,
 };
-pub use metadata::{BrokerChanged, PartitionChanged, TopicConfigured, TopicCreated, TopicDeleted};
+pub use metadata::{
+    BrokerChanged, BrokerUnregistered, PartitionChanged, PartitionReassigning, TopicConfigured, TopicCreated,
+    TopicDeleted,
+};
 pub use quorum::{MetadataApplied, QuorumRole, QuorumRoleChanged, VoteGranted, VoteRecovered, VoteStored};
 pub use quota::{BrokerConfigured, ClientThrottled, QuotaChanged, ReplicaThrottled};
 pub use replication::{
     BecameFollower, BecameLeader, FetchServed, FollowerFetched, HighWatermarkChanged, IsrChanged, IsrProposalRejected,
-    IsrProposed, OffsetListed, ProduceAnswered, RecordsDeleted,
+    IsrProposed, OffsetListed, ProduceAnswered, RecordsDeleted, ReplicaRemoved,
 };
 pub use transaction::{
     LastStableOffsetChanged, StableRead, TransactionCause, TransactionChanged, TransactionEntry, TransactionPhase,
@@ -135,6 +138,10 @@ pub enum Event {
     QuotaChanged(QuotaChanged),
     ClientThrottled(ClientThrottled),
     ReplicaThrottled(ReplicaThrottled),
+    // ---- reassignments, and brokers that leave
+    PartitionReassigning(PartitionReassigning),
+    ReplicaRemoved(ReplicaRemoved),
+    BrokerUnregistered(BrokerUnregistered),
 }
 
 // Facts are moved by value.

@@ -194,3 +194,10 @@ hash_fields!(FetchServed {
     high_watermark,
     leader_epoch
 });
+
+/// A broker stopped a replica that is no longer assigned to it, and deleted its log.
+#[derive(Clone, Debug, Hash)]
+pub struct ReplicaRemoved {
+    /// The partition.
+    pub partition: TopicPartition,
+}

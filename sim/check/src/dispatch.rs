@@ -52,6 +52,7 @@ impl Rules {
                     self.marker_appended(scene, model, replica, append.batch, marker);
                 }
             }
+            Update::Removed => self.replica_removed(scene, replica),
             Update::Flushed(end) => {
                 self.log_flushed(scene, replica.log(), *end);
                 self.flushed(scene, replica);

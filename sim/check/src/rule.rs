@@ -115,6 +115,7 @@ hooks! {
     fn appended(replica: ReplicaRef<'_>, append: &Append<'_>);
     fn truncated(replica: ReplicaRef<'_>, truncation: &Truncation<'_>);
     fn flushed(replica: ReplicaRef<'_>);
+    fn replica_removed(replica: ReplicaRef<'_>);
     fn start_raised(replica: ReplicaRef<'_>, fact: &LogStartRaised, before: Offset);
     fn segment_cleaned(replica: ReplicaRef<'_>, fact: &SegmentCleaned, removed: &[Offset]);
     fn cleaning_ended(replica: ReplicaRef<'_>, from: Offset);

@@ -193,6 +193,9 @@ rules! {
     linger: settings::producers::Linger,
     quorum_timers: settings::quorum::QuorumTimers,
 
+    reassignments: replication::reassignments::Reassignments,
+    removed_replicas: replication::reassignments::RemovedReplicas,
+
     outages: liveness::outages::Outages,
     sends_expire: liveness::stalls::clients::SendsExpire,
     client_stalls: liveness::stalls::clients::ClientStalls,

@@ -527,6 +527,8 @@ pub enum Environment {
     Listed(Box<Listing>),
     /// A client has added a version to the schema registry.
     SchemaRegistered(Box<sim_schemas::Registration>),
+    /// A broker whose process has ended was taken out of the cluster. Nobody waits for it any more.
+    Left,
 }
 
 /// What the source or the sink of a pipeline printed.

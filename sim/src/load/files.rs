@@ -5,6 +5,7 @@ use std::fs::{self, FileType};
 use std::path::{Component, Path, PathBuf};
 
 use super::include::with_included;
+use super::plans::with_plans;
 use super::samples::with_samples;
 use super::schemas::with_schemas;
 use super::shipped;
@@ -181,6 +182,7 @@ pub fn load(found: &Found) -> Result<Loaded, ScenarioError> {
     let parsed = parse_sources(&found.name, sources.clone(), &[])?;
     let parsed = with_samples(&found.path, &sources, parsed)?;
     let parsed = with_schemas(&found.path, &sources, parsed)?;
+    let parsed = with_plans(&found.path, &sources, parsed)?;
     Ok(Loaded {
         path: found.path.clone(),
         sources,
@@ -226,6 +228,7 @@ fn for_real_clients(found: &Found, sources: Sources, time: Option<Time>) -> Resu
     let parsed = sim_scenario::scenario::parse::parse_with_time(&found.name, sources.clone(), time)?;
     let parsed = with_samples(&found.path, &sources, parsed)?;
     let parsed = with_schemas(&found.path, &sources, parsed)?;
+    let parsed = with_plans(&found.path, &sources, parsed)?;
     Ok(Loaded {
         path: found.path.clone(),
         sources,

@@ -2,6 +2,7 @@
 
 pub mod files;
 mod include;
+mod plans;
 mod samples;
 mod schemas;
 pub mod shipped;

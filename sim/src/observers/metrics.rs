@@ -513,6 +513,7 @@ impl Metrics {
             | Environment::ClockChanged(_)
             | Environment::HostLagged(_)
             | Environment::Listed(_)
+            | Environment::Left
             | Environment::SchemaRegistered(_) => {}
             Environment::FaultBegan(what, _) => self.hold(time, node, Held::Fault(what.clone())),
             // Whatever stopped a process, it is over once the process runs; faults around it are not.

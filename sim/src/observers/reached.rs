@@ -93,6 +93,9 @@ facts! {
     Event::PartitionChanged(_) => "a partition was created or changed",
     Event::BrokerChanged(fact) if fact.fenced => "a broker was fenced",
     Event::BrokerChanged(_) => "a broker was unfenced",
+    Event::BrokerUnregistered(_) => "a broker was unregistered",
+    Event::PartitionReassigning(_) => "a partition was being reassigned",
+    Event::ReplicaRemoved(_) => "a replica was removed",
 
     Event::CoordinatorLoading(_) => "a coordinator began to load its groups",
     Event::CoordinatorLoaded(_) => "a coordinator had loaded its groups",

@@ -628,6 +628,7 @@ impl fmt::Display for Happened {
                 Environment::FaultEnded(fault) => write!(f, "fault ends: {fault}"),
                 Environment::FaultTargets(_) | Environment::ClockChanged(_) => write!(f, "is affected by a fault"),
                 Environment::Failed(how) => f.write_str(how.lines().next().unwrap_or_default()),
+                Environment::Left => write!(f, "leaves the cluster"),
                 Environment::SchemaRegistered(_) => write!(f, "a schema is registered"),
                 Environment::Listed(_) => write!(f, "a source or a sink is read"),
                 Environment::HostLagged(_) => write!(f, "the host falls behind real time"),

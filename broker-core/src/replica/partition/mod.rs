@@ -61,6 +61,8 @@ pub(super) enum Transition {
     None,
     /// It leads a new epoch.
     BecameLeader,
+    /// It goes on leading in the next epoch, because a replica was removed.
+    EpochBumped,
     /// It follows, or waits for a leader, in a new epoch.
     BecameFollower,
     /// It goes on leading with another ISR.
@@ -219,15 +221,18 @@ impl Partition {
             return (Transition::None, Moved::default());
         }
         let new_epoch = state.leader_epoch > self.state.leader_epoch;
+        let is_next_epoch = state.leader_epoch.0 - 1 == self.state.leader_epoch.0;
         let leads = state.leader == Some(view.id);
         self.state = state;
         match (&mut self.leader, leads) {
             (Some(leader), true) if !new_epoch => {
+                leader.add_followers(view.id, &self.state);
                 leader.commit_isr(&self.state);
                 self.trace_isr_changed(ctx);
                 let moved = self.advance_high_watermark(ctx, view);
                 (Transition::IsrChanged, moved)
             }
+            (Some(_), true) if is_next_epoch => (Transition::EpochBumped, self.become_leader(ctx, view)),
             (_, true) => (Transition::BecameLeader, self.become_leader(ctx, view)),
             (_, false) => {
                 if new_epoch || self.leader.is_some() {

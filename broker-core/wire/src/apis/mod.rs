@@ -14,6 +14,7 @@ mod offsets;
 mod offsets_topic;
 mod produce;
 mod quotas;
+mod reassignments;
 mod sasl;
 mod topics;
 mod transaction_admin;
@@ -106,12 +107,15 @@ apis! {
     DeleteGroups => group_admin::delete,
     ElectLeaders => topics::elect_leaders,
     IncrementalAlterConfigs => configs::alter,
+    AlterPartitionReassignments => reassignments::alter,
+    ListPartitionReassignments => reassignments::list,
     OffsetDelete => offsets::delete,
     DescribeClientQuotas => quotas::describe,
     AlterClientQuotas => quotas::alter,
     DescribeQuorum => inspection::describe_quorum,
     DescribeCluster 0..=2 => metadata::describe_cluster,
     DescribeProducers => transaction_admin::describe_producers,
+    UnregisterBroker => reassignments::unregister_broker,
     DescribeTransactions => transaction_admin::describe,
     ListTransactions => transaction_admin::list,
     ConsumerGroupHeartbeat => membership::consumer_heartbeat,

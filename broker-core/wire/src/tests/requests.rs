@@ -362,6 +362,23 @@ impl Names {
             ApiKey::DeleteGroups => of!(DeleteGroupsRequest {
                 groups_names: vec![name(&self.idle)]
             }),
+            ApiKey::AlterPartitionReassignments => of!(AlterPartitionReassignmentsRequest {
+                topics: vec![message!(alter_partition_reassignments_request::ReassignableTopic {
+                    name: topic(),
+                    partitions: vec![message!(alter_partition_reassignments_request::ReassignablePartition {
+                        replicas: Some(vec![BrokerId(1)]),
+                    })],
+                })],
+            }),
+            ApiKey::ListPartitionReassignments => of!(ListPartitionReassignmentsRequest {
+                topics: Some(vec![message!(
+                    list_partition_reassignments_request::ListPartitionReassignmentsTopics {
+                        name: topic(),
+                        partition_indexes: vec![0],
+                    }
+                )]),
+            }),
+            ApiKey::UnregisterBroker => of!(UnregisterBrokerRequest { broker_id: BrokerId(9) }),
             ApiKey::ElectLeaders => of!(ElectLeadersRequest {
                 topic_partitions: Some(vec![message!(elect_leaders_request::TopicPartitions {
                     topic: topic(),

@@ -93,11 +93,12 @@ fn every_version_succeeds() {
             (ApiKey::ConsumerGroupHeartbeat, _) => "heartbeat_interval_ms: 5000,",
             (ApiKey::ConsumerGroupDescribe, _) => "topic_name: \"orders\", partitions: [0, 1]",
             (ApiKey::ElectLeaders, _) => "partition_id: 0, error_code: 84,",
+            (ApiKey::UnregisterBroker, _) => "error_code: 102,",
             _ => "error_code: 0,",
         };
         assert!(shown.contains(expected), "{api:?} {version}: {shown}");
         assert!(
-            api == ApiKey::ElectLeaders || errors(&shown).is_empty(),
+            matches!(api, ApiKey::ElectLeaders | ApiKey::UnregisterBroker) || errors(&shown).is_empty(),
             "{api:?} {version}: {shown}"
         );
     }
@@ -123,6 +124,8 @@ fn every_version_reports_what_does_not_exist() {
             (ApiKey::ApiVersions, 3..) => E::InvalidRequest,
             (ApiKey::OffsetFetch | ApiKey::DescribeGroups | ApiKey::ListGroups | ApiKey::ApiVersions, _) => E::None,
             (ApiKey::InitProducerId | ApiKey::DescribeCluster | ApiKey::FindCoordinator, _) => E::None,
+            (ApiKey::ListPartitionReassignments, _) => E::None,
+            (ApiKey::UnregisterBroker, _) => E::BrokerIdNotRegistered,
             (ApiKey::DescribeLogDirs | ApiKey::DescribeQuorum | ApiKey::ListConfigResources, _) => E::None,
             (ApiKey::AddOffsetsToTxn | ApiKey::EndTxn, _) => E::InvalidProducerIdMapping,
             (ApiKey::DescribeTransactions, _) => E::TransactionalIdNotFound,

@@ -22,17 +22,21 @@ pub(crate) fn exceeded(model: &Model, nodes: &Nodes) -> Option<String> {
 
 /// How many replicas have lost records and not got them back, or may have and are still down.
 fn losers(partition: &Partition, nodes: &Nodes) -> u32 {
-    let losers = partition.replicas.iter().filter(|replica| {
-        let log = &replica.mirror;
-        let takes_records = |loss: &DiskLoss| match loss {
-            DiskLoss::Nothing => false,
-            DiskLoss::Unflushed(bytes) => *bytes > 0 && log.flushed < partition.ledger.end().min(log.end()),
-            DiskLoss::Damaged | DiskLoss::Everything => true,
-        };
-        log.lost
-            .as_ref()
-            .is_some_and(|lost| lost.start < partition.ledger.end())
-            || nodes.crashes_since(replica.node, log.life).iter().any(takes_records)
-    });
+    let losers = partition
+        .replicas
+        .iter()
+        .filter(|replica| replica.unassigned.is_none())
+        .filter(|replica| {
+            let log = &replica.mirror;
+            let takes_records = |loss: &DiskLoss| match loss {
+                DiskLoss::Nothing => false,
+                DiskLoss::Unflushed(bytes) => *bytes > 0 && log.flushed < partition.ledger.end().min(log.end()),
+                DiskLoss::Damaged | DiskLoss::Everything => true,
+            };
+            log.lost
+                .as_ref()
+                .is_some_and(|lost| lost.start < partition.ledger.end())
+                || nodes.crashes_since(replica.node, log.life).iter().any(takes_records)
+        });
     losers.count() as u32
 }

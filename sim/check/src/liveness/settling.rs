@@ -97,6 +97,8 @@ impl<'a> Settling<'a> {
         }
         for slot in state.replicas.iter() {
             let missing = match () {
+                // An administrator has given up on it.
+                () if self.model.unregistered.contains(&partition.replicas[slot].node) => continue,
                 () if !partition.is_live(slot, self.nodes) => "has not opened its replica of",
                 () if !partition.holds_all(slot) => "lacks committed records of",
                 () if !state.isr.contains(slot) => "is not in the ISR of",

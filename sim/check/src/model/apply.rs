@@ -52,6 +52,13 @@ impl Model {
                 let repeated = quorum.repeated(fact.offset, fact);
                 repeated.unwrap_or_else(|| self.register(scene.at, fact))
             }
+            Event::BrokerUnregistered(fact) => quorum
+                .repeated(fact.offset, fact)
+                .unwrap_or_else(|| self.unregister(fact)),
+            Event::PartitionReassigning(fact) => {
+                self.partition(fact.partition).announce(fact);
+                Change::None
+            }
             Event::PartitionChanged(fact) => quorum.repeated(fact.offset, fact).unwrap_or_else(|| {
                 self.count_recreated(scene, fact.partition);
                 let partition = self.partition(fact.partition);
@@ -63,6 +70,7 @@ impl Model {
                 let slot = partition.slot(scene.node);
                 Change::Replica(partition.index, slot, partition.restart(scene, slot, Some(fact)))
             }
+            Event::ReplicaRemoved(fact) => replica!(fact, remove_replica),
             Event::Appended(fact) => replica!(fact, append),
             Event::Truncated(fact) => replica!(fact, truncate),
             Event::Flushed(fact) => replica!(fact, flush),
@@ -188,6 +196,7 @@ impl Model {
             fenced: fact.fenced,
         };
         self.brokers.insert(fact.broker, registration);
+        self.unregistered.remove(&fact.broker);
         Change::Broker(fact, before)
     }
 

@@ -134,7 +134,7 @@ impl<'a> Partition {
     }
 
     /// A log that was cut no longer has the marker that made up for a missed one, or not even the transaction.
-    fn note_shortened(&mut self, scene: &Scene<'_>, slot: usize) {
+    pub(super) fn note_shortened(&mut self, scene: &Scene<'_>, slot: usize) {
         let end = self.replicas[slot].mirror.end();
         self.replicas[slot].gaps.retain(|gap| gap.end <= end);
         for extent in self.damage_mut(Harm::MissedMarker.ongoing().node(scene.node).over(end..NO_END)) {
@@ -177,7 +177,7 @@ impl<'a> Partition {
     }
 
     /// A replica may be about to drop its uncommitted batches, which witnesses need to tell the records at an offset apart.
-    fn keep_uncommitted(&mut self, slot: usize) {
+    pub(super) fn keep_uncommitted(&mut self, slot: usize) {
         for batch in self.replicas[slot].mirror.recent() {
             self.uncommitted
                 .insert((batch.leader_epoch(), batch.base_offset()), batch.clone());

@@ -22,7 +22,10 @@ impl<'a> Partition {
     /// The controller committed a state. Returns the previous one.
     pub(super) fn set_state(&mut self, scene: &Scene<'_>, fact: &PartitionChanged) -> Option<ControllerState> {
         let last_leader = self.state.as_ref().and_then(|of| of.leader.or(of.last_known_leader));
+        let (adding, removing) = self.moves.at(fact.offset);
         let state = ControllerState {
+            adding,
+            removing,
             elr: self.set(&fact.elr),
             last_known_leader: last_leader.filter(|_| self.has_elr && fact.leader.is_none()),
             since: scene.at,
@@ -47,19 +50,31 @@ impl<'a> Partition {
         };
         scene.note(&mut self.notes, noted);
         let before = before?;
-        self.dropped_expansions
-            .committed(epoch, state.isr, state.elr, state.isr.without(before.isr));
+        let joined = before.expansion_to(&state);
+        // The proposal that completes a reassignment may include the replicas that go.
+        let (proposed_in, dropped) = match joined.len() {
+            0 => (epoch, Default::default()),
+            _ => (before.leader_epoch, before.replicas.without(state.replicas)),
+        };
+        self.dropped_expansions.committed(
+            (proposed_in, dropped),
+            state.isr,
+            state.elr,
+            state.isr.without(before.isr),
+        );
         if before.isr.len() < self.effective_min_isr() {
             self.left_small_isr = Some(scene.at);
         }
+        if state.replicas != before.replicas {
+            self.change_replicas(scene, &before, &state);
+        }
         if is_election {
-            let election = state.leader.map(|leader| before.election_of(leader));
+            let election = state.leader.map(|leader| before.election_of(leader, &state));
             self.unclean_pending |= election == Some(Election::Unclean);
             self.last_known_pending |= election == Some(Election::LastKnownLeader);
-        } else {
-            for joined in state.isr.without(before.isr).iter() {
-                self.replicas[joined].has_new_folder = false;
-            }
+        }
+        for joined in joined.iter() {
+            self.replicas[joined].has_new_folder = false;
         }
         Some(before)
     }
@@ -72,7 +87,8 @@ impl<'a> Partition {
         let end = replica.mirror.end();
         let was_leading = replica.leading.replace(Leading::new(isr, end, scene.at.time)).is_some();
         let epoch_before = replace(&mut replica.epoch, epoch);
-        replica.high_watermark = high_watermark;
+        (replica.high_watermark, replica.is_removed) = (high_watermark, false);
+        self.adopt_replicas(fact.partition_epoch);
         let noted = Noted::BecameLeader {
             epoch,
             end,
@@ -124,7 +140,7 @@ impl<'a> Partition {
 
     pub(super) fn follow(&mut self, _: &Scene<'_>, slot: usize, fact: &'a BecameFollower) -> Update<'a> {
         let replica = &mut self.replicas[slot];
-        (replica.high_watermark, replica.leading) = (fact.high_watermark, None);
+        (replica.high_watermark, replica.leading, replica.is_removed) = (fact.high_watermark, None, false);
         Update::Role(RoleChange {
             epoch_before: replace(&mut replica.epoch, fact.leader_epoch),
             reported_end: Some(fact.log_end_offset),
@@ -247,6 +263,7 @@ impl<'a> Partition {
             }
             (leading.maximal_isr, leading.proposal) = (isr, None);
         }
+        self.adopt_replicas(fact.partition_epoch);
         Update::IsrSettled(Some((fact.partition_epoch, isr)))
     }
 

@@ -29,6 +29,7 @@ pub(crate) fn committed_loss(
     {
         return Clause::LateIsrExpansion.into();
     }
+    let commit = &partition.keepers(commit);
     let is_in_new_folder = |slot: usize| partition.has_new_folder(slot, nodes);
     let is_damaged = |slot: usize| partition.replicas[slot].mirror.has_lost_to_damage(batch.base);
     let has_lost = |slot: usize| {
@@ -89,7 +90,9 @@ pub(crate) fn committed_loss(
         return Clause::LastReplicaPowerLoss.into();
     }
     let min = partition.effective_min_isr();
-    let hits = (0..partition.replicas.len()).filter(|slot| has_lost(*slot)).count() as u32;
+    let hits = (0..partition.replicas.len())
+        .filter(|slot| partition.replicas[*slot].unassigned.is_none() && has_lost(*slot))
+        .count() as u32;
     // One loss is what every setting covers, even min.insync.replicas=1, while others are in sync.
     if hits >= min.max(2) {
         return Clause::TooManyPowerLosses.into();

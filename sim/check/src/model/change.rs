@@ -50,6 +50,8 @@ pub(crate) enum Update<'a> {
     /// The leader adopted the ISR of this state, or its proposal was rejected.
     IsrSettled(Option<(PartitionEpoch, ReplicaSet)>),
     ProduceAnswered(&'a ProduceAnswered),
+    /// Its broker deleted it.
+    Removed,
 }
 
 /// What changed in a voter or an observer.
@@ -122,12 +124,10 @@ pub(crate) struct StateChange<'a> {
 }
 
 impl StateChange<'_> {
-    /// The replicas that joined the ISR within a leader epoch.
+    /// The replicas that joined the ISR other than by an election.
     pub fn expansion(&self) -> ReplicaSet {
-        let before = self
-            .before
-            .filter(|before| before.leader_epoch == self.state.leader_epoch);
-        before.map_or_else(ReplicaSet::default, |before| self.state.isr.without(before.isr))
+        self.before
+            .map_or_else(ReplicaSet::default, |before| before.expansion_to(self.state))
     }
 }
 

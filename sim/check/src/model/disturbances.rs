@@ -87,6 +87,8 @@ impl Disturbances {
                 return self.end(at, |open| open.cause == Cause::Damage);
             }
             Environment::Started => return self.end(at, |open| of_node(open) && open.cause != Cause::Paused),
+            // From here on the cluster has to do without it.
+            Environment::Left => return self.end(at, of_node),
             Environment::Resumed => return self.end(at, |open| of_node(open) && open.cause == Cause::Paused),
             Environment::Paused => Cause::Paused,
             Environment::Ended => Cause::Stopped,

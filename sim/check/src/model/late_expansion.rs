@@ -38,10 +38,11 @@ impl DroppedExpansions {
         self.pending.retain(|dropped| dropped.isr != isr);
     }
 
-    /// The controller committed a new partition epoch, in which the replicas `joined` entered the ISR.
+    /// The controller committed a new partition epoch, in which the replicas `joined` entered the ISR. A reassignment
+    /// may have completed with it, and taken the replicas `removed` out of the proposal.
     pub(super) fn committed(
         &mut self,
-        leader_epoch: LeaderEpoch,
+        (leader_epoch, removed): (LeaderEpoch, ReplicaSet),
         isr: ReplicaSet,
         elr: ReplicaSet,
         joined: ReplicaSet,
@@ -50,7 +51,7 @@ impl DroppedExpansions {
         let late = self
             .pending
             .iter()
-            .find(|dropped| (dropped.leader_epoch, dropped.isr) == (leader_epoch, isr));
+            .find(|dropped| (dropped.leader_epoch, dropped.isr.without(removed)) == (leader_epoch, isr));
         // A replica that is elected from the ELR has not caught up.
         self.accepted
             .retain(|(slot, _)| stayed.contains(*slot) || isr.len() == 1 && isr.contains(*slot));

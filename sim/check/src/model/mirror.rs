@@ -415,6 +415,14 @@ impl Mirror {
         self.segments.push(start);
     }
 
+    /// Its node has deleted the log. A power loss may bring it back, as after a reset.
+    pub fn delete(&mut self) {
+        self.remember_uncut(Offset::ZERO);
+        self.start_over(Offset::ZERO, &[]);
+        self.truncate(Offset::ZERO);
+        (self.lost, self.cut_by_damage, self.cleaned_end) = (None, None, Offset::ZERO);
+    }
+
     /// The log from before it was reset is back.
     pub fn go_back(&mut self, start: Offset, end: Offset) {
         self.truncate(end);

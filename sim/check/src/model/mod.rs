@@ -31,6 +31,7 @@ pub(crate) mod places;
 pub(crate) mod promise;
 mod quorum;
 pub(crate) mod reads;
+mod reassignments;
 mod recovery;
 mod replica;
 pub(crate) mod replica_set;
@@ -106,6 +107,8 @@ pub(crate) struct Model {
     unassessed: Vec<(At, usize)>,
     /// The newest registration of each broker.
     pub brokers: SortedMap<NodeId, Registration>,
+    /// The brokers that an administrator has taken out of those.
+    pub unregistered: SortedSet<NodeId>,
     /// The id of the offsets topic, once it is there.
     pub offsets_topic: Option<TopicId>,
     /// The metadata quorum.
@@ -165,6 +168,7 @@ impl Model {
             ids: SortedMap::new(),
             ever_led: SortedMap::new(),
             brokers: SortedMap::new(),
+            unregistered: SortedSet::new(),
             offsets_topic: None,
             config: contract.config.clone(),
             round_trips: contract.round_trips,
@@ -225,7 +229,7 @@ impl Model {
     }
 
     pub fn is_fenced(&self, broker: NodeId) -> bool {
-        self.brokers.get(&broker).is_some_and(|broker| broker.fenced)
+        self.brokers.get(&broker).is_some_and(|broker| broker.fenced) || self.unregistered.contains(&broker)
     }
 
     /// The live replicas that lead on `node`, except those of idle and deleted partitions.

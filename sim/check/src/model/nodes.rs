@@ -166,6 +166,10 @@ impl Nodes {
                 self.affected.entry(node).or_default().paused = *what == Environment::Paused;
                 return None;
             }
+            Environment::Left => {
+                self.affected.entry(node).or_default().ended = true;
+                return None;
+            }
             Environment::BatchDamaged { .. } => {
                 self.had_damage = true;
                 return None;

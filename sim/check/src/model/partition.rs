@@ -9,6 +9,7 @@ use broker_core::types::{LeaderEpoch, NodeId, Offset, PartitionEpoch, TopicName,
 
 use super::damage::Damage;
 use super::late_expansion::DroppedExpansions;
+use super::reassignments::Moves;
 use super::{
     Batch, Leading, Ledger, Model, Nodes, Notes, Promise, Replica, ReplicaRef, ReplicaSet, Scene, Topic, uid_at,
 };
@@ -41,6 +42,7 @@ pub(crate) struct Partition {
     /// Every ISR that the controller committed.
     pub isrs: SortedMap<PartitionEpoch, ReplicaSet>,
     pub dropped_expansions: DroppedExpansions,
+    pub moves: Moves,
     /// `replica.lag.time.max.ms`.
     pub lag_time_max: Duration,
     /// `producer.id.expiration.ms`.
@@ -86,6 +88,9 @@ pub(crate) struct ControllerState {
     /// When it was committed.
     pub since: At,
     pub replicas: ReplicaSet,
+    /// Those of them that a reassignment is adding, and removing.
+    pub adding: ReplicaSet,
+    pub removing: ReplicaSet,
     pub isr: ReplicaSet,
     /// The eligible leader replicas.
     pub elr: ReplicaSet,
@@ -105,9 +110,19 @@ impl ControllerState {
         preferred.unwrap_or_else(|| self.last_known_leader.into_iter().collect())
     }
 
-    /// How the leader of the state after this one came to lead.
-    pub fn election_of(&self, leader: usize) -> Election {
+    /// The replicas that joined the ISR on the leader's proposal. One that completes a reassignment may end its epoch.
+    pub fn expansion_to(&self, next: &ControllerState) -> ReplicaSet {
+        let has_completed = self.leader.is_some() && self.is_completed_by(next) && next.isr == next.replicas;
+        match self.leader_epoch == next.leader_epoch || has_completed {
+            true => next.isr.without(self.isr),
+            false => ReplicaSet::default(),
+        }
+    }
+
+    /// How `leader` came to lead in `next`, the state after this one.
+    pub fn election_of(&self, leader: usize, next: &ControllerState) -> Election {
         match () {
+            () if self.expansion_to(next).contains(leader) => Election::Clean,
             // The change may remove the last member of the ISR, or of the ELR.
             () if self.isr.contains(leader) || self.isr.len() <= 1 && self.elr.contains(leader) => Election::Clean,
             () if self.last_known_leader == Some(leader) && self.elr.len() <= 1 => Election::LastKnownLeader,
@@ -186,6 +201,7 @@ impl Partition {
             state: None,
             isrs: SortedMap::new(),
             dropped_expansions: DroppedExpansions::default(),
+            moves: Moves::default(),
             leaders: SortedMap::new(),
             unclean_pending: false,
             last_known_pending: false,
@@ -319,10 +335,10 @@ impl Partition {
         uid_at(batch.or(self.uncommitted.get(&key))?, self.ledger.uids.as_ref(), offset)
     }
 
-    /// Whether the replica's node is running and its log is online.
+    /// Whether the replica's node is running, and has its log online.
     pub fn is_live(&self, slot: usize, nodes: &Nodes) -> bool {
         let replica = &self.replicas[slot];
-        nodes.is_in_run(replica.node, replica.mirror.life) && !replica.mirror.offline
+        nodes.is_in_run(replica.node, replica.mirror.life) && !replica.mirror.offline && !replica.is_removed
     }
 
     /// Whether the replica is in the committed ISR.
@@ -421,7 +437,8 @@ impl Partition {
     /// `min.insync.replicas`, but at most the replication factor.
     pub fn effective_min_isr(&self) -> u32 {
         let all = self.state.as_ref().map_or(u32::MAX, |state| state.replicas.len());
-        self.promise.min_insync_replicas.min(all)
+        let known = self.moves.fewest_replicas.unwrap_or(all);
+        self.promise.min_insync_replicas.min(all).min(known)
     }
 
     /// The ISR size with which its leader must accept writes. It exceeds the minimum only while that is being changed.

@@ -26,6 +26,10 @@ pub(crate) struct Replica {
     pub leading: Option<Leading>,
     /// Its log directory was replaced, for a new disk or for damage, since it was last in sync.
     pub has_new_folder: bool,
+    /// Since when a reassignment has taken it from the partition's replicas.
+    pub unassigned: Option<SimTime>,
+    /// Its broker has deleted it, and has not created it again.
+    pub is_removed: bool,
     /// The offsets that it copied only after compaction had removed their producer's batches.
     pub(super) gaps: Vec<Range<Offset>>,
     /// The size of its active segment and the timestamp of its first batch; unknown after a truncation or restart.

@@ -40,6 +40,10 @@ pub(crate) enum Noted {
     Recovered { end: Offset, before: Offset },
     /// A disk operation failed, and the log takes no part any more.
     WentOffline,
+    /// The controller committed other replicas.
+    Reassigned { replicas: String },
+    /// The node deleted its replica.
+    Removed,
     /// The controller committed a new leader.
     Elected {
         leader: Option<NodeId>,
@@ -152,6 +156,9 @@ impl Noted {
 /// Whether a check's answer can depend on what happened.
 fn bears_on(check: Check, what: &Noted) -> bool {
     use Noted::{BecameLeader, Crashed, Elected, HighWatermarkFell, IsrCommitted, Recovered, Truncated, WentOffline};
+    if let Noted::Reassigned { .. } | Noted::Removed = what {
+        return true;
+    }
     if let Noted::OfGroup { what, .. } = what {
         return group_bears_on(check, *what);
     }
@@ -265,6 +272,8 @@ impl Notes {
             Noted::Recovered { end, before } => {
                 format!("{node} recovered {about} with log end offset {end} (was {before})")
             }
+            Noted::Reassigned { replicas } => format!("the replicas of {about} became [{replicas}]"),
+            Noted::Removed => format!("{node} deleted its replica of {about}"),
             Noted::WentOffline => format!("{about} went offline on {node} after a disk error"),
             Noted::Elected { leader, epoch, isr } => match leader.map(|leader| nodes.named(leader)) {
                 Some(leader) => format!("{leader} was elected leader of {about} (epoch {epoch}, ISR {isr})"),

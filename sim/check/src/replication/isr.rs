@@ -1,7 +1,7 @@
 //! Who may lead and be in sync, judged by the committed metadata and the logs, not by what a leader believes.
 
 use broker_core::trace::{BrokerChanged, MetadataApplied};
-use broker_core::types::NodeId;
+use broker_core::types::{NodeId, TopicPartition};
 
 use crate::model::{
     ControllerState, Election, Model, Partition, Proposal, Registration, ReplicaRef, Scene, StateChange, count_below,
@@ -47,7 +47,11 @@ impl Rule for PartitionStates {
             .filter(|_| before.is_some_and(|before| before.leader != state.leader));
         let is_unclean = elected
             .zip(before)
-            .is_some_and(|(leader, before)| before.election_of(leader) == Election::Unclean);
+            .is_some_and(|(leader, before)| before.election_of(leader, state) == Election::Unclean);
+        // Cancelling a reassignment may leave nobody in sync, and then takes the first replica as it is.
+        let is_cancelled = before
+            .is_some_and(|before| before.is_cancelled_by(state) && isr_before.without(before.adding).len() == 0)
+            && partition.promise.may_elect_unclean;
         let shape = if state.isr.len() as usize != fact.isr.len() || state.isr.len() == 0 && !partition.has_elr {
             "an ISR is empty, or names a replica twice"
         } else if state.isr.without(state.replicas).len() > 0 {
@@ -56,11 +60,11 @@ impl Rule for PartitionStates {
             "the leader is not in sync"
         } else if is_unclean && !partition.promise.may_elect_unclean {
             "a leader was elected from outside the ISR"
-        } else if is_unclean && isr_before.len() > 1 {
+        } else if is_unclean && isr_before.len() > 1 && !is_cancelled {
             "a leader was elected from outside the ISR although another was in sync"
         } else if elected.is_some_and(is_fenced) {
             "a fenced broker was elected"
-        } else if state.isr.without(isr_before).iter().any(is_fenced) {
+        } else if state.isr.without(isr_before).iter().any(is_fenced) && !is_cancelled {
             "a fenced broker joined an ISR"
         } else if let Some(shape) = before.and_then(|before| wrong_elr(scene, model, change, before)) {
             shape
@@ -85,9 +89,15 @@ fn wrong_elr(
 ) -> Option<&'static str> {
     let (partition, state) = (change.partition, change.state);
     let left = before.isr.with(before.elr).without(state.isr);
-    let is_below_minimum = partition.has_elr && state.isr.len() < partition.effective_min_isr();
-    // While the minimum changes, the promise has the lower of the two.
-    let is_changing = partition.promise.since > scene.at.time;
+    // The controller caps the minimum at the replication factor that partition 0 had before the change.
+    let first = model
+        .find(TopicPartition::new(partition.id.topic, 0))
+        .unwrap_or(partition);
+    let minimum = first.effective_min_isr().min(partition.promise.min_insync_replicas);
+    let is_below_minimum = partition.has_elr && state.isr.len() < minimum;
+    // While the minimum changes, this is the lower of the two.
+    let is_changing = partition.promise.since > scene.at.time
+        || first.moves.has_moved && minimum < partition.promise.min_insync_replicas;
     // A new leader may be the whole ISR although the minimum is 1.
     let is_election = state.leader_epoch != before.leader_epoch;
     let may_be_cleared = is_election && partition.promise.may_elect_unclean;
@@ -206,14 +216,15 @@ impl Rule for IsrExpansion {
     fn partition_changed(&mut self, scene: &mut Scene<'_>, model: &Model, change: &StateChange<'_>) {
         let (partition, state, joined) = (change.partition, change.state, change.expansion());
         // A leader that has restarted since has forgotten its proposal.
-        let leading = state
-            .leader
-            .and_then(|leader| partition.replica(leader).leading_in(state.leader_epoch));
-        let (Some(leading), Some(before)) = (leading, change.before) else {
+        let Some(before) = change.before else { return };
+        let leader = before.leader.map(|leader| partition.replica(leader));
+        let Some(leading) = leader.and_then(|leader| leader.leading_in(before.leader_epoch)) else {
             return;
         };
-        let is_it =
-            |proposal: &Proposal| (proposal.partition_epoch, proposal.isr) == (before.partition_epoch, state.isr);
+        let dropped = before.replicas.without(state.replicas);
+        let is_it = |proposal: &Proposal| {
+            (proposal.partition_epoch, proposal.isr.without(dropped)) == (before.partition_epoch, state.isr)
+        };
         // The controller accepts what it has rejected before only if the replica was unfenced in between.
         let late = joined.iter().find_map(|slot| {
             let dropped = partition.dropped_expansions.of(slot)?;

@@ -41,6 +41,7 @@ impl Rule for Epochs {
                  and {}", before.leader_epoch, before.partition_epoch);
         }
         if let Some(leader) = leader.filter(|_| is_election && has_same_leader)
+            && before.replicas.without(state.replicas).len() == 0
             && leader.leading.is_some()
             && leader.is_live(scene)
         {

@@ -4,5 +4,6 @@ pub(crate) mod committed;
 pub(crate) mod isr;
 pub(crate) mod leaders;
 pub(crate) mod progress;
+pub(crate) mod reassignments;
 pub(crate) mod requests;
 pub(crate) mod watermark;

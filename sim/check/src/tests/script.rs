@@ -398,6 +398,7 @@ pub fn scenario(contract: Contract) -> Scenario {
         seeds: 0..1,
         cluster: Cluster {
             brokers: 3,
+            spare_brokers: 0,
             dedicated_controllers: 0,
             combined_controllers: 3,
             config: BrokerConfig {

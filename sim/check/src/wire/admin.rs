@@ -110,6 +110,8 @@ fn of_timeout(scene: &Scene<'_>, model: &Model, partition: &Partition, sent: Sim
     let follows = |slot: usize| partition.is_in_sync(slot) && partition.is_live(slot, scene.nodes);
     let recovery = Deadline::recovery(Who::ServersAnd(scene.node), Excuses::Impairment, waited + backoff * 2);
     let had_time = waited > partition.fetch_wait_max && scene.is_overdue(recovery.needing(scene, partition));
-    (had_time && (0..partition.replicas.len()).all(|slot| follows(slot) || is_fenced(slot)))
-        .then_some("DeleteRecords timed out although all live replicas are healthy")
+    (had_time
+        && (0..partition.replicas.len())
+            .all(|slot| follows(slot) || is_fenced(slot) || partition.replicas[slot].unassigned.is_some()))
+    .then_some("DeleteRecords timed out although all live replicas are healthy")
 }

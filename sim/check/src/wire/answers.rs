@@ -140,7 +140,10 @@ impl Rule for MetadataResponses {
                 continue;
             };
             let (label, replicas) = (&partition.label, state.replicas.len());
-            if state_of(partition.id.topic, 0).is_some_and(|(_, first)| replicas < first.replicas.len()) {
+            if state_of(partition.id.topic, 0)
+                .is_some_and(|(first, state)| replicas < state.replicas.len() && !first.moves.has_moved)
+                && !partition.moves.has_moved
+            {
                 violation!(scene, exchange, Check::R8 => "a partition was added with too few replicas",
                     "{label} has {replicas} replicas");
             }

@@ -120,9 +120,17 @@ fn allowed_wait(
         {
             None
         }
-        (A::CreateTopics | A::DeleteTopics | A::CreatePartitions | A::IncrementalAlterConfigs | A::ElectLeaders, _) => {
-            (!is_controller && !connections.awaits(server, api)).then_some(FORWARDING_TIMEOUT)
-        }
+        (
+            A::CreateTopics
+            | A::DeleteTopics
+            | A::CreatePartitions
+            | A::IncrementalAlterConfigs
+            | A::ElectLeaders
+            | A::AlterPartitionReassignments
+            | A::ListPartitionReassignments
+            | A::UnregisterBroker,
+            _,
+        ) => (!is_controller && !connections.awaits(server, api)).then_some(FORWARDING_TIMEOUT),
         (A::InitProducerId, _) if connections.awaits(server, A::AllocateProducerIds) => Some(ALLOCATION_TIMEOUT),
         _ => Some(Duration::ZERO),
     }

@@ -204,6 +204,16 @@ impl Words<'_> {
                     elr => format!(", ELR {}", Words::replicas(elr)),
                 }
             ),
+            Event::PartitionReassigning(fact) => format!(
+                "applied metadata: {} is being reassigned (adding {}, removing {})",
+                partition(fact.partition),
+                Words::replicas(&fact.reassignment.adding),
+                Words::replicas(&fact.reassignment.removing),
+            ),
+            Event::ReplicaRemoved(fact) => format!("deleted its replica of {}", partition(fact.partition)),
+            Event::BrokerUnregistered(fact) => {
+                format!("applied metadata: {} is unregistered", self.0.node(fact.broker))
+            }
             Event::BrokerChanged(fact) => format!(
                 "applied metadata: {} is {}",
                 self.0.node(fact.broker),

@@ -190,6 +190,7 @@ impl Words<'_> {
             Environment::ClockChanged(_) => "a fault changed its clock".to_owned(),
             Environment::FaultEnded(fault) => format!("fault ended: {fault}"),
             Environment::Failed(how) => how.lines().take(1).collect(),
+            Environment::Left => "left the cluster".to_owned(),
             Environment::SchemaRegistered(_) => "a schema was registered".to_owned(),
             Environment::Listed(_) => "a source or a sink was read".to_owned(),
             Environment::HostLagged(lag) => format!("fell {} behind real time", crate::units::show_seconds(*lag)),

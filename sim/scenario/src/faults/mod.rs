@@ -11,6 +11,7 @@ mod ends;
 mod failing_disk;
 mod kind_keys;
 mod lasting;
+mod layout;
 mod messages;
 pub mod occasions;
 mod primitives;
@@ -20,8 +21,10 @@ mod surroundings;
 pub mod target;
 pub mod trigger;
 
+pub mod add_brokers;
 pub mod alter_config;
 pub mod bit_rot;
+pub mod cancel_reassignment;
 pub mod clock;
 pub mod create_partitions;
 pub mod delete_records;
@@ -37,6 +40,8 @@ pub mod one_way;
 pub mod partition;
 pub mod pause;
 pub mod power_loss;
+pub mod reassign;
+pub mod remove_broker;
 pub mod restart;
 pub mod revoke;
 pub mod rolling_restart;
@@ -62,6 +67,7 @@ use crate::toml_file::reader::Value;
 pub use api::APIS;
 pub use draw::{Draw, below};
 pub use ends::Ends;
+pub use layout::{Assignment, Member, Procedure};
 pub use messages::Messages;
 pub use occasions::Occasions;
 pub use primitives::{Drift, Fate, Filter, Node, Passing, Primitives, Trouble};
@@ -194,6 +200,11 @@ pub trait FaultKind: Same + Debug + Send + Sync {
     /// What must hold before it begins; until then it waits.
     fn condition(&self) -> Option<fn(&dyn Primitives) -> bool> {
         None
+    }
+
+    /// Whether a fault that takes no time has to wait for the cluster.
+    fn waits(&self, _world: &dyn Primitives) -> bool {
+        false
     }
 
     /// Whether the history has its beginning and its end, if it lasts. Otherwise what affects the processes says it.

@@ -5,7 +5,7 @@ use broker_core::disk::DiskError;
 use broker_core::protocol::{ApiKey, Response};
 use broker_core::types::NodeId;
 
-use super::Target;
+use super::{Assignment, Member, Procedure, Target};
 
 /// The place of a node in the world.
 pub type Node = usize;
@@ -129,6 +129,37 @@ pub trait Primitives {
     }
     /// Has client quotas set, or removed with `None`. Returns false if there is no administrator.
     fn alter_quota(&mut self, _entity: QuotaEntity, _changes: Vec<(QuotaKind, Option<u64>)>) -> bool {
+        false
+    }
+
+    // ---- brokers that join and leave, and partitions that move
+
+    /// The brokers that have joined and have not been removed.
+    fn members(&self) -> Vec<Member> {
+        Vec::new()
+    }
+    /// The replicas that each partition has, or will have after its move.
+    fn assignments(&self) -> Vec<Assignment> {
+        Vec::new()
+    }
+    /// Whether the broker with this number has no replica, and can be spared for the topics that are still to be created.
+    fn is_drained(&self, _broker: u32) -> bool {
+        false
+    }
+    /// Starts a spare broker. Returns false if there is none.
+    fn add_broker(&mut self) -> bool {
+        false
+    }
+    /// Shuts a broker down for good, and has it unregistered. Returns false if it is no member.
+    fn remove_broker(&mut self, _broker: u32) -> bool {
+        false
+    }
+    /// Has partitions moved to these replicas. Returns false if none of them exists.
+    fn reassign(&mut self, _targets: Vec<Assignment>, _procedure: Procedure) -> bool {
+        false
+    }
+    /// Has the moves of a topic cancelled, or all. Returns false if there are none.
+    fn cancel_reassignments(&mut self, _topic: Option<&str>) -> bool {
         false
     }
 

@@ -33,6 +33,10 @@ pub const REGISTRY: &[&Entry] = &[
     &super::clock::ENTRY,
     &super::alter_config::ENTRY,
     &super::revoke::ENTRY,
+    &super::add_brokers::ENTRY,
+    &super::remove_broker::ENTRY,
+    &super::reassign::ENTRY,
+    &super::cancel_reassignment::ENTRY,
 ];
 
 /// The keys that say what a fault does.
@@ -54,7 +58,7 @@ pub const FAULT: Section = Section {
         Rule::ExactlyOne(&NAMES),
         Rule::AtLeastOne(&["at", "when", "every"]),
         occasions::RULE,
-        Rule::Planned(&["reset", "reassign_partitions"]),
+        Rule::Planned(&["reset"]),
     ],
     keys: &KEYS,
 };

@@ -15,6 +15,8 @@ pub struct Surroundings {
     pub duration: Duration,
     /// How many brokers there are, with numbers from 1.
     pub brokers: u32,
+    /// How many of them, from the last, start only when a fault adds them.
+    pub spare_brokers: u32,
     /// How many dedicated controllers, with numbers from 1.
     pub controllers: u32,
     /// How many voters the metadata quorum has: the dedicated controllers, else the first brokers.

@@ -21,6 +21,11 @@ section! {
 
     brokers: u32,
         key("brokers", Whole(1, 100), Value("3"), "how many brokers");
+    spare_brokers: u32 => together(
+        |table| table.read("spare_brokers", |value| value.count()),
+        |count, written| written.put_some("spare_brokers", (*count > 0).then_some(count)),
+    ),
+        key("spare_brokers", Whole(0, 99), Value("0"), "how many more brokers start only when `add_brokers` adds them");
     dedicated_controllers: u32,
         key("dedicated_controllers", Whole(0, 100), Value("0"), "how many dedicated controllers; 0 lets brokers do it");
     /// None if there are dedicated ones.
@@ -37,6 +42,14 @@ section! {
             "hardware costs: the name of a known machine, or a table");
     network: Network => together(read_network, |network, written| written.table(network.write())),
         key("network", Table(&NETWORK), Value("{}"), "baseline latency");
+}
+
+impl Cluster {
+    /// How many brokers there can be. The spare ones have the highest numbers.
+    #[must_use]
+    pub fn all_brokers(&self) -> u32 {
+        self.brokers + self.spare_brokers
+    }
 }
 
 /// How many brokers are voters of the metadata quorum.

@@ -5,6 +5,7 @@ use core::time::Duration;
 use toml::de::{DeTable, DeValue};
 
 use super::{Scenario, faults};
+use crate::faults::reassign::{Plan, Reassign};
 use crate::faults::registry::{FAULT, NAMES, REGISTRY};
 use crate::faults::{FaultPlan, PlannedFault, Surroundings};
 use crate::nearest::nearest;
@@ -40,6 +41,15 @@ pub fn parse_fault(scenario: &Scenario, text: &str) -> Result<FaultPlan, String>
     if let Some(objection) = planned.objections(&surroundings).first() {
         return Err(format!("{}; {}", objection.message, objection.hint));
     }
+    if matches!(
+        planned.fault.of_kind(),
+        Some(Reassign {
+            plan: Plan::File(_),
+            ..
+        })
+    ) {
+        return Err("a running trial reads no files; write the plan as `partitions`, or use Kafka's tool".to_owned());
+    }
     if planned.occasions.every.is_some() && planned.occasions.times.is_none() {
         return Err("the fault would repeat for ever; add `times = 10`".to_owned());
     }
@@ -74,6 +84,9 @@ fn long_form(text: &str) -> Result<String, String> {
             None => format!("unknown fault `{kind}`; the faults are {}", NAMES.join(", ")),
         });
     };
+    if let (Type::Whole(..), [number]) = (entry.key.takes, rest) {
+        return Ok(format!("{kind} = {number}"));
+    }
     if !matches!(entry.key.takes, Type::Target | Type::String) {
         let example = entry.examples[0];
         return Err(format!("`{kind}` has no short form; write `{kind} = {example}`"));

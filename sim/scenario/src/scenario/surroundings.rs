@@ -31,7 +31,8 @@ impl Scenario {
         let users = self.security.iter().flat_map(|security| &security.users);
         Surroundings {
             duration: self.duration,
-            brokers: self.cluster.brokers,
+            brokers: self.cluster.all_brokers(),
+            spare_brokers: self.cluster.spare_brokers,
             controllers: self.cluster.dedicated_controllers,
             voters: match self.cluster.dedicated_controllers {
                 0 => self.cluster.combined_controllers.min(self.cluster.brokers),

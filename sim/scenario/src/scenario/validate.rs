@@ -89,6 +89,17 @@ impl Judge<'_> {
 
     fn cluster(&mut self) {
         let cluster = &self.scenario.cluster;
+        if cluster.all_brokers() > 100 {
+            let message = format!(
+                "the cluster would have {} brokers; the limit is 100",
+                cluster.all_brokers()
+            );
+            self.add(
+                "cluster.spare_brokers",
+                message,
+                format!("at most {}", 100 - cluster.brokers),
+            );
+        }
         if cluster.combined_controllers > cluster.brokers {
             self.add(
                 "cluster.controllers",

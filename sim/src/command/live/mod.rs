@@ -59,7 +59,7 @@ pub fn serve(args: &ServeArgs, host: &Host) -> Exit {
     let plan = || {
         let loaded = loaded?;
         control_bind.map_err(PlanError::Host)?;
-        serving::check_ports(args, loaded.scenario.cluster.brokers).map_err(PlanError::Host)?;
+        serving::check_ports(args, loaded.scenario.cluster.all_brokers()).map_err(PlanError::Host)?;
         plan_live(loaded, &args.common, &sweep, None, host.seed_variable.as_deref())
     };
     run(plan(), Some(mode), Echo::No, &args.common, &sweep, host)

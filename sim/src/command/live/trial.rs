@@ -182,7 +182,7 @@ impl<'a> RealTime<'a> {
             control_port: ports.1,
             control_bind,
             advertised_ports,
-            brokers: scenario.cluster.brokers,
+            brokers: scenario.cluster.all_brokers(),
             registry: scenario.registry.clone(),
             registry_port: ports.2,
             commands,

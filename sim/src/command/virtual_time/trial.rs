@@ -132,7 +132,7 @@ fn run(executor: &VirtualTime, scenario: &Scenario, seed: u64, wanted: Wanted<'_
     programs::raise_limits(&mut scratch.scenario);
     let Scratch { folder, scenario } = &scratch;
     let options = Options {
-        brokers: scenario.cluster.brokers,
+        brokers: scenario.cluster.all_brokers(),
         registry: scenario.registry.clone(),
         commands: programs::commands(scenario, Path::new("."), folder, echo),
         seed,

@@ -85,13 +85,17 @@ pub(super) fn kind_of_fact(event: &Event) -> Option<Kind> {
         | Event::PartitionsRevoked(_)
         | Event::PartitionsLost(_)
         | Event::PositionReset(_) => Kind::Group,
-        Event::LogRecovered(_) | Event::VoteRecovered(_) | Event::ProducerIdAssigned(_) => Kind::Node,
+        Event::ReplicaRemoved(_) | Event::LogRecovered(_) | Event::VoteRecovered(_) | Event::ProducerIdAssigned(_) => {
+            Kind::Node
+        }
         Event::TopicCreated(_)
         | Event::TopicConfigured(_)
         | Event::BrokerConfigured(_)
         | Event::QuotaChanged(_)
         | Event::TopicDeleted(_)
         | Event::PartitionChanged(_)
+        | Event::PartitionReassigning(_)
+        | Event::BrokerUnregistered(_)
         | Event::BrokerChanged(_) => Kind::Metadata,
         Event::OffsetCommitted(_)
         | Event::OffsetListed(_)
@@ -153,6 +157,8 @@ pub(super) fn metadata_offset(event: &Event) -> Option<Offset> {
         Event::TopicDeleted(fact) => Some(fact.offset),
         Event::PartitionChanged(fact) => Some(fact.offset),
         Event::BrokerChanged(fact) => Some(fact.offset),
+        Event::PartitionReassigning(fact) => Some(fact.offset),
+        Event::BrokerUnregistered(fact) => Some(fact.offset),
         _ => None,
     }
 }

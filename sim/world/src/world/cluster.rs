@@ -2,7 +2,9 @@
 
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::{self, Event, QuorumRole};
-use broker_core::types::{LeaderEpoch, MemberId, NodeId, Offset, TopicId, TopicName, TopicPartition};
+use broker_core::types::{LeaderEpoch, MemberId, NodeId, Offset, Reassignment, TopicId, TopicName, TopicPartition};
+
+use crate::faults::Assignment;
 
 /// A partition in the committed metadata.
 #[derive(Clone, Debug)]
@@ -24,6 +26,8 @@ pub(super) struct Cluster {
     deleted: SortedSet<TopicId>,
     partitions: SortedMap<TopicPartition, Partition>,
     brokers: SortedMap<NodeId, Broker>,
+    /// The newest state of each partition in which it was being reassigned.
+    reassigning: SortedMap<TopicPartition, trace::PartitionReassigning>,
     controller: Option<(LeaderEpoch, NodeId)>,
     /// Whose each member id of a group is.
     members: SortedMap<MemberId, NodeId>,
@@ -44,6 +48,7 @@ struct Broker {
     offset: Offset,
     /// Whether the controller knows its present run, and lets it lead.
     is_in_service: bool,
+    is_registered: bool,
 }
 
 impl Cluster {
@@ -104,8 +109,24 @@ impl Cluster {
                     let broker = Broker {
                         offset: fact.offset,
                         is_in_service: !fact.fenced,
+                        is_registered: true,
                     };
                     self.brokers.insert(fact.broker, broker);
+                }
+            }
+            Event::BrokerUnregistered(fact) => {
+                if let Some(known) = self
+                    .brokers
+                    .get_mut(&fact.broker)
+                    .filter(|known| known.offset < fact.offset)
+                {
+                    (known.offset, known.is_in_service, known.is_registered) = (fact.offset, false, false);
+                }
+            }
+            Event::PartitionReassigning(fact) => {
+                let known = self.reassigning.get(&fact.partition);
+                if known.is_none_or(|known| known.offset < fact.offset) {
+                    self.reassigning.insert(fact.partition, fact.clone());
                 }
             }
             Event::MetadataApplied(fact) => {
@@ -192,8 +213,53 @@ impl Cluster {
     pub(super) fn is_in_sync(&self) -> bool {
         let mut partitions = self.partitions.values();
         let mut brokers = self.brokers.values();
-        brokers.all(|broker| broker.is_in_service)
+        brokers.all(|broker| broker.is_in_service || !broker.is_registered)
             && partitions.all(|partition| partition.leader.is_some() && partition.isr.len() == partition.replicas.len())
+    }
+
+    pub(super) fn is_registered(&self, broker: NodeId) -> bool {
+        self.brokers.get(&broker).is_some_and(|broker| broker.is_registered)
+    }
+
+    pub(super) fn has_replica_on(&self, broker: NodeId) -> bool {
+        self.partitions
+            .values()
+            .any(|partition| partition.replicas.contains(&broker))
+    }
+
+    fn reassignment(&self, id: TopicPartition) -> Option<&Reassignment> {
+        let fact = self.reassigning.get(&id)?;
+        (fact.offset == self.partitions.get(&id)?.offset).then_some(&fact.reassignment)
+    }
+
+    /// The partitions that are being reassigned.
+    pub(super) fn moving(&self) -> Vec<TopicPartition> {
+        let moved = self.reassigning.keys().copied();
+        moved.filter(|id| self.reassignment(*id).is_some()).collect()
+    }
+
+    /// The replicas of a partition, without those that a move is adding.
+    pub(super) fn replicas(&self, id: TopicPartition) -> Option<Vec<NodeId>> {
+        let mut replicas = self.partitions.get(&id)?.replicas.clone();
+        replicas.retain(|replica| {
+            self.reassignment(id)
+                .is_none_or(|moving| !moving.adding.contains(replica))
+        });
+        Some(replicas)
+    }
+
+    /// The replicas of every partition, without those that a move is removing.
+    pub(super) fn assignments(&self) -> Vec<Assignment> {
+        let assignment = |(id, state): (&TopicPartition, &Partition)| {
+            let removing = self.reassignment(*id).map_or(&[][..], |moving| &moving.removing);
+            let staying = state.replicas.iter().filter(|replica| !removing.contains(replica));
+            Some(Assignment {
+                topic: self.name(id.topic)?.to_string(),
+                partition: id.partition.0.unsigned_abs(),
+                replicas: staying.map(|replica| replica.0).collect(),
+            })
+        };
+        self.partitions.iter().filter_map(assignment).collect()
     }
 
     /// The active controller, if there ever was one.

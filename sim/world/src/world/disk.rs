@@ -145,7 +145,8 @@ impl Disk {
     pub(super) fn link(&mut self, name: FileName, link: FileName) {
         if let Some(cache) = self.files.get(&name).and_then(|file| file.cache.clone()) {
             self.size += cache.len();
-            self.files.entry(link).or_default().cache = Some(cache);
+            let replaced = self.files.entry(link).or_default().cache.replace(cache);
+            self.size -= replaced.map_or(0, |replaced| replaced.len());
         }
     }
 

@@ -20,7 +20,7 @@ use super::gateway::{Emission, External};
 use super::host::{self, Host};
 use super::kafka_cpu::KafkaCpu;
 use super::network::Network;
-use super::node::{Costs, Kind, Node};
+use super::node::{Costs, Kind, Membership, Node};
 use super::plan::Faults;
 use super::queue::Queue;
 use super::stalls::Stalls;
@@ -153,6 +153,9 @@ impl<'a> World<'a> {
         for node in &mut nodes {
             node.equip(hardware, &scenario.cluster.config, seed);
         }
+        for spare in &mut nodes[scenario.cluster.brokers as usize..scenario.cluster.all_brokers() as usize] {
+            spare.membership = Membership::Spare;
+        }
         let programs = cast.members.iter().map(|member| Running::new(member.endpoints.clone()));
         let station = Box::new(Station::new(clients, programs.collect(), scenario));
         let places = nodes.iter().enumerate().map(|(place, node)| (node.id, place));
@@ -264,6 +267,7 @@ impl<'a> World<'a> {
         for index in 0..self.nodes.len() {
             match self.nodes[index].kind {
                 Kind::Client(place) if !self.cast.member_of(place).role.starts_at_once() => {}
+                Kind::Server if self.nodes[index].membership == Membership::Spare => {}
                 _ => self.start(index),
             }
             self.schedule_stall(index, 0);

@@ -29,6 +29,7 @@ mod kafka_cpu;
 mod lifecycle;
 mod network;
 mod node;
+mod operations;
 mod pingpong;
 mod plan;
 mod queue;
@@ -226,7 +227,7 @@ fn servers(cluster: &Cluster) -> Vec<(NodeId, Roles)> {
         0 => cluster.combined_controllers,
         _ => 0,
     };
-    let brokers = (1..=cluster.brokers).map(|number| match number <= combined {
+    let brokers = (1..=cluster.all_brokers()).map(|number| match number <= combined {
         true => (NodeId(number), Roles::Combined),
         false => (NodeId(number), Roles::Broker),
     });

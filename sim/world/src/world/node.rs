@@ -35,6 +35,7 @@ pub(super) struct Node {
     deaths: Vec<u64>,
     /// Whether its process ended by itself: nothing but a fault's end starts it again.
     pub(super) has_ended: bool,
+    pub(super) membership: Membership,
     /// Whether its broker refuses connections, as it does while it starts.
     pub(super) is_closed: bool,
     /// How many faults keep its process from running.
@@ -144,6 +145,15 @@ impl Taken {
     }
 }
 
+/// Whether a node belongs to the cluster. Faults affect only members.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Membership {
+    /// A broker that has not been added yet.
+    Spare,
+    Member,
+    Removed,
+}
+
 impl Node {
     /// A node whose process has not started.
     pub(super) fn new(id: NodeId, name: String, kind: Kind, clocks: NodeClocks) -> Node {
@@ -155,6 +165,7 @@ impl Node {
             incarnation: 0,
             deaths: Vec::new(),
             has_ended: false,
+            membership: Membership::Member,
             is_closed: false,
             kept_down: 0,
             kept_still: 0,

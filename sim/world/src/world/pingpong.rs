@@ -56,6 +56,7 @@ pub(crate) fn bare_scenario(brokers: u32) -> Scenario {
         seeds: 0..1,
         cluster: Cluster {
             brokers,
+            spare_brokers: 0,
             dedicated_controllers: 0,
             combined_controllers: 1,
             config: BrokerConfig::default(),

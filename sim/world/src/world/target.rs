@@ -9,11 +9,18 @@ use broker_core::types::{NodeId, TopicName};
 
 use super::FIRST_CONTROLLER;
 use super::engine::World;
+use super::node::Membership;
 use crate::faults::{Fault, Target};
 
 impl World<'_> {
     /// The nodes that a target means now; none if nobody knows.
     pub(super) fn resolve(&self, target: &Target) -> Vec<usize> {
+        let mut nodes = self.nodes_named(target);
+        nodes.retain(|node| self.nodes[*node].membership == Membership::Member);
+        nodes
+    }
+
+    fn nodes_named(&self, target: &Target) -> Vec<usize> {
         let node = |id| vec![self.place(id)];
         let config = &self.scenario.cluster.config;
         // Groups and transactional ids are hashed alike.
@@ -53,7 +60,7 @@ impl World<'_> {
             // The same ones as long as this moment lasts.
             Target::AnyBroker(number) => {
                 let mut random = Random::new(self.seed, &format!("any broker at {}", self.now));
-                let mut left: Vec<NodeId> = (1..=self.scenario.cluster.brokers).map(NodeId).collect();
+                let mut left: Vec<NodeId> = self.members().iter().map(|member| NodeId(member.id)).collect();
                 let draw = || (!left.is_empty()).then(|| left.remove(random.below(left.len() as u64) as usize));
                 std::iter::from_fn(draw).nth(*number as usize).map_or(Vec::new(), node)
             }

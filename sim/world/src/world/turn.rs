@@ -427,7 +427,9 @@ impl World<'_> {
             || self.faults.healed && *reason == HaltReason::RegistrationTimeout;
         self.die(index, State::Dead);
         self.note(index, end);
-        if starts_again && self.nodes[index].kept_down == 0 {
+        if self.nodes[index].membership == super::node::Membership::Removed {
+            self.unregister(index);
+        } else if starts_again && self.nodes[index].kept_down == 0 {
             self.start(index);
         }
     }

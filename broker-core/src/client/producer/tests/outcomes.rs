@@ -71,6 +71,7 @@ fn row(error: ErrorCode) -> (Outcome, Outcome, bool) {
         | E::NonEmptyGroup
         | E::GroupIdNotFound
         | E::GroupSubscribedToTopic
+        | E::NoReassignmentInProgress
         | E::MemberIdRequired
         | E::GroupMaxSizeReached
         | E::FencedInstanceId

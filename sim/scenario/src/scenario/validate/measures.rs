@@ -20,7 +20,7 @@ impl Judge<'_> {
         let producers = scenario.producers.iter().map(|group| group.name.as_str());
         let consumers = scenario.consumers.iter().map(|group| group.name.as_str());
         let workers = scenario.workers.iter().map(|group| group.name.as_str());
-        let brokers: Vec<String> = (1..=scenario.cluster.brokers)
+        let brokers: Vec<String> = (1..=scenario.cluster.all_brokers())
             .map(|number| format!("broker {number}"))
             .collect();
         let own = self.own.iter().map(|(name, _)| name.as_str());

@@ -1,4 +1,4 @@
-//! The administrator: creates the topics of a scenario, changes them, and deletes them or their records.
+//! The administrator: creates the topics of a scenario, changes and moves them, and deletes them or their records.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -7,16 +7,22 @@ use broker_core::config::{ConfigChange, QuotaEntity, QuotaKind};
 use broker_core::machine::{Channel, Context, Input, Instant, Machine, Now, Outbox, Output, RequestId};
 use broker_core::protocol::{
     AlterClientQuotasRequest, ConfigResource, CreatePartitionsRequest, CreateTopicsRequest, DeleteRecordsRequest,
-    DeleteTopicsRequest, ErrorCode, IncrementalAlterConfigsRequest, MetadataRequest, NewTopic, Request, Response,
-    TopicReference,
+    DeleteTopicsRequest, ErrorCode, IncrementalAlterConfigsRequest, ListPartitionReassignmentsRequest, MetadataRequest,
+    NewTopic, Request, Response, TopicReference, UnregisterBrokerRequest,
 };
 use broker_core::random::Random;
 use broker_core::types::{Endpoint, Listener, NodeId, Offset, TopicId, TopicName, TopicPartition};
+
+use super::moves::{self, Cleanup, Move};
+use crate::address;
+use crate::faults::Procedure;
 
 /// How long an answer is waited for.
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// The pause after an attempt that did not create everything.
 const BACKOFF: Duration = Duration::from_millis(100);
+/// The pause between two checks whether the moves have ended.
+const VERIFY_INTERVAL: Duration = Duration::from_millis(500);
 
 /// How long other brokers are waited for once the first is there: a fault may keep some away.
 const STRAGGLERS: Duration = Duration::from_secs(1);
@@ -29,6 +35,8 @@ pub(crate) struct Admin {
     topics: Vec<NewTopic>,
     /// What else is to be done, one after the other.
     orders: VecDeque<Order>,
+    /// What is done once there are no orders and no moves.
+    cleanup: Cleanup,
     /// The topics that it has deleted, or is about to.
     deleted: Vec<TopicId>,
     brokers: Vec<NodeId>,
@@ -63,6 +71,8 @@ enum Order {
     Configure(ConfigResource, TopicName, Vec<(String, ConfigChange)>),
     /// Clients get other quotas.
     Quota(AlterClientQuotasRequest),
+    /// Sent until the controller has decided about it, whichever way.
+    Send(Request),
 }
 
 impl Admin {
@@ -77,6 +87,7 @@ impl Admin {
             missing: topics.clone(),
             topics,
             orders: VecDeque::new(),
+            cleanup: Cleanup::default(),
             deleted: Vec::new(),
             brokers: bootstrap.into_iter().map(|(broker, _)| broker).collect(),
             turn: 0,
@@ -151,6 +162,54 @@ impl Admin {
         self.take(now, Order::Create(topic));
     }
 
+    /// A broker has joined. It may be the only one left one day.
+    pub(crate) fn add_broker(&mut self, broker: NodeId) {
+        for (broker, endpoint) in address::bootstrap([broker]) {
+            self.out.learn(broker, Listener::Broker, endpoint);
+            self.brokers.push(broker);
+        }
+    }
+
+    /// Unregisters a broker that has left.
+    pub(crate) fn unregister(&mut self, now: Now, broker: NodeId) {
+        self.brokers.retain(|known| *known != broker);
+        self.send(now, [UnregisterBrokerRequest { broker }.into()]);
+    }
+
+    /// Starts moves, and cleans up when all have ended.
+    pub(crate) fn reassign(&mut self, now: Now, moves: &[Move], procedure: Procedure) {
+        let requests = self.cleanup.execute(moves, procedure);
+        self.send(now, requests);
+    }
+
+    /// Removes the throttles of the moves in progress, so that they can end.
+    pub(crate) fn lift_throttles(&mut self, now: Now) {
+        let requests = self.cleanup.lift_throttles();
+        self.send(now, requests);
+    }
+
+    /// Cancels the moves of these partitions.
+    pub(crate) fn cancel_reassignments(&mut self, now: Now, partitions: Vec<TopicPartition>) {
+        self.send(now, moves::alter(partitions.into_iter().map(|id| (id, None)).collect()));
+    }
+
+    /// Whether it is about to create or move a partition.
+    pub(crate) fn is_placing_replicas(&self) -> bool {
+        let places = |order: &Order| {
+            matches!(
+                order,
+                Order::Grow(..) | Order::Create(_) | Order::Send(Request::AlterPartitionReassignments(_))
+            )
+        };
+        !self.is_done() || self.orders.iter().any(places)
+    }
+
+    fn send(&mut self, now: Now, requests: impl IntoIterator<Item = Request>) {
+        for request in requests {
+            self.take(now, Order::Send(request));
+        }
+    }
+
     fn take(&mut self, now: Now, order: Order) {
         self.orders.push_back(order);
         if self.asked.is_none() {
@@ -197,6 +256,8 @@ impl Admin {
                 }
                 .into()
             }
+            Some(Order::Send(request)) => request.clone(),
+            None if self.is_done() => ListPartitionReassignmentsRequest { partitions: None }.into(),
             None if self.cluster != Cluster::Ready => MetadataRequest {
                 topics: Some(Vec::new()),
                 allow_auto_topic_creation: false,
@@ -235,7 +296,7 @@ impl Admin {
     }
 
     fn has_work(&self) -> bool {
-        !self.is_done() || !self.orders.is_empty()
+        !self.is_done() || !self.orders.is_empty() || !self.cleanup.is_empty()
     }
 }
 
@@ -248,6 +309,36 @@ impl Machine for Admin {
             Input::Wake if self.has_work() && self.deadline.is_some_and(|at| at <= now) => self.ask(clocks),
             Input::Connected { connection } => {
                 self.out.connected(connection);
+            }
+            Input::Response {
+                id,
+                body: Response::ListPartitionReassignments(body),
+                ..
+            } if self.asked.is_some_and(|(asked, _)| asked == id) => {
+                // An order that has come meanwhile may start another move.
+                if body.error.is_ok() && body.partitions.is_empty() && self.orders.is_empty() {
+                    self.orders.extend(self.cleanup.finish().into_iter().map(Order::Send));
+                }
+                self.pause(now);
+                if self.orders.is_empty() {
+                    self.deadline = Some(now + VERIFY_INTERVAL);
+                }
+            }
+            Input::Response { id, body, .. }
+                if self.asked.is_some_and(|(asked, _)| asked == id)
+                    && self.is_done()
+                    && matches!(self.orders.front(), Some(Order::Send(_))) =>
+            {
+                let is_undecided =
+                    |error: &ErrorCode| matches!(error, ErrorCode::RequestTimedOut | ErrorCode::NotController);
+                if !body.errors().iter().any(is_undecided) {
+                    self.orders.pop_front();
+                }
+                self.pause(now);
+                // A move takes several requests.
+                if !self.orders.is_empty() && body.errors().is_empty() {
+                    self.ask(clocks);
+                }
             }
             Input::Response {
                 id,
@@ -363,7 +454,6 @@ mod tests {
     use broker_core::types::{Timestamp, TopicId};
 
     use super::*;
-    use crate::address;
 
     const START: Instant = Instant(1_000_000_000);
 

@@ -109,6 +109,9 @@ impl LagProbe {
             Response::Metadata(body) => {
                 for (broker, endpoint) in &body.brokers {
                     self.out.learn(*broker, Listener::Broker, *endpoint);
+                    if !self.brokers.contains(broker) {
+                        self.brokers.push(*broker);
+                    }
                 }
                 for topic in body.topics.iter().filter(|topic| topic.name == self.topic) {
                     let Some(id) = topic.id else { continue };

@@ -3,6 +3,7 @@
 mod admin;
 mod lag;
 mod mailbox;
+mod moves;
 
 use broker_core::client::consumer::Consumer;
 use broker_core::client::producer::Producer;
@@ -13,6 +14,7 @@ use broker_core::random::Random;
 pub(crate) use admin::Admin;
 pub(crate) use lag::LagProbe;
 pub(crate) use mailbox::Mailbox;
+pub(crate) use moves::Move;
 
 use crate::address::Bootstrap;
 use crate::codec_time::CODECS;

@@ -414,6 +414,12 @@ impl Station {
         self.topics_ready
     }
 
+    /// Whether the administrator is about to give brokers more replicas.
+    pub(crate) fn is_placing_replicas(&self) -> bool {
+        let mut machines = self.clients.iter().map(|client| &client.machine);
+        machines.any(|machine| matches!(machine, Some(ClientMachine::Admin(admin)) if admin.is_placing_replicas()))
+    }
+
     /// Whether the administrator has yet to delete or recreate a topic.
     pub(crate) fn is_replacing_topic(&self) -> bool {
         let mut machines = self.clients.iter().map(|client| &client.machine);

@@ -221,9 +221,11 @@ impl World<'_> {
         let brokers = self
             .nodes
             .iter()
-            .take(self.scenario.cluster.brokers as usize)
+            .take(self.scenario.cluster.all_brokers() as usize)
             .map(|broker| -> (NodeId, _) {
                 let state = match broker.state {
+                    _ if broker.membership == node::Membership::Spare => "spare",
+                    _ if broker.membership == node::Membership::Removed => "removed",
                     node::State::Dead | node::State::PowerOff => "down",
                     node::State::Paused => "paused",
                     node::State::Running if broker.is_closed => "starting",

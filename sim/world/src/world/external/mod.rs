@@ -177,7 +177,7 @@ impl World<'_> {
 
     /// Opens or closes the port of a node for real clients, if it is a broker.
     pub(super) fn show_listener(&mut self, index: usize, is_open: bool) {
-        if self.external.is_some() && index < self.scenario.cluster.brokers as usize {
+        if self.external.is_some() && index < self.scenario.cluster.all_brokers() as usize {
             let broker = self.nodes[index].id;
             self.emit(Emission::Listening { broker, is_open });
         }

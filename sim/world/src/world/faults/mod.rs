@@ -11,9 +11,12 @@ use broker_core::protocol::ApiKey;
 use super::engine::World;
 use super::event::{Kind, NOWHERE, WorldEvent, fold};
 use super::network::Direction;
+use super::node::Membership;
 use super::plan::Course;
+use crate::faults::reassign::Reassign;
 use crate::faults::{Applied, Fault, PlannedFault, Primitives};
 use crate::history::{Effect, Environment, SimTime};
+use crate::program::client::Admin;
 use primitives::Acting;
 
 /// How often a fault that waits for a condition looks.
@@ -44,7 +47,7 @@ impl World<'_> {
             return;
         }
         let condition = fault.condition();
-        if condition.is_some_and(|holds| !holds(&self.acting(number))) {
+        if condition.is_some_and(|holds| !holds(&self.acting(number))) || fault.waits(&self.acting(number)) {
             let again = self.now + SimTime::after(CHECK).0;
             return self.queue.push(again, WorldEvent::Begin(number));
         }
@@ -192,11 +195,20 @@ impl World<'_> {
         for index in 0..self.nodes.len() {
             // Who operates the cluster has made room.
             self.nodes[index].disk_size = None;
-            if !self.nodes[index].is_alive() && !self.nodes[index].has_ended {
+            let node = &self.nodes[index];
+            if !node.is_alive() && !node.has_ended && node.membership == Membership::Member {
                 self.start(index);
             }
         }
         self.end_silence();
+        if self
+            .faults
+            .plan
+            .iter()
+            .any(|planned| planned.fault.of_kind::<Reassign>().is_some())
+        {
+            self.order(Admin::lift_throttles);
+        }
         self.count(Kind::Heal, NOWHERE, |_| {});
         self.note_everywhere(Environment::Healed);
         self.ask_later();

@@ -5,11 +5,11 @@ use broker_core::disk::DiskError;
 use broker_core::machine::Input;
 use broker_core::types::{NodeId, Offset};
 
-use crate::faults::{Drift, Filter, Node, Primitives, Target, Trouble};
+use crate::faults::{Assignment, Drift, Filter, Member, Node, Primitives, Procedure, Target, Trouble};
 use crate::history::ClockChange;
 use crate::history::Environment;
 use crate::world::engine::World;
-use crate::world::node::State;
+use crate::world::node::{Membership, State};
 
 /// The world, and the fault that acts on it.
 pub(super) struct Acting<'w, W> {
@@ -52,8 +52,9 @@ impl Primitives for Acting<'_, World<'_>> {
     }
 
     fn is_in_sync(&self) -> bool {
-        let mut servers = self.world.nodes[..self.servers()].iter();
-        servers.all(|node| node.is_alive() && node.kept_down == 0) && self.world.cluster.is_in_sync()
+        let servers = self.world.nodes[..self.servers()].iter();
+        let mut members = servers.filter(|node| node.membership == Membership::Member);
+        members.all(|node| node.is_alive() && node.kept_down == 0) && self.world.cluster.is_in_sync()
     }
 
     // ---- processes
@@ -205,6 +206,36 @@ impl Primitives for Acting<'_, World<'_>> {
         for stream in self.world.faults.filters.end(self.fault) {
             self.world.release(stream);
         }
+    }
+
+    // ---- brokers that join and leave, and partitions that move
+
+    fn members(&self) -> Vec<Member> {
+        self.world.members()
+    }
+
+    fn assignments(&self) -> Vec<Assignment> {
+        self.world.cluster.assignments()
+    }
+
+    fn is_drained(&self, broker: u32) -> bool {
+        self.world.is_drained(NodeId(broker))
+    }
+
+    fn add_broker(&mut self) -> bool {
+        self.world.add_broker()
+    }
+
+    fn remove_broker(&mut self, broker: u32) -> bool {
+        self.world.remove_broker(NodeId(broker))
+    }
+
+    fn reassign(&mut self, targets: Vec<Assignment>, procedure: Procedure) -> bool {
+        self.world.reassign(targets, procedure)
+    }
+
+    fn cancel_reassignments(&mut self, topic: Option<&str>) -> bool {
+        self.world.cancel_reassignments(topic)
     }
 
     // ---- programs and what they call

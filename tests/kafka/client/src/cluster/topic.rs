@@ -102,6 +102,7 @@ impl Topic {
                     .map(|(id, batch)| self.produce(broker, *id, batch));
                 ProduceResponse {
                     partitions: partitions.collect(),
+                    throttle_time_ms: 0,
                 }
                 .into()
             }

@@ -1,0 +1,130 @@
+//! Partition reassignment (KIP-455; Kafka's `ReplicationControlManager` and `PartitionReassignmentReplicas`).
+//!
+//! A reassignment makes the union of the old and the new replicas the partition's replicas. Any later change of the
+//! partition completes it, once the whole target is in the ISR: see `partition_change`.
+
+use alloc::vec;
+use alloc::vec::Vec;
+
+use super::image::PartitionImage;
+use super::partition_change::PartitionChange;
+use super::view::{Decision, View};
+use crate::protocol::{
+    AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse, ErrorCode,
+    ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse, OngoingReassignment,
+};
+use crate::sorted::{SortedMap, SortedSet};
+use crate::types::{NodeId, Reassignment, TopicId, TopicPartition};
+
+/// The most records of one decision (`QuorumController.MAX_RECORDS_PER_USER_OP`).
+const MAX_RECORDS: usize = 10_000;
+
+/// Decides about each partition by itself; the changes are committed together.
+pub(super) fn alter(view: &View<'_>, request: &AlterPartitionReassignmentsRequest) -> Decision {
+    let (mut records, mut partitions) = (Vec::new(), Vec::new());
+    // A request may name a partition twice.
+    let mut changed: SortedMap<TopicPartition, PartitionImage> = SortedMap::new();
+    for (id, target) in &request.partitions {
+        let current = changed.get(id).or_else(|| view.image.partition(*id));
+        let next = match (current, target) {
+            (None, _) => Err(ErrorCode::UnknownTopicOrPartition),
+            (Some(current), None) => cancel(view, id.topic, current),
+            (Some(current), Some(target)) => validate(view, current, target, request.allow_replication_factor_change)
+                .map(|()| start(view, id.topic, current, target)),
+        };
+        let error = match next {
+            Ok(None) => ErrorCode::None,
+            Ok(Some(_)) if records.len() == MAX_RECORDS => ErrorCode::PolicyViolation,
+            Ok(Some(state)) => {
+                records.push(state.to_record(*id));
+                changed.insert(*id, state);
+                ErrorCode::None
+            }
+            Err(error) => error,
+        };
+        partitions.push((*id, error));
+    }
+    let error = ErrorCode::None;
+    Decision {
+        records,
+        response: AlterPartitionReassignmentsResponse { error, partitions }.into(),
+    }
+}
+
+/// A target needs registered brokers, but they may be fenced.
+fn validate(view: &View<'_>, current: &PartitionImage, target: &[NodeId], may_resize: bool) -> Result<(), ErrorCode> {
+    let registered = target.iter().filter(|broker| view.image.brokers.contains_key(broker));
+    if target.is_empty() || registered.collect::<SortedSet<_>>().len() != target.len() {
+        return Err(ErrorCode::InvalidReplicaAssignment);
+    }
+    match may_resize || without(&current.replicas, &current.reassignment.removing).len() == target.len() {
+        true => Ok(()),
+        false => Err(ErrorCode::InvalidReplicationFactor),
+    }
+}
+
+/// During a move, the new target is compared with the union. Kafka keeps a list of the earlier move if the new one is empty.
+fn start(view: &View<'_>, topic: TopicId, current: &PartitionImage, target: &[NodeId]) -> Option<PartitionImage> {
+    let sorted_or = |mut brokers: Vec<NodeId>, earlier: &[NodeId]| {
+        brokers.sort_unstable();
+        if brokers.is_empty() { earlier.to_vec() } else { brokers }
+    };
+    let dropped = sorted_or(without(&current.replicas, target), &[]);
+    let replicas = [target, &dropped].concat();
+    let reassignment = Reassignment {
+        adding: sorted_or(without(target, &current.replicas), &current.reassignment.adding),
+        removing: sorted_or(dropped, &current.reassignment.removing),
+    };
+    let change = PartitionChange {
+        target: Some((&replicas, &reassignment)),
+        allow_unclean: false,
+        ..view.change(topic, &current.isr)
+    };
+    change.apply(current, |node| view.is_active(node))
+}
+
+/// Drops the added replicas. If no other is in sync, that amounts to an unclean election (`PartitionReassignmentRevert`).
+fn cancel(view: &View<'_>, topic: TopicId, current: &PartitionImage) -> Result<Option<PartitionImage>, ErrorCode> {
+    if !current.reassignment.is_in_progress() {
+        return Err(ErrorCode::NoReassignmentInProgress);
+    }
+    let adding = &current.reassignment.adding;
+    let (replicas, mut isr) = (without(&current.replicas, adding), without(&current.isr, adding));
+    if isr.is_empty() {
+        let first = replicas.first().filter(|_| view.change(topic, &[]).allow_unclean);
+        isr = vec![*first.ok_or(ErrorCode::InvalidReplicaAssignment)?];
+    }
+    let reassignment = Reassignment::default();
+    let change = PartitionChange {
+        target: Some((&replicas, &reassignment)),
+        ..view.change(topic, &isr)
+    };
+    Ok(change.apply(current, |node| view.is_active(node)))
+}
+
+pub(super) fn list(view: &View<'_>, request: &ListPartitionReassignmentsRequest) -> Decision {
+    let ongoing = |(partition, state): (TopicPartition, &PartitionImage)| {
+        state.reassignment.is_in_progress().then(|| OngoingReassignment {
+            partition,
+            replicas: state.replicas.clone(),
+            reassignment: state.reassignment.clone(),
+        })
+    };
+    let partitions = match &request.partitions {
+        Some(wanted) => wanted
+            .iter()
+            .filter_map(|id| ongoing((*id, view.image.partition(*id)?)))
+            .collect(),
+        None => view.image.partitions().filter_map(ongoing).collect(),
+    };
+    let error = ErrorCode::None;
+    Decision {
+        records: Vec::new(),
+        response: ListPartitionReassignmentsResponse { error, partitions }.into(),
+    }
+}
+
+fn without(brokers: &[NodeId], others: &[NodeId]) -> Vec<NodeId> {
+    let kept = brokers.iter().filter(|broker| !others.contains(broker));
+    kept.copied().collect()
+}

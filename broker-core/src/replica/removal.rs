@@ -1,0 +1,30 @@
+//! Stops a replica that was reassigned to another broker, and deletes its files (Kafka's `ReplicaManager.applyDelta`).
+
+use crate::machine::Context;
+use crate::protocol::ErrorCode;
+use crate::replica::Replicas;
+use crate::trace::{self, Event};
+use crate::types::TopicPartition;
+
+impl Replicas {
+    /// The partition exists, and this broker is not among its replicas. It may have been, in this run or an earlier one.
+    pub(crate) fn remove(&mut self, ctx: &mut Context<'_>, id: TopicPartition) {
+        self.elsewhere.get_or_insert_with(id, || ());
+        match self.partitions.get(&id) {
+            Some(partition) if self.quirks.cancel_keeps_log && !partition.isr().contains(&self.own.id) => return,
+            Some(_) => {
+                // The partition may come back with a new log while the disk still works on the old one.
+                self.stop_cleaning(ctx, id);
+                self.reads.orphan(id);
+                self.delete(ctx, id, ErrorCode::NotLeaderOrFollower);
+                self.answer_deletions(ctx);
+            }
+            None if self.found.contains_key(&id) => self.delete_found(ctx, id),
+            None => return,
+        }
+        self.correct_checkpoint(ctx.now);
+        ctx.out
+            .trace(Event::ReplicaRemoved(trace::ReplicaRemoved { partition: id }));
+        self.settle(ctx);
+    }
+}

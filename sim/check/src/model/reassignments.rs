@@ -1,0 +1,118 @@
+//! How a partition's replicas come and go.
+
+use broker_core::trace::{BrokerUnregistered, PartitionReassigning, ReplicaRemoved};
+use broker_core::types::{LeaderEpoch, Offset, PartitionEpoch};
+
+use super::change::{Change, Update};
+use super::{Commit, ControllerState, Model, Noted, Partition, ReplicaSet, Scene};
+
+/// What the model keeps of a partition's reassignments.
+#[derive(Default)]
+pub(crate) struct Moves {
+    /// The adding and removing replicas of the state at this metadata offset, which is about to be committed.
+    announced: Option<(Offset, ReplicaSet, ReplicaSet)>,
+    /// When replicas were last dropped, and the ISR that was left with the committed records.
+    handover: Option<Commit>,
+    /// The fewest replicas that it has had since its leader last knew the committed state. Its leader may go by those.
+    pub(super) fewest_replicas: Option<u32>,
+    /// Its replicas have changed since it was created.
+    pub has_moved: bool,
+}
+
+impl Moves {
+    /// The adding and removing replicas of the state at a metadata offset.
+    pub(super) fn at(&self, offset: Offset) -> (ReplicaSet, ReplicaSet) {
+        let announced = self.announced.filter(|(at, ..)| *at == offset);
+        announced.map_or_else(Default::default, |(_, adding, removing)| (adding, removing))
+    }
+}
+
+impl ControllerState {
+    pub fn is_reassigning(&self) -> bool {
+        self.adding.with(self.removing).len() > 0
+    }
+
+    /// Whether `next` may be what a cancellation makes of this state.
+    pub fn is_cancelled_by(&self, next: &ControllerState) -> bool {
+        self.is_reassigning() && !next.is_reassigning() && next.replicas == self.replicas.without(self.adding)
+    }
+
+    /// Whether `next` is what the completion of its reassignment makes of this state.
+    pub fn is_completed_by(&self, next: &ControllerState) -> bool {
+        self.is_reassigning() && !next.is_reassigning() && next.replicas == self.replicas.without(self.removing)
+    }
+}
+
+impl Partition {
+    pub(super) fn announce(&mut self, fact: &PartitionReassigning) {
+        let (adding, removing) = (
+            self.set(&fact.reassignment.adding),
+            self.set(&fact.reassignment.removing),
+        );
+        self.moves.announced = Some((fact.offset, adding, removing));
+    }
+
+    /// The controller committed a state with other replicas.
+    pub(super) fn change_replicas(&mut self, scene: &Scene<'_>, before: &ControllerState, state: &ControllerState) {
+        let fewest = self.moves.fewest_replicas.get_or_insert(u32::MAX);
+        *fewest = before.replicas.len().min(*fewest);
+        self.moves.has_moved = true;
+        let replicas = self.names(state.replicas);
+        scene.note(&mut self.notes, Noted::Reassigned { replicas });
+        let dropped = before.replicas.without(state.replicas);
+        if dropped.len() > 0 {
+            let (at, isr) = (scene.at, state.isr);
+            self.moves.handover = Some(Commit { at, isr });
+        }
+        for slot in dropped.iter() {
+            self.replicas[slot].unassigned = Some(scene.at.time);
+        }
+        for slot in state.replicas.iter() {
+            self.replicas[slot].unassigned = None;
+        }
+        // A cancellation that finds none of the old replicas in sync puts the first of them into the ISR.
+        self.unclean_pending |= before.is_cancelled_by(state) && before.isr.without(before.adding).len() == 0;
+    }
+
+    /// The leader acts on the state with this epoch.
+    pub(super) fn adopt_replicas(&mut self, epoch: PartitionEpoch) {
+        if self.state.as_ref().is_some_and(|state| state.partition_epoch == epoch) {
+            self.moves.fewest_replicas = None;
+        }
+    }
+
+    /// A broker deleted its replica. Like a truncation, that is not durable at once.
+    pub(super) fn remove_replica<'a>(&mut self, scene: &Scene<'_>, slot: usize, _: &ReplicaRemoved) -> Update<'a> {
+        self.keep_uncommitted(slot);
+        let replica = &mut self.replicas[slot];
+        replica.mirror.delete();
+        replica.history.truncate(Offset::ZERO);
+        (replica.high_watermark, replica.epoch, replica.leading) = (Offset::ZERO, LeaderEpoch::NONE, None);
+        (replica.active, replica.lowered, replica.cut) = (None, scene.at.time, scene.at.time);
+        replica.is_removed = true;
+        scene.note(&mut self.notes, Noted::Removed);
+        self.note_shortened(scene, slot);
+        Update::Removed
+    }
+
+    /// Which replicas answer for a committed batch, and since when. Once some have been dropped, those that were left do.
+    pub fn keepers(&self, commit: &Commit) -> Commit {
+        match (self.moves.handover, &self.state) {
+            (Some(handover), _) if commit.at < handover.at => handover,
+            // Its leader may not have known yet.
+            (Some(_), Some(state)) => Commit {
+                at: commit.at,
+                isr: commit.isr.without(commit.isr.without(state.replicas)),
+            },
+            _ => *commit,
+        }
+    }
+}
+
+impl Model {
+    pub(super) fn unregister(&mut self, fact: &BrokerUnregistered) -> Change<'static> {
+        self.brokers.remove(&fact.broker);
+        self.unregistered.insert(fact.broker);
+        Change::None
+    }
+}

@@ -1,0 +1,90 @@
+//! Partitions move between brokers without giving up a copy too early, and without leaving one behind (KIP-455).
+
+use broker_core::config::millis;
+
+use crate::Finish;
+use crate::deadline::{Deadline, Excuses, Who, slack};
+use crate::model::{Model, ReplicaRef, Scene, StateChange};
+use crate::rule::{Rule, Tier, violation};
+use crate::verdict::Check;
+
+/// wrong-reassignment: replicas are dropped only when the target is in sync or by a cancellation, and as soon as that is so.
+///
+/// That the added replicas catch up and join the ISR is owed like that of any replica (L4).
+#[derive(Default)]
+pub(crate) struct Reassignments;
+
+impl Rule for Reassignments {
+    const EVIDENCE: Tier = Tier::Brokers;
+
+    fn partition_changed(&mut self, scene: &mut Scene<'_>, _: &Model, change: &StateChange<'_>) {
+        let (partition, state) = (change.partition, change.state);
+        let Some(before) = change.before else { return };
+        let has_dropped = before.replicas.without(state.replicas).len() > 0;
+        let target = state.replicas.without(state.removing);
+        let is_in_sync = target.len() > 0 && target.without(state.isr).len() == 0;
+        let has_ended = has_dropped || before.is_reassigning() && !state.is_reassigning();
+        // Kafka looks at the ISR before it elects, so a leader from outside of it does not complete the move.
+        let has_new_member = state.leader != before.leader && state.isr.without(before.isr).len() > 0;
+        let shape = if has_ended && !is_in_sync && !before.is_cancelled_by(state) {
+            "a reassignment completed before its target was in sync"
+        } else if has_dropped && state.leader_epoch == before.leader_epoch {
+            "a replica was dropped without a new leader epoch"
+        } else if state.is_reassigning() && is_in_sync && !has_new_member {
+            "a reassignment goes on although its target is in sync"
+        } else {
+            return;
+        };
+        let (offset, replicas, isr) = (
+            change.fact.offset,
+            partition.names(state.replicas),
+            partition.members(state),
+        );
+        violation!(scene, partition, Check::WrongReassignment => shape,
+            "metadata offset {offset} set replicas [{replicas}] and ISR {isr} (was [{}] and {})",
+            partition.names(before.replicas), partition.members(before));
+    }
+}
+
+/// stray-replica: a broker stops and deletes the replicas that were taken from it, and only those.
+#[derive(Default)]
+pub(crate) struct RemovedReplicas;
+
+impl Rule for RemovedReplicas {
+    const EVIDENCE: Tier = Tier::Brokers;
+
+    fn replica_removed(&mut self, scene: &mut Scene<'_>, replica: ReplicaRef<'_>) {
+        // A broker that lags may still act on a removal that a later reassignment has undone, but cannot be in sync again.
+        if replica.is_in_sync() {
+            violation!(scene, replica, Check::StrayReplica => "a broker deleted an in-sync replica",
+                "deleted its log, although it is in the ISR");
+        }
+    }
+
+    fn finish(&mut self, scene: &mut Scene<'_>, model: &Model, end: &Finish<'_>) {
+        // A follower hears of the change with its next fetch of the metadata.
+        let budget = millis(model.config.replica_fetch_wait_max_ms) + slack::PROGRESS;
+        for partition in model.partitions.iter().filter(|partition| partition.deleted.is_none()) {
+            for replica in (0..partition.replicas.len()).map(|slot| partition.replica(slot)) {
+                let (node, Some(since)) = (replica.node, replica.unassigned) else {
+                    continue;
+                };
+                let registered = model.brokers.get(&node).map(|broker| broker.since);
+                let knows = registered.is_some_and(|registered| registered > scene.nodes.started_at(node))
+                    && scene.nodes.is_awake(node)
+                    && !model.wire.applied.is_behind(scene, node);
+                let since = since.max(registered.unwrap_or_default().time);
+                if !knows || !scene.is_overdue(Deadline::new(Who::Servers, Excuses::Impairment, since, budget)) {
+                    continue;
+                }
+                if replica.is_live(scene) && replica.epoch.0 >= 0 {
+                    violation!(scene, replica, Check::StrayReplica => "a removed replica keeps running",
+                        "still has its replica, although it has not been assigned since {since}");
+                } else if end.logs.contains(&(node, partition.id)) {
+                    violation!(scene, replica, Check::StrayReplica => "the log of a removed replica stays on a disk",
+                        "still has its files, although it has not been assigned since {since}");
+                }
+            }
+        }
+    }
+}

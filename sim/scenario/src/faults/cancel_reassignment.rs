@@ -1,0 +1,83 @@
+//! `cancel_reassignment`: an operator gives up the moves in progress.
+
+use core::time::Duration;
+
+use super::kind_keys::{kind, weight};
+use super::{Applied, Drawn, Entry, Fault, FaultKind, Objection, Primitives, Surroundings, Target, Victims};
+use crate::toml_file::keys::Type;
+use crate::toml_file::reader::Value;
+use crate::toml_file::writer::text;
+
+/// See [`CancelReassignment`].
+pub const ENTRY: Entry = Entry {
+    key: kind(
+        "cancel_reassignment",
+        Type::Either(&[Type::String, Type::Boolean]),
+        "cancels the moves of a topic, or with `true` all moves. Kafka refuses it for a partition whose old replicas \
+         are all out of sync, unless the topic allows unclean elections",
+    ),
+    allows: "with `unclean.leader.election.enable`, committed records that only the added replicas had are lost \
+             (`lost-write`)",
+    examples: &["\"orders\"", "true"],
+    read,
+    drawn: &[Drawn {
+        weight: weight("cancel_reassignment", "0", "cancel the moves in progress"),
+        of: Victims::Others,
+        draw: |_| Some(CancelReassignment { topic: None }.into()),
+    }],
+};
+
+/// Cancels reassignments.
+#[derive(Clone, PartialEq, Debug)]
+pub struct CancelReassignment {
+    /// Whose; `None` for those of all topics.
+    pub topic: Option<String>,
+}
+
+impl FaultKind for CancelReassignment {
+    fn entry(&self) -> &'static Entry {
+        &ENTRY
+    }
+
+    fn write(&self) -> String {
+        self.topic.as_deref().map_or("true".to_owned(), text)
+    }
+
+    fn text(&self, _: &dyn Fn(&Target) -> String) -> String {
+        match &self.topic {
+            Some(topic) => format!("cancel the moves of {topic}"),
+            None => "cancel all moves".to_owned(),
+        }
+    }
+
+    fn problems(&self, _: Duration, scenario: &Surroundings) -> Vec<Objection> {
+        let exists = self
+            .topic
+            .iter()
+            .try_for_each(|topic| scenario.partition_exists(topic, 0));
+        Objection::of(ENTRY.key.name, exists)
+    }
+
+    fn takes_no_time(&self) -> Option<(&'static str, &'static str)> {
+        Some(("a cancelled move stays cancelled", "remove `for`"))
+    }
+
+    fn apply(&self, world: &mut dyn Primitives) -> Applied {
+        match world.cancel_reassignments(self.topic.as_deref()) {
+            true => Applied::AtOnce,
+            false => Applied::Nothing,
+        }
+    }
+}
+
+fn read(value: &Value<'_>) -> Option<Fault> {
+    let topic = match value.is_text() {
+        true => Some(value.text()?.to_owned()),
+        false if value.boolean()? => None,
+        false => {
+            value.problem("`false` cancels nothing", "name a topic, or write `true` for all moves");
+            return None;
+        }
+    };
+    Some(CancelReassignment { topic }.into())
+}

@@ -1,0 +1,133 @@
+//! The requests with which an operator moves partitions, as `kafka-reassign-partitions.sh` sends them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::mem::take;
+
+use broker_core::config::{ConfigChange, ThrottleSide};
+use broker_core::protocol::{
+    AlterPartitionReassignmentsRequest, ConfigResource, ElectLeadersRequest, IncrementalAlterConfigsRequest, Request,
+};
+use broker_core::types::{NodeId, TopicName, TopicPartition};
+
+use crate::faults::Procedure;
+
+/// Kafka refuses a request that changes more than 10,000 partitions.
+const PARTITIONS_PER_REQUEST: usize = 10_000;
+
+/// The move of one partition.
+pub(crate) struct Move {
+    pub topic: TopicName,
+    pub partition: TopicPartition,
+    pub from: Vec<NodeId>,
+    pub to: Vec<NodeId>,
+}
+
+/// What is left to do when no reassignment is in progress any more (the tool's `--verify`).
+#[derive(Default)]
+pub(super) struct Cleanup {
+    /// The throttled replicas of each topic by side, as `PARTITION:BROKER`.
+    replicas: BTreeMap<TopicName, [BTreeSet<String>; 2]>,
+    /// The brokers that have a throttled rate.
+    brokers: BTreeSet<NodeId>,
+    elections: BTreeSet<TopicPartition>,
+}
+
+impl Cleanup {
+    /// Returns the requests that start the moves (`--execute`), and notes what they leave to do.
+    pub fn execute(&mut self, moves: &[Move], procedure: Procedure) -> Vec<Request> {
+        if procedure.elect_leaders {
+            self.elections.extend(moves.iter().map(|one| one.partition));
+        }
+        let mut requests = procedure
+            .throttle
+            .map_or_else(Vec::new, |rate| self.throttle(moves, rate));
+        requests.extend(alter(
+            moves.iter().map(|one| (one.partition, Some(one.to.clone()))).collect(),
+        ));
+        requests
+    }
+
+    /// Any old replica may serve as the leader of a copy. Only the new ones are throttled as followers.
+    fn throttle(&mut self, moves: &[Move], rate: u64) -> Vec<Request> {
+        for one in moves {
+            let [leaders, followers] = self.replicas.entry(one.topic.clone()).or_default();
+            let entry = |broker: &NodeId| format!("{}:{broker}", one.partition.partition);
+            leaders.extend(one.from.iter().map(entry));
+            followers.extend(one.to.iter().filter(|broker| !one.from.contains(broker)).map(entry));
+            self.brokers.extend(one.from.iter().chain(&one.to));
+        }
+        let lists = self.replicas.iter().map(|(topic, sides)| {
+            let lists = sides
+                .each_ref()
+                .map(|side| Vec::from_iter(side.iter().map(String::as_str)).join(","));
+            configure_topic(topic, lists.map(ConfigChange::Set))
+        });
+        let rate = ConfigChange::Set(rate.to_string());
+        let rates = self.brokers.iter().map(|broker| configure_broker(*broker, &rate));
+        lists.chain(rates).collect()
+    }
+
+    pub fn lift_throttles(&mut self) -> Vec<Request> {
+        let (brokers, topics) = (take(&mut self.brokers), take(&mut self.replicas));
+        let rates = brokers
+            .into_iter()
+            .map(|broker| configure_broker(broker, &ConfigChange::Delete));
+        let lists = topics
+            .keys()
+            .map(|topic| configure_topic(topic, [ConfigChange::Delete, ConfigChange::Delete]));
+        rates.chain(lists).collect()
+    }
+
+    /// Returns all that is left to do.
+    pub fn finish(&mut self) -> Vec<Request> {
+        let partitions = Vec::from_iter(take(&mut self.elections));
+        let election = (!partitions.is_empty()).then_some(ElectLeadersRequest {
+            is_unclean: false,
+            partitions: Some(partitions),
+        });
+        let mut requests = self.lift_throttles();
+        requests.extend(election.map(Request::from));
+        requests
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.elections.is_empty() && self.brokers.is_empty()
+    }
+}
+
+fn configure_topic(topic: &TopicName, lists: [ConfigChange; 2]) -> Request {
+    let keys = ThrottleSide::ALL.map(|side| side.replicas_key().to_owned());
+    configure(
+        ConfigResource::Topic,
+        topic.clone(),
+        keys.into_iter().zip(lists).collect(),
+    )
+}
+
+fn configure_broker(broker: NodeId, rate: &ConfigChange) -> Request {
+    let changes = ThrottleSide::ALL.map(|side| (side.rate_key().to_owned(), rate.clone()));
+    configure(ConfigResource::Broker(Some(broker)), "".into(), changes.into())
+}
+
+fn configure(resource: ConfigResource, topic: TopicName, changes: Vec<(String, ConfigChange)>) -> Request {
+    Request::from(IncrementalAlterConfigsRequest {
+        resource,
+        topic,
+        replaces_all: false,
+        changes,
+        validate_only: false,
+    })
+}
+
+/// The requests that give partitions these targets. `None` cancels a move.
+pub(super) fn alter(targets: Vec<(TopicPartition, Option<Vec<NodeId>>)>) -> Vec<Request> {
+    let request = |partitions: &[_]| AlterPartitionReassignmentsRequest {
+        partitions: partitions.to_vec(),
+        allow_replication_factor_change: true,
+    };
+    targets
+        .chunks(PARTITIONS_PER_REQUEST)
+        .map(request)
+        .map(Request::from)
+        .collect()
+}
