@@ -387,10 +387,13 @@ fn draw(draw: &Draw<'_>) -> Option<Fault> {
 
 fn read(value: &reader::Value<'_>) -> Option<Fault> {
     let table = value.table()?;
-    let string = |name| table.read(name, |value| value.text().map(str::to_owned));
-    let brokers = table.read("brokers", |value| numbers(&value)).unwrap_or_default();
+    let string = |name| table.get(name).and_then(|value| value.text().map(str::to_owned));
+    let brokers = table
+        .get("brokers")
+        .and_then(|value| numbers(&value))
+        .unwrap_or_default();
     let procedure = Procedure {
-        throttle: table.read("throttle", |value| value.bytes()),
+        throttle: table.get("throttle").and_then(|value| value.bytes()),
         elect_leaders: table.or_default("elect_leaders", |value| value.boolean()),
     };
     let given = table.given(&["topic", "drain", "brokers", "replication_factor", "partitions", "file"]);
@@ -419,7 +422,7 @@ fn read(value: &reader::Value<'_>) -> Option<Fault> {
         Plan::Spread {
             topic: string("topic")?,
             brokers,
-            replication_factor: table.read("replication_factor", |value| value.count()),
+            replication_factor: table.get("replication_factor").and_then(|value| value.count()),
         }
     } else {
         table.problem(
