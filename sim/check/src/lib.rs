@@ -40,6 +40,7 @@ mod rules;
 mod settings;
 #[cfg(test)]
 mod tests;
+mod throttling;
 mod traffic;
 mod transactions;
 mod verdict;

@@ -30,9 +30,11 @@ impl Checks {
 
     #[inline(never)]
     fn route_other_fact(&mut self, at: At, node: NodeId, event: &Event) {
+        self.model.note_throttling(&mut self.nodes.disturbances, at.time, event);
         let scene = &mut scene!(self, at, node);
         self.rules.before_fact(scene, &self.model, event);
         self.model.wire.apply(scene, event);
+        self.model.limits.apply(scene, event);
         self.model.apply_transaction_fact(scene, event);
         self.apply_fact(at, node, event);
         if self.model.contract.is_from_wire {

@@ -2,7 +2,8 @@
 
 use crate::rule::*;
 use crate::{
-    client, durability, external, groups, liveness, log, outputs, quorum, replication, settings, transactions, wire,
+    client, durability, external, groups, liveness, log, outputs, quorum, replication, settings, throttling,
+    transactions, wire,
 };
 
 /// What callers select a rule by.
@@ -195,6 +196,9 @@ rules! {
 
     reassignments: replication::reassignments::Reassignments,
     removed_replicas: replication::reassignments::RemovedReplicas,
+    throttled_clients: throttling::clients::ThrottledClients,
+    throttle_times: throttling::clients::ThrottleTimes,
+    replication_throttles: throttling::replicas::ReplicationThrottles,
 
     outages: liveness::outages::Outages,
     sends_expire: liveness::stalls::clients::SendsExpire,

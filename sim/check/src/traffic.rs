@@ -41,7 +41,7 @@ impl Checks {
                 rules.request_read(scene, model, exchange);
             }
             Traffic::Answered(id, response) => {
-                let Some(index) = model.wire.connections[link].answered(now, id) else {
+                let Some(index) = model.wire.connections[link].answered(now, id, response.throttle_time()) else {
                     return;
                 };
                 let exchange = &model.wire.connections[link].exchanges[index];
@@ -60,7 +60,7 @@ impl Checks {
                 }
             }
             Traffic::Returned(id, response) => {
-                let Some(exchange) = model.wire.connections[link].returned(now, id) else {
+                let Some(exchange) = model.wire.connections[link].returned(now, id, response.throttle_time()) else {
                     return;
                 };
                 model.wire.clients.returned(scene, link.server, response);

@@ -11,7 +11,10 @@ use super::yaml::Node;
 
 const NOT_MODELLED: [(&str, &str); 4] = [
     ("spec.kafka.rack", "Trial has no racks"),
-    ("spec.kafka.quotas", "Trial has no quotas"),
+    (
+        "spec.kafka.quotas",
+        "a trial cannot run quota plugins; Kafka's own quotas go in `[[quotas]]`",
+    ),
     ("spec.kafka.tieredStorage", "Trial has no tiered storage"),
     ("spec.zookeeper", "a trial's cluster has KRaft controllers"),
 ];

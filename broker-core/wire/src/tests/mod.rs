@@ -17,6 +17,7 @@ mod host;
 mod limits;
 mod offsets_topic;
 mod pipelining;
+mod quotas;
 mod requests;
 mod transactions;
 mod versions;

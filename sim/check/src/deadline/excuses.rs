@@ -78,7 +78,8 @@ impl Disturbances {
                 Who::Node(_) => until + slack::PROGRESS,
                 _ => until,
             });
-        restarts.chain(drained).fold(since, SimTime::max)
+        let throttled = self.throttled_until(who, excuses, now);
+        restarts.chain(drained).chain(throttled).fold(since, SimTime::max)
     }
 
     /// Whether these nodes had a lasting excuse at some moment of an interval.
@@ -86,6 +87,15 @@ impl Disturbances {
         let mut during = self.during(from, until).map(|(disturbance, _)| disturbance);
         during.any(|disturbance| excuses.cover(&disturbance.cause) && self.affects(disturbance.nodes.as_deref(), who))
             || excuses == Excuses::Io && self.congested_until(who, until) >= Some(from)
+            || self.throttled_until(who, excuses, until) >= Some(from)
+    }
+
+    /// Throttling excuses a node as a slow link does. Its timers go on.
+    pub(super) fn throttled_until(&self, who: Who, excuses: Excuses, time: SimTime) -> Option<SimTime> {
+        let throttling = self
+            .throttling(time)
+            .filter(|(node, _)| excuses >= Excuses::Io && self.includes(who, *node));
+        throttling.map(|(_, until)| until).max()
     }
 
     fn congested_until(&self, who: Who, time: SimTime) -> Option<SimTime> {

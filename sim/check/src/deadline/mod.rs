@@ -5,7 +5,7 @@
 //! excuses and how much [`slack`] a deadline gets.
 //!
 //! A fault or congestion excuses only the nodes that it affects, and only while it lasts: the budget starts again when
-//! it ends. A wrong clock excuses no timer at all, because a timer is measured on the clock of its node.
+//! it ends. So does a quota, for the throttle times of its client. A wrong clock excuses no timer at all, because a timer is measured on the clock of its node.
 
 mod excuses;
 #[cfg(test)]
@@ -14,7 +14,7 @@ mod tests;
 use core::time::Duration;
 
 use broker_core::sorted::SortedMap;
-use broker_core::types::NodeId;
+use broker_core::types::{NodeId, TopicPartition};
 
 use crate::history::SimTime;
 use crate::model::clocks::ClockError;
@@ -87,7 +87,20 @@ impl Deadline {
     }
 }
 
+impl Model {
+    /// Whether a replication throttle is holding a follower back at `now`. It then owes no progress in that partition.
+    pub fn is_replica_throttled(&self, id: TopicPartition, follower: NodeId, now: SimTime) -> bool {
+        let last = self.limits.last_held(id, follower);
+        last.is_some_and(|last| now <= last + self.throttle_gap() + slack::TIMER)
+    }
+}
+
 impl Nodes {
+    /// Whether a quota has made `client` pause at some moment of an interval.
+    pub fn was_throttled(&self, client: NodeId, from: SimTime, until: SimTime) -> bool {
+        self.disturbances.throttled_until(Who::Node(client), Excuses::Io, until) >= Some(from)
+    }
+
     /// Whether nothing kept `node` from writing to its disk during an interval.
     pub fn could_write(&self, node: NodeId, from: SimTime, until: SimTime) -> bool {
         !self.disturbances.excuse(Who::Node(node), Excuses::Io, from, until)

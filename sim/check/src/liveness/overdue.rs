@@ -10,13 +10,15 @@ use super::settling::Settling;
 use super::wait::{Fate, On, Wait, last_error};
 use crate::Finish;
 use crate::deadline::slack;
+use crate::history::SimTime;
+use crate::model::Partition;
 use crate::model::witness::{Evidence, Line, Notes, SHOWN, shown};
 use crate::verdict::{Check, Finding, Findings, Ruling};
 
 /// A producer that still sends this long after `duration` is behind its schedule: the cluster cannot take its load.
 const BEHIND: Duration = slack::RECOVERY.saturating_mul(3);
 
-impl Settling<'_> {
+impl<'a> Settling<'a> {
     /// Reports what is still missing. Returns whether findings about clients explain all of it.
     pub fn judge(self, end: &Finish<'_>, findings: &mut Findings) -> bool {
         let sends = &self.model.sends;
@@ -50,6 +52,9 @@ impl Settling<'_> {
         let unknown = match &end.cut_off {
             None if is_transaction_open => Some("a transaction had not timed out yet: raise `settle`".to_owned()),
             _ if only_recent => Some("it began just before the end: raise `settle`".to_owned()),
+            None if timed_out && !waits.is_empty() && waits.iter().all(|wait| self.is_throttled(wait)) => {
+                Some("a quota or a replication throttle still held it back: raise that, or `settle`".to_owned())
+            }
             _ if is_load_late => {
                 Some("producers were still behind their schedule: raise `settle`, or lower `rate`".to_owned())
             }
@@ -194,11 +199,28 @@ impl Settling<'_> {
         }
     }
 
-    /// What keeps that event from happening, if it is known: a partition out of service, or else a client's last error.
-    fn obstacle(self, wait: &Wait) -> Option<String> {
+    /// Whether what is waited for was being held back by a quota or a replication throttle when the trial ended.
+    fn is_throttled(self, wait: &Wait) -> bool {
+        let (Settling { model, nodes, .. }, now) = (self, self.now.time);
+        let (partitions, clients) = self.involved(wait);
+        let lately = SimTime(now.0.saturating_sub(slack::PROGRESS.as_nanos() as u64));
+        let is_held = |partition: &&Partition| {
+            let mut replicas = partition.replicas.iter();
+            replicas.any(|replica| model.is_replica_throttled(partition.id, replica.node, now))
+        };
+        match wait.on {
+            On::Partition(_) => partitions.iter().any(is_held),
+            _ => clients
+                .into_iter()
+                .any(|client| nodes.was_throttled(client, lately, now)),
+        }
+    }
+
+    /// The partitions and the clients that a wait depends on.
+    fn involved(self, wait: &Wait) -> (Vec<&'a Partition>, Vec<NodeId>) {
         let Settling { model, nodes, .. } = self;
-        let (partitions, clients): (Vec<_>, Vec<_>) = match &wait.on {
-            On::Quorum | On::Node(_) | On::Transaction(_) => return None,
+        match &wait.on {
+            On::Quorum | On::Node(_) | On::Transaction(_) => (Vec::new(), Vec::new()),
             On::Partition(index) => (vec![&model.partitions[*index]], Vec::new()),
             On::Reader(index) => {
                 let streams = model.reads.streams().iter().filter(|stream| stream.partition == *index);
@@ -222,7 +244,13 @@ impl Settling<'_> {
                     model.wire.clients.members(nodes, id).map(|(node, _)| node).collect(),
                 )
             }
-        };
+        }
+    }
+
+    /// What keeps that event from happening, if it is known: a partition out of service, or else a client's last error.
+    fn obstacle(self, wait: &Wait) -> Option<String> {
+        let Settling { model, nodes, .. } = self;
+        let (partitions, clients) = self.involved(wait);
         if let On::Group(id, Some(partition)) = &wait.on
             && let Some(group) = model.groups.named(&id.0)
             && group.members.has_static_returned

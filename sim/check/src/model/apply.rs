@@ -44,6 +44,10 @@ impl Model {
             Event::TopicConfigured(fact) => quorum
                 .repeated(fact.offset, fact)
                 .unwrap_or_else(|| self.configure(fact)),
+            Event::BrokerConfigured(fact) => quorum
+                .repeated(fact.offset, fact)
+                .unwrap_or_else(|| self.configure_broker(fact)),
+            Event::QuotaChanged(fact) => quorum.repeated(fact.offset, fact).unwrap_or(Change::None),
             Event::TopicDeleted(fact) => {
                 let repeated = quorum.repeated(fact.offset, fact);
                 repeated.unwrap_or_else(|| self.delete_topic(scene.at, fact.topic))
@@ -225,6 +229,7 @@ impl Model {
         for partition in self.partitions.iter_mut().filter(|partition| partition.id.topic == id) {
             partition.set_topic(index, &self.topics[index]);
         }
+        self.configure_new_topic(fact);
         Change::None
     }
 

@@ -1,29 +1,129 @@
-//! Topic configs that change during a trial.
+//! Topic configs that change during a trial, by themselves or through the dynamic defaults of brokers.
 //!
-//! Brokers apply a change one by one, so until all have, a partition only promises what both configs do.
+//! Brokers apply a change one by one, so until all have, a partition only promises what both configs do. The same holds
+//! for as long as brokers have different defaults.
 
-use broker_core::trace::TopicConfigured;
-use broker_core::types::TopicName;
+use broker_core::config::{BrokerConfig, BrokerConfigs, ConfiguredTopic, Properties, TopicConfig};
+use broker_core::sorted::SortedMap;
+use broker_core::trace::{BrokerConfigured, TopicConfigured, TopicCreated};
+use broker_core::types::{TopicId, TopicName};
 
 use super::{Change, Model, Promise, ReplicaSet, Scene};
 
-impl Model {
-    pub(super) fn configure(&mut self, fact: &TopicConfigured) -> Change<'static> {
-        let new = Promise::of(&fact.config, &self.config);
-        let old_override = self.min_isr_overrides.insert(fact.topic, fact.min_isr_override.clone());
-        let is_override_changed = old_override.flatten() != fact.min_isr_override;
-        let mut is_changing = false;
-        let partitions = self.partitions.iter_mut();
-        for partition in partitions.filter(|partition| partition.id.topic == fact.topic && !partition.is_internal) {
-            let min = self
-                .changing
-                .get(&fact.topic)
-                .unwrap_or(&partition.promise)
-                .min_insync_replicas;
-            let clears_elr = is_override_changed || min != new.min_insync_replicas;
-            if let Some(state) = partition.state.as_mut().filter(|_| clears_elr) {
-                (state.elr, state.last_known_leader) = (ReplicaSet::default(), None);
+/// The configs in the committed metadata.
+#[derive(Default)]
+pub(crate) struct Configs {
+    brokers: BrokerConfigs,
+    topics: SortedMap<TopicId, Configured>,
+    /// The new promises of topics whose configs some broker has yet to apply.
+    changing: SortedMap<TopicId, Promise>,
+}
+
+struct Configured {
+    name: TopicName,
+    config: TopicConfig,
+    overrides: Properties,
+    min_isr_override: Option<Box<str>>,
+}
+
+impl Configs {
+    /// The configs of a topic for the controller, followed by those of the brokers that have others.
+    fn in_effect(&self, id: TopicId, file: &BrokerConfig) -> Vec<TopicConfig> {
+        let Configured {
+            name,
+            config,
+            overrides,
+            ..
+        } = &self.topics[&id];
+        let (topic, defaults) = (
+            ConfiguredTopic {
+                name,
+                config,
+                overrides,
+            },
+            file.topic_defaults(),
+        );
+        let mut configs = Vec::new();
+        for broker in [None].into_iter().chain(self.brokers.brokers().map(Some)) {
+            let config = self.brokers.topic_config(broker, topic, &defaults).into_owned();
+            if !configs.contains(&config) {
+                configs.push(config);
             }
+        }
+        configs
+    }
+}
+
+impl Model {
+    /// A new topic inherits the dynamic defaults.
+    pub(super) fn configure_new_topic(&mut self, fact: &TopicCreated) {
+        let topic = Configured {
+            name: fact.name.clone(),
+            config: (*fact.config).clone(),
+            overrides: Vec::new(),
+            min_isr_override: None,
+        };
+        self.configs.topics.insert(fact.topic, topic);
+        if self.configs.brokers != BrokerConfigs::default() {
+            self.change_promise(fact.topic);
+        }
+    }
+
+    pub(super) fn configure(&mut self, fact: &TopicConfigured) -> Change<'static> {
+        let before = self
+            .configs
+            .topics
+            .get(&fact.topic)
+            .map(|_| self.configs.in_effect(fact.topic, &self.config));
+        let Some(topic) = self.configs.topics.get_mut(&fact.topic) else {
+            return Change::None;
+        };
+        let clears_elr = topic.min_isr_override != fact.min_isr_override
+            || topic.config.min_insync_replicas != fact.config.min_insync_replicas;
+        topic.config.clone_from(&fact.config);
+        topic.overrides.clone_from(&fact.overrides);
+        topic.min_isr_override.clone_from(&fact.min_isr_override);
+        if clears_elr {
+            self.clear_elr(|id| id == fact.topic);
+        }
+        if before != Some(self.configs.in_effect(fact.topic, &self.config)) {
+            self.change_promise(fact.topic);
+        }
+        Change::None
+    }
+
+    pub(super) fn configure_broker(&mut self, fact: &BrokerConfigured) -> Change<'static> {
+        let ids = self.configs.topics.keys();
+        let before: Vec<_> = ids.map(|id| (*id, self.configs.in_effect(*id, &self.config))).collect();
+        self.configs.brokers.set(fact.broker, fact.configs.clone());
+        if fact.clears_elr {
+            self.clear_elr(|_| true);
+        }
+        for (id, before) in before {
+            if before != self.configs.in_effect(id, &self.config) {
+                self.change_promise(id);
+            }
+        }
+        Change::None
+    }
+
+    fn clear_elr(&mut self, of: impl Fn(TopicId) -> bool) {
+        let partitions = self.partitions.iter_mut().filter(|partition| of(partition.id.topic));
+        for state in partitions.filter_map(|partition| partition.state.as_mut()) {
+            (state.elr, state.last_known_leader) = (ReplicaSet::default(), None);
+        }
+    }
+
+    fn change_promise(&mut self, id: TopicId) {
+        let configs = self.configs.in_effect(id, &self.config);
+        let promise_of = |config| match self.offsets_topic == Some(id) {
+            true => Promise::least_under(config, &self.config),
+            false => Promise::of(config, &self.config),
+        };
+        let others = configs[1..].iter().map(promise_of);
+        let mut new = others.fold(promise_of(&configs[0]), |all, other| all.during_change_to(&other));
+        new.may_elect_unclean = configs[0].unclean_leader_election_enable;
+        for partition in self.partitions.iter_mut().filter(|partition| partition.id.topic == id) {
             partition.promise = partition.promise.during_change_to(&new);
             // The controller elects by the new config at once. A real administrator may have asked for an unclean
             // election.
@@ -33,34 +133,25 @@ impl Model {
             if new.cleanup_policy.compacts() {
                 partition.ledger.keys.get_or_insert_default();
             }
-            is_changing = true;
         }
-        if is_changing {
-            self.changing.insert(fact.topic, (*fact.config).clone());
+        if let Some(index) = self.ids.get(&id) {
+            self.topics[*index].promise = new.clone();
         }
-        if let Some(index) = self
-            .ids
-            .get(&fact.topic)
-            .filter(|index| !TopicName::from(self.topics[**index].name.as_str()).is_internal())
-        {
-            self.topics[*index].promise = new;
-        }
-        Change::None
+        self.configs.changing.insert(id, new);
     }
 
     /// Holds partitions to their new configs once every running broker has them.
     pub fn adopt_configs(&mut self, scene: &Scene<'_>) {
         let lags = |broker| scene.nodes.is_up(broker) && !self.wire.applied.is_current(scene, broker);
-        if self.changing.is_empty() || self.brokers.keys().copied().any(lags) {
+        if self.configs.changing.is_empty() || self.brokers.keys().copied().any(lags) {
             return;
         }
         for partition in self.partitions.iter_mut() {
-            if let Some(config) = self.changing.get(&partition.id.topic) {
-                let new = Promise::of(config, &self.config);
-                partition.promise = partition.promise.after_change_to(&new, scene.at.time);
+            if let Some(new) = self.configs.changing.get(&partition.id.topic) {
+                partition.promise = partition.promise.after_change_to(new, scene.at.time);
                 partition.promise.may_elect_unclean &= new.may_elect_unclean || partition.unclean_pending;
             }
         }
-        self.changing.clear();
+        self.configs.changing.clear();
     }
 }

@@ -51,6 +51,8 @@ pub(crate) struct Disturbances {
     closed: Vec<(Disturbance, At)>,
     /// When the hardware of each node had a backlog, in order. `None` stands for all nodes.
     congestion: SortedMap<Option<NodeId>, Vec<RangeInclusive<SimTime>>>,
+    /// When each client had to pause for a quota, and each follower that a leader waits for was throttled, in order.
+    throttling: SortedMap<NodeId, Vec<RangeInclusive<SimTime>>>,
 }
 
 impl Disturbances {
@@ -123,6 +125,23 @@ impl Disturbances {
             Some(last) => *last = *last.start()..=until.max(*last.end()),
             None => intervals.push(from..=until),
         }
+    }
+
+    /// A quota or a throttle holds a node back during an interval.
+    pub fn throttled(&mut self, node: NodeId, from: SimTime, until: SimTime) {
+        let intervals = self.throttling.entry(node).or_default();
+        match intervals.last_mut().filter(|last| from <= *last.end()) {
+            Some(last) => *last = *last.start()..=until.max(*last.end()),
+            None => intervals.push(from..=until),
+        }
+    }
+
+    /// For each node, the end of the last throttling that had begun by `time`.
+    pub fn throttling(&self, time: SimTime) -> impl Iterator<Item = (NodeId, SimTime)> {
+        self.throttling.iter().filter_map(move |(node, intervals)| {
+            let last = intervals.iter().rfind(|interval| *interval.start() <= time)?;
+            Some((*node, *last.end()))
+        })
     }
 
     /// For each node, the end of the last congestion that had begun by `time`.

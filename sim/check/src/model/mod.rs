@@ -20,6 +20,7 @@ pub(crate) mod groups;
 pub(crate) mod keys;
 mod late_expansion;
 pub(crate) mod ledger;
+mod limits;
 mod losses;
 pub(crate) mod mirror;
 pub(crate) mod names;
@@ -46,7 +47,7 @@ pub(crate) mod witness;
 
 use core::time::Duration;
 
-use broker_core::config::{BrokerConfig, TopicConfig};
+use broker_core::config::BrokerConfig;
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{BrokerEpoch, NodeId, TopicId, TopicPartition};
 
@@ -55,10 +56,12 @@ use crate::history::{At, SimTime};
 use activity::Activity;
 pub(crate) use change::*;
 use clients::Clients;
+use configs::Configs;
 pub(crate) use damage::{Extent, Harm, NO_END};
 use external::External;
 use groups::Groups;
 pub(crate) use ledger::{Commit, Ledger, uid_at};
+use limits::Limits;
 pub(crate) use mirror::{Batch, Found, Mirror, bytes, chain, count_below, originals, span};
 pub(crate) use nodes::{DiskLoss, Named, Nodes};
 pub(crate) use partition::*;
@@ -93,10 +96,9 @@ pub(crate) struct Model {
     places: SortedMap<TopicPartition, usize>,
     last: Option<(TopicPartition, usize)>,
     pub ids: SortedMap<TopicId, usize>,
-    /// The new configs of topics that some broker has yet to apply.
-    changing: SortedMap<TopicId, TopicConfig>,
-    /// The text of `min.insync.replicas` of each topic that an administrator has configured.
-    min_isr_overrides: SortedMap<TopicId, Option<Box<str>>>,
+    configs: Configs,
+    /// Client quotas and replication throttles.
+    pub limits: Limits,
     /// The places of the partitions that each node has ever led.
     ever_led: SortedMap<NodeId, SortedSet<usize>>,
     /// The indexes of the deleted partitions.
@@ -180,8 +182,8 @@ impl Model {
             groups: Groups::new(contract),
             transactions: Transactions::default(),
             external: External::new(contract),
-            changing: SortedMap::new(),
-            min_isr_overrides: SortedMap::new(),
+            configs: Configs::default(),
+            limits: Limits::default(),
             contract: contract.clone(),
         }
     }

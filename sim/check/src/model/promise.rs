@@ -58,6 +58,16 @@ impl Promise {
         }
     }
 
+    /// The same under dynamic defaults, which give the topic `config`.
+    pub fn least_under(config: &TopicConfig, broker: &BrokerConfig) -> Promise {
+        let broker = BrokerConfig {
+            min_insync_replicas: config.min_insync_replicas,
+            log_flush_interval_messages: config.flush_messages,
+            ..broker.clone()
+        };
+        Promise::least(&broker)
+    }
+
     pub fn of(topic: &TopicConfig, broker: &BrokerConfig) -> Promise {
         let mut config = topic.clone();
         if !config.cleanup_policy.deletes() {
@@ -133,8 +143,9 @@ impl Promise {
     /// keep the weaker promise.
     pub fn after_change_to(&self, new: &Promise, now: SimTime) -> Promise {
         let mut promise = Promise {
-            is_declared: true,
-            since: now,
+            is_declared: new.is_declared,
+            // Brokers that have different defaults never arrive at one config.
+            since: now.max(new.since),
             highest_min_isr: new.highest_min_isr,
             may_flush_each: new.may_flush_each,
             cleans_at_once: new.cleans_at_once && self.max_compaction_lag_ms == new.max_compaction_lag_ms,

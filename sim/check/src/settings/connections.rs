@@ -68,7 +68,7 @@ impl Rule for ClientTimeouts {
                         let timeout = millis(consumer.config.max_poll_interval_ms) + JOIN_GROUP_TIMEOUT_LAPSE;
                         (JOIN_WAIT, oldest.sent, timeout.max(timing.request_timeout))
                     }
-                    None => (REQUEST_WAIT, oldest.sent, timing.request_timeout),
+                    None => (REQUEST_WAIT, oldest.sent, timing.request_timeout + oldest.throttled),
                 },
             };
             // A closed consumer has no timers, and its sockets stay open for as long as its program is stuck in `close`.

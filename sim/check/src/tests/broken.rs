@@ -778,6 +778,7 @@ fn every_check_has_a_story() {
     let stories = stories.chain(super::compaction::BROKEN.iter().map(|(.., finds)| *finds));
     let stories = stories.chain(super::transactions::BROKEN.iter().map(|(.., finds)| *finds));
     let stories = stories.chain(super::altered::BROKEN.iter().map(|(_, check, _)| check.id()));
+    let stories = stories.chain(super::throttling::BROKEN.iter().map(|check| check.id()));
     let finds: Vec<&str> = stories.collect();
     for check in Check::ALL {
         let name = check.id();

@@ -28,6 +28,7 @@ mod stage_quorum;
 mod stage_reader;
 mod stage_retention;
 mod stage_wire;
+mod throttling;
 mod transactions;
 mod witness;
 

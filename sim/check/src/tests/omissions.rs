@@ -8,7 +8,7 @@ use broker_core::types::TransactionResult;
 use super::altered::{Altered, findings};
 
 /// Asserts that the trial is clean, and that each alteration gives a violation with these words in its signature.
-fn assert_found(scenario: &str, rows: &[(Altered, &str)]) {
+pub(super) fn assert_found(scenario: &str, rows: &[(Altered, &str)]) {
     let unaltered = findings(scenario, Altered::Nothing);
     assert!(unaltered.is_clean(), "{unaltered:#?}");
     for (altered, words) in rows {

@@ -383,6 +383,7 @@ pub fn scenario(contract: Contract) -> Scenario {
         command: None,
         programs: Vec::new(),
         pipelines: Vec::new(),
+        quotas: Vec::new(),
         schemas: Vec::new(),
         registry: Default::default(),
         evidence: crate::scenario::Evidence::Clients,

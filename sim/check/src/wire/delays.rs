@@ -204,6 +204,8 @@ impl Slow {
                             partition.committed_by(server, partition.released_by(offset, isolation)?, nodes)?,
                             size,
                         )),
+                        // A throttle withholds records that are there, and nothing wakes the fetch when it would let them go.
+                        false if model.limits.may_have_listed(scene, server, id, self.turn) => None,
                         false => Some((leading.append_at(offset).filter(|_| offset >= leading.start)?, size)),
                     }
                 });

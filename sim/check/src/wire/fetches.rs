@@ -146,7 +146,7 @@ impl Rule for FetchFairness {
         let Some(session) = self
             .sessions
             .get_mut(&exchange.link.number)
-            .filter(|_| !fetch.is_of_metadata)
+            .filter(|_| !fetch.is_of_metadata && response.throttle_time_ms == 0)
         else {
             return;
         };
@@ -160,7 +160,10 @@ impl Rule for FetchFairness {
             });
             let is_served =
                 got.is_some_and(|got| !got.records.is_empty() || !got.error.is_ok() || got.diverging_epoch.is_some());
-            wanted.skipped = if is_served || wanted.from >= wanted.end {
+            wanted.skipped = if is_served
+                || wanted.from >= wanted.end
+                || model.is_replica_throttled(*id, exchange.link.client, scene.at.time)
+            {
                 0
             } else {
                 wanted.skipped + 1

@@ -128,7 +128,8 @@ fn allowed_wait(
             | A::ElectLeaders
             | A::AlterPartitionReassignments
             | A::ListPartitionReassignments
-            | A::UnregisterBroker,
+            | A::UnregisterBroker
+            | A::AlterClientQuotas,
             _,
         ) => (!is_controller && !connections.awaits(server, api)).then_some(FORWARDING_TIMEOUT),
         (A::InitProducerId, _) if connections.awaits(server, A::AllocateProducerIds) => Some(ALLOCATION_TIMEOUT),

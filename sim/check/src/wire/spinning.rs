@@ -121,6 +121,7 @@ fn is_fruitless(now: SimTime, exchange: &Exchange, response: &Response) -> bool 
                     .all(|of| of.error.is_ok() && of.diverging_epoch.is_none());
             answer.partitions.iter().all(|of| of.records.is_empty())
                 && !is_news
+                && answer.throttle_time_ms == 0
                 && fetch.min_bytes > 0
                 && now.since(exchange.sent) < fetch.max_wait
         }

@@ -20,7 +20,7 @@ impl Caught {
 }
 
 /// Every quirk. `trial quirks` plants each in its story, and sees its check violated.
-pub const CAUGHT: [Caught; 57] = [
+pub const CAUGHT: [Caught; 61] = [
     caught("truncate-to-high-watermark", Check::R11),
     caught("epoch-end-next-larger", Check::R10),
     caught("fetch-epoch-unfenced", Check::R12),
@@ -75,6 +75,10 @@ pub const CAUGHT: [Caught; 57] = [
     caught("txn-epoch-overflow", Check::L6),
     caught("epoch-bump-mid-txn", Check::TornTransaction),
     caught("cleaner-drops-marker-early", Check::C4),
+    caught("removed-quota-stays", Check::UnjustifiedThrottle),
+    caught("fetch-exceeds-quota-window", Check::UnjustifiedThrottle),
+    caught("sleeps-past-throttle", Check::StalledProducer),
+    caught("retention-synonym-forgotten", Check::L10),
     caught("reassignment-shrinks-isr", Check::WrongReassignment),
     caught("cancel-keeps-log", Check::StrayReplica),
     caught("reassignment-hides-epoch", Check::WrongAnswer),

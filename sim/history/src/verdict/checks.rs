@@ -207,6 +207,10 @@ checks! {
         although it was, or dropped a replica without a new leader epoch";
     StrayReplica = "stray-replica", Times: "a broker kept a replica or its files after a reassignment had removed it, or \
         deleted one that is in sync";
+    RateAboveLimit = "rate-above-limit", Times: "a broker let a client exceed its quota, or a replica that is out of sync exceed a \
+        replication throttle";
+    UnjustifiedThrottle = "unjustified-throttle", Times: "a broker held back a client or a replica that has no limit, or for longer \
+        than its limit needs";
 }
 
 impl Check {

@@ -1,41 +1,121 @@
-//! `alter_config`: an administrator changes settings of a topic.
+//! `alter_config`: an administrator changes settings of a topic, a broker, or all brokers.
 
 use core::time::Duration;
 
-use broker_core::config::{ConfigChange, TopicConfig, TopicSettings};
+use broker_core::config::{BrokerConfig, ConfigChange, DynamicKey, TopicConfig, TopicSettings, change_broker_configs};
+use broker_core::types::NodeId;
 
-use super::kind_keys::kind;
-use super::{Applied, Entry, Fault, FaultKind, Objection, Primitives, Surroundings, Target};
+use super::kind_keys::{kind, weight};
+use super::{
+    Applied, Draw, Drawn, Entry, Fault, FaultKind, Objection, Primitives, Surroundings, Target, Victims, below,
+};
 use crate::toml_file::kafka_keys::Kind;
-use crate::toml_file::keys::{Default::*, Section, Settings, Type, key};
-use crate::toml_file::reader::Value;
-use crate::toml_file::writer::{settings, text};
+use crate::toml_file::keys::{Default::*, Rule, Section, Settings, Type, key};
+use crate::toml_file::reader::{Table, Value};
+use crate::toml_file::writer::{inline, settings, text, texts};
 
-/// See [`AlterConfig`].
+/// See [`AlterConfig`] and [`AlterBrokerConfig`].
 pub const ENTRY: Entry = Entry {
     key: kind("alter_config", Type::Table(&SECTION), SECTION.meaning),
     allows: "whatever the new settings allow, such as the deletion of unread records under a shorter retention \
              (`deleted-unread`). Until every running broker has them, a broker may follow the old ones",
-    examples: &["{ topic = \"orders\", config = { \"min.insync.replicas\" = 1, \"retention.ms\" = 60000 } }"],
+    examples: &[
+        "{ topic = \"orders\", config = { \"min.insync.replicas\" = 1, \"retention.ms\" = 60000 } }",
+        "{ broker_config = { \"min.insync.replicas\" = 2 } }",
+        "{ broker = 2, broker_config = { \"log.retention.ms\" = 60000 }, delete = [\"message.max.bytes\"] }",
+    ],
     read,
-    drawn: &[],
+    drawn: &[Drawn {
+        weight: weight(
+            "alter_config",
+            "0",
+            "set or delete a default of topics, on one broker or on all",
+        ),
+        of: Victims::Others,
+        draw,
+    }],
 };
 
 const SECTION: Section = Section {
     name: "faults.alter_config",
-    meaning: "changes settings of a topic, as kafka-configs.sh does. They hold until the next change, or until the \
-              topic is deleted",
-    rules: &[],
+    meaning: "changes settings of a topic or of brokers, as kafka-configs.sh does. They hold until the next change, or \
+              until the topic is deleted",
+    rules: &[
+        Rule::AtLeastOne(&["config", "broker_config", "delete"]),
+        Rule::Excludes("topic", &BROKER_KEYS),
+        Rule::Excludes("config", &BROKER_KEYS),
+    ],
     keys: &[
-        key("topic", Type::String, Required, "which topic"),
-        key("config", Type::Settings(&SETTINGS), Required, "the settings to change"),
+        key("topic", Type::String, Words("none: it changes brokers"), "which topic"),
+        key(
+            "config",
+            Type::Settings(&TOPIC_SETTINGS),
+            Words("none"),
+            "the topic's settings to change",
+        ),
+        key(
+            "broker",
+            Type::Whole(1, 1_000),
+            Words("the cluster default, for all brokers"),
+            "which broker",
+        ),
+        key(
+            "broker_config",
+            Type::Settings(&BROKER_SETTINGS),
+            Words("none"),
+            "the brokers' settings to change: those that are defaults of topics",
+        ),
+        key(
+            "delete",
+            Type::List(&Type::String),
+            Words("none"),
+            "the brokers' settings whose earlier change is undone",
+        ),
     ],
 };
 
-const SETTINGS: Settings = Settings {
+const BROKER_KEYS: [&str; 3] = ["broker", "broker_config", "delete"];
+
+const TOPIC_SETTINGS: Settings = Settings {
     kind: Kind::Topic,
     derived: &[],
 };
+
+const BROKER_SETTINGS: Settings = Settings {
+    kind: Kind::Broker,
+    derived: &[],
+};
+
+const STAY: (&str, &str) = (
+    "settings stay",
+    "remove `for`, and change them back with a second fault",
+);
+const CHANGES_NOTHING: &str = "it changes no setting that Trial models";
+
+/// Each key with its value, as in a properties file.
+fn properties(config: &toml::Table) -> impl Iterator<Item = (String, String)> {
+    let plain = |value: &toml::Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    config.iter().map(move |(key, value)| (key.clone(), plain(value)))
+}
+
+fn changes(config: &toml::Table) -> Vec<(String, ConfigChange)> {
+    let set = |(key, value)| (key, ConfigChange::Set(value));
+    properties(config).map(set).collect()
+}
+
+fn assignments(config: &toml::Table) -> Vec<String> {
+    properties(config)
+        .map(|(key, value)| format!("{key}={value}"))
+        .collect()
+}
+
+fn refused(path: &str, why: &str) -> Objection {
+    Objection::new(
+        path,
+        format!("Kafka refuses this change: {why}"),
+        "give a value that Kafka accepts",
+    )
+}
 
 /// Changes settings of a topic. Nothing undoes it.
 #[derive(Clone, PartialEq, Debug)]
@@ -54,17 +134,6 @@ impl AlterConfig {
             config: toml::Table::from_iter([("min.insync.replicas".to_owned(), i64::from(replicas).into())]),
         }
     }
-
-    /// Each key with its value, as in a properties file.
-    fn properties(&self) -> impl Iterator<Item = (String, String)> {
-        let plain = |value: &toml::Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-        self.config.iter().map(move |(key, value)| (key.clone(), plain(value)))
-    }
-
-    fn changes(&self) -> Vec<(String, ConfigChange)> {
-        let set = |(key, value)| (key, ConfigChange::Set(value));
-        self.properties().map(set).collect()
-    }
 }
 
 impl FaultKind for AlterConfig {
@@ -81,51 +150,210 @@ impl FaultKind for AlterConfig {
     }
 
     fn text(&self, _: &dyn Fn(&Target) -> String) -> String {
-        let properties: Vec<String> = self.properties().map(|(key, value)| format!("{key}={value}")).collect();
-        format!("{} gets {}", self.topic, properties.join(", "))
+        format!("{} gets {}", self.topic, assignments(&self.config).join(", "))
     }
 
     fn problems(&self, _: Duration, scenario: &Surroundings) -> Vec<Objection> {
         let mut found = Objection::of("alter_config.topic", scenario.topic_exists(&self.topic));
         let defaults = TopicConfig::default();
-        if let Err(why) = TopicSettings::new(defaults.clone()).changed(&self.changes(), &defaults) {
-            found.push(Objection::new(
-                "alter_config.config",
-                format!("Kafka refuses this change: {why}"),
-                "give a value that Kafka accepts",
-            ));
+        if let Err(why) = TopicSettings::new(defaults.clone()).changed(&changes(&self.config), &defaults) {
+            found.push(refused("alter_config.config", &why));
         }
         found
     }
 
     fn never_fires(&self, _: &Surroundings) -> Option<String> {
-        let why = "it changes no setting that Trial models";
-        self.config.is_empty().then(|| why.to_owned())
+        self.config.is_empty().then(|| CHANGES_NOTHING.to_owned())
     }
 
     fn takes_no_time(&self) -> Option<(&'static str, &'static str)> {
-        Some((
-            "settings stay",
-            "remove `for`, and change them back with a second fault",
-        ))
+        Some(STAY)
     }
 
     fn apply(&self, world: &mut dyn Primitives) -> Applied {
-        match world.alter_config(&self.topic, self.changes()) {
+        match world.alter_config(&self.topic, changes(&self.config)) {
             true => Applied::AtOnce,
             false => Applied::Nothing,
         }
     }
 }
 
-fn read(value: &Value<'_>) -> Option<Fault> {
-    let table = value.table()?;
-    let topic = table.required("topic").and_then(|value| value.text());
-    let (all, given) = table
-        .required("config")?
-        .settings(TopicConfig::KEYS, &TopicConfig::default())?;
+/// Changes dynamic settings of one broker, or the cluster default. Nothing undoes it.
+#[derive(Clone, PartialEq, Debug)]
+pub struct AlterBrokerConfig {
+    broker: Option<u32>,
+    config: toml::Table,
+    deleted: Vec<String>,
+}
+
+impl AlterBrokerConfig {
+    /// What is wrong with changing `key`, which stands at `path`.
+    fn objection(&self, path: &str, key: &str, scenario: &Surroundings) -> Option<Objection> {
+        let is_set = self.config.contains_key(key);
+        let (message, hint) = match DynamicKey::of(key) {
+            _ if is_set && self.deleted.iter().any(|deleted| deleted == key) => {
+                (format!("`{key}` is both set and deleted"), "keep one of the two")
+            }
+            Some(DynamicKey::TopicDefault("min.insync.replicas"))
+                if scenario.has_elr && (self.broker.is_some() || !is_set) =>
+            {
+                let message = "with eligible leader replicas, Kafka keeps one `min.insync.replicas` for all brokers";
+                (message.to_owned(), "set it without `broker`, or for a topic")
+            }
+            Some(DynamicKey::TopicDefault(_)) => return None,
+            Some(_) => (
+                format!("Kafka can change `{key}` at run time, Trial cannot"),
+                "set it in `[cluster.config]`; for a throttle, use the fault `throttle_replication`",
+            ),
+            None => (
+                format!("`{key}` is not a setting that Kafka can change at run time"),
+                "set it in `[cluster.config]`; of a time with several units, change the one in `.ms`",
+            ),
+        };
+        Some(Objection::new(path, message, hint))
+    }
+}
+
+impl FaultKind for AlterBrokerConfig {
+    fn entry(&self) -> &'static Entry {
+        &ENTRY
+    }
+
+    fn write(&self) -> String {
+        let entries = [
+            self.broker.map(|broker| format!("broker = {broker}")),
+            Some(format!("broker_config = {}", settings(&self.config))),
+            (!self.deleted.is_empty()).then(|| format!("delete = {}", texts(&self.deleted))),
+        ];
+        inline(entries.into_iter().flatten())
+    }
+
+    fn text(&self, _: &dyn Fn(&Target) -> String) -> String {
+        let mut changes = assignments(&self.config);
+        changes.extend(self.deleted.iter().map(|key| format!("the default {key}")));
+        let who = self
+            .broker
+            .map_or_else(|| "the cluster".to_owned(), |broker| format!("broker {broker}"));
+        format!("{who} gets {}", changes.join(", "))
+    }
+
+    fn problems(&self, _: Duration, scenario: &Surroundings) -> Vec<Objection> {
+        let exists = self
+            .broker
+            .map(|broker| scenario.target_exists(&Target::Broker(broker)));
+        let mut found = Objection::of("alter_config.broker", exists.unwrap_or(Ok(())));
+        let set = self
+            .config
+            .keys()
+            .map(|key| (format!("alter_config.broker_config.{key}"), key));
+        let deleted = self.deleted.iter().filter(|key| !self.config.contains_key(*key));
+        let keys = set.chain(deleted.map(|key| ("alter_config.delete".to_owned(), key)));
+        found.extend(keys.filter_map(|(path, key)| self.objection(&path, key, scenario)));
+        if found.is_empty()
+            && let Err(why) = change_broker_configs(self.broker.map(NodeId), Vec::new(), &changes(&self.config))
+        {
+            found.push(refused("alter_config.broker_config", &why));
+        }
+        found
+    }
+
+    fn never_fires(&self, _: &Surroundings) -> Option<String> {
+        (self.config.is_empty() && self.deleted.is_empty()).then(|| CHANGES_NOTHING.to_owned())
+    }
+
+    fn takes_no_time(&self) -> Option<(&'static str, &'static str)> {
+        Some(STAY)
+    }
+
+    fn apply(&self, world: &mut dyn Primitives) -> Applied {
+        let mut changes = changes(&self.config);
+        changes.extend(self.deleted.iter().map(|key| (key.clone(), ConfigChange::Delete)));
+        match world.alter_broker_config(self.broker.map(NodeId), changes) {
+            true => Applied::AtOnce,
+            false => Applied::Nothing,
+        }
+    }
+}
+
+/// The settings that a table gives, without the defaults of the others.
+fn given<T>(value: &Value<'_>, keys: &'static [&'static str]) -> Option<toml::Table>
+where
+    T: Default + serde::Serialize + serde::de::DeserializeOwned,
+{
+    let (all, given) = value.settings(keys, &T::default())?;
     let mut config = toml::Table::try_from(all).expect("settings are numbers, strings and booleans");
     config.retain(|key, _| given.iter().any(|given| given == key));
+    Some(config)
+}
+
+fn read(value: &Value<'_>) -> Option<Fault> {
+    let table = value.table()?;
+    if !table.given(&BROKER_KEYS).is_empty() {
+        return read_for_brokers(&table);
+    }
+    let topic = table.required("topic").and_then(|value| value.text());
+    let config = given::<TopicConfig>(&table.required("config")?, TopicConfig::KEYS)?;
     let topic = topic?.to_owned();
     Some(AlterConfig { topic, config }.into())
+}
+
+fn read_for_brokers(table: &Table<'_>) -> Option<Fault> {
+    if !table.given(&["topic", "config"]).is_empty() {
+        table.problem(
+            "this changes both a topic and brokers",
+            "write `topic` with `config`, or `broker_config` and `delete` with an optional `broker`",
+        );
+        return None;
+    }
+    let keys = |value: Value<'_>| value.list()?.iter().map(|key| key.text().map(str::to_owned)).collect();
+    let deleted: Vec<String> = table.get("delete").and_then(keys).unwrap_or_default();
+    let config = match table.get("broker_config") {
+        None if !deleted.is_empty() => toml::Table::new(),
+        _ => given::<BrokerConfig>(&table.required("broker_config")?, BrokerConfig::KEYS)?,
+    };
+    let broker = table.get("broker").and_then(|value| value.count());
+    Some(
+        AlterBrokerConfig {
+            broker,
+            config,
+            deleted,
+        }
+        .into(),
+    )
+}
+
+/// Only values that refuse no record of an ordinary load, and delete none early.
+fn draw(draw: &Draw<'_>) -> Option<Fault> {
+    let least_replicas = draw
+        .scenario
+        .topics
+        .iter()
+        .map(|topic| topic.replication_factor)
+        .min()?;
+    let min_isr = 1 + i64::from(least_replicas > 2 && draw.degree < 0.5);
+    let (key, value): (&str, toml::Value) = draw.one_of(&[
+        ("min.insync.replicas", min_isr.into()),
+        ("compression.type", "lz4".into()),
+        ("log.flush.interval.messages", 1.into()),
+        ("log.message.timestamp.type", "LogAppendTime".into()),
+        ("log.roll.ms", 2_000.into()),
+        ("log.segment.bytes", (1 << 20).into()),
+        ("message.max.bytes", (2 << 20).into()),
+    ])?;
+    let is_for_all = key == "min.insync.replicas";
+    let brokers = u64::from(draw.scenario.brokers);
+    let broker = Some(1 + below(draw.other, 2 * brokers)).filter(|broker| *broker <= brokers && !is_for_all);
+    let (config, deleted) = match draw.degree < 0.7 || is_for_all {
+        true => (toml::Table::from_iter([(key.to_owned(), value)]), Vec::new()),
+        false => (toml::Table::new(), vec![key.to_owned()]),
+    };
+    let broker = broker.map(|broker| broker as u32);
+    Some(
+        AlterBrokerConfig {
+            broker,
+            config,
+            deleted,
+        }
+        .into(),
+    )
 }

@@ -1,6 +1,6 @@
 //! What a world can do for faults.
 
-use broker_core::config::{ConfigChange, QuotaEntity, QuotaKind};
+use broker_core::config::{ByteRates, ConfigChange, QuotaEntity, QuotaKind};
 use broker_core::disk::DiskError;
 use broker_core::protocol::{ApiKey, Response};
 use broker_core::types::NodeId;
@@ -130,6 +130,10 @@ pub trait Primitives {
     /// Has client quotas set, or removed with `None`. Returns false if there is no administrator.
     fn alter_quota(&mut self, _entity: QuotaEntity, _changes: Vec<(QuotaKind, Option<u64>)>) -> bool {
         false
+    }
+    /// The quotas that the scenario gives an entity from the start.
+    fn declared_quota(&self, _entity: &QuotaEntity) -> ByteRates {
+        ByteRates::default()
     }
 
     // ---- brokers that join and leave, and partitions that move

@@ -37,6 +37,8 @@ pub const REGISTRY: &[&Entry] = &[
     &super::remove_broker::ENTRY,
     &super::reassign::ENTRY,
     &super::cancel_reassignment::ENTRY,
+    &super::quota::ENTRY,
+    &super::throttle_replication::ENTRY,
 ];
 
 /// The keys that say what a fault does.

@@ -51,6 +51,8 @@ pub struct Surroundings {
     pub transactional_ids: Vec<String>,
     /// The users that real clients log in as.
     pub users: Vec<String>,
+    /// Whether partitions have eligible leader replicas (KIP-966).
+    pub has_elr: bool,
 }
 
 /// A topic.

@@ -31,6 +31,7 @@ mod profiles;
 mod programs;
 mod queries;
 mod quirks;
+mod quotas;
 mod rate;
 pub mod rate_file;
 mod reading;
@@ -88,6 +89,7 @@ pub use producers::{Backpressure, OddRecords, ProducerGroup, Timestamps};
 pub use profiles::Profile;
 pub use programs::{Command, MainCommand, ProgramGroup, Ready, Restart};
 pub use queries::Query;
+pub use quotas::ClientQuota;
 pub use rate::{RateChange, RateCurve};
 pub use record_keys::{KeyStrategy, Keys, RecordKeys};
 pub use schedule::{ConsumerStep, ScheduledStep, SeekTarget};
@@ -190,6 +192,8 @@ section! {
         key("security", Table(&security::SECURITY), Words("none: plaintext"), "TLS and SASL for real clients");
     topics: Vec<Topic> => tables(|table| Some(Topic::read(table, &cluster)), |topic| topic.write(&cluster)),
         key("topics", Tables(&topic::TOPIC), Value("[]"), "topics, created before the load begins");
+    quotas: Vec<ClientQuota> => tables(|table| Some(ClientQuota::read(table)), ClientQuota::write),
+        key("quotas", Tables(&quotas::QUOTA), Value("[]"), "client quotas, set before the load begins");
     schemas: Vec<RecordSchema> => tables(|table| Some(RecordSchema::read(table)), RecordSchema::write),
         key("schemas", Tables(&schemas::SCHEMA), Value("[]"),
             "the Avro, Protobuf and JSON schemas that the schema registry holds at the start; at most 256 KiB");

@@ -2,6 +2,7 @@
 
 mod measures;
 mod programs;
+mod quotas;
 mod rates;
 mod security;
 mod transactions;
@@ -39,6 +40,7 @@ pub fn problems(scenario: &Scenario, marks: &Marks, own: &[(String, u32)]) -> Ve
     judge.cluster();
     judge.security();
     judge.topics();
+    judge.quotas();
     judge.producers();
     judge.consumers();
     judge.workers();

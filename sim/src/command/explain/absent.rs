@@ -22,21 +22,14 @@ pub const ABSENT: &[Absent] = &[
             "reassignment",
             "reassign_partitions",
             "AlterPartitionReassignments",
-            "replication throttling",
             "adding brokers",
             "decommissioning",
         ],
         consequence: "a partition keeps the replicas it was created with, and a cluster its brokers",
     },
     Absent {
-        names: &[
-            "dynamic broker configuration",
-            "dynamic configuration",
-            "dynamic config",
-            "group configuration",
-        ],
-        consequence: "only the settings of topics can change during a trial. Those of brokers can be described, and those \
-            of groups cannot",
+        names: &["group configuration"],
+        consequence: "the settings of topics and brokers can change during a trial. Groups have none of their own",
     },
     Absent {
         names: &["admin client in Rust programs", "admin client", "admin"],
@@ -52,8 +45,8 @@ pub const ABSENT: &[Absent] = &[
         consequence: "a KIP-848 member gets the topics of its pattern with its first assignment, not in a later one",
     },
     Absent {
-        names: &["quotas", "client quotas", "throttling"],
-        consequence: "brokers never throttle a client; only the simulated hardware limits it",
+        names: &["request quotas", "mutation quotas", "connection quotas"],
+        consequence: "brokers throttle clients only for the bytes that they produce and fetch",
     },
     Absent {
         names: &[

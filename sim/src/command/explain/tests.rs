@@ -516,8 +516,8 @@ fn names_that_are_nearly_right_are_found_again() {
 #[test]
 fn absent_features_are_said_to_be_absent() {
     for name in [
-        "quotas",
-        "Quota",
+        "request quotas",
+        "Mutation Quota",
         "two_phase_commit",
         "tiered-storage",
         "kerberos",

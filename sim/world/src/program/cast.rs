@@ -19,7 +19,7 @@ use super::partition::TopicPartition;
 use super::station::{RESTART_PAUSE, Shared, Station};
 use super::workers;
 use crate::history::{FIRST_CLIENT, SimTime, What};
-use crate::scenario::{ConsumerGroup, ProducerGroup, Scenario, WorkerGroup};
+use crate::scenario::{ClientQuota, ConsumerGroup, ProducerGroup, Scenario, WorkerGroup};
 
 /// How many clients (producers and consumers together) a program of a user may have.
 pub const MOST_CLIENTS: usize = 4;
@@ -74,8 +74,11 @@ pub(crate) enum Role {
         topics: Vec<(TopicName, u32)>,
         config: Box<ProducerConfig>,
     },
-    /// Creates the topics. It is all machine and has no program.
-    Admin { topics: Vec<NewTopic> },
+    /// Sets the quotas and creates the topics. It is all machine and has no program.
+    Admin {
+        topics: Vec<NewTopic>,
+        quotas: Vec<ClientQuota>,
+    },
     /// Works on records as a member of a group.
     Worker { group: Arc<WorkerGroup>, number: u32 },
     /// Runs code of a user.
@@ -233,7 +236,10 @@ impl Role {
             let name = topic.name.as_str().into();
             NewTopic::new(name, topic.partitions, topic.replication_factor, topic.config.clone())
         });
-        Role::Admin { topics: new.collect() }
+        Role::Admin {
+            topics: new.collect(),
+            quotas: scenario.quotas.clone(),
+        }
     }
 
     /// What distinguishes the names of its libraries.
@@ -256,9 +262,9 @@ impl Role {
             }
             Role::Probe { config, .. } => new.producer(config),
             Role::Reader { group, .. } => new.consumer(group.config.clone()),
-            Role::Admin { topics } => {
+            Role::Admin { topics, quotas } => {
                 let machine = Admin::new(topics.clone(), new.bootstrap, new.random);
-                (ClientMachine::Admin(Box::new(machine)), None)
+                (ClientMachine::Admin(Box::new(machine.with_quotas(quotas))), None)
             }
             Role::Real => (ClientMachine::Real(Box::default()), None),
             Role::Worker { .. } | Role::Own { .. } => return None,

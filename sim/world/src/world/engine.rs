@@ -311,6 +311,7 @@ impl<'a> World<'a> {
             WorldEvent::Settle => self.ask_whether_settled(),
             WorldEvent::Program(timer) => self.ring_program_timer(timer),
             WorldEvent::LoginFailed(connection) => self.disconnect(connection),
+            WorldEvent::Unmuted(connection) => self.unmute(connection),
             WorldEvent::Fork(seed) => {
                 self.seed = seed;
                 self.network.reseed(seed);

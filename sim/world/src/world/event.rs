@@ -52,6 +52,8 @@ pub(super) enum WorldEvent {
     Program(ProgramTimer),
     /// A real client is told that its login has failed, and loses this connection.
     LoginFailed(u64),
+    /// The throttle time of a connection is over.
+    Unmuted(Connection),
 }
 
 /// What is due for real programs.

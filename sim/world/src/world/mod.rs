@@ -27,6 +27,7 @@ mod host;
 mod idle;
 mod kafka_cpu;
 mod lifecycle;
+mod muting;
 mod network;
 mod node;
 mod operations;

@@ -13,6 +13,7 @@ use broker_core::random::Random;
 use broker_core::sorted::SortedMap;
 use broker_core::types::{ClientId, Listener, NodeId};
 
+use super::muting::Muting;
 use super::sockets::{Sockets, Window};
 use crate::faults::Trouble;
 use crate::history::Neglect;
@@ -155,6 +156,7 @@ pub(super) struct ConnectionState {
     pub(super) client_id: Option<ClientId>,
     /// The user that has logged in, until the server learns of it with the next request.
     pub(super) login: Option<String>,
+    pub(super) muting: Muting,
     /// Whether the server's process has it: it is notified of it with the first message.
     pub(super) is_accepted: bool,
     /// Which run of the client's process made it.
@@ -433,6 +435,7 @@ impl Network {
             listener,
             client_id,
             login: None,
+            muting: Muting::default(),
             is_accepted: false,
             client_incarnation: client.1,
             server_incarnation: NOBODY,

@@ -96,6 +96,10 @@ impl World<'_> {
         say!(self, debug, node, "{}", Words(self).event(&event));
         let flushed = match event {
             Event::Flushed(trace::Flushed { partition, end }) => Some((partition, end)),
+            Event::ClientThrottled(ref fact) => {
+                self.mute(index, fact);
+                None
+            }
             // Unless its disk has done that, it is no fact: the vote counts as given before it was durable.
             Event::VoteStored(_) if self.nodes[index].durable_votes == 0 => return,
             Event::VoteStored(_) => {

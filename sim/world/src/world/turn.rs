@@ -163,9 +163,12 @@ impl World<'_> {
         if let Some(connection) = established {
             self.send_waiting(connection);
         }
+        let is_unread = unanswered.is_some_and(|of| self.leave_unread(self.connection_of(index, of.connection), of.id));
         self.carry_out_all(index, machine);
         if let Some(request) = unanswered {
-            self.read_from_socket(self.connection_of(index, request.connection), request.id);
+            if !is_unread {
+                self.read_from_socket(self.connection_of(index, request.connection), request.id);
+            }
             self.request_is_over(index, request.connection, self.now);
         }
         let node = &mut self.nodes[index];

@@ -12,6 +12,7 @@ use crate::deadline::{Deadline, Obligations, Who, slack};
 use crate::history::SimTime;
 use crate::model::groups::Group;
 use crate::model::reads::Stream;
+use crate::model::transactions::calls::Transaction;
 use crate::model::{Harm, Model, Partition, Scene};
 
 use crate::model::witness::{Evidence, Notes};
@@ -69,6 +70,7 @@ enum Owed {
     Records(NodeId, usize, Option<Offset>, Option<Offset>),
     AutoCommit(NodeId, usize, Option<Offset>),
     Heartbeat(NodeId, SimTime),
+    EndTxn(NodeId, SimTime),
 }
 
 impl Stall for Owed {
@@ -112,6 +114,15 @@ impl Stall for Owed {
                 None,
                 format!("the heartbeat that was due at {due}"),
             ),
+            Owed::EndTxn(node, invoked) => (
+                Kind::Check(
+                    Check::StalledProducer,
+                    "a producer does not go on after its throttle time",
+                ),
+                node,
+                None,
+                format!("the commit that it began at {invoked}"),
+            ),
         };
         let partition = partition.map(|index| &model.partitions[index]);
         Stalled {
@@ -149,6 +160,14 @@ impl Rule for ClientStalls {
                 survey.producer(node, oldest);
             }
             awaited.iter().for_each(|node| survey.metadata(*node));
+            // A user's program need not abort a transaction whose commit has failed.
+            if model.limits.has_quotas && !model.contract.has_user_programs {
+                model
+                    .transactions
+                    .begun
+                    .values()
+                    .for_each(|transaction| survey.commit(transaction));
+            }
             for stream in model.reads.streams() {
                 if awaited.contains(&stream.node)
                     && stream.life == nodes.life(stream.node)
@@ -211,6 +230,26 @@ impl Survey<'_, '_, Owed> {
         // A producer keeps asking the broker that it is connected to, which has no ids until it is registered.
         if can_complete && client.denied_id_by.is_none_or(|broker| self.serves(broker)) && self.is_free(node) {
             self.owe(Owed::Ack(node, oldest), Who::ServersAnd(node), client.timing.backoffs);
+        }
+    }
+
+    /// A commit that has waited only for a throttle time goes to the coordinator when that is over.
+    fn commit(&mut self, transaction: &Transaction) {
+        let (node, nodes, wire) = (transaction.node, self.scene.nodes, &self.model.wire);
+        if let Some(invoked) = transaction.commit_invoked.map(|at| at.time)
+            && transaction.ended.is_none()
+            && transaction.abort_invoked.is_none()
+            && !nodes.has_ended_since(node, invoked)
+            && let Some(client) = wire.clients.get(node).filter(|client| client.interrupted < invoked)
+            && nodes.was_throttled(node, invoked, self.scene.at.time)
+            && wire.connections.of(node).all(|connection| connection.waits().is_none())
+            && self.is_free(node)
+        {
+            self.owe(
+                Owed::EndTxn(node, invoked),
+                Who::ServersAnd(node),
+                client.timing.backoffs,
+            );
         }
     }
 

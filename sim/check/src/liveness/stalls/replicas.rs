@@ -158,7 +158,8 @@ impl Survey<'_, '_, Owed> {
                 true if !state.isr.contains(slot) && self.works(partition) => Owed::IsrExpansion(index, node),
                 true => continue,
             };
-            if self.is_ready(node) && self.is_ready(leader.node) {
+            let is_throttled = self.model.is_replica_throttled(partition.id, node, self.scene.at.time);
+            if self.is_ready(node) && self.is_ready(leader.node) && !is_throttled {
                 self.owe(owed, Who::Servers, two_fetches);
             }
         }

@@ -38,6 +38,8 @@ pub(crate) struct Connection {
     pub exchanges: VecDeque<Exchange>,
     /// The session id and epoch of the last two fetches, oldest first.
     pub fetch_epochs: [(i32, i32); 2],
+    /// Until when the server does not read it, because it throttles the client.
+    muted_until: SimTime,
     /// The server has closed it, and drops what still arrives.
     is_hung_up: bool,
     /// The largest partition limit of any fetch so far. Incremental fetches do not repeat it.
@@ -51,6 +53,8 @@ pub(crate) struct Exchange {
     pub sent: SimTime,
     /// When the server could start on it: it handles the requests of a connection one at a time.
     pub turn: SimTime,
+    /// The throttle times that the client has learned of since it sent the request. They extend its timeout.
+    pub throttled: Duration,
     pub asked: Asked,
     is_received: bool,
     is_answered: bool,
@@ -59,6 +63,7 @@ pub(crate) struct Exchange {
 /// What is kept of a request.
 pub(crate) enum Asked {
     Produce {
+        size: u64,
         largest_batch: u64,
         acks: Acks,
         is_transactional: bool,
@@ -104,6 +109,7 @@ impl Connections {
             opening: Some(scene.at.time),
             exchanges: VecDeque::new(),
             fetch_epochs: Default::default(),
+            muted_until: SimTime(0),
             is_hung_up: false,
             partition_bytes: 0,
         });
@@ -114,6 +120,19 @@ impl Connections {
             .iter()
             .map(|number| &self.all[*number])
             .filter(|connection| connection.is_open)
+    }
+
+    /// A server stops reading a connection. Without a response, as at acks=0, only its fact shows that.
+    pub fn mute(&mut self, number: usize, until: SimTime) {
+        let Some(connection) = self.all.get_mut(number) else {
+            return;
+        };
+        connection.muted_until = connection.muted_until.max(until);
+        let waiting = connection
+            .exchanges
+            .iter_mut()
+            .filter(|of| !of.is_answered && of.request().is_some());
+        waiting.for_each(|exchange| exchange.turn = exchange.turn.max(until));
     }
 
     /// The open connections of a client.
@@ -157,6 +176,7 @@ impl Connection {
             }
             _ if !request.is_answered() => return,
             Request::Produce(produce) => Asked::Produce {
+                size: request.wire_size(),
                 largest_batch: produce
                     .partitions
                     .iter()
@@ -173,6 +193,7 @@ impl Connection {
             id,
             sent: now,
             turn: now,
+            throttled: Duration::ZERO,
             asked,
             is_received: false,
             is_answered: false,
@@ -188,28 +209,36 @@ impl Connection {
         self.served = (!self.is_hung_up).then_some(now);
         let index = self.index_of(id)?;
         let exchange = &mut self.exchanges[index];
-        (exchange.turn, exchange.is_received) = (now, true);
+        (exchange.turn, exchange.is_received) = (now.max(self.muted_until), true);
         Some(index)
     }
 
     /// The server sends a response. Returns the index of its exchange.
-    pub fn answered(&mut self, now: SimTime, id: RequestId) -> Option<usize> {
+    pub fn answered(&mut self, now: SimTime, id: RequestId, throttle: Duration) -> Option<usize> {
         self.served = self.served.and(Some(now));
         let index = self.index_of(id)?;
-        self.exchanges[index].is_answered = true;
+        let exchange = &mut self.exchanges[index];
+        // The server measures a throttle time on its own clock.
+        (exchange.turn, exchange.is_answered) = (exchange.turn.min(now), true);
+        self.muted_until = now + throttle;
         if let Some(next) = self.exchanges.get_mut(index + 1) {
-            next.turn = now;
+            next.turn = self.muted_until;
         }
         Some(index)
     }
 
     /// The client receives a response. Returns its exchange, if the client still waits for it.
-    pub fn returned(&mut self, now: SimTime, id: RequestId) -> Option<Exchange> {
+    pub fn returned(&mut self, now: SimTime, id: RequestId, throttle: Duration) -> Option<Exchange> {
         self.used = now;
         let exchange = match self.index_of(id)? {
             0 => self.exchanges.pop_front(),
             index => self.exchanges.remove(index),
         };
+        if !throttle.is_zero() {
+            self.exchanges
+                .iter_mut()
+                .for_each(|behind| behind.throttled += throttle);
+        }
         exchange.filter(|_| self.is_open)
     }
 

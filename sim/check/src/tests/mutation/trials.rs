@@ -235,6 +235,16 @@ fn hunt(swarms: &[&str], trials: u64, is_meant: fn(&str) -> bool) {
         .filter_map(|line| line.trim().strip_suffix("),")?.split_once('('));
     let absent: Vec<&str> = variants
         .map(|(kind, _)| kind)
+        // These swarms have no quotas or throttles: see `throttling`.
+        .filter(|kind| {
+            ![
+                "BrokerConfigured",
+                "QuotaChanged",
+                "ClientThrottled",
+                "ReplicaThrottled",
+            ]
+            .contains(kind)
+        })
         // These swarms change no topic's settings: see `omissions`.
         .filter(|kind| is_meant(kind) && !kinds.contains(*kind) && *kind != "TopicConfigured")
         .collect();

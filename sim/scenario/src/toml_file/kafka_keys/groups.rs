@@ -45,9 +45,18 @@ const GROUPS: &[Group] = &[
     ),
     group(
         Effect::Major,
-        "Trial has no quotas or throttles",
-        "*_rate request_percentage *.throttled.rate *.throttled.replicas *.io.max.bytes.per.second quota.*.default \
-         client.quota.callback.class max.connection*",
+        "a scenario sets client quotas in `[[quotas]]`",
+        "*_byte_rate quota.*.default",
+    ),
+    group(
+        Effect::Major,
+        "a scenario sets replication throttles with the fault `throttle_replication`, or the `throttle` of `reassign`",
+        "*.throttled.rate *.throttled.replicas",
+    ),
+    group(
+        Effect::Major,
+        "Trial limits only the byte rates of clients and of replication",
+        "*_rate request_percentage *.io.max.bytes.per.second client.quota.callback.class max.connection*",
     ),
     group(
         Effect::Major,
@@ -107,7 +116,7 @@ const GROUPS: &[Group] = &[
     ),
     group(
         Effect::None,
-        "only quotas use it, and a scenario has none",
+        "only quotas that Trial does not have use it",
         "*quota.window.num *quota.window.size.seconds",
     ),
     group(

@@ -16,6 +16,7 @@ use broker_core::types::{Endpoint, Listener, NodeId, Offset, TopicId, TopicName,
 use super::moves::{self, Cleanup, Move};
 use crate::address;
 use crate::faults::Procedure;
+use crate::scenario::ClientQuota;
 
 /// How long an answer is waited for.
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -31,6 +32,8 @@ const STRAGGLERS: Duration = Duration::from_secs(1);
 pub(crate) struct Admin {
     cluster: Cluster,
     missing: Vec<NewTopic>,
+    /// The quotas of the scenario that are not set yet. They come before the topics, and so before the load.
+    missing_quotas: Vec<AlterClientQuotasRequest>,
     /// The topics of the scenario, with as many partitions as they got.
     topics: Vec<NewTopic>,
     /// What else is to be done, one after the other.
@@ -85,6 +88,7 @@ impl Admin {
         Admin {
             cluster: Cluster::Empty,
             missing: topics.clone(),
+            missing_quotas: Vec::new(),
             topics,
             orders: VecDeque::new(),
             cleanup: Cleanup::default(),
@@ -98,9 +102,20 @@ impl Admin {
         }
     }
 
-    /// Whether every topic is there.
+    /// The same, which also sets these quotas.
+    pub(crate) fn with_quotas(mut self, quotas: &[ClientQuota]) -> Admin {
+        let request = |quota: &ClientQuota| AlterClientQuotasRequest {
+            entity: Box::new(quota.entity()),
+            changes: QuotaKind::ALL.map(|kind| (kind, quota.rates().get(kind))).into(),
+            validate_only: false,
+        };
+        self.missing_quotas = quotas.iter().map(request).collect();
+        self
+    }
+
+    /// Whether every topic and quota is there.
     pub(crate) fn is_done(&self) -> bool {
-        self.missing.is_empty()
+        self.missing.is_empty() && self.missing_quotas.is_empty()
     }
 
     /// Whether a topic is still to be deleted or recreated.
@@ -263,6 +278,7 @@ impl Admin {
                 allow_auto_topic_creation: false,
             }
             .into(),
+            None if !self.missing_quotas.is_empty() => self.missing_quotas[0].clone().into(),
             None => CreateTopicsRequest {
                 topics: self.missing.clone(),
                 validate_only: false,
@@ -422,8 +438,10 @@ impl Machine for Admin {
                 body: Response::AlterClientQuotas(body),
                 ..
             } if self.asked.is_some_and(|(asked, _)| asked == id) => {
-                if !body.error.is_retriable() {
-                    self.orders.pop_front();
+                match self.missing_quotas.is_empty() {
+                    _ if body.error.is_retriable() => {}
+                    true => drop(self.orders.pop_front()),
+                    false => drop(self.missing_quotas.remove(0)),
                 }
                 self.pause(now);
             }

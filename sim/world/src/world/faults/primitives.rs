@@ -1,6 +1,6 @@
 //! What the world does for faults.
 
-use broker_core::config::{ConfigChange, QuotaEntity, QuotaKind};
+use broker_core::config::{ByteRates, ConfigChange, QuotaEntity, QuotaKind};
 use broker_core::disk::DiskError;
 use broker_core::machine::Input;
 use broker_core::types::{NodeId, Offset};
@@ -345,6 +345,12 @@ impl Primitives for Acting<'_, World<'_>> {
     fn alter_quota(&mut self, entity: QuotaEntity, changes: Vec<(QuotaKind, Option<u64>)>) -> bool {
         self.world.order(|admin, now| admin.alter_quota(now, entity, changes));
         true
+    }
+
+    fn declared_quota(&self, entity: &QuotaEntity) -> ByteRates {
+        let mut quotas = self.world.scenario.quotas.iter();
+        let declared = quotas.find(|quota| quota.entity() == *entity);
+        declared.map_or_else(ByteRates::default, |quota| quota.rates())
     }
 
     fn make_topic_anew(&mut self, topic: &str) {

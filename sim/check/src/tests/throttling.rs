@@ -1,0 +1,148 @@
+//! Quotas, replication throttles and dynamic broker configs: trials that keep to them, seen as if they had other ones.
+
+use core::time::Duration;
+
+use broker_core::config::{ByteRates, QuotaKind};
+use broker_core::trace::Event;
+
+use super::altered::Altered;
+use super::omissions::assert_found;
+use crate::verdict::Check;
+
+/// The checks that these tests see violated.
+pub(super) const BROKEN: [Check; 2] = [Check::RateAboveLimit, Check::UnjustifiedThrottle];
+
+const QUOTAS: &str = r#"duration = "12s"
+cluster = { brokers = 3, config = { "quota.window.num" = 3 } }
+topics = [{ name = "orders" }]
+quotas = [{ client_id = "<default>", producer_byte_rate = 4000, consumer_byte_rate = 3000 }]
+producers = [{ name = "shop", topic = "orders", rate = 10, record_size = 500, config = { "batch.size" = 1000 } }]
+consumers = [{ name = "audit", topic = "orders" }]"#;
+
+fn change_quota(event: &mut Event, kind: QuotaKind, rate: u64) {
+    if let Event::QuotaChanged(fact) = event {
+        fact.rates = fact.rates.with(kind, Some(rate));
+    }
+}
+
+#[test]
+fn clients_are_held_to_their_quotas_and_no_further() {
+    let none = Altered::Facts(|event| {
+        if let Event::QuotaChanged(fact) = event {
+            fact.rates = ByteRates::default();
+        }
+    });
+    let (too_fast, too_long) = ("exceeded its quota", "longer than its quota needs");
+    let rows = [
+        (none, "without a quota"),
+        (
+            Altered::Facts(|event| change_quota(event, QuotaKind::Produce, 1_000)),
+            too_fast,
+        ),
+        (
+            Altered::Facts(|event| change_quota(event, QuotaKind::Fetch, 1_000)),
+            too_fast,
+        ),
+        (
+            Altered::Facts(|event| change_quota(event, QuotaKind::Produce, 20_000)),
+            too_long,
+        ),
+    ];
+    assert_found(QUOTAS, &rows);
+}
+
+/// The first batch takes 8 s of the quota, so the next one waits.
+const PAUSED: &str = r#"duration = "8s"
+cluster = { brokers = 3, config = { "quota.window.num" = 2 } }
+topics = [{ name = "orders" }]
+quotas = [{ client_id = "producer", producer_byte_rate = 1000 }]
+producers = [{ name = "shop", topic = "orders", rate = 1, record_size = 9000, stop = "5s" }]"#;
+
+#[test]
+fn a_throttle_time_excuses_only_its_client_and_only_while_it_lasts() {
+    let shorter = Altered::Facts(|event| {
+        if let Event::ClientThrottled(fact) = event {
+            fact.delay = Duration::from_millis(1);
+        }
+    });
+    let of_another = Altered::Facts(|event| {
+        if let Event::ClientThrottled(fact) = event {
+            fact.client.0 += 1;
+        }
+    });
+    assert_found(
+        PAUSED,
+        &[(shorter, "stalled-producer"), (of_another, "stalled-producer")],
+    );
+}
+
+/// A follower returns with 6 s of records to fetch, under a throttle that lets one fetch through in several seconds.
+fn throttled(side: &str) -> String {
+    format!(
+        r#"duration = "26s"
+topics = [{{ name = "orders" }}]
+producers = [{{ name = "shop", topic = "orders", rate = 10, record_size = 1000, stop = "9s" }}]
+faults = [
+    {{ at = "3s", for = "6s", stop = "a follower of orders/0" }},
+    {{ at = "8s", throttle_replication = {{ topic = "orders", rate = 1000, side = "{side}" }} }},
+]
+
+[cluster.config]
+"replica.fetch.max.bytes" = 8000
+"replication.quota.window.num" = 7"#
+    )
+}
+
+fn change_rate(event: &mut Event, rate: &str) {
+    if let Event::BrokerConfigured(fact) = event {
+        fact.configs.iter_mut().for_each(|(_, value)| rate.clone_into(value));
+    }
+}
+
+#[test]
+fn replicas_are_held_to_their_throttles_and_no_further() {
+    let unlisted = Altered::Facts(|event| {
+        if let Event::TopicConfigured(fact) = event {
+            fact.overrides.clear();
+        }
+    });
+    let of_another = Altered::Facts(|event| {
+        if let Event::ReplicaThrottled(fact) = event {
+            fact.follower.0 += 10;
+        }
+    });
+    let rows = [
+        (unlisted, "without a throttle"),
+        (
+            Altered::Facts(|event| change_rate(event, "100000")),
+            "below its throttled rate",
+        ),
+        (of_another, "does not replicate"),
+    ];
+    let lower = [(
+        Altered::Facts(|event| change_rate(event, "100")),
+        "faster than its throttle",
+    )];
+    for side in ["leader", "follower"] {
+        assert_found(&throttled(side), &rows);
+        assert_found(&throttled(side).replace("rate = 1000,", "rate = 4000,"), &lower);
+    }
+}
+
+#[test]
+fn topics_follow_the_cluster_default() {
+    let scenario = r#"duration = "12s"
+cluster = { brokers = 3, config = { "min.insync.replicas" = 3 } }
+topics = [{ name = "prices" }]
+producers = [{ name = "shop", topic = "prices", rate = 10 }]
+faults = [
+    { at = "2s", stop = "a follower of prices/0" },
+    { at = "5s", alter_config = { broker_config = { "min.insync.replicas" = 2 } } },
+]"#;
+    let unchanged = Altered::Facts(|event| {
+        if let Event::BrokerConfigured(fact) = event {
+            fact.configs.clear();
+        }
+    });
+    assert_found(scenario, &[(unchanged, "under min.insync.replicas")]);
+}

@@ -1,0 +1,212 @@
+//! Client quotas (KIP-13, KIP-219).
+
+use core::time::Duration;
+
+use broker_core::config::{ANONYMOUS, ClientIdentity, QuotaKind};
+use broker_core::protocol::{RecordBatch, Request, Response};
+use broker_core::sorted::{SortedMap, SortedSet};
+use broker_core::trace::Event;
+use broker_core::types::NodeId;
+
+use super::{Counted, Usage, Windows, time_for};
+use crate::deadline::{Excuses, Who};
+use crate::model::wire::{Asked, Connection, Exchange};
+use crate::model::{Model, Scene};
+use crate::rule::{Rule, Tier, violation};
+use crate::units::show_seconds;
+use crate::verdict::Check;
+
+/// A broker throttles a client only under a quota that it has applied.
+#[derive(Default)]
+pub(crate) struct ThrottledClients;
+
+impl Rule for ThrottledClients {
+    const EVIDENCE: Tier = Tier::Brokers;
+
+    #[inline]
+    fn fact(&mut self, scene: &mut Scene<'_>, model: &Model, event: &Event) {
+        let Event::ClientThrottled(fact) = event else { return };
+        let applied = model.limits.of(scene, scene.node);
+        if applied
+            .and_then(|applied| applied.quotas.applying_to(&fact.identity, fact.kind))
+            .is_none()
+        {
+            let (client, ClientIdentity { user, client_id }) = (scene.nodes.named(fact.client), &*fact.identity);
+            violation!(scene, scene.name(), Check::UnjustifiedThrottle => "a client without a quota was throttled",
+                "throttled {client} for {}, although no {} applies to user {user} with client id {client_id}",
+                show_seconds(fact.delay), fact.kind.key());
+        }
+    }
+}
+
+/// A throttle time is as long as it takes to bring the client's rate back to its quota.
+#[derive(Default)]
+pub(crate) struct ThrottleTimes {
+    /// By broker, kind and client id.
+    usage: SortedMap<(NodeId, QuotaKind, String), Usage>,
+    /// The last response of each since the last tick. They are checked then, since the checks may see a response before
+    /// the change of a quota that preceded it.
+    latest: SortedMap<(NodeId, QuotaKind, String), Sample>,
+    /// The brokers that got requests with acks=0. Nothing shows when they read those.
+    has_unanswered: SortedSet<NodeId>,
+    largest_batch: u64,
+}
+
+struct Sample {
+    client: NodeId,
+    counted: Counted,
+    delay: Duration,
+    /// How many fetches of consumers the broker was working on. It counts each before its disk has been read.
+    fetches: u64,
+}
+
+/// What a Fetch response may have for each partition besides its records, with a wide margin.
+const PARTITION_OVERHEAD: u64 = 256;
+
+fn client_id(model: &Model, node: NodeId) -> Option<&str> {
+    let clients = &model.wire.clients;
+    let of_producer = clients
+        .producer(node)
+        .map(|config| config.client_id.as_deref().unwrap_or("producer"));
+    of_producer.or_else(|| {
+        Some(
+            clients
+                .consumer(node)?
+                .config
+                .client_id
+                .as_deref()
+                .unwrap_or("consumer"),
+        )
+    })
+}
+
+impl Rule for ThrottleTimes {
+    const EVIDENCE: Tier = Tier::Clients;
+
+    #[inline]
+    fn request_sent(&mut self, _: &mut Scene<'_>, model: &Model, connection: &Connection, request: &Request) {
+        if model.limits.has_quotas && !request.is_answered() {
+            self.has_unanswered.insert(connection.link.server);
+        }
+    }
+
+    #[inline]
+    fn response_sent(&mut self, scene: &mut Scene<'_>, model: &Model, exchange: &Exchange, response: &Response) {
+        if model.limits.has_quotas {
+            self.count(scene, model, exchange, response);
+        }
+    }
+
+    fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _awaited: &[NodeId], _hindered: &[NodeId]) {
+        let windows = Windows::new(model.config.quota_window_num, model.config.quota_window_size_seconds);
+        for (key, sample) in core::mem::take(&mut self.latest) {
+            self.check(scene, model, windows, &key, &sample);
+        }
+        for ((broker, ..), usage) in self.usage.iter_mut() {
+            usage.forget_old(scene, *broker, windows);
+        }
+    }
+}
+
+impl ThrottleTimes {
+    #[cold]
+    fn count(&mut self, scene: &Scene<'_>, model: &Model, exchange: &Exchange, response: &Response) {
+        let (link, now, delay) = (exchange.link, scene.at.time, response.throttle_time());
+        let (kind, from, bytes) = match (&exchange.asked, response) {
+            (Asked::Produce { size, .. }, _) => (QuotaKind::Produce, exchange.turn, *size),
+            (Asked::Fetch(fetch), Response::Fetch(body)) if fetch.is_of_consumer && body.error.is_ok() => {
+                let batches = body.partitions.iter().flat_map(|answer| &answer.records);
+                self.largest_batch = batches.map(RecordBatch::size).fold(self.largest_batch, u64::max);
+                (
+                    QuotaKind::Fetch,
+                    exchange.turn,
+                    if delay.is_zero() { response.wire_size() } else { 0 },
+                )
+            }
+            _ => return,
+        };
+        let Some(client_id) = client_id(model, link.client) else {
+            return;
+        };
+        let (key, until) = ((link.server, kind, client_id.to_owned()), now);
+        let counted = Counted { from, until, bytes };
+        self.usage.entry(key.clone()).or_default().0.push_back(counted);
+        let is_fetching = |connection: &&Connection| {
+            let pending = connection.pending().filter(|_| connection.link.server == link.server);
+            pending.is_some_and(|of| matches!(&of.asked, Asked::Fetch(fetch) if fetch.is_of_consumer))
+        };
+        let others = match delay.is_zero() {
+            true => 0,
+            false => model.wire.connections.open().filter(is_fetching).count() as u64,
+        };
+        let sample = Sample {
+            client: link.client,
+            counted,
+            delay,
+            fetches: others + 1,
+        };
+        self.latest.insert(key, sample);
+    }
+
+    fn check(
+        &self,
+        scene: &mut Scene<'_>,
+        model: &Model,
+        windows: Windows,
+        key: &(NodeId, QuotaKind, String),
+        sample: &Sample,
+    ) -> Option<()> {
+        let (&(broker, kind, ref client_id), &Sample { counted, delay, .. }) = (key, sample);
+        let applied = model
+            .limits
+            .of(scene, broker)
+            .filter(|applied| applied.quotas_since < counted.from)?;
+        let quota_of = |client_id: &str| {
+            let (user, client_id) = (ANONYMOUS.to_owned(), client_id.to_owned());
+            applied.quotas.applying_to(&ClientIdentity { user, client_id }, kind)
+        };
+        let quota = quota_of(client_id)?;
+        let (mut least, mut most) = (0, 0);
+        for ((.., other), usage) in self.usage.iter().filter(|(of, _)| (of.0, of.1) == (broker, kind)) {
+            if quota_of(other).is_some_and(|other| other.shared_by == quota.shared_by) {
+                least += usage.at_least(scene, broker, windows, applied.quotas_since, counted);
+            }
+            // Before the last change, another client may have shared the measurement.
+            if other == client_id || quota.shared_by.client_id.is_empty() {
+                most += usage.at_most(scene, broker, windows, counted.until);
+            }
+        }
+        if kind == QuotaKind::Fetch {
+            // A fetch is limited to what the quota allows in the shortest span, but for its first batch.
+            let capacity = quota.rate.saturating_mul(windows.shortest().as_secs());
+            let overhead = PARTITION_OVERHEAD * model.partitions.len() as u64;
+            let batches = model
+                .partitions
+                .iter()
+                .flat_map(|of| of.ledger.batches.iter().map(|batch| batch.size));
+            let largest = match delay.is_zero() {
+                true => 0,
+                false => batches.map(u64::from).fold(self.largest_batch, u64::max),
+            };
+            let each = capacity.max(largest).saturating_add(overhead);
+            most = most.saturating_add(each.saturating_mul(sample.fetches));
+        }
+        let (server, client) = (scene.nodes.named(broker), scene.nodes.named(sample.client));
+        let (setting, rate, time) = (kind.key(), quota.rate, counted.until);
+        if time_for(least, rate) > windows.longest().saturating_add(delay) {
+            violation!(scene, server, Check::RateAboveLimit => "a client exceeded its quota without being throttled enough",
+                "throttled {client} for {} at {time}, although {least} bytes had counted against {setting}={rate} in {}",
+                show_seconds(delay), show_seconds(windows.remembered()));
+        }
+        // A slow disk keeps a response from the checks long after it was counted, and a crash for good.
+        let is_complete = !(kind == QuotaKind::Produce && self.has_unanswered.contains(&broker))
+            && !scene.is_excused(Who::Node(broker), Excuses::Io, counted.from, time);
+        let needed = time_for(most, rate).saturating_sub(windows.shortest()) + Duration::from_millis(2);
+        if is_complete && delay > needed {
+            violation!(scene, server, Check::UnjustifiedThrottle => "a client was throttled for longer than its quota needs",
+                "throttled {client} for {} at {time}, although at most {most} bytes can count against {setting}={rate}",
+                show_seconds(delay));
+        }
+        Some(())
+    }
+}

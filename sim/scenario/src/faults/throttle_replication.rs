@@ -1,0 +1,142 @@
+//! `throttle_replication`: an administrator limits how fast the replicas of a topic may catch up.
+
+use core::time::Duration;
+
+use broker_core::config::{ConfigChange, ThrottleSide};
+
+use super::kind_keys::{kind, weight};
+use super::{
+    Applied, Drawn, Entry, Fault, FaultKind, Lasting, Objection, Primitives, Surroundings, Target, Victims, below,
+};
+use crate::toml_file::keys::{Default, Section, Type, key};
+use crate::toml_file::reader::Value;
+use crate::toml_file::writer::text;
+
+/// See [`ThrottleReplication`].
+pub const ENTRY: Entry = Entry {
+    key: kind("throttle_replication", Type::Table(&SECTION), SECTION.meaning),
+    allows: "a replica that is out of sync catches up slowly, or never if the topic's own traffic uses up the rate",
+    examples: &["{ topic = \"orders\", rate = \"1MB/s\", side = \"leader\" }"],
+    read,
+    drawn: &[Drawn {
+        weight: weight(
+            "throttle_replication",
+            "0",
+            "limit the replication of a topic to between 2 and 200 kB/s",
+        ),
+        of: Victims::Others,
+        draw: |draw| {
+            let throttle = ThrottleReplication {
+                topic: draw.topic()?.name,
+                rate: (2_000.0 * libm::pow(100.0, draw.degree)) as u64,
+                side: SIDES[below(draw.other, SIDES.len() as u64) as usize],
+            };
+            Some(throttle.into())
+        },
+    }],
+};
+
+const SIDES: &[&str] = &["both", "leader", "follower"];
+
+const SECTION: Section = Section {
+    name: "faults.throttle_replication",
+    meaning: "throttles all replicas of a topic, and sets the brokers' throttled rate as a cluster default. When it ends, \
+              both are deleted",
+    rules: &[],
+    keys: &[
+        key("topic", Type::String, Default::Required, "which topic"),
+        key(
+            "rate",
+            Type::Bandwidth,
+            Default::Required,
+            "the limit of each broker, for all throttled replicas together",
+        ),
+        key(
+            "side",
+            Type::Word(SIDES),
+            Default::Value("\"both\""),
+            "whether it limits what leaders send, what followers fetch, or both",
+        ),
+    ],
+};
+
+/// Sets the replication throttles of a topic.
+#[derive(Clone, PartialEq, Debug)]
+pub struct ThrottleReplication {
+    topic: String,
+    /// Bytes per second.
+    rate: u64,
+    side: &'static str,
+}
+
+impl ThrottleReplication {
+    /// The same change to one config of each side.
+    fn changes(&self, key: fn(ThrottleSide) -> &'static str, change: &ConfigChange) -> Vec<(String, ConfigChange)> {
+        let sides: &[ThrottleSide] = match self.side {
+            "leader" => &[ThrottleSide::Leader],
+            "follower" => &[ThrottleSide::Follower],
+            _ => &ThrottleSide::ALL,
+        };
+        sides
+            .iter()
+            .map(|side| (key(*side).to_owned(), change.clone()))
+            .collect()
+    }
+}
+
+impl FaultKind for ThrottleReplication {
+    fn entry(&self) -> &'static Entry {
+        &ENTRY
+    }
+
+    fn write(&self) -> String {
+        let (topic, rate, side) = (text(&self.topic), self.rate, self.side);
+        format!("{{ topic = {topic}, rate = \"{rate}B/s\", side = \"{side}\" }}")
+    }
+
+    fn text(&self, _: &dyn Fn(&Target) -> String) -> String {
+        let side = match self.side {
+            "both" => String::new(),
+            side => format!(" on {side}s"),
+        };
+        format!("throttle the replication of {} to {} B/s{side}", self.topic, self.rate)
+    }
+
+    fn problems(&self, _: Duration, scenario: &Surroundings) -> Vec<Objection> {
+        Objection::of("throttle_replication.topic", scenario.topic_exists(&self.topic))
+    }
+
+    /// A throttle is no excuse by itself: only the fetches that it holds back are.
+    fn is_in_history(&self) -> bool {
+        false
+    }
+
+    fn apply(&self, world: &mut dyn Primitives) -> Applied {
+        let replicas = self.changes(ThrottleSide::replicas_key, &ConfigChange::Set("*".to_owned()));
+        if !world.alter_config(&self.topic, replicas) {
+            return Applied::Nothing;
+        }
+        let rate = ConfigChange::Set(self.rate.min(i64::MAX as u64).to_string());
+        world.alter_broker_config(None, self.changes(ThrottleSide::rate_key, &rate));
+        Applied::Lasting(Box::new(self.clone()))
+    }
+}
+
+impl Lasting for ThrottleReplication {
+    fn undo(self: Box<Self>, world: &mut dyn Primitives) {
+        world.alter_broker_config(None, self.changes(ThrottleSide::rate_key, &ConfigChange::Delete));
+        world.alter_config(
+            &self.topic,
+            self.changes(ThrottleSide::replicas_key, &ConfigChange::Delete),
+        );
+    }
+}
+
+fn read(value: &Value<'_>) -> Option<Fault> {
+    let table = value.table()?;
+    let topic = table.required("topic").and_then(|value| value.text());
+    let rate = table.required("rate").and_then(|value| value.bytes());
+    let side = table.or_default("side", |value| value.word());
+    let (topic, rate) = (topic?.to_owned(), rate?);
+    Some(ThrottleReplication { topic, rate, side }.into())
+}
