@@ -22,6 +22,7 @@ use crate::scenario::measures::Quantity;
 
 mod groups;
 mod measured;
+mod moves;
 mod operations;
 mod progress;
 mod steps;
@@ -31,6 +32,7 @@ mod work;
 
 use groups::Groups;
 pub use measured::Length;
+use moves::Moves;
 use operations::{Network, Throttles};
 use progress::{Position, Progress, Reader};
 use steps::Steps;
@@ -61,6 +63,7 @@ pub struct Metrics {
     /// What each node has on its disk.
     disks: SortedMap<NodeId, Stored>,
     network: Network,
+    moves: Moves,
     throttles: Throttles,
     open: SortedMap<(NodeId, Held), SimTime>,
     bands: Vec<FaultBand>,
@@ -155,6 +158,7 @@ impl Metrics {
             read_committed: SortedSet::new(),
             disks: SortedMap::new(),
             network: Network::default(),
+            moves: Moves::default(),
             throttles: Throttles::default(),
             open: SortedMap::new(),
             bands: Vec::new(),
@@ -239,7 +243,11 @@ impl Metrics {
                 Some(group) => self.groups[*group].clone(),
                 None => self.program_name(node),
             }),
-            ..Operations::default()
+            moves: self.moves.series(buckets, |topic| {
+                self.topics
+                    .get(&topic)
+                    .map_or_else(|| topic.to_string(), ToString::to_string)
+            }),
         };
         let (produced, consumed) = (self.work.total(Quantity::Sent), self.work.total(Quantity::Consumed));
         let mut counts = self.work.by_name(&self.groups);
@@ -292,6 +300,9 @@ impl Observer for Metrics {
     }
 
     fn fact(&mut self, at: At, node: NodeId, event: &Event) {
+        if !self.moves.is_empty() || matches!(event, Event::PartitionReassigning(_) | Event::LogStartRaised(_)) {
+            self.move_fact(at.time, node, event);
+        }
         match event {
             Event::HighWatermarkChanged(trace::HighWatermarkChanged {
                 partition,
@@ -422,6 +433,24 @@ impl Metrics {
             && let Some((bucket, progress)) = self.progress(time, partition)
         {
             progress.transactions.hold_back(bucket, behind_at);
+        }
+    }
+
+    fn move_fact(&mut self, time: SimTime, node: NodeId, event: &Event) {
+        let bucket = self.bucket_at(time);
+        match event {
+            Event::PartitionReassigning(fact) => self.moves.announced(fact),
+            Event::PartitionChanged(fact) => {
+                let committed = self.committed.get(&fact.partition).map_or(0, Progress::high_watermark);
+                self.moves.changed(bucket, fact, committed);
+            }
+            Event::Appended(fact) => self
+                .moves
+                .copied(bucket, fact.partition, node, fact.batch.next_offset()),
+            Event::HighWatermarkChanged(fact) => self.moves.committed(bucket, fact.partition, fact.to),
+            Event::LogStartRaised(fact) => self.moves.start_raised(bucket, fact.partition, fact.to),
+            Event::TopicDeleted(fact) => self.moves.topic_deleted(bucket, fact.topic),
+            _ => {}
         }
     }
 
@@ -594,6 +623,7 @@ impl Metrics {
             self.clock.width *= 2;
             self.work.halve();
             self.network.halve();
+            self.moves.halve();
             self.throttles.halve();
             self.consumer_groups.halve();
             let positions = self.positions.values_mut().map(|position| &mut position.steps);

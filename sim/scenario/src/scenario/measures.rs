@@ -109,6 +109,8 @@ pub enum Quantity {
     BytesIn,
     BytesOut,
     ThrottleTime,
+    Reassigning,
+    LeftToCopy,
 }
 
 /// How a quantity is read.
@@ -326,6 +328,22 @@ impl Quantity {
             Reading::Level,
             "ms",
             "the longest time for which a quota makes programs wait, in milliseconds; 0 while none does",
+        ),
+        (
+            Quantity::Reassigning,
+            "reassigning",
+            Whose::Topic,
+            Reading::Level,
+            "partitions",
+            "partitions with a reassignment in progress",
+        ),
+        (
+            Quantity::LeftToCopy,
+            "left_to_copy",
+            Whose::Topic,
+            Reading::Level,
+            "records",
+            "committed records that the new replicas of a reassignment have yet to copy",
         ),
     ];
 

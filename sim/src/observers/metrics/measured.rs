@@ -148,6 +148,13 @@ impl Series {
                 let longest = |bucket| named.clone().map(|it| it.millis[bucket]).max().unwrap_or(0) as f64;
                 Some((0..buckets).map(longest).collect())
             }
+            Quantity::Reassigning | Quantity::LeftToCopy => {
+                let mut moves = self.operations.moves.iter().map(|it| match quantity {
+                    Quantity::Reassigning => (&it.topic, &it.partitions),
+                    _ => (&it.topic, &it.records),
+                });
+                Some(of_named(&mut moves, 1.0).unwrap_or_else(|| vec![0.0; buckets]))
+            }
             Quantity::BytesIn => of_named(&mut network.map(|card| (&card.node, &card.received)), 1e6),
             Quantity::BytesOut => of_named(&mut network.map(|card| (&card.node, &card.sent)), 1e6),
             Quantity::PublishLatency

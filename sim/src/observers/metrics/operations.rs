@@ -1,4 +1,4 @@
-//! Gathers the load of brokers, the progress of reassignments, and throttle times.
+//! Gathers the load of brokers, and throttle times.
 
 use core::ops::Range;
 

@@ -43,6 +43,10 @@ impl Progress {
         }
     }
 
+    pub fn high_watermark(&self) -> i64 {
+        self.end.last()
+    }
+
     /// The record at `offset` only probes.
     pub fn has_probe(&mut self, offset: Offset) {
         self.probes.insert(offset.0);
