@@ -3,6 +3,7 @@
 use crate::machine::Context;
 use crate::protocol::ErrorCode;
 use crate::replica::Replicas;
+use crate::replica::partition::Partition;
 use crate::trace::{self, Event};
 use crate::types::TopicPartition;
 
@@ -10,21 +11,20 @@ impl Replicas {
     /// The partition exists, and this broker is not among its replicas. It may have been, in this run or an earlier one.
     pub(crate) fn remove(&mut self, ctx: &mut Context<'_>, id: TopicPartition) {
         self.elsewhere.get_or_insert_with(id, || ());
-        match self.partitions.get(&id) {
-            Some(partition) if self.quirks.cancel_keeps_log && !partition.isr().contains(&self.own.id) => return,
-            Some(_) => {
-                // The partition may come back with a new log while the disk still works on the old one.
-                self.stop_cleaning(ctx, id);
-                self.reads.orphan(id);
-                self.delete(ctx, id, ErrorCode::NotLeaderOrFollower);
-                self.answer_deletions(ctx);
-            }
-            None if self.found.contains_key(&id) => self.delete_found(ctx, id),
-            None => return,
+        let partition = self.partitions.get(&id);
+        let is_kept = |partition: &Partition| self.quirks.cancel_keeps_log && !partition.isr().contains(&self.own.id);
+        if partition.is_some_and(is_kept) || partition.is_none() && !self.found.contains_key(&id) {
+            return;
         }
-        self.correct_checkpoint(ctx.now);
         ctx.out
             .trace(Event::ReplicaRemoved(trace::ReplicaRemoved { partition: id }));
+        // The partition may come back with a new log while the disk still works on the old one.
+        self.stop_cleaning(ctx, id);
+        self.reads.orphan(id);
+        self.delete(ctx, id, ErrorCode::NotLeaderOrFollower);
+        self.delete_found(ctx, id);
+        self.answer_deletions(ctx);
+        self.correct_checkpoint(ctx.now);
         self.settle(ctx);
     }
 }

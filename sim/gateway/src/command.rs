@@ -93,6 +93,8 @@ pub struct Addresses {
     pub host: String,
     /// For each client the port of each broker.
     pub ports: Vec<Vec<u16>>,
+    /// How many brokers, from the first, clients bootstrap from. The others may not have joined.
+    pub initial_brokers: usize,
     /// The URL of the control endpoint.
     pub control: String,
 }
@@ -106,7 +108,8 @@ impl Addresses {
         } else {
             self.host.clone()
         };
-        let servers: Vec<String> = self.ports[client].iter().map(|port| format!("{host}:{port}")).collect();
+        let ports = self.ports[client].iter().take(self.initial_brokers);
+        let servers: Vec<String> = ports.map(|port| format!("{host}:{port}")).collect();
         servers.join(",")
     }
 }

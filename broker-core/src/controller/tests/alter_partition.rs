@@ -47,7 +47,7 @@ fn ask(cell: &mut Cell, request: AlterPartitionRequest) -> AlterPartitionRespons
     }
 }
 
-fn propose(
+pub(super) fn propose(
     cell: &mut Cell,
     partition: TopicPartition,
     sender: u32,

@@ -3,6 +3,7 @@
 mod alter_partition;
 mod brokers;
 mod eligible;
+mod reassignments;
 mod replies;
 mod topics;
 

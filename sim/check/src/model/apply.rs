@@ -74,7 +74,13 @@ impl Model {
                 let slot = partition.slot(scene.node);
                 Change::Replica(partition.index, slot, partition.restart(scene, slot, Some(fact)))
             }
-            Event::ReplicaRemoved(fact) => replica!(fact, remove_replica),
+            // It may be of files that this run of the node has not opened.
+            Event::ReplicaRemoved(fact) => {
+                let partition = self.partition(fact.partition);
+                let slot = partition.slot(scene.node);
+                partition.remove_replica(scene, slot);
+                Change::Replica(partition.index, slot, Update::Removed)
+            }
             Event::Appended(fact) => replica!(fact, append),
             Event::Truncated(fact) => replica!(fact, truncate),
             Event::Flushed(fact) => replica!(fact, flush),

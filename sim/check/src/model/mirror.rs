@@ -415,8 +415,9 @@ impl Mirror {
         self.segments.push(start);
     }
 
-    /// Its node has deleted the log. A power loss may bring it back, as after a reset.
-    pub fn delete(&mut self) {
+    /// This run of its node has deleted the log. A power loss may bring it back, as after a reset.
+    pub fn delete(&mut self, life: usize) {
+        (self.life, self.offline) = (life, false);
         self.remember_uncut(Offset::ZERO);
         self.start_over(Offset::ZERO, &[]);
         self.truncate(Offset::ZERO);

@@ -436,14 +436,12 @@ impl Partition {
 
     /// `min.insync.replicas`, but at most the replication factor.
     pub fn effective_min_isr(&self) -> u32 {
-        let all = self.state.as_ref().map_or(u32::MAX, |state| state.replicas.len());
-        let known = self.moves.fewest_replicas.unwrap_or(all);
-        self.promise.min_insync_replicas.min(all).min(known)
+        self.promise.min_insync_replicas.min(self.replica_counts().0)
     }
 
     /// The ISR size with which its leader must accept writes. It exceeds the minimum only while that is being changed.
     pub fn sufficient_isr(&self) -> u32 {
-        self.promise.highest_min_isr.min(self.replicas.len() as u32)
+        self.promise.highest_min_isr.min(self.replica_counts().1)
     }
 
     /// Whether its ISR has been too small for writes with `acks=all` at some time since then.

@@ -1,9 +1,9 @@
 //! How a partition's replicas come and go.
 
-use broker_core::trace::{BrokerUnregistered, PartitionReassigning, ReplicaRemoved};
+use broker_core::trace::{BrokerUnregistered, PartitionReassigning};
 use broker_core::types::{LeaderEpoch, Offset, PartitionEpoch};
 
-use super::change::{Change, Update};
+use super::change::Change;
 use super::{Commit, ControllerState, Model, Noted, Partition, ReplicaSet, Scene};
 
 /// What the model keeps of a partition's reassignments.
@@ -13,8 +13,8 @@ pub(crate) struct Moves {
     announced: Option<(Offset, ReplicaSet, ReplicaSet)>,
     /// When replicas were last dropped, and the ISR that was left with the committed records.
     handover: Option<Commit>,
-    /// The fewest replicas that it has had since its leader last knew the committed state. Its leader may go by those.
-    pub(super) fewest_replicas: Option<u32>,
+    /// The fewest and the most replicas of the earlier states that its leader may still go by.
+    earlier_counts: Option<(u32, u32)>,
     /// Its replicas have changed since it was created.
     pub has_moved: bool,
 }
@@ -54,8 +54,9 @@ impl Partition {
 
     /// The controller committed a state with other replicas.
     pub(super) fn change_replicas(&mut self, scene: &Scene<'_>, before: &ControllerState, state: &ControllerState) {
-        let fewest = self.moves.fewest_replicas.get_or_insert(u32::MAX);
-        *fewest = before.replicas.len().min(*fewest);
+        let count = before.replicas.len();
+        let (fewest, most) = self.moves.earlier_counts.unwrap_or((count, count));
+        self.moves.earlier_counts = Some((fewest.min(count), most.max(count)));
         self.moves.has_moved = true;
         let replicas = self.names(state.replicas);
         scene.note(&mut self.notes, Noted::Reassigned { replicas });
@@ -74,25 +75,31 @@ impl Partition {
         self.unclean_pending |= before.is_cancelled_by(state) && before.isr.without(before.adding).len() == 0;
     }
 
+    /// The fewest and the most replicas that its leader may believe it to have.
+    pub(super) fn replica_counts(&self) -> (u32, u32) {
+        let count = self.state.as_ref().map_or(u32::MAX, |state| state.replicas.len());
+        let (fewest, most) = self.moves.earlier_counts.unwrap_or((count, count));
+        (fewest.min(count), most.max(count))
+    }
+
     /// The leader acts on the state with this epoch.
     pub(super) fn adopt_replicas(&mut self, epoch: PartitionEpoch) {
         if self.state.as_ref().is_some_and(|state| state.partition_epoch == epoch) {
-            self.moves.fewest_replicas = None;
+            self.moves.earlier_counts = None;
         }
     }
 
     /// A broker deleted its replica. Like a truncation, that is not durable at once.
-    pub(super) fn remove_replica<'a>(&mut self, scene: &Scene<'_>, slot: usize, _: &ReplicaRemoved) -> Update<'a> {
+    pub(super) fn remove_replica(&mut self, scene: &Scene<'_>, slot: usize) {
         self.keep_uncommitted(slot);
         let replica = &mut self.replicas[slot];
-        replica.mirror.delete();
+        replica.mirror.delete(scene.nodes.life(scene.node));
         replica.history.truncate(Offset::ZERO);
         (replica.high_watermark, replica.epoch, replica.leading) = (Offset::ZERO, LeaderEpoch::NONE, None);
         (replica.active, replica.lowered, replica.cut) = (None, scene.at.time, scene.at.time);
         replica.is_removed = true;
         scene.note(&mut self.notes, Noted::Removed);
         self.note_shortened(scene, slot);
-        Update::Removed
     }
 
     /// Which replicas answer for a committed batch, and since when. Once some have been dropped, those that were left do.

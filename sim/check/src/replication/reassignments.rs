@@ -8,7 +8,7 @@ use crate::model::{Model, ReplicaRef, Scene, StateChange};
 use crate::rule::{Rule, Tier, violation};
 use crate::verdict::Check;
 
-/// wrong-reassignment: replicas are dropped only when the target is in sync or by a cancellation, and as soon as that is so.
+/// R16: replicas are dropped only when the target is in sync or by a cancellation, and as soon as that is so.
 ///
 /// That the added replicas catch up and join the ISR is owed like that of any replica (L4).
 #[derive(Default)]
@@ -40,7 +40,7 @@ impl Rule for Reassignments {
             partition.names(state.replicas),
             partition.members(state),
         );
-        violation!(scene, partition, Check::WrongReassignment => shape,
+        violation!(scene, partition, Check::R16 => shape,
             "metadata offset {offset} set replicas [{replicas}] and ISR {isr} (was [{}] and {})",
             partition.names(before.replicas), partition.members(before));
     }

@@ -771,6 +771,7 @@ fn every_check_has_a_story() {
     let of_groups = super::groups::BROKEN.iter().map(|(.., finds)| *finds);
     let of_cluster = super::cluster::BROKEN.iter().map(|story| story.finds);
     let of_others = super::liveness::BROKEN.iter().chain(super::readers::BROKEN);
+    let of_others = of_others.chain(super::reassignments::BROKEN);
     let of_others = of_others.map(|story| story.finds);
     let stories = STORIES.iter().map(|story| story.finds).chain(of_cluster);
     let of_retention = super::retention::BROKEN.iter().map(|(.., finds)| *finds);

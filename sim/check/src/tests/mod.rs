@@ -18,6 +18,7 @@ mod mutation;
 mod omissions;
 mod outages;
 mod readers;
+mod reassignments;
 mod retention;
 mod rules;
 mod script;

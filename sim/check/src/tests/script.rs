@@ -8,6 +8,8 @@
 //! isr 1,2                 the controller commits this ISR, for which its leader asks before if it grows (`unasked`: it
 //!                         does not)
 //! isr 1 elr 2,3           with eligible leader replicas, also after `elect` (`isr -`: an empty ISR)
+//! isr 1,2 replicas 1,4,2 adding 4 removing 2    with other replicas from now on, and in a move; also after `elect`
+//! 2 removes               broker 2 deletes its replica
 //! delete                  the controller deletes the topic
 //! 1 leads                 broker 1 begins to lead that epoch (`hw 4` after it: with this high watermark)
 //! 2 follows               broker 2 begins to follow in it

@@ -39,6 +39,7 @@ pub struct Stage {
     leader: Option<NodeId>,
     isr: Vec<NodeId>,
     epoch: i32,
+    replicas: Vec<NodeId>,
     partition_epoch: i32,
     pub(super) metadata: i64,
     /// The high watermark with which each follower's last fetch was answered.
@@ -77,6 +78,7 @@ impl Stage {
             isr: Vec::new(),
             epoch: -1,
             partition_epoch: -1,
+            replicas: nodes("1,2,3"),
             metadata: 0,
             answered: SortedMap::new(),
             down: SortedSet::new(),
@@ -258,10 +260,22 @@ impl Stage {
         self.proposed.clear();
         self.partition_epoch += 1;
         self.metadata += 1;
+        if let Some(replicas) = option(words, "replicas") {
+            self.replicas = nodes(replicas);
+        }
+        if let Some((adding, removing)) = option(words, "adding").zip(option(words, "removing")) {
+            let (adding, removing) = (nodes(adding), nodes(removing));
+            let fact = trace::PartitionReassigning {
+                offset: Offset(self.metadata),
+                partition: ORDERS,
+                reassignment: broker_core::types::Reassignment { adding, removing },
+            };
+            self.fact(NodeId(9), Event::PartitionReassigning(fact));
+        }
         let state = Event::PartitionChanged(trace::PartitionChanged {
             offset: Offset(self.metadata),
             partition: ORDERS,
-            replicas: nodes("1,2,3"),
+            replicas: self.replicas.clone(),
             isr: self.isr.clone(),
             leader: self.leader,
             leader_epoch: LeaderEpoch(self.epoch),
@@ -289,6 +303,7 @@ impl Stage {
         let high_watermark = self.high_watermark(node);
         let partition = ORDERS;
         match verb {
+            "removes" => self.fact(node, Event::ReplicaRemoved(trace::ReplicaRemoved { partition })),
             "leads" => {
                 let leader_epoch = option(words, "epoch").map_or(LeaderEpoch(self.epoch), |_| epoch);
                 let high_watermark = option(words, "hw").map_or(high_watermark, offset);

@@ -210,11 +210,12 @@ fn accepts_stale(
     let pairs = request.partitions.iter().zip(&response.partitions);
     let mut accepted = pairs.filter(|(_, result)| response.error.is_ok() && result.error.is_ok());
     accepted.any(|(asked, result)| {
-        let state = model
-            .find(asked.partition)
-            .and_then(|partition| partition.state.as_ref());
+        let partition = model.find(asked.partition);
+        let state = partition.and_then(|partition| partition.state.as_ref());
+        // A proposal that completes a reassignment may start the next leader epoch.
+        let may_bump = partition.is_some_and(|partition| partition.moves.has_moved);
         state.is_some_and(|state| state.partition_epoch > asked.partition_epoch && state.since.time < sent)
-            || result.leader_epoch != asked.leader_epoch
+            || !(0..=i32::from(may_bump)).contains(&(result.leader_epoch.0 - asked.leader_epoch.0))
             || result.partition_epoch.0 > asked.partition_epoch.0 + 1
     })
 }

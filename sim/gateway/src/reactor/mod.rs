@@ -46,6 +46,8 @@ pub struct Options {
     pub advertised_ports: Vec<u16>,
     /// How many brokers there are.
     pub brokers: u32,
+    /// How many of them, from the last, are spare.
+    pub spare_brokers: u32,
     /// What the schema registry holds at the start.
     pub registry: sim_schemas::Registry,
     /// Its port, or 0.
@@ -125,6 +127,7 @@ impl Reactor {
             has_schemas: !options.registry.is_empty(),
             host: options.host,
             ports: ports.collect(),
+            initial_brokers: (options.brokers - options.spare_brokers) as usize,
             control: format!("http://{}", SocketAddr::new(control_ip, control.port())),
         };
         if !options.advertised_ports.is_empty() {

@@ -46,6 +46,8 @@ const CREDENTIALS: &str = "credentials";
 pub struct Options {
     /// How many brokers there are; at most 100.
     pub brokers: u32,
+    /// How many of them, from the last, are spare.
+    pub spare_brokers: u32,
     /// What the schema registry holds at the start.
     pub registry: sim_schemas::Registry,
     /// What to run for each client. One without a command counts as having exited, except client 0.
@@ -89,6 +91,7 @@ impl Supervised {
         let first_ports = (0..options.commands.len() as u16).map(|client| CONTROL_PORT + 1 + client * PORTS_PER_CLIENT);
         let addresses = Addresses {
             host: HOST.to_owned(),
+            initial_brokers: (options.brokers - options.spare_brokers) as usize,
             registry: format!("http://{HOST}:{REGISTRY_PORT}"),
             has_schemas: !options.registry.is_empty(),
             ports: first_ports

@@ -79,7 +79,7 @@ pub const CAUGHT: [Caught; 61] = [
     caught("fetch-exceeds-quota-window", Check::UnjustifiedThrottle),
     caught("sleeps-past-throttle", Check::StalledProducer),
     caught("retention-synonym-forgotten", Check::L10),
-    caught("reassignment-shrinks-isr", Check::WrongReassignment),
+    caught("reassignment-shrinks-isr", Check::R16),
     caught("cancel-keeps-log", Check::StrayReplica),
     caught("reassignment-hides-epoch", Check::WrongAnswer),
 ];

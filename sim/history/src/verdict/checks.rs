@@ -203,7 +203,7 @@ checks! {
     OutputOrder = "output-order", Records: "the outputs of a pipeline are not in the order of their inputs, even if repeated ones are left out";
     CrashLoop = "crash-loop", Times: "a program is restarted and keeps failing at the same record, or at its start, although no fault is active";
     RebalanceStorm = "rebalance-storm", Groups: "members of a group keep leaving and rejoining, although no fault is active and no program restarts";
-    WrongReassignment = "wrong-reassignment", Times: "a reassignment completed before its target was in sync, went on \
+    R16 = "R16" "wrong-reassignment", Times: "a reassignment completed before its target was in sync, went on \
         although it was, or dropped a replica without a new leader epoch";
     StrayReplica = "stray-replica", Times: "a broker kept a replica or its files after a reassignment had removed it, or \
         deleted one that is in sync";

@@ -17,17 +17,6 @@ pub const ABSENT: &[Absent] = &[
         consequence: "a transaction cannot be prepared for an external coordinator",
     },
     Absent {
-        names: &[
-            "partition reassignment",
-            "reassignment",
-            "reassign_partitions",
-            "AlterPartitionReassignments",
-            "adding brokers",
-            "decommissioning",
-        ],
-        consequence: "a partition keeps the replicas it was created with, and a cluster its brokers",
-    },
-    Absent {
         names: &["group configuration"],
         consequence: "the settings of topics and brokers can change during a trial. Groups have none of their own",
     },

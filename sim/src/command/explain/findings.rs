@@ -129,10 +129,3 @@ pub fn covered(name: &str) -> Option<String> {
         checks.join(", ")
     ))
 }
-
-/// A property of something that the core does not have.
-pub fn not_modelled(name: &str) -> Option<String> {
-    let text = "R16 (property)\n  It means: a reassignment completes only when the new ISR covers it.\n  \
-                No check looks for it: it needs the reassignment of partitions, which is not modelled.\n";
-    (name == "R16").then(|| text.to_owned())
-}

@@ -60,7 +60,6 @@ fn explanation(name: &str) -> Result<String, String> {
     texts.extend(Check::from_name(name).map(findings::check));
     texts.extend(findings::quirk(name));
     texts.extend(findings::covered(name));
-    texts.extend(findings::not_modelled(name));
     texts.extend(keys::named(name));
     if SECURITY_TERMS.iter().any(|term| term.eq_ignore_ascii_case(name)) {
         texts.extend(keys::named("security"));

@@ -152,8 +152,8 @@ fn every_check_is_accepted_by_id_and_name_wherever_checks_are_named() {
 }
 
 #[test]
-fn a_property_without_a_check_says_what_it_needs() {
-    assert!(said("R16").contains("reassignment of partitions, which is not modelled"));
+fn a_property_of_reassignments_has_its_check() {
+    assert!(said("R16").contains("wrong-reassignment"));
 }
 
 #[test]

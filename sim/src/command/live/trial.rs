@@ -183,6 +183,7 @@ impl<'a> RealTime<'a> {
             control_bind,
             advertised_ports,
             brokers: scenario.cluster.all_brokers(),
+            spare_brokers: scenario.cluster.spare_brokers,
             registry: scenario.registry.clone(),
             registry_port: ports.2,
             commands,

@@ -34,6 +34,7 @@ struct Run {
 pub(super) fn probe() -> io::Result<()> {
     let options = Options {
         brokers: 1,
+        spare_brokers: 0,
         registry: Default::default(),
         commands: vec![None],
         seed: 0,
@@ -133,6 +134,7 @@ fn run(executor: &VirtualTime, scenario: &Scenario, seed: u64, wanted: Wanted<'_
     let Scratch { folder, scenario } = &scratch;
     let options = Options {
         brokers: scenario.cluster.all_brokers(),
+        spare_brokers: scenario.cluster.spare_brokers,
         registry: scenario.registry.clone(),
         commands: programs::commands(scenario, Path::new("."), folder, echo),
         seed,

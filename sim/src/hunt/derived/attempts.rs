@@ -48,6 +48,8 @@ pub(super) struct Attempt {
     pub moment: Moment,
     pub odd: Option<Odd>,
     pub needs_two: bool,
+    /// It adds a broker.
+    pub needs_spare: bool,
     pub is_of_cluster: bool,
 }
 
@@ -151,6 +153,7 @@ pub(super) fn all(scenario: &Scenario, subjects: &Subjects, odd: &[Odd]) -> (Vec
     }
     attempts.extend(of_brokers(scenario, subjects));
     attempts.extend(of_topics(scenario, subjects));
+    attempts.extend(super::operations::all(scenario));
     for &kind in odd {
         if scenario.producers.iter().any(|group| kind.suits(group, scenario)) {
             attempts.push(Attempt {
@@ -189,17 +192,18 @@ impl Attempt {
             moment: Moment::AtWork,
             odd: None,
             needs_two: false,
+            needs_spare: false,
             is_of_cluster: false,
         }
     }
 
     /// Its faults wait for a trigger, which may take this long.
-    fn waiting(mut self, wait: Duration) -> Attempt {
+    pub(super) fn waiting(mut self, wait: Duration) -> Attempt {
         (self.length, self.span) = (self.length + wait, self.span + wait);
         self
     }
 
-    fn of_cluster(step: &str, action: Action, weight: u32, faults: Vec<PlannedFault>) -> Attempt {
+    pub(super) fn of_cluster(step: &str, action: Action, weight: u32, faults: Vec<PlannedFault>) -> Attempt {
         Attempt {
             is_of_cluster: true,
             ..Attempt::new(step, action, weight, faults, seconds(3))

@@ -2,10 +2,11 @@
 //!
 //! An application's bugs lie between two of its own steps, so random faults of the cluster rarely reach them. A
 //! [`Search`] starts from one good run and takes away what the programs relied on in it, as in lineage-driven fault
-//! injection. `subjects` says what that was, `attempts` lists the faults, and this module makes ordinary scenarios of
+//! injection. `subjects` says what that was, `attempts` and `operations` list the faults, and this module makes ordinary scenarios of
 //! them.
 
 mod attempts;
+mod operations;
 mod subjects;
 mod table;
 #[cfg(test)]
@@ -173,6 +174,9 @@ impl Search {
                 }
                 if let Some(odd) = attempt.odd {
                     odd.apply(&mut scenario);
+                }
+                if attempt.needs_spare {
+                    scenario = operations::with_spare_broker(scenario);
                 }
                 needs_two |= attempt.needs_two;
                 (next, end) = (next.max(at + attempt.span), end.max(at + attempt.length));

@@ -135,3 +135,12 @@ fn what_outlasts_the_command_is_left_out() {
     );
     assert!(trials(&search).all(|derived| derived.scenario.duration == seconds(20)));
 }
+
+#[test]
+fn a_trial_that_replaces_a_broker_has_a_spare_one() {
+    let search = search(SCENARIO, &Options::default());
+    let drains = |derived: &Derived| to_toml(&derived.scenario).contains("drain = 2");
+    let derived = trials(&search).find(drains).expect("a broker is drained");
+    assert_eq!(derived.scenario.cluster.spare_brokers, 1);
+    assert!(trials(&search).any(|derived| to_toml(&derived.scenario).contains("consumer_byte_rate")));
+}
