@@ -84,6 +84,10 @@ macro_rules! config {
 config! {
     /// Settings of a node: broker, controller or both.
     BrokerConfig {
+        /// The rack or availability zone of the broker. The replicas of a new partition are spread over racks.
+        broker_rack: Option<String> = None, "broker.rack";
+        /// How a leader chooses the replica that a consumer fetches from (KIP-392). Without one, it chooses itself.
+        replica_selector_class: Option<ReplicaSelector> = None, "replica.selector.class";
         /// A follower that has not caught up for this long leaves the ISR.
         replica_lag_time_max_ms: u64 = 30_000, "replica.lag.time.max.ms";
         /// How long a leader holds a follower's fetch that finds nothing.
@@ -449,6 +453,14 @@ impl TopicCompression {
     }
 }
 
+/// How a leader chooses the replica that a consumer fetches from (KIP-392).
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
+pub enum ReplicaSelector {
+    /// An in-sync replica in the consumer's rack, the leader if it is one of them or there is none.
+    #[serde(rename = "org.apache.kafka.common.replica.RackAwareReplicaSelector")]
+    RackAware,
+}
+
 /// The producer's `acks` setting, by Kafka's words.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
 pub enum AcksSetting {
@@ -603,6 +615,8 @@ config! {
         isolation_level: IsolationLevel = IsolationLevel::ReadUncommitted, "isolation.level";
         /// Whether its Metadata requests create the topics that it names, if `auto.create.topics.enable` permits it.
         allow_auto_create_topics: bool = true, "allow.auto.create.topics";
+        /// Its rack. Brokers with a `replica.selector.class` send it to a replica in the same one (KIP-392).
+        client_rack: Option<String> = None, "client.rack";
         /// The group that it subscribes in.
         group_id: Option<String> = None, "group.id";
         /// Makes it a static member: a restart within the session timeout moves no partitions (KIP-345).

@@ -301,6 +301,33 @@ macro_rules! name {
     };
 }
 
+/// The rack or availability zone of a broker (`broker.rack`) or a consumer (`client.rack`); cheap to clone.
+///
+/// Unlike the other names it is a thin pointer, which keeps a Fetch request small.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct RackId(Arc<alloc::string::String>);
+
+impl RackId {
+    /// The name of the rack.
+    #[must_use]
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+}
+
+impl From<&str> for RackId {
+    fn from(name: &str) -> RackId {
+        RackId(Arc::new(name.into()))
+    }
+}
+
+impl fmt::Display for RackId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
 name! {
     /// What a client calls itself (`client.id`); it need not be the only one of that name.
     ClientId

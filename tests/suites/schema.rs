@@ -71,7 +71,7 @@ fn it_takes_every_file_that_the_program_takes() {
     }
     refused.sort();
     // What Trial does not model, and a duration without a unit.
-    let known = ["24-quota.toml", "25-rack.toml", "52-units.toml"];
+    let known = ["24-quota.toml", "52-units.toml"];
     assert_eq!(refused, known);
     assert!(taken >= 80, "{taken} taken");
 }

@@ -8,7 +8,7 @@ use crate::config::millis;
 use crate::controller::image::BrokerImage;
 use crate::machine::{Channel, Context, HaltReason, Instant, RequestId, earliest};
 use crate::protocol::{BrokerHeartbeatRequest, BrokerRegistrationRequest, ErrorCode, Response};
-use crate::types::{BrokerEpoch, DirectoryId, Listener, Listeners, NodeId, Offset};
+use crate::types::{BrokerEpoch, DirectoryId, Listener, Listeners, NodeId, Offset, RackId};
 
 /// The pause between heartbeats while the broker is not yet unfenced for the first time.
 const STARTING_INTERVAL: Duration = Duration::from_millis(10);
@@ -30,6 +30,7 @@ pub(super) struct Lifecycle {
     interval: Duration,
     request_timeout: Duration,
     listeners: Listeners,
+    rack: Option<RackId>,
     previous_broker_epoch: Option<BrokerEpoch>,
     register_by: Instant,
     broker_epoch: Option<BrokerEpoch>,
@@ -70,6 +71,7 @@ impl Lifecycle {
             incarnation: identity.incarnation,
             directory: identity.directories.logs,
             listeners: advertised(&identity.listeners),
+            rack: config.broker_rack.as_deref().map(RackId::from),
             interval: millis(config.broker_heartbeat_interval_ms),
             request_timeout: millis(
                 config
@@ -146,6 +148,7 @@ impl Lifecycle {
                 directory: self.directory,
                 listeners: self.listeners.clone(),
                 previous_broker_epoch: self.previous_broker_epoch,
+                rack: self.rack.clone(),
             }
             .into(),
             Some(broker_epoch) => BrokerHeartbeatRequest {
@@ -245,6 +248,7 @@ mod tests {
 
     fn lifecycle(broker_epoch: Option<BrokerEpoch>) -> Lifecycle {
         Lifecycle {
+            rack: None,
             id: NodeId(1),
             incarnation: 1,
             directory: DirectoryId::FIRST,

@@ -139,6 +139,11 @@ pub(super) fn trace(ctx: &mut Context<'_>, image: &ClusterImage, offset: Offset,
             entity: entity.clone(),
             rates: *rates,
         })),
+        MetadataRecord::BrokerRack { broker, rack } => ctx.out.trace(Event::RackRegistered(trace::RackRegistered {
+            offset,
+            broker: *broker,
+            rack: rack.clone(),
+        })),
         MetadataRecord::RemoveTopic { id } => {
             let topic = *id;
             ctx.out

@@ -106,6 +106,11 @@ impl BrokerRole {
         }
         let unfenced = image.brokers.iter().filter(|(_, broker)| broker.is_active());
         let unfenced = unfenced.map(|(id, broker)| (*id, broker.broker_epoch)).collect();
+        let racks = image
+            .brokers
+            .iter()
+            .filter_map(|(id, broker)| Some((*id, broker.rack.clone()?)));
+        self.replicas.set_racks(racks.collect());
         self.replicas.set_unfenced(ctx, unfenced);
         if let Some((topic, partitions)) = image.topic(self.auto_topics.internal(CoordinatorType::Group)) {
             self.replicas.watch(topic);

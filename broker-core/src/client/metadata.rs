@@ -179,6 +179,11 @@ impl Metadata {
         known.leader.map(|leader| (leader, known.leader_epoch))
     }
 
+    /// Whether the latest response lists this broker: it is registered and not fenced.
+    pub fn is_online(&self, broker: NodeId) -> bool {
+        self.brokers.contains(&broker)
+    }
+
     /// Whether an answer has described the partition, with a leader or without.
     pub fn knows(&self, partition: TopicPartition) -> bool {
         self.leaders.contains_key(&partition)

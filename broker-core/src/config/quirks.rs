@@ -81,6 +81,14 @@ quirks! {
         "a batch larger than a fetch may be is never given to a reader (KAFKA-3810)";
     hot_partition_isr_flap = "hot-partition-isr-flap",
         "a follower leaves the ISR when it is a hundred records behind, however short the time (KAFKA-1546)";
+    redirect_outside_isr = "redirect-outside-isr",
+        "a leader sends a consumer to a replica in its rack that has left the ISR (KAFKA-14372)";
+    redirect_waits_for_records = "redirect-waits-for-records",
+        "a response that only names the preferred read replica is held for fetch.max.wait.ms (KAFKA-13767)";
+    follower_redirects = "follower-redirects",
+        "a follower runs the replica selector too, and sends a consumer on to another follower (KAFKA-13778)";
+    offline_read_replica_kept = "offline-read-replica-kept",
+        "a consumer stays with a preferred read replica that is offline until metadata.max.age.ms has passed (KAFKA-14379)";
     vote_not_persisted = "vote-not-persisted",
         "a voter answers before its vote is on its disk, and may vote again after a power loss";
     commit_prior_epoch_entry = "commit-prior-epoch-entry",

@@ -7,7 +7,7 @@ use serde::de::{DeserializeOwned, IntoDeserializer};
 
 use super::{
     AcksSetting, AutoOffsetReset, CleanupPolicy, GroupProtocol, IsolationLevel, Limit, MigrationPolicy, Partitioner,
-    Ratio, TopicCompression,
+    Ratio, ReplicaSelector, TopicCompression,
 };
 use crate::types::{Compression, TimestampType};
 
@@ -110,6 +110,10 @@ impl Typed for Partitioner {
 
 impl Typed for TopicCompression {
     const TYPE: SettingType = SettingType::Word(&["producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"]);
+}
+
+impl Typed for Option<ReplicaSelector> {
+    const TYPE: SettingType = SettingType::Word(&["org.apache.kafka.common.replica.RackAwareReplicaSelector"]);
 }
 
 impl Typed for bool {

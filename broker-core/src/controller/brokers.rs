@@ -51,6 +51,10 @@ pub(super) fn register(
         broker_epoch,
         listeners: request.listeners.clone(),
     }];
+    records.extend(request.rack.clone().map(|rack| MetadataRecord::BrokerRack {
+        broker: request.broker,
+        rack,
+    }));
     let has_same_directory = request.directory == former.map_or(DirectoryId::FIRST, |former| former.directory);
     let was_clean =
         has_same_directory && former.is_some_and(|former| request.previous_broker_epoch == Some(former.broker_epoch));

@@ -9,7 +9,7 @@ use crate::controller::records::MetadataRecord;
 use crate::digest::digest_of;
 use crate::sorted::SortedMap;
 use crate::types::{
-    BrokerEpoch, DirectoryId, LeaderEpoch, Listeners, NodeId, Offset, PartitionEpoch, ProducerId, Reassignment,
+    BrokerEpoch, DirectoryId, LeaderEpoch, Listeners, NodeId, Offset, PartitionEpoch, ProducerId, RackId, Reassignment,
     TopicId, TopicName, TopicPartition,
 };
 
@@ -52,7 +52,7 @@ impl Hash for ClusterImage {
 }
 
 /// A registered broker.
-#[derive(Clone, PartialEq, Eq, Debug, Hash)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub struct BrokerImage {
     /// Its registration.
     pub broker_epoch: BrokerEpoch,
@@ -66,6 +66,35 @@ pub struct BrokerImage {
     pub fenced: bool,
     /// It has begun to hand over its leaderships. Only a new registration ends that.
     pub in_controlled_shutdown: bool,
+    /// Its `broker.rack`.
+    pub rack: Option<RackId>,
+}
+
+/// The rack counts only if there is one, so that the digests of clusters without racks do not depend on it.
+impl Hash for BrokerImage {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        let BrokerImage {
+            broker_epoch,
+            incarnation,
+            directory,
+            listeners,
+            fenced,
+            in_controlled_shutdown,
+            rack,
+        } = self;
+        (
+            broker_epoch,
+            incarnation,
+            directory,
+            listeners,
+            fenced,
+            in_controlled_shutdown,
+        )
+            .hash(state);
+        if let Some(rack) = rack {
+            rack.hash(state);
+        }
+    }
 }
 
 impl BrokerImage {
@@ -182,6 +211,7 @@ impl ClusterImage {
                     listeners: listeners.clone(),
                     fenced: true,
                     in_controlled_shutdown: false,
+                    rack: None,
                 };
                 self.brokers.insert(*broker, registered);
             }
@@ -255,6 +285,9 @@ impl ClusterImage {
             }
             MetadataRecord::UnregisterBroker { broker } => {
                 self.brokers.remove(broker).ok_or("an unknown broker")?;
+            }
+            MetadataRecord::BrokerRack { broker, rack } => {
+                self.brokers.get_mut(broker).ok_or("an unknown broker")?.rack = Some(rack.clone());
             }
             MetadataRecord::NoOp => {}
             MetadataRecord::TopicSettings { id, settings } => {

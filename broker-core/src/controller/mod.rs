@@ -11,6 +11,7 @@ mod configs;
 mod elections;
 pub mod image;
 mod partition_change;
+mod placement;
 mod quotas;
 mod reassignments;
 pub mod records;

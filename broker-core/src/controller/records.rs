@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::{ByteRates, Properties, QuotaEntity, TopicConfig, TopicSettings};
 use crate::types::{
-    BrokerEpoch, DirectoryId, LeaderEpoch, Listeners, NodeId, PartitionEpoch, ProducerId, Reassignment, TopicId,
-    TopicName, TopicPartition,
+    BrokerEpoch, DirectoryId, LeaderEpoch, Listeners, NodeId, PartitionEpoch, ProducerId, RackId, Reassignment,
+    TopicId, TopicName, TopicPartition,
 };
 
 /// A change of the cluster's state (Kafka's `metadata/src/main/resources/common/metadata`).
@@ -120,6 +120,13 @@ pub enum MetadataRecord {
         /// The broker.
         broker: NodeId,
     },
+    /// The broker that has just registered is in this rack.
+    BrokerRack {
+        /// The broker.
+        broker: NodeId,
+        /// Its `broker.rack`.
+        rack: RackId,
+    },
 }
 
 impl MetadataRecord {
@@ -213,6 +220,10 @@ mod tests {
                 next_producer_id: ProducerId(1000),
             },
             MetadataRecord::NoOp,
+            MetadataRecord::BrokerRack {
+                broker: NodeId(1),
+                rack: "a".into(),
+            },
             MetadataRecord::RemoveTopic { id: TopicId(100) },
             MetadataRecord::DirectoryReplaced {
                 broker: NodeId(1),

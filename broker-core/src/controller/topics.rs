@@ -4,6 +4,7 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use super::image::PartitionImage;
+use super::placement::{Rack, place};
 use super::records::MetadataRecord;
 use super::view::{Decision, View};
 use crate::config::TopicSettings;
@@ -13,7 +14,7 @@ use crate::protocol::{
 };
 use crate::random::Random;
 use crate::sorted::{SortedMap, SortedSet};
-use crate::types::{LeaderEpoch, NodeId, PartitionEpoch, Reassignment, TopicId, TopicName, TopicPartition};
+use crate::types::{LeaderEpoch, NodeId, PartitionEpoch, RackId, Reassignment, TopicId, TopicName, TopicPartition};
 
 /// The most partitions that one decision creates (`ReplicationControlManager.MAX_PARTITIONS_PER_BATCH`).
 const MAX_PARTITIONS: u32 = 10_000;
@@ -111,12 +112,24 @@ fn place_partitions(
             false => Err(ErrorCode::InvalidReplicaAssignment),
         };
     }
-    let (active, inactive): (Vec<NodeId>, Vec<NodeId>) =
-        view.image.brokers.keys().partition(|broker| view.is_active(**broker));
-    if replication_factor == 0 || active.is_empty() || replication_factor > active.len() + inactive.len() {
+    let has_leader = view.image.brokers.keys().any(|broker| view.is_active(*broker));
+    if replication_factor == 0 || !has_leader || replication_factor > view.image.brokers.len() {
         return Err(ErrorCode::InvalidReplicationFactor);
     }
-    Ok(place(rng, active, inactive, partitions, replication_factor))
+    let mut racks: SortedMap<Option<&RackId>, Rack> = SortedMap::new();
+    for (id, broker) in view.image.brokers.iter() {
+        let rack = racks.entry(broker.rack.as_ref()).or_default();
+        match view.is_active(*id) {
+            true => rack.active.push(*id),
+            false => rack.inactive.push(*id),
+        }
+    }
+    Ok(place(
+        rng,
+        racks.into_values().collect(),
+        partitions,
+        replication_factor,
+    ))
 }
 
 /// Decides about each topic by itself; those that can be deleted are deleted together. A topic that is named twice, be it by
@@ -198,39 +211,5 @@ fn new_partition(view: &View<'_>, replicas: Vec<NodeId>) -> PartitionImage {
         replicas,
         leader_epoch: LeaderEpoch(0),
         partition_epoch: PartitionEpoch(0),
-    }
-}
-
-/// Stripes partitions over the brokers: each partition begins one broker further on, so that leaders are spread
-/// evenly, and the order is reshuffled once all have led, so that pairs are spread too. Inactive brokers come last
-/// (Kafka's `StripedReplicaPlacer`, with one rack).
-fn place(
-    rng: &mut Random,
-    mut active: Vec<NodeId>,
-    mut inactive: Vec<NodeId>,
-    partitions: u32,
-    replication_factor: usize,
-) -> Vec<Vec<NodeId>> {
-    let stripe = active.len();
-    let place_one = |index: usize| {
-        let turn = index % stripe;
-        if turn == 0 {
-            shuffle(rng, &mut active);
-            shuffle(rng, &mut inactive);
-        }
-        let rotated = |brokers: &[NodeId]| -> Vec<NodeId> {
-            let from = brokers.iter().cycle().skip(turn);
-            from.take(brokers.len()).copied().collect()
-        };
-        let order = rotated(&active).into_iter().chain(rotated(&inactive));
-        order.take(replication_factor).collect()
-    };
-    (0..partitions as usize).map(place_one).collect()
-}
-
-/// Fisher and Yates.
-fn shuffle(rng: &mut Random, nodes: &mut [NodeId]) {
-    for last in (1..nodes.len()).rev() {
-        nodes.swap(last, rng.below(last as u64 + 1) as usize);
     }
 }

@@ -369,6 +369,7 @@ impl Arbitrary<'_> {
                     max_bytes: draw.one_of(&[0, 1, 1 << 20, u32::MAX]),
                 }),
                 forgotten: self.list(Self::partition).into(),
+                rack: self.some(|draw| draw.one_of(&["", "a"]).into()),
             }
             .into(),
             2 => ListOffsetsRequest {
@@ -492,6 +493,7 @@ impl Arbitrary<'_> {
             .into(),
             15 => BrokerRegistrationRequest {
                 previous_broker_epoch: None,
+                rack: self.some(|draw| draw.one_of(&["", "a"]).into()),
                 broker: NodeId(self.one_of(&[0, 4, 9])),
                 incarnation: self.0.below(3),
                 directory: DirectoryId::FIRST,

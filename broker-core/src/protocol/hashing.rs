@@ -6,9 +6,9 @@ use alloc::vec::Vec;
 use core::hash::{Hash, Hasher};
 
 use super::{
-    ApiKey, ApiVersion, ApiVersionsResponse, DescribeConfigsRequest, DescribeConfigsResponse, FetchPartitionResponse,
-    FetchResponse, FindCoordinatorRequest, IncrementalAlterConfigsRequest, InitProducerIdRequest, OffsetFetchResponse,
-    ProduceRequest, ProduceResponse,
+    ApiKey, ApiVersion, ApiVersionsResponse, BrokerRegistrationRequest, DescribeConfigsRequest,
+    DescribeConfigsResponse, FetchPartitionResponse, FetchRequest, FetchResponse, FindCoordinatorRequest,
+    IncrementalAlterConfigsRequest, InitProducerIdRequest, OffsetFetchResponse, ProduceRequest, ProduceResponse,
 };
 
 fn hash_if_set<T: Hash + Default + PartialEq>(field: &T, state: &mut impl Hasher) {
@@ -33,13 +33,15 @@ hash! {
     ProduceRequest { acks, timeout, partitions; transaction }
     FetchPartitionResponse {
         partition, error, high_watermark, last_stable_offset, log_start_offset, diverging_epoch, current_leader, records;
-        aborted_transactions
+        aborted_transactions, preferred_read_replica
     }
     ProduceResponse { partitions; throttle_time_ms }
     FetchResponse { error, session_id, partitions; throttle_time_ms }
     DescribeConfigsRequest { topic; resource }
     DescribeConfigsResponse { settings; broker_configs }
     IncrementalAlterConfigsRequest { topic, replaces_all, changes, validate_only; resource }
+    FetchRequest { replica, metadata, max_wait_ms, min_bytes, max_bytes, isolation, partitions, forgotten; rack }
+    BrokerRegistrationRequest { broker, incarnation, directory, listeners, previous_broker_epoch; rack }
     InitProducerIdRequest { current; transactional_id, transaction_timeout }
     FindCoordinatorRequest { group; key_type }
     OffsetFetchResponse { error, partitions; unstable }

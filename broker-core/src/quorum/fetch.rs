@@ -40,6 +40,7 @@ impl Quorum {
                 max_bytes: MAX_FETCH_BYTES,
             }],
             forgotten: Box::default(),
+            rack: None,
         }
     }
 

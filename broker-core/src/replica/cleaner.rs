@@ -322,6 +322,7 @@ mod tests {
                 max_bytes: 1 << 20,
             }]),
             forgotten: [].into(),
+            rack: None,
         };
         let reply_to = ReplyTo {
             node: NodeId(9),

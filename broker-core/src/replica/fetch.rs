@@ -12,14 +12,15 @@ use crate::protocol::{
     AbortedTransaction, ErrorCode, FetchPartition, FetchPartitionResponse, FetchRequest, FetchResponse,
     FetchingReplica, IsolationLevel, RecordBatch,
 };
+use crate::replica::Replicas;
 use crate::replica::leader::FollowerFetch;
 use crate::replica::partition::Partition;
 use crate::replica::partition_map::PartitionMap;
 use crate::replica::purgatory::ParkedId;
 use crate::replica::reads::{AnswerId, ReadFor};
+use crate::replica::selector::{Selector, trace_redirects};
 use crate::replica::sessions::{High, Said, Session, SessionId};
 use crate::replica::throttles::{OverRate, trace_throttled};
-use crate::replica::{Replicas, led};
 use crate::trace::{self, Event};
 use crate::types::{LeaderEpoch, Offset, TopicPartition};
 
@@ -108,7 +109,7 @@ impl Reader {
 
 /// What there is for a reader at one partition.
 enum News {
-    /// An error or a divergence, which does not wait.
+    /// An error, a divergence or a redirect, which does not wait.
     Urgent,
     /// So many bytes, counted until they are enough.
     Bytes(u64),
@@ -198,7 +199,7 @@ impl Replicas {
             return true;
         };
         let (replica, mut bytes, mut is_enough) = (session.replica, 0, session.is_empty());
-        let reader = Reader::of(session);
+        let (reader, selector) = (Reader::of(session), Selector::of(&self.own, session));
         let is_exceeded = replica.is_some() && self.throttles.is_exceeded(ThrottleSide::Leader, now);
         let over_rate = self.throttles.over_rate(is_exceeded, replica);
         session.settle(|fetch, known| {
@@ -206,8 +207,8 @@ impl Replicas {
                 return false;
             }
             let partition = self.partitions.get(&fetch.partition);
-            match news(partition, fetch, reader, min_bytes - bytes) {
-                News::NoBytes(high) => return known == Some(high) && has_settled(partition, replica),
+            match news(partition, fetch, reader, &selector, min_bytes - bytes) {
+                News::NoBytes(high) => return known == Some(high) && has_settled(partition, replica, &selector),
                 News::Urgent => is_enough = true,
                 News::Bytes(_) if is_withheld(over_rate, fetch.partition, partition) => {}
                 News::Bytes(more) => {
@@ -232,7 +233,8 @@ impl Replicas {
         let over_rate = self.throttles.over_rate(is_exceeded, replica);
         // A throttled response tells the reader nothing, so it must leave the session as it was.
         let before = self.quotas.is_metered(reply_to.connection).then(|| session.clone());
-        let mut found = find(&self.partitions, session, max_bytes, over_rate);
+        let selector = Selector::of(&self.own, session);
+        let mut found = find(&self.partitions, session, &selector, max_bytes, over_rate);
         if let Some(follower) = replica {
             for id in &found.withheld {
                 trace_throttled(ctx, *id, follower.id, ThrottleSide::Leader);
@@ -250,6 +252,9 @@ impl Replicas {
                 0 => charged = Some(size),
                 throttle_time_ms => return self.respond_throttled(ctx, reply_to, (id, before), throttle_time_ms),
             }
+        }
+        if let Some(session) = self.sessions.get(id) {
+            trace_redirects(ctx, reply_to.node, session, &response.partitions);
         }
         response.session_id = self.sessions.answered(id);
         if found.reads.is_empty() {
@@ -367,15 +372,16 @@ impl Replicas {
         let partition = self.partitions.get(&id);
         for session in self.sessions.readers(id) {
             let session = self.sessions.get(*session);
-            let parked = session.and_then(|session| Some((session.parked?, session.wanted(id)?, Reader::of(session))));
-            let Some((parked, fetch, reader)) = parked else {
+            let parked = session.and_then(|session| Some((session.parked?, session.wanted(id)?, session)));
+            let Some((parked, fetch, session)) = parked else {
                 continue;
             };
             let Some(waiting) = self.fetches.get(parked) else {
                 continue;
             };
             // What changed may be nothing to a reader: a high watermark to a follower, a log end to a consumer.
-            match news(partition, fetch, reader, waiting.min_bytes) {
+            let (reader, selector) = (Reader::of(session), Selector::of(&self.own, session));
+            match news(partition, fetch, reader, &selector, waiting.min_bytes) {
                 News::NoBytes(_) => {}
                 // Only a look at the whole session tells whether a throttle withholds them.
                 News::Bytes(_) if self.throttles.lists(ThrottleSide::Leader, id) => {
@@ -423,24 +429,39 @@ impl Replicas {
 }
 
 /// What there is for a reader at one partition.
-fn news(partition: Option<&Partition>, fetch: &FetchPartition, reader: Reader, enough: u64) -> News {
-    let Ok(partition) = led(partition, fetch.current_leader_epoch) else {
+fn news(
+    partition: Option<&Partition>,
+    fetch: &FetchPartition,
+    reader: Reader,
+    selector: &Selector<'_>,
+    enough: u64,
+) -> News {
+    let Ok(partition) = selector.readable(partition, fetch) else {
         return News::Urgent;
     };
+    let no_bytes = || News::NoBytes((partition.high_watermark(), partition.log().log_start_offset()));
+    if selector.preferred_replica(partition, fetch).is_some() {
+        return if partition.quirks().redirect_waits_for_records {
+            no_bytes()
+        } else {
+            News::Urgent
+        };
+    }
     if partition.divergence(fetch).is_some() {
         return News::Urgent;
     }
     let limit = reader.limit(partition);
     match partition.log().readable_bytes(fetch.fetch_offset, limit, enough) {
         Err(_) => News::Urgent,
-        Ok(0) => News::NoBytes((partition.high_watermark(), partition.log().log_start_offset())),
+        Ok(0) => no_bytes(),
         Ok(bytes) => News::Bytes(bytes.min(u64::from(fetch.max_bytes))),
     }
 }
 
 /// Whether nothing but a change brings something new to this reader. A follower outside the ISR may join it at any fetch.
-fn has_settled(partition: Option<&Partition>, replica: Option<FetchingReplica>) -> bool {
-    replica.is_none_or(|replica| partition.is_some_and(|partition| partition.isr().contains(&replica.id)))
+fn has_settled(partition: Option<&Partition>, replica: Option<FetchingReplica>, selector: &Selector<'_>) -> bool {
+    !selector.has_rack()
+        && replica.is_none_or(|replica| partition.is_some_and(|partition| partition.isr().contains(&replica.id)))
 }
 
 fn is_withheld(over_rate: Option<OverRate<'_>>, id: TopicPartition, partition: Option<&Partition>) -> bool {
@@ -453,6 +474,7 @@ fn is_withheld(over_rate: Option<OverRate<'_>>, id: TopicPartition, partition: O
 fn find(
     partitions: &PartitionMap<Partition>,
     session: &mut Session,
+    selector: &Selector<'_>,
     max_bytes: u64,
     over_rate: Option<OverRate<'_>>,
 ) -> Found {
@@ -471,7 +493,7 @@ fn find(
             // The first batch is given whatever its size, or its reader would never get past it (KIP-74).
             is_first: bytes == 0,
         };
-        let (mut answer, mut read) = read_partition(partition, fetch, reader, room)
+        let (mut answer, mut read) = read_partition(partition, fetch, reader, selector, room)
             .unwrap_or_else(|error| (refused(partition, fetch.partition, error), None));
         if is_withheld(over_rate, fetch.partition, partition) && (read.take().is_some() || !answer.records.is_empty()) {
             answer.records.clear();
@@ -482,7 +504,7 @@ fn find(
         bytes += size;
         let is_wrong = !answer.error.is_ok() || answer.diverging_epoch.is_some();
         let high = (answer.high_watermark, answer.log_start_offset);
-        let has_nothing = size == 0 && !is_wrong;
+        let has_nothing = size == 0 && !is_wrong && answer.preferred_read_replica.is_none();
         let now_known = answer.error.is_ok().then_some(high);
         found.reads.extend(read.map(|read| WantedRead {
             read,
@@ -498,8 +520,8 @@ fn find(
             has_records: size > 0,
             // Bytes may be left for which there was no room.
             is_settled: has_nothing
-                && has_settled(partition, replica)
-                && matches!(news(partition, fetch, reader, 1), News::NoBytes(_)),
+                && has_settled(partition, replica, selector)
+                && matches!(news(partition, fetch, reader, selector, 1), News::NoBytes(_)),
         }
     });
     found
@@ -517,9 +539,10 @@ fn read_partition(
     partition: Option<&Partition>,
     fetch: &FetchPartition,
     reader: Reader,
+    selector: &Selector<'_>,
     room: Room,
 ) -> Result<(FetchPartitionResponse, Option<FileRead>), ErrorCode> {
-    let partition = led(partition, fetch.current_leader_epoch)?;
+    let partition = selector.readable(partition, fetch)?;
     let mut answer = FetchPartitionResponse {
         high_watermark: partition.high_watermark(),
         last_stable_offset: partition.last_stable_offset(),
@@ -527,6 +550,10 @@ fn read_partition(
         diverging_epoch: partition.divergence(fetch),
         ..FetchPartitionResponse::error(fetch.partition, ErrorCode::None)
     };
+    if let Some(replica) = selector.preferred_replica(partition, fetch) {
+        (answer.preferred_read_replica, answer.diverging_epoch) = (Some(replica), None);
+        return Ok((answer, None));
+    }
     let is_first = room.is_first && !partition.quirks().oversize_batch_wedges_replication;
     let has_room = room.bytes > 0 || is_first;
     if let Some(end) = answer.diverging_epoch {

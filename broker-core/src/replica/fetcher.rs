@@ -182,6 +182,7 @@ impl Replicas {
                 isolation: IsolationLevel::ReadUncommitted,
                 partitions: contents.partitions,
                 forgotten: contents.forgotten,
+                rack: None,
             };
             fetcher.retry_at = None;
             fetcher.in_flight = Some(InFlight {

@@ -198,6 +198,14 @@ impl Leader {
             .try_fold(Offset(i64::MAX), |least, start| Some(least.min(start?)))
     }
 
+    /// The followers whose logs reach from `offset` or before to `offset` or beyond, each with a key by which the most
+    /// caught-up one is the greatest (Kafka `ReplicaView.comparator`).
+    pub fn followers_with(&self, offset: Offset) -> impl Iterator<Item = (NodeId, impl Ord)> {
+        let covers = move |follower: &&Follower| follower.start <= Some(offset) && Some(offset) <= follower.end;
+        let ranked = |follower: &Follower| (follower.id, (follower.end, follower.caught_up_at, follower.id));
+        self.followers.iter().filter(covers).map(ranked)
+    }
+
     /// Notes for a follower at the log's end what its latest fetch, at `at`, did not have to say again.
     pub fn follower_had_all(&mut self, at: Instant, fetch: FollowerFetch) {
         let follower = self.followers.iter_mut().find(|follower| follower.id == fetch.follower);

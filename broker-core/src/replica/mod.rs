@@ -10,6 +10,7 @@
 //! | `verification` | transaction coordinators | whether a partition is part of a transaction |
 //! | `markers` | transaction coordinators | the end of a transaction |
 //! | `fetch` | consumers and followers | read, wait for records or the disk, answer |
+//! | `selector` | consumers with a rack | which replica they read from |
 //! | `offsets` | consumers | where logs and epochs begin and end |
 //! | `fetcher` | leaders | follow, truncate, append |
 //! | `isr` | the controller | AlterPartition |
@@ -43,6 +44,7 @@ mod quotas;
 mod reads;
 mod record_deletion;
 mod removal;
+mod selector;
 mod sessions;
 mod state;
 #[cfg(test)]
@@ -57,14 +59,14 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
-use crate::config::{BrokerConfig, Quirks, TopicConfig, millis};
+use crate::config::{BrokerConfig, Quirks, ReplicaSelector, TopicConfig, millis};
 use crate::disk::{DiskError, DiskOp, DiskReply, FileName, OpId};
 use crate::log::{Log, LogConfig, LogFiles};
 use crate::machine::{ConnectionId, Context, Instant, RequestId, earliest};
 use crate::protocol::{Codecs, ErrorCode, Response};
 use crate::random::Random;
 use crate::sorted::{SortedMap, SortedSet};
-use crate::types::{BrokerEpoch, LeaderEpoch, NodeId, Offset, TopicId, TopicPartition};
+use crate::types::{BrokerEpoch, LeaderEpoch, NodeId, Offset, RackId, TopicId, TopicPartition};
 
 use checkpoint::Checkpoint;
 use cleaner::Cleaner;
@@ -156,6 +158,9 @@ struct Own {
     lag_time_max: Duration,
     unfenced: SortedMap<NodeId, BrokerEpoch>,
     codecs: Codecs,
+    selector: Option<ReplicaSelector>,
+    /// The racks of the brokers that have one.
+    racks: SortedMap<NodeId, RackId>,
 }
 
 impl Own {
@@ -190,6 +195,8 @@ impl Replicas {
                 lag_time_max: millis(config.replica_lag_time_max_ms),
                 unfenced: SortedMap::new(),
                 codecs: Codecs::NONE,
+                selector: config.replica_selector_class,
+                racks: SortedMap::new(),
             },
             quirks,
             config: config.clone(),

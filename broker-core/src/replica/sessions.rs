@@ -12,7 +12,7 @@ use crate::machine::{ConnectionId, Instant};
 use crate::protocol::{ErrorCode, FetchPartition, FetchRequest, FetchingReplica, IsolationLevel};
 use crate::replica::purgatory::ParkedId;
 use crate::sorted::{SortedMap, SortedSet};
-use crate::types::{Offset, TopicPartition};
+use crate::types::{Offset, RackId, TopicPartition};
 
 /// How long a session has a right to its slot (Kafka `KafkaBroker.MIN_INCREMENTAL_FETCH_SESSION_EVICTION_MS`).
 const MIN_EVICTION: Duration = Duration::from_secs(120);
@@ -39,6 +39,8 @@ pub(super) struct Session {
     pub replica: Option<FetchingReplica>,
     /// That of its latest fetch.
     pub isolation: IsolationLevel,
+    /// The rack of a consumer, as its latest fetch says.
+    pub rack: Option<RackId>,
     /// Whether it outlives its first fetch.
     is_kept: bool,
     /// The number of the next fetch.
@@ -116,13 +118,17 @@ impl Sessions {
                 return Err(ErrorCode::InvalidFetchSessionEpoch);
             }
             session.epoch = metadata.next(id.0).epoch;
-            if session.replica != request.replica || session.isolation != request.isolation {
+            if session.replica != request.replica
+                || session.isolation != request.isolation
+                || session.rack != request.rack
+            {
                 // Another registration of the broker, or another view of the logs: every partition counts again.
                 session.all_is_news();
             }
         }
         session.replica = request.replica;
         session.isolation = request.isolation;
+        session.rack = request.rack;
         session.connection = connection;
         for fetch in request.partitions {
             let partition = fetch.partition;
@@ -150,6 +156,7 @@ impl Sessions {
                 connection,
                 replica: request.replica,
                 isolation: request.isolation,
+                rack: None,
                 is_kept,
                 epoch: 1,
                 created_at: now,

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use crate::config::{Properties, TopicConfig};
 use crate::types::{
-    BrokerEpoch, LeaderEpoch, NodeId, Offset, PartitionEpoch, Reassignment, TopicId, TopicName, TopicPartition,
+    BrokerEpoch, LeaderEpoch, NodeId, Offset, PartitionEpoch, RackId, Reassignment, TopicId, TopicName, TopicPartition,
 };
 
 /// A topic was created.
@@ -72,6 +72,17 @@ pub struct PartitionChanged {
     pub partition_epoch: PartitionEpoch,
     /// Its eligible leader replicas.
     pub elr: Box<[NodeId]>,
+}
+
+/// A broker has registered with a `broker.rack`.
+#[derive(Clone, Debug, Hash)]
+pub struct RackRegistered {
+    /// Of the metadata record.
+    pub offset: Offset,
+    /// The broker.
+    pub broker: NodeId,
+    /// Its rack.
+    pub rack: RackId,
 }
 
 /// A broker was registered, fenced or unfenced.

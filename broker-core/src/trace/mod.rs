@@ -41,14 +41,14 @@ pub use log::{
     LogWentOffline, ProducerState, ReplicaRole, SegmentBegun, SegmentCleaned, StartCause, Truncated, TruncationCause,
 };
 pub use metadata::{
-    BrokerChanged, BrokerUnregistered, PartitionChanged, PartitionReassigning, TopicConfigured, TopicCreated,
-    TopicDeleted,
+    BrokerChanged, BrokerUnregistered, PartitionChanged, PartitionReassigning, RackRegistered, TopicConfigured,
+    TopicCreated, TopicDeleted,
 };
 pub use quorum::{MetadataApplied, QuorumRole, QuorumRoleChanged, VoteGranted, VoteRecovered, VoteStored};
 pub use quota::{BrokerConfigured, ClientThrottled, QuotaChanged, ReplicaThrottled};
 pub use replication::{
-    BecameFollower, BecameLeader, FetchServed, FollowerFetched, HighWatermarkChanged, IsrChanged, IsrProposalRejected,
-    IsrProposed, OffsetListed, ProduceAnswered, RecordsDeleted, ReplicaRemoved,
+    BecameFollower, BecameLeader, FetchRedirected, FetchServed, FollowerFetched, HighWatermarkChanged, IsrChanged,
+    IsrProposalRejected, IsrProposed, OffsetListed, ProduceAnswered, RecordsDeleted, ReplicaRemoved,
 };
 pub use transaction::{
     LastStableOffsetChanged, StableRead, TransactionCause, TransactionChanged, TransactionEntry, TransactionPhase,
@@ -142,6 +142,10 @@ pub enum Event {
     PartitionReassigning(PartitionReassigning),
     ReplicaRemoved(ReplicaRemoved),
     BrokerUnregistered(BrokerUnregistered),
+
+    // ---- racks
+    RackRegistered(RackRegistered),
+    FetchRedirected(FetchRedirected),
 }
 
 // Facts are moved by value.

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use super::{LogState, ReplicaRole, StableRead};
 use crate::protocol::{Acks, ErrorCode, IsolationLevel, OffsetSpec};
-use crate::types::{BrokerEpoch, LeaderEpoch, NodeId, Offset, PartitionEpoch, Timestamp, TopicPartition};
+use crate::types::{BrokerEpoch, LeaderEpoch, NodeId, Offset, PartitionEpoch, RackId, Timestamp, TopicPartition};
 
 /// The replica leads from now on.
 #[derive(Clone, Debug, Hash)]
@@ -167,7 +167,22 @@ pub struct RecordsDeleted {
     pub low_watermark: Offset,
 }
 
-/// A leader gave records to a consumer: all in `from..to`.
+/// A replica told a consumer to fetch from another one (KIP-392).
+#[derive(Clone, Debug, Hash)]
+pub struct FetchRedirected {
+    /// The partition.
+    pub partition: TopicPartition,
+    /// The consumer.
+    pub reader: NodeId,
+    /// The rack that the consumer named.
+    pub rack: RackId,
+    /// The offset asked for.
+    pub fetch_offset: Offset,
+    /// The preferred read replica.
+    pub to: NodeId,
+}
+
+/// A replica gave records to a consumer: all in `from..to`.
 #[derive(Clone, Debug)]
 pub struct FetchServed {
     /// The partition.
@@ -178,7 +193,7 @@ pub struct FetchServed {
     pub from: Offset,
     /// One past the last record given.
     pub to: Offset,
-    /// The leader's high watermark.
+    /// The replica's high watermark.
     pub high_watermark: Offset,
     /// The leader's epoch.
     pub leader_epoch: LeaderEpoch,

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use broker_core::config::BrokerConfigs;
 use broker_core::random::Random;
 use broker_core::trace::{Event, PartitionChanged};
-use broker_core::types::{Offset, TopicId, TopicName, TopicPartition};
+use broker_core::types::{NodeId, Offset, RackId, TopicId, TopicName, TopicPartition};
 
 /// Every topic that any node has learned of. A broker that lags still refuses an id that it does not know.
 #[derive(Default, Debug)]
@@ -19,6 +19,8 @@ pub struct Catalog {
     /// The dynamic configs of brokers, as of `configured_at` in the metadata log.
     pub(crate) broker_configs: BrokerConfigs,
     configured_at: Option<Offset>,
+    /// The racks of the brokers that have registered with one.
+    racks: BTreeMap<NodeId, RackId>,
 }
 
 impl Catalog {
@@ -44,6 +46,7 @@ impl Catalog {
                 self.configured_at = Some(fact.offset);
                 self.broker_configs.set(fact.broker, fact.configs.clone());
             }
+            Event::RackRegistered(fact) => _ = self.racks.insert(fact.broker, fact.rack.clone()),
             Event::TopicDeleted(fact) => self.ids.retain(|_, id| *id != fact.topic),
             Event::PartitionChanged(fact) => {
                 if let Some((_, count)) = self.topics.get_mut(&fact.partition.topic) {
@@ -73,6 +76,11 @@ impl Catalog {
     /// The name of the topic, unless it was deleted.
     pub(crate) fn current_name(&self, id: TopicId) -> Option<&TopicName> {
         self.name(id).filter(|name| self.id(&name.0) == Some(id))
+    }
+
+    /// The `broker.rack` of a broker.
+    pub(crate) fn rack(&self, broker: NodeId) -> Option<&RackId> {
+        self.racks.get(&broker)
     }
 
     /// The topics that exist.

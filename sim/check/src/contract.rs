@@ -77,7 +77,7 @@ impl Contract {
                 dedicated => dedicated,
             } as usize,
             // A commit takes several round trips and syncs, and the slowest of many messages takes a multiple of the mean.
-            round_trips: cluster.network.latency_mean * 40 + cluster.hardware.fsync * 10,
+            round_trips: cluster.farthest_latency() * 40 + cluster.hardware.fsync * 10,
             duration: scenario.duration,
             settle: scenario.settle,
             topics: topics.collect(),

@@ -90,6 +90,8 @@ rules! {
     fetch_fencing: replication::requests::FetchFencing,
     acks_all: replication::requests::AcksAll,
     flush_before_ack: replication::requests::FlushBeforeAck,
+    rack_placement: replication::racks::RackPlacement,
+    redirects: replication::racks::Redirects,
     prompt_commits: replication::progress::PromptCommits,
     leader_progress: replication::progress::LeaderProgress,
     isr_shrinking: replication::progress::IsrShrinking,

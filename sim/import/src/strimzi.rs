@@ -10,7 +10,7 @@ use super::source::{Found, Settings, Size, Source, count};
 use super::yaml::Node;
 
 const NOT_MODELLED: [(&str, &str); 4] = [
-    ("spec.kafka.rack", "Trial has no racks"),
+    ("spec.kafka.rack", "name the `zones` in `[cluster]` instead"),
     (
         "spec.kafka.quotas",
         "a trial cannot run quota plugins; Kafka's own quotas go in `[[quotas]]`",

@@ -62,11 +62,12 @@ pub fn length(fault: &PlannedFault) -> Option<Duration> {
 /// The most nodes that are affected at once. As for the nemesis, a fault with a trigger counts from its time on.
 fn peak(scenario: &Scenario, plan: &[PlannedFault]) -> u32 {
     let servers = scenario.cluster.brokers + scenario.cluster.dedicated_controllers;
+    let surroundings = scenario.surroundings(&[]);
     let span = |planned: &PlannedFault| {
         let until = planned.until.filter(|_| planned.occasions.when.is_none());
         (
             planned.at..=until.unwrap_or(Duration::MAX),
-            planned.fault.affects(servers).0,
+            surroundings.affected_by(&planned.fault, servers).0,
         )
     };
     let spans: Vec<_> = plan.iter().map(span).collect();

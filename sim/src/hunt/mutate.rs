@@ -143,7 +143,9 @@ fn retargeted(case: &Scenario, planned: &PlannedFault, node: &str) -> Option<Pla
     let new = match old {
         Target::Client(client) => (table(client)? == table(node)?).then(|| format!("client {node}"))?,
         Target::ControllerNode(_) => node.starts_with("controller ").then(|| node.to_owned())?,
-        Target::Controller | Target::StandbyController | Target::All | Target::Several(_) => return None,
+        Target::Controller | Target::StandbyController | Target::All | Target::Several(_) | Target::Zone(_) => {
+            return None;
+        }
         _ => node.starts_with("broker ").then(|| node.to_owned())?,
     };
     // Every kind of fault can be written and read, and has no other way to change its target.

@@ -15,8 +15,8 @@ use reports::record::{
 };
 
 use crate::history::{
-    At, Entry, Environment, Observer, PolledRecord, ProcessEnded, SendFailed, SendUnknown, SendsOk, SimTime, Sought,
-    Uid, What,
+    At, Entry, Environment, Link, Observer, PolledRecord, ProcessEnded, SendFailed, SendUnknown, SendsOk, SimTime,
+    Sought, Traffic, Uid, What,
 };
 use crate::scenario::measures::Quantity;
 
@@ -29,6 +29,7 @@ mod steps;
 mod times;
 mod transactions;
 mod work;
+mod zones;
 
 use groups::Groups;
 pub use measured::Length;
@@ -47,6 +48,8 @@ pub struct Metrics {
     /// Index into `groups`.
     clients: SortedMap<NodeId, usize>,
     names: SortedMap<NodeId, String>,
+    /// The zone of each node that is in one.
+    zones: SortedMap<NodeId, String>,
     topics: SortedMap<TopicId, TopicName>,
     work: Work,
     /// What is committed in each data partition.
@@ -148,6 +151,7 @@ impl Metrics {
             clients: clients.into_iter().map(|(node, name)| (node, index(name))).collect(),
             groups,
             names: SortedMap::new(),
+            zones: SortedMap::new(),
             topics: SortedMap::new(),
             work: Work::default(),
             committed: SortedMap::new(),
@@ -287,6 +291,10 @@ impl fmt::Display for PartitionName {
 }
 
 impl Observer for Metrics {
+    fn traffic(&mut self, at: At, link: Link, traffic: Traffic<'_>) {
+        self.count_cross_zone(at, link, traffic);
+    }
+
     fn stored(&mut self, at: At, node: NodeId, bytes: u64, segments: u64) {
         let bucket = self.bucket_at(at.time);
         let stored = self.disks.entry(node).or_default();

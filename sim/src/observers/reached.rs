@@ -152,6 +152,9 @@ facts! {
     Event::TxnOffsetCommitted(_) => "an offset was added to a transaction",
     Event::TxnOffsetApplied(_) => "a transaction committed an offset",
     Event::LastStableOffsetChanged(_) => "a transaction held back a last stable offset",
+
+    Event::RackRegistered(_) => "a broker registered with a rack",
+    Event::FetchRedirected(_) => "a consumer was sent to a follower",
 }
 
 fn has_open_transaction(log: &LogState) -> bool {

@@ -82,6 +82,9 @@ impl Observer for FromWire {
             let number = self.server_links.partition_point(|number| *number < link.number);
             return self.observers.traffic(at, Link { number, ..link }, traffic);
         }
+        if let Some(metrics) = &mut self.observers.metrics {
+            metrics.count_cross_zone(at, link, traffic);
+        }
         if let Some(timeline) = &mut self.observers.timeline {
             timeline.traffic(at, link, traffic);
         }

@@ -314,6 +314,10 @@ fn conclude(
 fn observers(scenario: &Scenario, own: Own<'_>, names: SortedMap<NodeId, String>, wanted: Wanted<'_>) -> FanOut {
     let clients = clients(&names);
     let has_series = wanted.record || !scenario.measures.is_empty();
+    let zones = names
+        .iter()
+        .filter_map(|(node, name)| Some((*node, scenario.zone_of(name)?.to_owned())));
+    let zones = zones.collect();
     FanOut {
         checks: standard_checks(scenario, own.programs, &names),
         timer: Timer::new(SimTime::after(scenario.warm_up), clients.clone(), has_series),
@@ -322,7 +326,11 @@ fn observers(scenario: &Scenario, own: Own<'_>, names: SortedMap<NodeId, String>
         reached: wanted.reached.then(Reached::default),
         timeline: (wanted.record && wanted.timeline)
             .then(|| Recorder::new(names.clone(), !scenario.is_judged_from_wire())),
-        metrics: has_series.then(|| Metrics::new(Metrics::BUCKET, clients).with_names(names)),
+        metrics: has_series.then(|| {
+            Metrics::new(Metrics::BUCKET, clients)
+                .with_names(names)
+                .with_zones(zones)
+        }),
         journey: None,
     }
 }

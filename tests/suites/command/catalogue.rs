@@ -229,11 +229,11 @@ fn init_writes_a_scenario_that_passes(place: &Place) {
 fn init_takes_real_settings(place: &Place) {
     let node = "process.roles=broker,controller\ncontroller.quorum.voters=1@localhost:9093\n";
     place.write("server.properties", node);
-    place.write("app.conf", "acks=1\nclient.rack=a\nsasl.password=hunter2\n");
+    place.write("app.conf", "acks=1\nqueuing.strategy=lifo\nsasl.password=hunter2\n");
     let from = "--from server.properties --from producer=app.conf";
     let said = place.trial(&format!("init {from}")).ended(0);
     assert!(said.out.contains("app.conf: a librdkafka producer"), "{}", said.out);
-    assert!(said.err.contains("warning: app.conf:2: left out `client.rack`"));
+    assert!(said.err.contains("warning: app.conf:2: left out `queuing.strategy`"));
     let scenario = fs::read_to_string(place.0.join("scenario.toml")).expect("the scenario");
     assert!(![said.out, said.err, scenario].concat().contains("hunter2"));
 

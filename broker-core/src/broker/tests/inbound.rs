@@ -113,6 +113,7 @@ fn what_comes_behind_a_fetch_or_a_join_waits_for_its_answer() {
         }]
         .into(),
         forgotten: [].into(),
+        rack: None,
     };
     let lonely = JoinGroupRequest {
         group: GroupId::from("workers"),

@@ -165,5 +165,6 @@ fn fetch_of_records(partition: TopicPartition, from: i64) -> FetchRequest {
         }]
         .into(),
         forgotten: [].into(),
+        rack: None,
     }
 }

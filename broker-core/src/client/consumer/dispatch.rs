@@ -31,6 +31,9 @@ impl Consumer {
         if let (node, Channel::Coordinator) = lost.peer {
             self.step(now, |session, step| session.coordinator_lost(step, node));
         }
+        if let (node, Channel::Client) = lost.peer {
+            self.read_replica_lost(node);
+        }
         for asked in lost.requests {
             self.replied(now, asked, Reply::Lost(lost.error));
         }
@@ -100,7 +103,7 @@ impl Consumer {
             Fetched::Partitions(partitions) => {
                 for partition in partitions {
                     if let Some(place) = self.assigned.awaiting(partition.partition, from) {
-                        self.fetched(now, place, partition);
+                        self.fetched(now, place, from, partition);
                     }
                 }
             }
@@ -112,7 +115,7 @@ impl Consumer {
         }
     }
 
-    fn fetched(&mut self, now: Instant, place: usize, mut answer: FetchPartitionResponse) {
+    fn fetched(&mut self, now: Instant, place: usize, from: NodeId, mut answer: FetchPartitionResponse) {
         if let Some(leader) = answer.current_leader
             && self.metadata.learn_leader(answer.partition, leader)
         {
@@ -121,6 +124,14 @@ impl Consumer {
             if !answer.error.is_ok() || self.assigned.at(place).stage() != Stage::Fetch {
                 return;
             }
+        }
+        if self.is_refused_by_follower(place, from, &answer) {
+            // The leader may well have the offset, so the position stays.
+            self.assigned.at_mut(place).read_replica = None;
+            return self.back_off(now, place);
+        }
+        if let Some(replica) = answer.preferred_read_replica.filter(|_| answer.error.is_ok()) {
+            self.prefer_read_replica(now, place, replica);
         }
         // The batches before a corrupt one are delivered, so that it comes first in the next fetch.
         if let Some(corrupt) = answer.records.iter().position(|batch| !batch.is_intact()) {
@@ -145,6 +156,7 @@ impl Consumer {
         match outcome {
             Outcome::Done(change) => self.announce(change),
             Outcome::Failed => {
+                self.assigned.at_mut(place).read_replica = None;
                 self.metadata.request_update();
                 if self.quirks.reset_on_transient_error && self.assigned.at(place).stage() == Stage::Fetch {
                     let policy = self.config.auto_offset_reset;

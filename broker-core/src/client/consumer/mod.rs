@@ -27,6 +27,7 @@ mod offset_fetcher;
 mod offsets;
 mod output;
 mod pump;
+mod read_replicas;
 mod session;
 mod step;
 

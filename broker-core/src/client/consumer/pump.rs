@@ -19,6 +19,7 @@ impl Consumer {
             self.close_connections(now);
             self.pump_group(now);
         }
+        self.expire_read_replicas(now);
         self.ask_for_metadata(now);
         self.ask_leaders(now);
         self.send_fetches(now);

@@ -222,6 +222,7 @@ impl Cell {
             directory,
             listeners: Listeners::default(),
             previous_broker_epoch,
+            rack: None,
         };
         match self.ask(request) {
             Response::BrokerRegistration(body) => body,

@@ -21,6 +21,7 @@ fn every_request() -> Vec<Request> {
             incarnation: 1,
             directory: DirectoryId::FIRST,
             previous_broker_epoch: None,
+            rack: None,
             listeners: Listeners::default(),
         }
         .into(),
@@ -135,6 +136,7 @@ fn replies_wait_for_the_commit_in_order() {
         incarnation: 5,
         directory: DirectoryId::FIRST,
         previous_broker_epoch: None,
+        rack: None,
         listeners: Listeners::default(),
     });
     // Asked again: no record, but the answer speaks of one that is not committed.
@@ -143,6 +145,7 @@ fn replies_wait_for_the_commit_in_order() {
         incarnation: 5,
         directory: DirectoryId::FIRST,
         previous_broker_epoch: None,
+        rack: None,
         listeners: Listeners::default(),
     });
     assert!(cell.answers.is_empty());

@@ -6,7 +6,8 @@ use core::ops::RangeInclusive;
 use crate::protocol::ErrorCode;
 use crate::protocol::declaration::{Api, Route};
 use crate::types::{
-    BrokerEpoch, DirectoryId, LeaderEpoch, Listeners, NodeId, Offset, PartitionEpoch, ProducerId, TopicPartition,
+    BrokerEpoch, DirectoryId, LeaderEpoch, Listeners, NodeId, Offset, PartitionEpoch, ProducerId, RackId,
+    TopicPartition,
 };
 
 /// A block of producer ids, please.
@@ -49,7 +50,7 @@ impl Api for AllocateProducerIdsRequest {
 }
 
 /// A broker joins.
-#[derive(Clone, Debug, Hash)]
+#[derive(Clone, Debug)]
 pub struct BrokerRegistrationRequest {
     /// The broker.
     pub broker: NodeId,
@@ -61,6 +62,8 @@ pub struct BrokerRegistrationRequest {
     pub listeners: Listeners,
     /// The registration in which it last shut down cleanly (KIP-966).
     pub previous_broker_epoch: Option<BrokerEpoch>,
+    /// Its `broker.rack`.
+    pub rack: Option<RackId>,
 }
 
 /// The answer to a [`BrokerRegistrationRequest`].

@@ -8,7 +8,8 @@ use crate::config::IsolationLevel;
 use crate::protocol::declaration::{Api, Route};
 use crate::protocol::{AbortedTransaction, ErrorCode, RecordBatch};
 use crate::types::{
-    BrokerEpoch, DirectoryId, EpochEndOffset, LeaderEpoch, LeaderIdAndEpoch, NodeId, Offset, Timestamp, TopicPartition,
+    BrokerEpoch, DirectoryId, EpochEndOffset, LeaderEpoch, LeaderIdAndEpoch, NodeId, Offset, RackId, Timestamp,
+    TopicPartition,
 };
 
 /// Who fetches, if it is a replica.
@@ -68,7 +69,7 @@ impl FetchMetadata {
 }
 
 /// Read from some partitions.
-#[derive(Clone, Debug, Hash)]
+#[derive(Clone, Debug)]
 pub struct FetchRequest {
     /// The replica that fetches; `None` for consumers.
     pub replica: Option<FetchingReplica>,
@@ -86,6 +87,8 @@ pub struct FetchRequest {
     pub partitions: Vec<FetchPartition>,
     /// What a session does not read any more.
     pub forgotten: Box<[TopicPartition]>,
+    /// The rack of a consumer that can fetch from followers (KIP-392). Without one, only the leader serves it.
+    pub rack: Option<RackId>,
 }
 
 /// From where to read in one partition.
@@ -183,6 +186,8 @@ pub struct FetchPartitionResponse {
     pub records: Vec<RecordBatch>,
     /// For a `read_committed` reader: the transactions whose records it must skip.
     pub aborted_transactions: Box<[AbortedTransaction]>,
+    /// The follower that a consumer should fetch from instead (KIP-392); then there are no records.
+    pub preferred_read_replica: Option<NodeId>,
 }
 
 impl FetchPartitionResponse {
@@ -199,6 +204,7 @@ impl FetchPartitionResponse {
             current_leader: None,
             records: Vec::new(),
             aborted_transactions: Box::default(),
+            preferred_read_replica: None,
         }
     }
 }

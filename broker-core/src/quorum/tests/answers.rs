@@ -56,6 +56,7 @@ fn fetch_request(replica: NodeId, epoch: i32, offset: i64, last_epoch: i32) -> F
             max_bytes: 1_000_000,
         }],
         forgotten: [].into(),
+        rack: None,
     }
 }
 

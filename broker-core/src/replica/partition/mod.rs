@@ -142,6 +142,11 @@ impl Partition {
         &self.state.isr
     }
 
+    /// What it knows of its followers; `None` if it follows.
+    pub(super) fn as_leader(&self) -> Option<&Leader> {
+        self.leader.as_ref()
+    }
+
     /// Where the epoch of this leader begins; `None` if it follows.
     pub fn epoch_start_offset(&self) -> Option<Offset> {
         self.leader.as_ref().map(Leader::epoch_start_offset)

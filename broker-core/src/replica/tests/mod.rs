@@ -1,6 +1,7 @@
 //! Replicas without a world, driven by scripts.
 
 mod offsets;
+mod selector;
 mod sessions;
 mod stories;
 mod transactions;

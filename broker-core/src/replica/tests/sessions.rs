@@ -142,6 +142,7 @@ impl Bench {
             isolation: IsolationLevel::ReadUncommitted,
             partitions: wanted.iter().map(of).collect(),
             forgotten: forgotten.iter().map(|partition| tp(*partition)).collect(),
+            rack: None,
         };
         let reply_to = self.reply_to(reader);
         self.with(|replicas, ctx| replicas.on_fetch(ctx, reply_to, request));

@@ -108,6 +108,7 @@ impl Alone {
                 max_bytes: 1 << 20,
             }],
             forgotten: [].into(),
+            rack: None,
         };
         fetched(
             self.call(|replicas, ctx| replicas.on_fetch(ctx, Alone::reply_to(), request))

@@ -47,7 +47,12 @@ impl<'a> Sources<'a> {
             cx,
             dynamic,
             broker,
-            file: values(cx.config),
+            file: values(&BrokerConfig {
+                broker_rack: broker
+                    .and_then(|broker| cx.catalog.rack(broker))
+                    .map(ToString::to_string),
+                ..cx.config.clone()
+            }),
             built_in: values(&BrokerConfig::default()),
         }
     }

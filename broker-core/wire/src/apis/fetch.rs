@@ -12,10 +12,12 @@ use kafka_protocol::messages::fetch_response::{
 use kafka_protocol::messages::list_offsets_response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse};
 use kafka_protocol::messages::offset_for_leader_epoch_response::{self as epochs, OffsetForLeaderTopicResult};
 
-use super::convert::{Layout, broker_id, by_name, by_topic, epoch, topic_id, unsigned, uuid};
+use super::convert::{Layout, broker_id, by_name, by_topic, epoch, text, topic_id, unsigned, uuid};
 use super::offsets_topic;
 use crate::plan::{Call, Context, MAX_KEYS, Plan, Refusal};
 
+/// The first version of Fetch that a follower serves (KIP-392).
+const WITH_RACK: i16 = 11;
 /// The first version of Fetch with topic ids.
 const BY_ID: i16 = 13;
 
@@ -74,6 +76,7 @@ pub(super) fn fetch(cx: Context<'_>, call: Call, request: kafka::FetchRequest) -
         metadata.epoch = FetchMetadata::NONE.epoch;
     }
     let isolation = isolation(request.isolation_level);
+    let uses_racks = !request.rack_id.is_empty() || cx.config.replica_selector_class.is_some();
     let request = core::FetchRequest {
         replica: None,
         metadata,
@@ -88,6 +91,7 @@ pub(super) fn fetch(cx: Context<'_>, call: Call, request: kafka::FetchRequest) -
         isolation,
         partitions,
         forgotten: forgotten.collect(),
+        rack: (call.version >= WITH_RACK && uses_racks).then(|| request.rack_id.as_str().into()),
     };
     Plan::ask(request, move |cx, mut answer: core::FetchResponse| {
         for read in answer.partitions.iter_mut().filter(|read| !read.error.is_ok()) {
@@ -109,6 +113,7 @@ pub(super) fn fetch(cx: Context<'_>, call: Call, request: kafka::FetchRequest) -
                 .with_node_id(broker_id(leader))
                 .with_host(host)
                 .with_port(port)
+                .with_rack(cx.catalog.rack(leader).map(text))
         });
         let read = answer
             .partitions
@@ -172,6 +177,7 @@ fn fetched(call: Call, isolation: IsolationLevel, read: &core::FetchPartitionRes
         .with_current_leader(leader.unwrap_or_default())
         .with_diverging_epoch(diverging.unwrap_or_default())
         .with_aborted_transactions((isolation == IsolationLevel::ReadCommitted).then(|| aborted.collect()))
+        .with_preferred_read_replica(broker_id(read.preferred_read_replica))
         .with_records(Some(records))
 }
 

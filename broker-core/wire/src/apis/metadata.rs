@@ -62,6 +62,7 @@ pub(super) fn metadata(cx: Context<'_>, call: Call, asked: kafka::MetadataReques
                 .with_node_id(broker_id(*broker))
                 .with_host(host)
                 .with_port(port)
+                .with_rack(cx.catalog.rack(*broker).map(text))
         });
         let topics = answer.topics.iter().map(|topic| {
             let partitions = topic.partitions.iter().map(|partition| {
@@ -121,7 +122,10 @@ pub(super) fn describe_cluster(
             let brokers = all.filter(|(_, is_fenced)| !is_fenced || asked.include_fenced_brokers);
             let brokers = brokers.map(|(broker, is_fenced)| {
                 let (host, port) = cx.address(broker);
-                let broker = DescribeClusterBroker::default().with_broker_id(broker_id(broker));
+                let rack = cx.catalog.rack(broker).map(text);
+                let broker = DescribeClusterBroker::default()
+                    .with_rack(rack)
+                    .with_broker_id(broker_id(broker));
                 broker.with_host(host).with_port(port).with_is_fenced(is_fenced)
             });
             kafka::DescribeClusterResponse::default()

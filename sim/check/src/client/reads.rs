@@ -1,4 +1,4 @@
-//! A leader shows consumers only what is committed, and all of it.
+//! A replica shows consumers only what is committed, and a leader all of it.
 
 use broker_core::protocol::{IsolationLevel, OffsetSpec};
 use broker_core::trace::{Event, FetchServed, OffsetListed};
@@ -35,7 +35,12 @@ fn fetch_served(scene: &mut Scene<'_>, model: &Model, fact: &FetchServed) {
     };
     let limit = fact.high_watermark.min(partition.ledger.ever_end);
     if fact.to > limit {
-        let (node, shape) = (scene.name(), "a leader served records above the high watermark");
+        let is_follower = |slot| partition.replica(slot).leading.is_none();
+        let shape = match partition.slot_of(scene.node).is_some_and(is_follower) {
+            true => "a follower served records above the high watermark",
+            false => "a leader served records above the high watermark",
+        };
+        let node = scene.name();
         scene.violation(Check::UncommittedRead, shape, &partition.notes, || {
             format!(
                 "{node} served {} up to offset {}, but the high watermark is {limit}",

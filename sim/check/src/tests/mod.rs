@@ -17,6 +17,7 @@ mod lookalikes;
 mod mutation;
 mod omissions;
 mod outages;
+mod racks;
 mod readers;
 mod reassignments;
 mod retention;

@@ -422,6 +422,9 @@ pub fn scenario(contract: Contract) -> Scenario {
                 fsync: ms,
                 ..Hardware::default()
             },
+            zones: Vec::new(),
+            is_rack_aware: true,
+            zone_latency: Duration::ZERO,
             network: Network {
                 latency_min: ms,
                 latency_mean: ms,
@@ -429,6 +432,7 @@ pub fn scenario(contract: Contract) -> Scenario {
         },
         topics: topics.map(|name| topic(name, contract)).collect(),
         producers: vec![ProducerGroup {
+            zone: None,
             value: None,
             values: Vec::new(),
             values_file: None,
@@ -469,6 +473,7 @@ pub fn scenario(contract: Contract) -> Scenario {
         consumers: vec![
             ConsumerGroup {
                 name: "c".to_owned(),
+                zone: None,
                 count: 1,
                 topic: "orders".to_owned(),
                 processing: Duration::ZERO,
@@ -550,6 +555,7 @@ fn workers(work: Work, name: &str, group: &str) -> WorkerGroup {
     WorkerGroup {
         name: name.to_owned(),
         count: 2,
+        zone: None,
         group: group.to_owned(),
         topics: vec!["orders".to_owned()],
         pattern: None,

@@ -119,7 +119,10 @@ fn is_fruitless(now: SimTime, exchange: &Exchange, response: &Response) -> bool 
                     .partitions
                     .iter()
                     .all(|of| of.error.is_ok() && of.diverging_epoch.is_none());
-            answer.partitions.iter().all(|of| of.records.is_empty())
+            answer
+                .partitions
+                .iter()
+                .all(|of| of.records.is_empty() && of.preferred_read_replica.is_none())
                 && !is_news
                 && answer.throttle_time_ms == 0
                 && fetch.min_bytes > 0

@@ -20,7 +20,7 @@ impl Caught {
 }
 
 /// Every quirk. `trial quirks` plants each in its story, and sees its check violated.
-pub const CAUGHT: [Caught; 61] = [
+pub const CAUGHT: [Caught; 65] = [
     caught("truncate-to-high-watermark", Check::R11),
     caught("epoch-end-next-larger", Check::R10),
     caught("fetch-epoch-unfenced", Check::R12),
@@ -38,6 +38,10 @@ pub const CAUGHT: [Caught; 61] = [
     caught("topic-recreate-confusion", Check::ReplicaDivergence),
     caught("oversize-batch-wedges-replication", Check::L8),
     caught("hot-partition-isr-flap", Check::L4),
+    caught("redirect-outside-isr", Check::WrongAnswer),
+    caught("redirect-waits-for-records", Check::LateResponse),
+    caught("follower-redirects", Check::WrongAnswer),
+    caught("offline-read-replica-kept", Check::StalledConsumer),
     caught("vote-not-persisted", Check::Q1),
     caught("commit-prior-epoch-entry", Check::Q7),
     caught("quorum-ack-before-fsync", Check::Q8),

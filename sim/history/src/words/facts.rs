@@ -147,6 +147,13 @@ impl Words<'_> {
                     false => format!("served no records of {log} to {reader}"),
                 }
             }
+            Event::FetchRedirected(fact) => format!(
+                "told {} in rack {} to fetch {} from {}",
+                self.0.node(fact.reader),
+                fact.rack,
+                partition(fact.partition),
+                self.0.node(fact.to)
+            ),
             Event::OffsetListed(fact) => format!(
                 "answered ListOffsets for {} ({}) with offset {}",
                 partition(fact.partition),
@@ -214,6 +221,11 @@ impl Words<'_> {
             Event::BrokerUnregistered(fact) => {
                 format!("applied metadata: {} is unregistered", self.0.node(fact.broker))
             }
+            Event::RackRegistered(fact) => format!(
+                "applied metadata: {} is in rack {}",
+                self.0.node(fact.broker),
+                fact.rack
+            ),
             Event::BrokerChanged(fact) => format!(
                 "applied metadata: {} is {}",
                 self.0.node(fact.broker),

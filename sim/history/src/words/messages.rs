@@ -369,6 +369,9 @@ fn ending(result: TransactionResult) -> &'static str {
 }
 
 fn fetched(response: &FetchPartitionResponse) -> String {
+    if let Some(replica) = response.preferred_read_replica {
+        return format!("has the preferred read replica {replica}");
+    }
     if let Some(diverging) = response.diverging_epoch {
         return format!(
             "diverges: leader epoch {} ends at {}",

@@ -94,6 +94,7 @@ fn requests_and_responses_name_their_api_and_error() {
             max_bytes: 1 << 20,
         }],
         forgotten: [orders(1)].into(),
+        rack: None,
     });
     let (connection, id) = (ConnectionId::Outbound(1), RequestId(9));
     assert_eq!(

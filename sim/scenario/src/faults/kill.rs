@@ -50,6 +50,15 @@ pub const ENTRY: Entry = Entry {
                 Some(Kill(Target::TransactionCoordinatorOf(id)).into())
             },
         },
+        Drawn {
+            weight: weight(
+                "kill_zone",
+                "0",
+                "kill all nodes of a zone for a while, within `max_concurrent`",
+            ),
+            of: Victims::Nodes,
+            draw: |draw| Some(Kill(draw.zone()?).into()),
+        },
     ],
 };
 

@@ -21,6 +21,7 @@ mod slowed;
 mod surroundings;
 pub mod target;
 pub mod trigger;
+mod zones;
 
 pub mod add_brokers;
 pub mod alter_config;
@@ -36,6 +37,7 @@ pub mod drop;
 pub mod hold;
 pub mod kill;
 pub mod link;
+pub mod load_balancer;
 pub mod omit_topic;
 pub mod one_way;
 pub mod partition;

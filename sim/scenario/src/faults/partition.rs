@@ -36,6 +36,15 @@ pub const ENTRY: Entry = Entry {
                 Some(Partition(vec![vec![other], vec![free]]).into())
             },
         },
+        Drawn {
+            weight: weight(
+                "isolate_zone",
+                "0",
+                "isolate a zone from the other nodes, within `max_concurrent`",
+            ),
+            of: Victims::Nodes,
+            draw: |draw| Some(Partition(vec![vec![draw.zone()?]]).into()),
+        },
     ],
 };
 

@@ -43,6 +43,15 @@ pub const ENTRY: Entry = Entry {
             of: Victims::Nodes,
             draw: |_| Some(PowerLoss(Target::All).into()),
         },
+        Drawn {
+            weight: weight(
+                "power_loss_of_zone",
+                "0",
+                "cut the power of all nodes of a zone, within `max_concurrent`",
+            ),
+            of: Victims::Nodes,
+            draw: |draw| Some(PowerLoss(draw.zone()?).into()),
+        },
     ],
 };
 

@@ -1,5 +1,7 @@
 //! What a world can do for faults.
 
+use core::time::Duration;
+
 use broker_core::config::{ByteRates, ConfigChange, QuotaEntity, QuotaKind};
 use broker_core::disk::DiskError;
 use broker_core::protocol::{ApiKey, Response};
@@ -93,6 +95,11 @@ pub trait Primitives {
     fn filter(&mut self, filter: Box<dyn Filter>);
     /// Ends the filters of this fault: what they hold is sent.
     fn end_filters(&mut self);
+
+    /// The connections that these nodes open pass a load balancer, which forgets those that are idle for longer than this.
+    fn add_load_balancer(&mut self, _clients: Vec<Node>, _idle_timeout: Duration) {}
+    /// Removes the load balancer of this fault. The connections that it has forgotten are reset.
+    fn remove_load_balancer(&mut self) {}
 
     // ---- programs and what they call
 

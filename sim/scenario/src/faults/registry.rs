@@ -39,6 +39,7 @@ pub const REGISTRY: &[&Entry] = &[
     &super::cancel_reassignment::ENTRY,
     &super::quota::ENTRY,
     &super::throttle_replication::ENTRY,
+    &super::load_balancer::ENTRY,
 ];
 
 /// The keys that say what a fault does.

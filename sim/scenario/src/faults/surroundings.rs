@@ -21,6 +21,8 @@ pub struct Surroundings {
     pub controllers: u32,
     /// How many voters the metadata quorum has: the dedicated controllers, else the first brokers.
     pub voters: u32,
+    /// The zones, which brokers and dedicated controllers are in by turns.
+    pub zones: Vec<String>,
     /// The topics.
     pub topics: Vec<TopicShape>,
     /// How many partitions the offsets topic has.
@@ -310,7 +312,10 @@ impl Surroundings {
             Target::All => self.voters,
             _ => 0,
         };
-        let (lost, voters) = (target.each().iter().map(votes).sum::<u32>(), self.voters);
+        let (lost, voters) = (
+            self.without_zones(target.each()).iter().map(votes).sum::<u32>(),
+            self.voters,
+        );
         if lost == 0 || voters.saturating_sub(lost) > voters / 2 {
             return Ok(());
         }
@@ -344,6 +349,7 @@ impl Surroundings {
             | Target::AnotherFollowerOf(name, partition) => self.partition_exists(name, *partition),
             Target::Client(program) if program == EXTERNAL => Ok(()),
             Target::Client(program) => self.client_exists(program),
+            Target::Zone(zone) => self.zone_exists(zone),
             Target::CoordinatorOf(group) => self.group_exists(group),
             Target::TransactionCoordinatorOf(id) => self.transactional_id_exists(id),
             Target::Several(targets) => targets.iter().try_for_each(|target| self.target_exists(target)),
@@ -410,6 +416,9 @@ impl Surroundings {
             Target::StandbyController if self.voters == 1 => {
                 return Some(format!("the metadata quorum has one voter, too few for {target}"));
             }
+            Target::Zone(zone) if self.servers_in(zone).is_empty() => {
+                return Some(format!("no broker or controller is in {target}"));
+            }
             Target::Several(targets) => return targets.iter().find_map(|target| self.too_few_replicas(target)),
             _ => return None,
         };
@@ -436,7 +445,7 @@ pub fn valid_topic_name(name: &str) -> Result<(), Wrong> {
 }
 
 /// The hint for a name that does not exist: the name that was probably meant, or `otherwise`.
-fn did_you_mean<'a>(name: &str, known: impl Iterator<Item = &'a str>, otherwise: &str) -> String {
+pub(super) fn did_you_mean<'a>(name: &str, known: impl Iterator<Item = &'a str>, otherwise: &str) -> String {
     match nearest(name, known) {
         Some(near) => format!("did you mean `{near}`?"),
         None => otherwise.to_owned(),

@@ -42,6 +42,8 @@ pub enum Target {
     Several(Vec<Target>),
     /// The coordinator of a transactional id.
     TransactionCoordinatorOf(String),
+    /// The brokers and dedicated controllers in a zone.
+    Zone(String),
 }
 
 impl fmt::Display for Target {
@@ -56,6 +58,7 @@ impl fmt::Display for Target {
             Target::StandbyController => f.write_str("a standby controller"),
             Target::CoordinatorOf(group) => write!(f, "the coordinator of {group}"),
             Target::TransactionCoordinatorOf(id) => write!(f, "the transaction coordinator of {id}"),
+            Target::Zone(zone) => write!(f, "zone {zone}"),
             Target::All => f.write_str("all"),
             Target::Client(name) => write!(f, "client {name}"),
             Target::AnyBroker(0) => f.write_str("any broker"),
@@ -83,7 +86,7 @@ impl Target {
 }
 
 /// How targets are written, and which nodes they mean when the fault begins.
-pub const TARGETS: [(&str, &str); 15] = [
+pub const TARGETS: [(&str, &str); 16] = [
     ("broker 2", "a broker by number, from 1"),
     ("controller 1", "a dedicated controller by number, from 1"),
     ("leader of orders/0", "the leader of a partition"),
@@ -112,6 +115,10 @@ pub const TARGETS: [(&str, &str); 15] = [
     (
         "client external",
         "the command of `trial exec`, or all clients of `trial serve`; only for network and message faults",
+    ),
+    (
+        "zone a",
+        "every broker and dedicated controller in one of the cluster's `zones`, but not its clients",
     ),
     ("all", "every broker and controller"),
     (
@@ -149,6 +156,7 @@ fn read_text(value: &Value<'_>) -> Option<Target> {
         let hint = match text.split_once(' ').map_or((text, ""), |(first, _)| (first, "")).0 {
             "client" => "a client program is `client <name>/<number>`, numbers from 1: `client app/1`",
             "transaction" => "write `the transaction coordinator of job-1`, with a transactional id",
+            "zone" => "write `zone a`, with one of the `zones` of `[cluster]`",
             EXTERNAL => "write `client external`",
             "leader" | "a" | "another" | "follower" => {
                 "write `leader of orders/0`, `a follower of orders/0` or `another follower of orders/0`: topic and partition"
@@ -165,10 +173,13 @@ fn read_text(value: &Value<'_>) -> Option<Target> {
 /// Reads a target as [`Target`]'s `Display` writes it; articles may be left out.
 #[must_use]
 pub fn parse(text: &str) -> Option<Target> {
-    let words: Vec<&str> = text
-        .split_whitespace()
-        .filter(|word| !matches!(*word, "the" | "a"))
-        .collect();
+    let mut words: Vec<&str> = Vec::new();
+    for word in text.split_whitespace() {
+        // A zone may well be called `a`.
+        if !matches!(word, "the" | "a") || matches!(words[..], ["zone"] | [.., "and", "zone"]) {
+            words.push(word);
+        }
+    }
     let targets = words.split(|word| *word == "and").map(parse_one);
     targets.collect::<Option<_>>().map(several)
 }
@@ -196,6 +207,7 @@ fn parse_one(words: &[&str]) -> Option<Target> {
     };
     match words {
         ["all"] => Some(Target::All),
+        ["zone", name] => Some(Target::Zone((*name).to_owned())),
         ["any", "broker"] | ["random"] => Some(Target::AnyBroker(0)),
         ["another", "broker"] => Some(Target::AnyBroker(1)),
         ["controller"] | ["leader", "of", METADATA] => Some(Target::Controller),
@@ -237,7 +249,7 @@ pub fn pattern() -> String {
     let forms = forms.map(|words| words.join(" "));
     // Articles may stand between any two words.
     let spaced = format!("({})", forms.join("|")).replace(' ', r"\s+((the|a)\s+)*");
-    let one = format!(r"((the|a)\s+)*{spaced}(\s+(the|a))*");
+    let one = format!(r"((the|a)\s+)*({spaced}|zone\s+(?!and(\s|$))\S+)(\s+(the|a))*");
     format!(r"^\s*{one}(\s+and\s+{one})*\s*$")
 }
 
@@ -254,7 +266,7 @@ pub(super) fn affected<'a>(targets: impl IntoIterator<Item = &'a Target>, everyb
     let one_by_one = targets.into_iter().flat_map(Target::each);
     for target in one_by_one {
         nodes += if *target == Target::All { everybody } else { 1 };
-        if matches!(target, Target::Broker(_) | Target::ControllerNode(_)) {
+        if matches!(target, Target::Broker(_) | Target::ControllerNode(_) | Target::Zone(_)) {
             known.push(target.clone());
         }
     }
@@ -277,6 +289,7 @@ mod tests {
             Target::CoordinatorOf("billing".to_owned()),
             Target::TransactionCoordinatorOf("job-1".to_owned()),
             Target::All,
+            Target::Several(vec![Target::Zone("a".to_owned()), Target::Zone("the".to_owned())]),
             Target::Client("app/1".to_owned()),
             Target::AnyBroker(0),
             Target::AnyBroker(1),
@@ -320,6 +333,7 @@ mod tests {
             "client app",
             "client /1",
             "everybody",
+            "zone",
             "any",
             "broker 1 and",
             "and broker 1",

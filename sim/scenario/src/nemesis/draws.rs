@@ -73,7 +73,7 @@ impl Draws {
             Victims::Nodes if room == 0 => None,
             Victims::Nodes => {
                 let fault = (drawn.draw)(&draw)?;
-                occupied.add(&fault, 0, (from, until));
+                occupied.add(scenario.affected_by(&fault, 0), (from, until));
                 Some(fault)
             }
         }
@@ -100,13 +100,15 @@ impl Occupied {
             // Nobody knows when one begins that waits for something.
             let until = planned.until.filter(|_| planned.occasions.when.is_none());
             let until = until.unwrap_or(scenario.duration);
-            occupied.add(&planned.fault, scenario.servers(), (planned.at, until));
+            occupied.add(
+                scenario.affected_by(&planned.fault, scenario.servers()),
+                (planned.at, until),
+            );
         }
         occupied
     }
 
-    fn add(&mut self, fault: &Fault, everybody: u32, (from, until): (Duration, Duration)) {
-        let (nodes, known) = fault.affects(everybody);
+    fn add(&mut self, (nodes, known): (u32, Vec<Target>), (from, until): (Duration, Duration)) {
         self.0.push(Occupation {
             from,
             until,

@@ -1,13 +1,16 @@
 //! `[cluster]`: the nodes and what they run on.
 
+use core::time::Duration;
+
 use broker_core::config::BrokerConfig;
 
 use super::hardware::{HARDWARE, Hardware, NETWORK, Network, PROFILES};
 use super::profiles::Profile;
 use crate::toml_file::kafka_keys::Kind;
-use crate::toml_file::keys::Settings;
+use crate::toml_file::keys::{Form, Settings};
 use crate::toml_file::reader::{Table, Value};
-use crate::toml_file::section::{Fields as _, section, settings, together};
+use crate::toml_file::section::{Fields as _, section, settings, together, value};
+use crate::toml_file::writer::{duration, texts};
 
 /// The settings of nodes.
 const BROKER_SETTINGS: Settings = Settings {
@@ -42,6 +45,61 @@ section! {
             "hardware costs: the name of a known machine, or a table");
     network: Network => together(read_network, |network, written| written.table(network.write())),
         key("network", Table(&NETWORK), Value("{}"), "baseline latency");
+    zones: Vec<String> => value(read_zones, |zones| (!zones.is_empty()).then(|| texts(zones))),
+        key("zones", List(&Form(&ZONE_NAME)), Value("[]"),
+            "availability zones. Brokers and dedicated controllers are put into them in turn, by their numbers");
+    is_rack_aware: bool => value(|value| value.boolean(), |is_aware| (!zones.is_empty()).then(|| is_aware.to_string())),
+        key("rack_aware", Boolean, Value("true"), "with `zones`: each broker has its zone as its `broker.rack`");
+    zone_latency: Duration => value(|value| value.duration(), |latency| (!zones.is_empty()).then(|| duration(*latency))),
+        key("zone_latency", Duration, Value("\"500us\""), "with `zones`: added to the one-way latency between two zones");
+}
+
+impl Cluster {
+    /// The zone of the broker or the dedicated controller with this number, from 1.
+    #[must_use]
+    pub fn zone_of(&self, number: u32) -> Option<&str> {
+        let index = (number as usize).checked_sub(1)?.checked_rem(self.zones.len())?;
+        Some(&self.zones[index])
+    }
+
+    /// The `broker.rack` of the broker with this number, from 1.
+    #[must_use]
+    pub fn rack_of(&self, broker: u32) -> Option<&str> {
+        let zone = self.zone_of(broker).filter(|_| self.is_rack_aware);
+        zone.or(self.config.broker_rack.as_deref())
+    }
+
+    /// The mean one-way latency of the slowest links.
+    #[must_use]
+    pub fn farthest_latency(&self) -> Duration {
+        match self.zones.len() {
+            0 | 1 => self.network.latency_mean,
+            _ => self.network.latency_mean + self.zone_latency,
+        }
+    }
+}
+
+/// A zone's name is one word of a fault's target.
+const ZONE_NAME: Form = Form {
+    words: "name of letters, digits, `.`, `_` and `-`",
+    pattern: "^(?!and$)[A-Za-z0-9._-]+$",
+};
+
+fn read_zones(value: &Value<'_>) -> Option<Vec<String>> {
+    let mut zones: Vec<String> = Vec::new();
+    for item in value.list()? {
+        let name = item.text()?;
+        let is_legal = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
+        if name.is_empty() || name == "and" || !name.chars().all(is_legal) {
+            let hint = "use letters, digits, `.`, `_` and `-`, as in `eu-west-1a`; `and` joins targets";
+            item.problem(format!("`{name}` is not a valid zone name"), hint);
+        } else if zones.iter().any(|zone| zone == name) {
+            item.problem(format!("two zones are called `{name}`"), "rename one");
+        } else {
+            zones.push(name.to_owned());
+        }
+    }
+    Some(zones)
 }
 
 impl Cluster {

@@ -27,6 +27,8 @@ section! {
         key("count", Whole(1, 10_000), Value("1"), "how many; partitions are assigned round-robin");
     topic: String,
         key("topic", String, Required, "what they read");
+    zone: Option<String>,
+        key("zone", String, Words("none: outside all zones"), "the one of the cluster's `zones` that they run in");
     processing: Duration,
         key("processing", Duration, Value("\"0ms\""), "how long a program works on each record");
     start: Duration,

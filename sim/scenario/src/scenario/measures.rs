@@ -111,6 +111,7 @@ pub enum Quantity {
     ThrottleTime,
     Reassigning,
     LeftToCopy,
+    CrossZone,
 }
 
 /// How a quantity is read.
@@ -344,6 +345,14 @@ impl Quantity {
             Reading::Level,
             "records",
             "committed records that the new replicas of a reassignment have yet to copy",
+        ),
+        (
+            Quantity::CrossZone,
+            "cross_zone",
+            Whose::Programs,
+            Reading::Rate,
+            "MB/s",
+            "millions of bytes that these programs send to and receive from other zones; that of all includes replication",
         ),
     ];
 

@@ -55,6 +55,7 @@ pub mod validate;
 mod worker_program;
 mod workers;
 pub mod write;
+mod zones;
 
 #[cfg(test)]
 mod tests;

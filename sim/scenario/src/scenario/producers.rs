@@ -46,6 +46,8 @@ section! {
     /// Reading a scenario replaces it with `rate` and `schedule`.
     rate_file: Option<RateFile> => optional(RateFile::read, RateFile::write),
         key("rate_file", Table(&RATE_FILE), Words("none"), "a CSV file that gives the rate over time, instead of `rate`");
+    zone: Option<String>,
+        key("zone", String, Words("none: outside all zones"), "the one of the cluster's `zones` that they run in");
     record_size: u32,
         key("record_size", Bytes(8, 100 << 20), Value("100"), "bytes of a record's value, at least 8");
     compression_ratio: Option<f64>,

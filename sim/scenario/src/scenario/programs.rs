@@ -25,6 +25,8 @@ section! {
     command: Command => value(Command::read, |command| Some(command.write())),
         key("command", Either(&[String, NonEmpty(&String)]), Required,
             "a command line for `sh -c`, or a list of the executable and its arguments");
+    zone: Option<String>,
+        key("zone", String, Words("none: outside all zones"), "the one of the cluster's `zones` that they run in");
     restart: Option<Restart> => value(|value| Restart::read(value).map(Some), |restart| restart.map(Restart::write)),
         key("restart", Word(&["never", "on-failure", "always"]), Words("`never`, but `on-failure` under derived faults"),
             "whether an instance that exits by itself is started again, after 1 s and up to 16 s if it keeps exiting");

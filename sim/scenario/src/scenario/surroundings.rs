@@ -38,6 +38,7 @@ impl Scenario {
                 0 => self.cluster.combined_controllers.min(self.cluster.brokers),
                 dedicated => dedicated,
             },
+            zones: self.cluster.zones.clone(),
             topics: topics.collect(),
             offsets_partitions: self.cluster.config.offsets_topic_num_partitions,
             producers: producers.collect(),

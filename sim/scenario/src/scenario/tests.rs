@@ -10,6 +10,7 @@ mod security;
 mod settings;
 mod transactions;
 mod workers;
+mod zones;
 
 use core::time::Duration;
 
@@ -301,10 +302,9 @@ fn settings_of_kafka_that_are_not_modelled() {
         "[topics.config]\n\"retention.ms\" = 20000\n\"remote.storage.enable\" = true\n\"min.cleanable.dirty.ratio\" = 1.5".to_owned(),
         "[topics.config]\n\"retention.msec\" = 20000".to_owned(),
         "[topics.config]\n\"linger.ms\" = 5".to_owned(),
-        "[cluster.config]\n\"broker.rack\" = \"a\"\n\"quota.producer.default\" = 1".to_owned(),
+        "[cluster.config]\n\"quota.producer.default\" = 1".to_owned(),
         client("producers", "\"transaction.two.phase.commit.enable\" = true, \"compression.type\" = \"zstd\""),
         client("producers", "\"linger.ms\" = \"5ms\", \"batch.size\" = \"16KiB\", \"delivery.timeout.ms\" = -1"),
-        client("consumers", "\"client.rack\" = \"a\""),
         client("consumers", "\"auto.offset.reset\" = \"by_duration:1h\""),
         client("producers", "\"request.timeout.ms\" = 3000000000, \"delivery.timeout.ms\" = 3000000000000"),
         client("workers", "\"group.protocol\" = \"consumer\", \"session.timeout.ms\" = 6000, \"heartbeat.interval.ms\" = 100, \"partition.assignment.strategy\" = \"range\""),

@@ -7,6 +7,7 @@ mod rates;
 mod security;
 mod transactions;
 mod workers;
+mod zones;
 
 use core::ops::Range;
 use core::time::Duration;
@@ -38,6 +39,7 @@ pub fn problems(scenario: &Scenario, marks: &Marks, own: &[(String, u32)]) -> Ve
         found: Vec::new(),
     };
     judge.cluster();
+    judge.zones();
     judge.security();
     judge.topics();
     judge.quotas();

@@ -56,6 +56,8 @@ section! {
         key("name", Form(&CLIENTS_NAME), Required, "their name; the programs are `<name>/1`, `<name>/2`, …");
     count: u32,
         key("count", Whole(1, 1_000), Value("1"), "how many");
+    zone: Option<String>,
+        key("zone", String, Words("none: outside all zones"), "the one of the cluster's `zones` that they run in");
     group: String => plain().or(name.clone()),
         key("group", String, Words("their name"), "the consumer group");
     pattern: Option<String>,

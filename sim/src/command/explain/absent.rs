@@ -38,14 +38,8 @@ pub const ABSENT: &[Absent] = &[
         consequence: "brokers throttle clients only for the bytes that they produce and fetch",
     },
     Absent {
-        names: &[
-            "rack awareness",
-            "racks",
-            "follower fetching",
-            "fetch-from-follower",
-            "KIP-392",
-        ],
-        consequence: "replicas are placed without regard to racks, and consumers always fetch from the leader",
+        names: &["rack-aware assignment", "KIP-881"],
+        consequence: "the assignors of simulated consumers ignore `client.rack`",
     },
     Absent {
         names: &["tiered storage", "remote storage", "KIP-405"],

@@ -137,6 +137,10 @@ impl Series {
                 let rates = self.counts_of(quantity, of);
                 Some(rates.into_iter().map(|count| count / self.bucket_seconds).collect())
             }
+            Quantity::CrossZone => {
+                let bytes = self.counts_of(quantity, of).into_iter();
+                Some(bytes.map(|bytes| bytes / 1e6 / self.bucket_seconds).collect())
+            }
             Quantity::Failed | Quantity::Unknown => Some(self.counts_of(quantity, of)),
             Quantity::Processed => of_groups(&|group| group.processed.clone()),
             Quantity::Retried => of_groups(&|group| whole(&group.retried)),

@@ -96,10 +96,12 @@ pub(super) fn kind_of_fact(event: &Event) -> Option<Kind> {
         | Event::PartitionChanged(_)
         | Event::PartitionReassigning(_)
         | Event::BrokerUnregistered(_)
+        | Event::RackRegistered(_)
         | Event::BrokerChanged(_) => Kind::Metadata,
         Event::OffsetCommitted(_)
         | Event::OffsetListed(_)
         | Event::ClientThrottled(_)
+        | Event::FetchRedirected(_)
         | Event::TransactionChanged(_)
         | Event::TxnOffsetCommitted(_)
         | Event::TxnOffsetApplied(_) => Kind::Record,
@@ -159,6 +161,7 @@ pub(super) fn metadata_offset(event: &Event) -> Option<Offset> {
         Event::BrokerChanged(fact) => Some(fact.offset),
         Event::PartitionReassigning(fact) => Some(fact.offset),
         Event::BrokerUnregistered(fact) => Some(fact.offset),
+        Event::RackRegistered(fact) => Some(fact.offset),
         _ => None,
     }
 }

@@ -90,6 +90,7 @@ impl OwnProgram {
         Some(WorkerGroup {
             name: self.name.clone(),
             count: self.instances.count,
+            zone: None,
             group,
             topics,
             pattern: None,

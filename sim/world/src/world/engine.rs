@@ -19,6 +19,7 @@ use super::flows::Flows;
 use super::gateway::{Emission, External};
 use super::host::{self, Host};
 use super::kafka_cpu::KafkaCpu;
+use super::load_balancer::LoadBalancer;
 use super::network::Network;
 use super::node::{Costs, Kind, Membership, Node};
 use super::plan::Faults;
@@ -84,6 +85,7 @@ pub(super) struct World<'a> {
     /// The node that listens at each endpoint, by its place, and for what.
     pub(super) addresses: SortedMap<Endpoint, (usize, Listener)>,
     pub(super) network: Network,
+    pub(super) load_balancers: Vec<LoadBalancer>,
     pub(super) costs: Costs,
     pub(super) kafka_cpu: Option<KafkaCpu>,
     /// What passes the network cards, if connections share them.
@@ -169,6 +171,17 @@ impl<'a> World<'a> {
         let flows = hardware
             .nic_is_shared
             .then(|| Flows::new(nodes.len(), hardware.nic_bytes_per_sec));
+        let names = nodes
+            .iter()
+            .map(|node| node.name.strip_prefix("client ").unwrap_or(&node.name));
+        let zone = |name| {
+            scenario
+                .cluster
+                .zones
+                .iter()
+                .position(|zone| Some(&**zone) == scenario.zone_of(name))
+        };
+        let zones = names.map(zone).collect();
         let chance_of = |node: &Node| Random::new(seed, &format!("stalls {}", node.id));
         let stalls = Stalls::new(hardware, nodes.iter().map(chance_of));
         World {
@@ -183,7 +196,9 @@ impl<'a> World<'a> {
                 nodes.iter().map(|node| node.id).collect(),
                 &scenario.cluster.network,
                 seed,
-            ),
+            )
+            .with_zones(zones, scenario.cluster.zone_latency),
+            load_balancers: Vec::new(),
             nodes,
             roles: servers.iter().map(|(_, roles)| *roles).collect(),
             places,

@@ -103,6 +103,7 @@ impl World<'_> {
         }
         state.condition = Condition::Open;
         let incarnation = state.client_incarnation;
+        self.network.in_order(connection, Direction::ToClient, self.now);
         let connection = self.network.name(connection, Direction::ToClient);
         self.reach(client, incarnation, Input::Connected { connection }, 0);
     }

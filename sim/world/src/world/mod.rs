@@ -5,7 +5,7 @@
 //! All times are whole nanoseconds, all chance comes from the seed, and every delivered event goes into the digest.
 //!
 //! The modules: `engine` the loop · `event` what the queue holds · `turn` one input and its consequences · `traffic` messages
-//! on their way · `lifecycle` start, death, pause · `plan`, `faults`, `filters`, `target` the fault plan · `node`, `network`,
+//! on their way · `lifecycle` start, death, pause · `plan`, `faults`, `filters`, `load_balancer`, `target` the fault plan · `node`, `network`,
 //! `disk` the hardware, with `cores`, `kafka_cpu`, `drives`, `sockets`, `flows`, `write_back`, `stalls` · `host` the executor of
 //! programs · `drivers`, `steps` Trial's own clients · `external` real ones · `record` digest, history and trace · `queue`, `rope` the tools.
 
@@ -27,6 +27,7 @@ mod host;
 mod idle;
 mod kafka_cpu;
 mod lifecycle;
+mod load_balancer;
 mod muting;
 mod network;
 mod node;
@@ -49,6 +50,7 @@ mod watch;
 mod write_back;
 
 use broker_core::broker::{Broker, Roles, Server};
+use broker_core::config::BrokerConfig;
 use broker_core::machine::{Machine, Now};
 use broker_core::random::Random;
 use broker_core::sorted::{SortedMap, SortedSet};
@@ -181,7 +183,7 @@ pub(crate) type NodeFactory = Box<dyn Fn(NewNode) -> Box<dyn Machine>>;
 fn brokers(scenario: &Scenario) -> NodeFactory {
     let voter = |voter| (voter, address::endpoint(voter, Listener::Controller));
     let voters: Vec<_> = voters(&scenario.cluster).into_iter().map(voter).collect();
-    let config = scenario.cluster.config.clone();
+    let cluster = scenario.cluster.clone();
     let quirks = scenario.quirk_set;
     Box::new(move |new: NewNode| {
         let NewNode {
@@ -199,7 +201,11 @@ fn brokers(scenario: &Scenario) -> NodeFactory {
             voters: voters.clone(),
             codecs: CODECS,
         };
-        let broker = Broker::new(now, server, config.clone(), quirks, random);
+        let config = BrokerConfig {
+            broker_rack: cluster.rack_of(id.0).map(str::to_owned),
+            ..cluster.config.clone()
+        };
+        let broker = Broker::new(now, server, config, quirks, random);
         Box::new(broker)
     })
 }

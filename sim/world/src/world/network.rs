@@ -206,6 +206,11 @@ impl ConnectionState {
         });
     }
 
+    /// When its latest message arrives, in either direction.
+    pub(super) fn last_used(&self) -> u64 {
+        self.last[0].max(self.last[1])
+    }
+
     /// The oldest request that waits for its answer.
     pub(super) fn oldest_waiting(&self) -> Option<Waiting> {
         self.unanswered.front().copied()
@@ -277,6 +282,9 @@ pub(super) struct Network {
     latency_excess: f64,
     /// The mean round trip without faults.
     round_trip: u64,
+    /// The zone of each node, by its index in the scenario; empty if there are no zones.
+    zones: Vec<Option<usize>>,
+    zone_latency: u64,
     /// For each ordered pair of nodes the place of its link plus one; 0 before the first message.
     places: Vec<u32>,
     links: Vec<Link>,
@@ -299,6 +307,8 @@ impl Network {
             latency_min: spec.latency_min.as_nanos() as u64,
             latency_excess: excess.as_nanos() as f64,
             round_trip: 2 * (spec.latency_min + excess).as_nanos() as u64,
+            zones: Vec::new(),
+            zone_latency: 0,
             links: Vec::new(),
             faults: 0,
             connections: Vec::new(),
@@ -307,7 +317,24 @@ impl Network {
         }
     }
 
+    /// The same with the zone of each node, and what a message takes longer from one zone to another.
+    pub(super) fn with_zones(mut self, zones: Vec<Option<usize>>, latency: Duration) -> Network {
+        if zones.iter().any(Option::is_some) {
+            (self.zones, self.zone_latency) = (zones, latency.as_nanos() as u64);
+        }
+        self
+    }
+
     // ---- links
+
+    /// What the zones of two nodes add to the latency between them.
+    #[inline(always)]
+    fn zone_delay(&self, from: usize, to: usize) -> u64 {
+        match (self.zones.get(from), self.zones.get(to)) {
+            (Some(Some(one)), Some(Some(other))) if one != other => self.zone_latency,
+            _ => 0,
+        }
+    }
 
     /// Draws how long a message takes from one node to the other.
     #[inline(always)]
@@ -315,7 +342,7 @@ impl Network {
         if from == to {
             return LOOPBACK;
         }
-        let (min, excess) = (self.latency_min, self.latency_excess);
+        let (min, excess) = (self.latency_min + self.zone_delay(from, to), self.latency_excess);
         if excess == 0.0 {
             return min;
         }
@@ -488,7 +515,7 @@ impl Network {
     /// When the TCP window lets the last byte of a message leave that is ready at `departs`.
     #[inline(always)]
     pub(super) fn pass_window(&mut self, route: Route, departs: u64, size: u64) -> u64 {
-        let mut round_trip = self.round_trip;
+        let mut round_trip = self.round_trip + 2 * self.zone_delay(route.from, route.to);
         if self.faults > 0 {
             round_trip += self.delay(route.from, route.to) + self.delay(route.to, route.from);
         }
@@ -554,6 +581,23 @@ mod tests {
             let average = drawn.iter().sum::<u64>() / 20_000;
             assert!(drawn.iter().all(|latency| *latency >= min * 1000));
             assert!(average.abs_diff(mean * 1000) <= mean * 20, "{min} {mean}: {average}");
+        }
+    }
+
+    #[test]
+    fn only_links_between_two_zones_are_slower() {
+        let latency = Duration::from_micros(700);
+        for (zones, expected) in [
+            ([Some(0), Some(1)], 800),
+            ([Some(1), Some(1)], 100),
+            ([Some(0), None], 100),
+        ] {
+            let mut network = network(100, 100).with_zones([&zones[..], &[None]].concat(), latency);
+            assert_eq!(
+                [network.latency(0, 1), network.latency(1, 0)],
+                [expected * 1000; 2],
+                "{zones:?}"
+            );
         }
     }
 

@@ -16,7 +16,7 @@ impl World<'_> {
         let members = brokers.iter().filter(|node| node.membership == Membership::Member);
         let member = |id: NodeId| Member {
             id: id.0,
-            rack: None,
+            rack: self.scenario.cluster.rack_of(id.0).map(str::to_owned),
             is_registered: self.cluster.is_registered(id),
         };
         members.map(|node| member(node.id)).collect()

@@ -69,6 +69,9 @@ pub(crate) fn bare_scenario(brokers: u32) -> Scenario {
                 fsync: Duration::ZERO,
                 ..Hardware::default()
             },
+            zones: Vec::new(),
+            is_rack_aware: true,
+            zone_latency: Duration::ZERO,
             network: Network {
                 latency_min: Duration::from_micros(100),
                 latency_mean: Duration::from_micros(200),

@@ -57,6 +57,10 @@ impl World<'_> {
                 config.transaction_state_log_num_partitions,
             ),
             Target::All => (0..self.roles.len()).collect(),
+            Target::Zone(zone) => {
+                let is_in_zone = |place: &usize| self.scenario.zone_of(&self.nodes[*place].name) == Some(zone);
+                (0..self.roles.len()).filter(is_in_zone).collect()
+            }
             // The same ones as long as this moment lasts.
             Target::AnyBroker(number) => {
                 let mut random = Random::new(self.seed, &format!("any broker at {}", self.now));
@@ -107,9 +111,11 @@ impl World<'_> {
                     let names = places.iter().map(|place| &*self.nodes[*place].name);
                     names.collect::<Vec<_>>().join(" and ")
                 }
-                (Target::Broker(_) | Target::ControllerNode(_) | Target::All | Target::Client(_), _) | (_, None) => {
-                    target.to_string()
-                }
+                (
+                    Target::Broker(_) | Target::ControllerNode(_) | Target::All | Target::Client(_) | Target::Zone(_),
+                    _,
+                )
+                | (_, None) => target.to_string(),
                 (_, Some(place)) => {
                     let plain = target.to_string();
                     let role = plain.trim_start_matches("a ").trim_start_matches("the ");

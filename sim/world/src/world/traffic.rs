@@ -171,6 +171,9 @@ impl World<'_> {
     /// One end of an open connection closes it behind the last bytes that it sent; `silently` if
     /// nothing reaches the other.
     pub(super) fn finish_connection(&mut self, connection: Connection, towards: Direction, silently: bool) {
+        if self.forgotten_by(connection).is_some() {
+            return;
+        }
         if silently {
             self.break_silently(connection);
             return;
@@ -267,6 +270,11 @@ impl World<'_> {
         {
             set_up.waiting.push((message.id, message.body));
             return;
+        }
+        if !self.load_balancers.is_empty()
+            && let Some(fault) = self.forgotten_by(connection)
+        {
+            return self.faults.had_effect(fault);
         }
         let state = &self.network.connections[connection as usize];
         if state.condition != Condition::Open {

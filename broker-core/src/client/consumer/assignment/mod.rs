@@ -307,9 +307,9 @@ impl Assignment {
         (records, is_some_empty)
     }
 
-    /// The leaders of the partitions whose records the application can get.
-    pub fn ready_leaders(&self) -> SortedSet<NodeId> {
-        let leaders = self.ready.iter().filter_map(|place| self.partitions[*place].leader);
-        leaders.map(|(node, _)| node).collect()
+    /// The brokers to fetch those partitions from whose records the application can get.
+    pub fn ready_sources(&self) -> SortedSet<NodeId> {
+        let sources = self.ready.iter().filter_map(|place| self.partitions[*place].source());
+        sources.map(|(node, _)| node).collect()
     }
 }

@@ -59,6 +59,8 @@ pub(in super::super) struct Assigned {
     pub(super) leader: Option<(NodeId, LeaderEpoch)>,
     /// The last leader that it had. That of a recreated topic may be another one in the same epoch.
     last_leader: Option<NodeId>,
+    /// The follower that it is fetched from instead (KIP-392), and when that expires.
+    pub read_replica: Option<(NodeId, Instant)>,
     pub(super) tenure: Tenure,
     /// The application wants no records of it for now.
     pub(super) is_paused: bool,
@@ -107,6 +109,7 @@ impl Assigned {
             id: None,
             leader: None,
             last_leader: None,
+            read_replica: None,
             tenure: Tenure::Owned,
             is_paused: false,
             stage,
@@ -134,6 +137,12 @@ impl Assigned {
     /// Its leader and the leader's epoch, if known.
     pub fn leader(&self) -> Option<(NodeId, LeaderEpoch)> {
         self.leader
+    }
+
+    /// The broker to fetch it from, and the leader's epoch. There is none without a leader.
+    pub fn source(&self) -> Option<(NodeId, LeaderEpoch)> {
+        let (leader, epoch) = self.leader?;
+        Some((self.read_replica.map_or(leader, |(replica, _)| replica), epoch))
     }
 
     /// The broker that it is fetched from.
@@ -182,6 +191,7 @@ impl Assigned {
             return false;
         }
         self.leader = leader;
+        self.read_replica = None;
         // A new leader is asked without back-off.
         self.retry_at = Instant(0);
         let Some((node, epoch)) = leader else { return false };

@@ -44,16 +44,16 @@ impl Fetcher {
     ) -> Option<Instant> {
         let partition = assigned.at(place);
         if partition.is_readable() {
-            // Nothing is fetched from its leader until the records are taken, and then the partition is looked at again.
-            let leader = partition.leader().map(|(node, _)| node);
-            let is_from_leader = partition.fetched_from().is_none_or(|from| Some(from) == leader);
-            if is_from_leader || self.stop(assigned, place) {
+            // Nothing is fetched from its broker until the records are taken, and then the partition is looked at again.
+            let source = partition.source().map(|(node, _)| node);
+            let is_from_source = partition.fetched_from().is_none_or(|from| Some(from) == source);
+            if is_from_source || self.stop(assigned, place) {
                 assigned.settle(place);
             }
             return None;
         }
         let is_fetched = partition.stage() == Stage::Fetch && partition.wants_request();
-        let Some((node, epoch)) = partition.leader().filter(|_| is_fetched) else {
+        let Some((node, epoch)) = partition.source().filter(|_| is_fetched) else {
             let is_settled = self.stop(assigned, place);
             // The group is asked about a partition that waits for its committed position.
             let waits = assigned.at(place).stage() == Stage::Committed || is_unknown;
@@ -112,7 +112,7 @@ impl Fetcher {
         // Nothing is fetched from these until the application has taken what they gave (KAFKA-17182). A fetch without the
         // partitions that have records buffered would be parked for `fetch.max.wait.ms` if the others are idle, and the
         // busy ones would wait behind it. What the application does not get for now, as of paused partitions, stops nobody.
-        let buffered = assigned.ready_leaders();
+        let buffered = assigned.ready_sources();
         let assigned = &*assigned;
         self.sources.iter_mut().filter_map(move |(node, source)| {
             let mut source = source.idle().filter(|_| !buffered.contains(node))?;

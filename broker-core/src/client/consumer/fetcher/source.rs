@@ -4,7 +4,7 @@
 use crate::config::{ConsumerConfig, wire_millis};
 use crate::fetch_session::FetchSession;
 use crate::protocol::{FetchPartition, FetchRequest};
-use crate::types::TopicPartition;
+use crate::types::{RackId, TopicPartition};
 
 /// A broker that partitions are fetched from.
 #[derive(Default)]
@@ -84,6 +84,11 @@ impl Idle<'_> {
             isolation: config.isolation_level,
             partitions: contents.partitions,
             forgotten: contents.forgotten,
+            rack: config
+                .client_rack
+                .as_deref()
+                .filter(|rack| !rack.is_empty())
+                .map(RackId::from),
         }
     }
 }

@@ -25,6 +25,7 @@ mod groups;
 mod isolation;
 mod positions;
 mod random;
+mod read_replicas;
 mod recreated;
 
 const TOPIC: TopicId = TopicId(100);

@@ -60,11 +60,6 @@ const GROUPS: &[Group] = &[
     ),
     group(
         Effect::Major,
-        "Trial has no racks",
-        "broker.rack client.rack replica.selector.class",
-    ),
-    group(
-        Effect::Major,
         "Trial has no tiered storage",
         "remote.storage.enable remote.log.storage.system.enable",
     ),

@@ -72,7 +72,10 @@ impl World<'_> {
     /// heartbeats may still be fenced a session later.
     fn is_recoverable(&mut self, number: usize) -> bool {
         let servers = self.roles.len() as u32;
-        let (affected, _) = self.faults.plan[number].fault.affects(servers);
+        let (affected, _) = self
+            .scenario
+            .surroundings(&[])
+            .affected_by(&self.faults.plan[number].fault, servers);
         let session = millis(self.scenario.cluster.config.broker_session_timeout_ms);
         let is_over = |course: &Course| {
             let ended = course.ended.map(|ended| ended.0 + SimTime::after(session).0);

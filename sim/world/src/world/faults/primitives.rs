@@ -1,5 +1,7 @@
 //! What the world does for faults.
 
+use core::time::Duration;
+
 use broker_core::config::{ByteRates, ConfigChange, QuotaEntity, QuotaKind};
 use broker_core::disk::DiskError;
 use broker_core::machine::Input;
@@ -206,6 +208,14 @@ impl Primitives for Acting<'_, World<'_>> {
         for stream in self.world.faults.filters.end(self.fault) {
             self.world.release(stream);
         }
+    }
+
+    fn add_load_balancer(&mut self, clients: Vec<Node>, idle_timeout: Duration) {
+        self.world.add_load_balancer(self.fault, clients, idle_timeout);
+    }
+
+    fn remove_load_balancer(&mut self) {
+        self.world.remove_load_balancer(self.fault);
     }
 
     // ---- brokers that join and leave, and partitions that move

@@ -129,6 +129,7 @@ fn time_of(round: &Value, cpu: &mut KafkaCpu) -> u64 {
             isolation: IsolationLevel::ReadUncommitted,
             partitions: partitions(named).map(wanted).collect(),
             forgotten: Box::default(),
+            rack: None,
         })
     };
     let found = |partition| FetchPartitionResponse {

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::faults::Ends;
+use crate::faults::load_balancer::LoadBalancer;
 use crate::faults::one_way::OneWay;
 
 /// The first run of node 1 asks node 2 at 1 s.
@@ -124,4 +125,37 @@ fn a_client_that_gives_up_meanwhile_sends_nothing() {
     assert_eq!(play.marks(2, Duration::ZERO, FOREVER), ["request 2 from 1"]);
     let marks = play.marks(1, Duration::ZERO, FOREVER);
     assert_eq!(marks, ["sends 1 to 2", "sends 2 to 2", "response 2 from 2"]);
+}
+
+#[test]
+fn a_load_balancer_silently_drops_what_follows_an_idle_time() {
+    let play = Stage::new(|node, _| match node {
+        1 => vec![
+            (S, Act::Ask(2, 1, 1)),
+            (S, Act::Ask(3, 2, 1)),
+            (MS * 1_900, Act::Ask(2, 3, 1)),
+            (MS * 2_800, Act::Ask(2, 4, 1)),
+            (MS * 2_800, Act::Ask(3, 5, 1)),
+            (S * 3, Act::Disconnect(3)),
+        ],
+        _ => Vec::new(),
+    });
+    let (clients, idle_timeout) = (Target::Broker(1), S);
+    let play = play
+        .fault(MS * 500, Some(S * 6), LoadBalancer { clients, idle_timeout }.into())
+        .run();
+    assert!(
+        play.marks(1, S, S * 3).contains(&"response 4 from 2"),
+        "a connection in use stays"
+    );
+    assert_eq!(
+        play.marks(3, S * 2, S * 6 - MS),
+        [""; 0],
+        "neither the request nor the FIN arrives"
+    );
+    assert_eq!(
+        play.marks(3, S * 6, S * 7).len(),
+        1,
+        "the server learns of it when the fault ends"
+    );
 }

@@ -32,6 +32,7 @@ pub(super) fn add_load(stage: &mut Stage, rate: f64) {
         headers: 0,
         timestamps: None,
         tombstones: 0.0,
+        zone: None,
         rate,
         schedule: Vec::new(),
         rate_file: None,
@@ -355,6 +356,7 @@ fn records_arrive_as_they_were_sent() {
     add_load(&mut stage, 300.0);
     stage.scenario.consumers.push(ConsumerGroup {
         name: "reader".to_owned(),
+        zone: None,
         count: 2,
         topic: "orders".to_owned(),
         processing: US * 10,

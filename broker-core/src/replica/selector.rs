@@ -1,0 +1,96 @@
+//! Which replica a consumer reads from (KIP-392; Kafka `ReplicaManager.findPreferredReadReplica`).
+//!
+//! A consumer that names its rack may read from any replica, up to that replica's high watermark. Only the leader tells it
+//! which one. A follower learns the high watermark from the response to its next fetch, and the leader does not send that any
+//! sooner: without new records it takes `replica.fetch.wait.max.ms`.
+
+use crate::config::ReplicaSelector;
+use crate::machine::Context;
+use crate::protocol::{ErrorCode, FetchPartition, FetchPartitionResponse};
+use crate::replica::partition::Partition;
+use crate::replica::sessions::Session;
+use crate::replica::{Own, Replicas, led};
+use crate::sorted::SortedMap;
+use crate::trace::{Event, FetchRedirected};
+use crate::types::{NodeId, RackId};
+
+impl Replicas {
+    /// The racks of the registered brokers.
+    pub fn set_racks(&mut self, racks: SortedMap<NodeId, RackId>) {
+        self.own.racks = racks;
+    }
+}
+
+/// Decides where the reader of one session reads.
+pub(super) struct Selector<'a> {
+    own: &'a Own,
+    /// `None` for a reader that only the leader serves.
+    rack: Option<RackId>,
+}
+
+impl<'a> Selector<'a> {
+    pub fn of(own: &'a Own, session: &Session) -> Selector<'a> {
+        let rack = session.rack.clone().filter(|_| session.replica.is_none());
+        Selector { own, rack }
+    }
+
+    /// Whether the reader has a rack. What it is told may then change although the partition's log does not.
+    pub fn has_rack(&self) -> bool {
+        self.rack.is_some()
+    }
+
+    /// The partition, if the reader may read it here.
+    pub fn readable<'p>(
+        &self,
+        partition: Option<&'p Partition>,
+        fetch: &FetchPartition,
+    ) -> Result<&'p Partition, ErrorCode> {
+        match (led(partition, fetch.current_leader_epoch), partition) {
+            (Err(ErrorCode::NotLeaderOrFollower), Some(follower)) if self.has_rack() => Ok(follower),
+            (led, _) => led,
+        }
+    }
+
+    /// The follower that the reader is sent to: the most caught-up member of the ISR in its rack that has the offset, unless
+    /// the leader is in that rack too.
+    pub fn preferred_replica(&self, partition: &Partition, fetch: &FetchPartition) -> Option<NodeId> {
+        let rack = self.rack.as_ref().filter(|rack| !rack.as_str().is_empty())?;
+        let ReplicaSelector::RackAware = self.own.selector?;
+        let is_near = |broker: &NodeId| self.own.racks.get(broker) == Some(rack);
+        let Some(leader) = partition.as_leader() else {
+            let last = partition.isr().iter().copied().filter(is_near).max();
+            return last.filter(|last| partition.quirks().follower_redirects && *last > self.own.id);
+        };
+        if is_near(&self.own.id) {
+            return None;
+        }
+        let is_in_sync = |broker: &NodeId| partition.isr().contains(broker) || partition.quirks().redirect_outside_isr;
+        let candidates = leader
+            .followers_with(fetch.fetch_offset)
+            .filter(|(broker, _)| is_near(broker) && is_in_sync(broker) && self.own.unfenced.contains_key(broker));
+        candidates
+            .max_by(|one, other| one.1.cmp(&other.1))
+            .map(|(broker, _)| broker)
+    }
+}
+
+/// Traces the redirects among the responses to a session's fetch.
+pub(super) fn trace_redirects(
+    ctx: &mut Context<'_>,
+    reader: NodeId,
+    session: &Session,
+    responses: &[FetchPartitionResponse],
+) {
+    let Some(rack) = &session.rack else { return };
+    for response in responses {
+        if let (Some(to), Some(fetch)) = (response.preferred_read_replica, session.wanted(response.partition)) {
+            ctx.out.trace(Event::FetchRedirected(FetchRedirected {
+                partition: fetch.partition,
+                reader,
+                rack: rack.clone(),
+                fetch_offset: fetch.fetch_offset,
+                to,
+            }));
+        }
+    }
+}

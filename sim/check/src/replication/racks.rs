@@ -1,0 +1,196 @@
+//! Racks: where new replicas go, and which of them consumers are sent to (KIP-392).
+
+use core::time::Duration;
+
+use broker_core::protocol::{Request, Response};
+use broker_core::sorted::{SortedMap, SortedSet};
+use broker_core::trace::{Event, FetchRedirected};
+use broker_core::types::{NodeId, Offset, PartitionEpoch, RackId, TopicName, TopicPartition};
+
+use crate::contract::Contract;
+use crate::deadline::Deadline;
+use crate::history::{At, Link, SimTime};
+use crate::model::wire::{Asked, Connection, Exchange};
+use crate::model::{FollowerFetch, Model, ReplicaRef, Scene};
+use crate::rule::{Rule, Tier, violation};
+use crate::verdict::Check;
+
+/// R8: the replicas of a new partition are in as many racks as possible, unless a client has chosen them.
+#[derive(Default)]
+pub(crate) struct RackPlacement {
+    racks: SortedMap<NodeId, RackId>,
+    /// The topics for which some request has named replicas.
+    assigned: SortedSet<TopicName>,
+    /// The end of the metadata that has been judged. Every node applies it, and again after a restart.
+    judged: Offset,
+}
+
+impl Rule for RackPlacement {
+    const EVIDENCE: Tier = Tier::Brokers;
+
+    fn request_sent(&mut self, _: &mut Scene<'_>, _: &Model, _: &Connection, request: &Request) {
+        match request {
+            Request::CreateTopics(body) => {
+                let assigned = body.topics.iter().filter(|topic| !topic.assignments.is_empty());
+                self.assigned.extend(assigned.map(|topic| topic.name.clone()));
+            }
+            Request::CreatePartitions(body) if !body.assignments.is_empty() => {
+                _ = self.assigned.insert(body.topic.clone())
+            }
+            _ => {}
+        }
+    }
+
+    fn fact(&mut self, scene: &mut Scene<'_>, model: &Model, event: &Event) {
+        let created = match event {
+            Event::RackRegistered(fact) => {
+                self.racks.insert(fact.broker, fact.rack.clone());
+                return;
+            }
+            Event::PartitionChanged(fact)
+                if fact.partition_epoch == PartitionEpoch(0) && fact.offset >= self.judged =>
+            {
+                fact
+            }
+            _ => return,
+        };
+        self.judged = created.offset.next();
+        let Some(partition) = model.find(created.partition) else {
+            return;
+        };
+        let racks_of = |brokers: &mut dyn Iterator<Item = &NodeId>| {
+            brokers
+                .map(|broker| self.racks.get(broker))
+                .collect::<SortedSet<_>>()
+                .len()
+        };
+        let (used, available) = (
+            racks_of(&mut created.replicas.iter()),
+            racks_of(&mut model.brokers.keys()),
+        );
+        let is_assigned = |topic: &TopicName| model.partitions_of(&topic.0).any(|of| of.id == partition.id);
+        if used < available.min(created.replicas.len()) && !self.assigned.iter().any(is_assigned) {
+            violation!(scene, partition, Check::R8 => "the replicas of a new partition are not spread over racks",
+                "its {} replicas are in {used} of {available} racks", created.replicas.len());
+        }
+    }
+}
+
+/// Only a leader sends a consumer to another replica, only to a member of its ISR in the consumer's rack, and at once.
+#[derive(Default)]
+pub(crate) struct Redirects {
+    has_selector: bool,
+    racks: SortedMap<NodeId, RackId>,
+    /// By partition and follower: when it first fetched from the latest leader. Until then the leader cannot choose it.
+    first_fetches: SortedMap<(TopicPartition, NodeId), SimTime>,
+    /// The offset of each redirect since the last tick, by consumer, partition and time.
+    offsets: SortedMap<(NodeId, TopicPartition, SimTime), Offset>,
+    /// They are checked at the next tick, since the checks may see a response before the facts that preceded it.
+    timed_out: Vec<TimedOut>,
+}
+
+/// A redirect in the response to a fetch that has waited for all of `fetch.max.wait.ms`.
+struct TimedOut {
+    link: Link,
+    turn: SimTime,
+    sent: At,
+    partition: TopicPartition,
+    to: NodeId,
+}
+
+impl Rule for Redirects {
+    const EVIDENCE: Tier = Tier::Brokers;
+
+    fn new(contract: &Contract) -> Redirects {
+        Redirects {
+            has_selector: contract.config.replica_selector_class.is_some(),
+            ..Redirects::default()
+        }
+    }
+
+    #[inline]
+    fn follower_fetched(&mut self, scene: &mut Scene<'_>, _: ReplicaRef<'_>, fetch: &FollowerFetch<'_>) {
+        if self.has_selector && fetch.before.is_none() {
+            self.first_fetches
+                .insert((fetch.fact.partition, fetch.fact.follower), scene.at.time);
+        }
+    }
+
+    fn fact(&mut self, scene: &mut Scene<'_>, model: &Model, event: &Event) {
+        match event {
+            Event::RackRegistered(fact) => _ = self.racks.insert(fact.broker, fact.rack.clone()),
+            Event::FetchRedirected(fact) => {
+                self.offsets
+                    .insert((fact.reader, fact.partition, scene.at.time), fact.fetch_offset);
+                self.check_choice(scene, model, fact);
+            }
+            _ => {}
+        }
+    }
+
+    #[inline]
+    fn response_sent(&mut self, scene: &mut Scene<'_>, _: &Model, exchange: &Exchange, response: &Response) {
+        if let (true, Asked::Fetch(fetch), Response::Fetch(body)) = (self.has_selector, &exchange.asked, response)
+            && scene.at.time.since(exchange.turn) >= fetch.max_wait
+            // Records may have had to wait for the disk.
+            && body.partitions.iter().all(|of| of.records.is_empty())
+        {
+            self.timed_out.extend(body.partitions.iter().filter_map(|of| {
+                Some(TimedOut {
+                    link: exchange.link,
+                    turn: exchange.turn,
+                    sent: scene.at,
+                    partition: of.partition,
+                    to: of.preferred_read_replica?,
+                })
+            }));
+        }
+    }
+
+    fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _awaited: &[NodeId], _hindered: &[NodeId]) {
+        for redirect in core::mem::take(&mut self.timed_out) {
+            self.check_delay(&mut scene.earlier(redirect.sent), model, &redirect);
+        }
+        self.offsets.clear();
+    }
+}
+
+impl Redirects {
+    fn check_choice(&self, scene: &mut Scene<'_>, model: &Model, fact: &FetchRedirected) -> Option<()> {
+        // The leader of a deleted topic continues until it hears of the deletion.
+        let partition = model.find(fact.partition).filter(|of| of.deleted.is_none())?;
+        let replica = partition.replica(partition.slot_of(scene.node)?);
+        let is_near = |broker| self.racks.get(&broker) == Some(&fact.rack);
+        let shape = match &replica.leading {
+            None => "a follower sent a consumer to another replica",
+            Some(leading) if !leading.isr.iter().any(|slot| partition.replicas[slot].node == fact.to) => {
+                "a leader sent a consumer to a replica outside the ISR"
+            }
+            Some(_) if !self.has_selector || !is_near(fact.to) || is_near(scene.node) => {
+                "a leader sent a consumer to a replica that replica.selector.class does not choose"
+            }
+            Some(_) => return None,
+        };
+        let (consumer, to) = (scene.nodes.named(fact.reader), scene.nodes.named(fact.to));
+        violation!(scene, replica, Check::WrongAnswer => shape, "told {consumer} in rack {} to fetch from {to}", fact.rack);
+        Some(())
+    }
+
+    /// A fetch may be parked while no follower can be chosen, and be redirected when it ends.
+    fn check_delay(&self, scene: &mut Scene<'_>, model: &Model, redirect: &TimedOut) -> Option<()> {
+        let TimedOut {
+            link, turn, sent, to, ..
+        } = *redirect;
+        let partition = model.find(redirect.partition)?;
+        let (leader, leading) = partition.led_by(link.server, turn, scene.nodes)?;
+        let could_choose = leading.isr_since < turn
+            && *self.first_fetches.get(&(partition.id, to))? < turn
+            && *self.offsets.get(&(link.client, partition.id, sent.time))? <= leader.high_watermark_at(turn);
+        if could_choose && scene.is_overdue(Deadline::timer(link.server, turn, Duration::ZERO)) {
+            let [consumer, server, to] = [link.client, link.server, to].map(|node| scene.nodes.named(node));
+            violation!(scene, partition, Check::LateResponse => "a leader held back the name of the preferred read replica",
+                "{server} read a fetch of {consumer} at {turn}, and named {to} only after fetch.max.wait.ms");
+        }
+        Some(())
+    }
+}

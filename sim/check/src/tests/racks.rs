@@ -1,0 +1,97 @@
+//! Placement over racks and fetching from followers, in real trials that are altered on their way to the checks.
+
+use broker_core::trace::Event;
+use broker_core::types::NodeId;
+
+use super::altered::{Altered, findings};
+use crate::verdict::{Check, Findings};
+
+const SCENARIO: &str = r#"
+duration = "8s"
+
+[cluster]
+zones = ["a", "b", "c"]
+config = { "replica.selector.class" = "org.apache.kafka.common.replica.RackAwareReplicaSelector" }
+
+[[topics]]
+name = "orders"
+partitions = 3
+
+[[producers]]
+name = "checkout"
+topic = "orders"
+rate = 10
+
+[[consumers]]
+name = "billing"
+topic = "orders"
+config = { "client.rack" = "a" }
+"#;
+
+fn has(findings: &Findings, check: Check, words: &str) -> bool {
+    let mut kept = findings.kept().iter();
+    findings.violations(check) > 0 && kept.any(|finding| finding.check == check && finding.signature().contains(words))
+}
+
+#[test]
+fn the_trial_as_it_was_is_clean() {
+    let findings = findings(SCENARIO, Altered::Nothing);
+    assert!(findings.is_clean(), "{findings:#?}");
+}
+
+#[test]
+fn a_follower_serves_nothing_above_its_high_watermark() {
+    let altered = Altered::Facts(|event| {
+        if let Event::FetchServed(fact) = event {
+            fact.high_watermark = fact.from;
+        }
+    });
+    assert!(has(
+        &findings(SCENARIO, altered),
+        Check::UncommittedRead,
+        "a follower served"
+    ));
+}
+
+#[test]
+fn a_redirect_stays_in_the_consumers_rack() {
+    let altered = Altered::Facts(|event| {
+        if let Event::FetchRedirected(fact) = event {
+            fact.to = NodeId(2);
+        }
+    });
+    assert!(has(&findings(SCENARIO, altered), Check::WrongAnswer, "does not choose"));
+}
+
+#[test]
+fn new_replicas_are_in_as_many_racks_as_there_are() {
+    // Brokers 1 and 4 never share a partition, but 1 and 2 do.
+    let text = SCENARIO.replace("[cluster]", "[cluster]\nbrokers = 4");
+    let is_found = |altered| has(&findings(&text, altered), Check::R8, "not spread over racks");
+    assert!(is_found(Altered::Facts(|event| {
+        if let Event::RackRegistered(fact) = event {
+            fact.rack = ["a", "a", "b", "c"][fact.broker.0 as usize - 1].into();
+        }
+    })));
+    // With two racks, three replicas cannot do better.
+    assert!(!is_found(Altered::Facts(|event| {
+        if let Event::RackRegistered(fact) = event {
+            fact.rack = ["a", "a", "b", "a"][fact.broker.0 as usize - 1].into();
+        }
+    })));
+}
+
+#[test]
+fn a_follower_outside_the_isr_excuses_a_stall_only_until_the_choice_expires() {
+    let text = SCENARIO
+        .replace("8s", "22s")
+        .replace("[cluster]", "[cluster]\ndedicated_controllers = 1")
+        .replace(
+            "config = { \"replica",
+            "config = { \"replica.lag.time.max.ms\" = 2000, \"replica",
+        )
+        + "[[faults]]\nat = \"4s\"\npartition = [[\"broker 1\"], [\"broker 2\", \"broker 3\"]]";
+    let is_found = |altered| findings(&text, altered).violations(Check::StalledConsumer) > 0;
+    assert!(!is_found(Altered::Nothing));
+    assert!(is_found(Altered::Consumer(|config| config.metadata_max_age_ms = 2_000)));
+}

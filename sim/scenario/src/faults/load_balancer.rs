@@ -1,0 +1,136 @@
+//! `load_balancer`: idle connections are silently forgotten.
+
+use core::time::Duration;
+
+use super::kind_keys::{kind, weight};
+use super::{
+    Applied, Drawn, Entry, Fault, FaultKind, Lasting, Objection, Primitives, Surroundings, Target, Victims, below,
+    target,
+};
+use crate::toml_file::keys::{Default::Required, Section, Type, key};
+use crate::toml_file::reader::Value;
+use crate::toml_file::writer::duration;
+use crate::units::show_duration;
+
+/// See [`LoadBalancer`].
+pub const ENTRY: Entry = Entry {
+    key: kind(
+        "load_balancer",
+        Type::Table(&SECTION),
+        "puts a load balancer or NAT gateway in front of clients, which forgets idle connections without telling either end",
+    ),
+    allows: "the next request over a forgotten connection gets no response, and waits for `request.timeout.ms`. A producer \
+             then retries; with `enable.idempotence` = false that can duplicate or reorder records (`duplicate`, \
+             `nonmonotonic-send`), and at acks=0 they are lost (`lost-write`)",
+    examples: &["{ clients = \"client app/1\", idle_timeout = \"4m\" }"],
+    read,
+    drawn: &[Drawn {
+        weight: weight(
+            "load_balancer",
+            "0",
+            "silently forget the connections of a client that are idle for 0.1 to 2 s",
+        ),
+        of: Victims::Others,
+        draw: |draw| {
+            let (clients, idle_timeout) = (
+                draw.client_or_program()?,
+                Duration::from_millis(100 + below(draw.other, 1_900)),
+            );
+            Some(LoadBalancer { clients, idle_timeout }.into())
+        },
+    }],
+};
+
+const SECTION: Section = Section {
+    name: "faults.load_balancer",
+    meaning: "a load balancer that silently forgets idle connections; those are reset when the fault ends",
+    rules: &[],
+    keys: &[
+        key(
+            "clients",
+            Type::Target,
+            Required,
+            "the clients whose connections pass it",
+        ),
+        key(
+            "idle_timeout",
+            Type::PositiveDuration,
+            Required,
+            "a connection without a message in either direction for longer than this passes nothing any more",
+        ),
+    ],
+};
+
+/// Drops all that is sent over a connection once that has been idle for too long, also its FIN, and sends no reset.
+#[derive(Clone, PartialEq, Debug)]
+pub struct LoadBalancer {
+    /// Whose connections pass it.
+    pub clients: Target,
+    /// How long it remembers an idle connection.
+    pub idle_timeout: Duration,
+}
+
+impl FaultKind for LoadBalancer {
+    fn entry(&self) -> &'static Entry {
+        &ENTRY
+    }
+
+    fn is_on_network(&self) -> bool {
+        true
+    }
+
+    fn write(&self) -> String {
+        let (clients, idle_timeout) = (target::write(&self.clients), duration(self.idle_timeout));
+        format!("{{ clients = {clients}, idle_timeout = {idle_timeout} }}")
+    }
+
+    fn text(&self, name: &dyn Fn(&Target) -> String) -> String {
+        let (clients, idle_timeout) = (name(&self.clients), show_duration(self.idle_timeout));
+        format!("forget connections of {clients} that are idle for {idle_timeout}")
+    }
+
+    fn targets(&self) -> Vec<(String, &Target)> {
+        vec![("load_balancer.clients".to_owned(), &self.clients)]
+    }
+
+    fn problems(&self, _: Duration, _: &Surroundings) -> Vec<Objection> {
+        let servers = self
+            .clients
+            .each()
+            .iter()
+            .filter(|target| !matches!(target, Target::Client(_)));
+        let hint = "name clients: `client app/1`, or `[\"client app/1\", \"client external\"]`";
+        let objection = |server| Objection::new("load_balancer.clients", format!("`{server}` is not a client"), hint);
+        servers.map(objection).collect()
+    }
+
+    fn affects(&self, _: u32) -> (u32, Vec<Target>) {
+        (0, Vec::new())
+    }
+
+    fn apply(&self, world: &mut dyn Primitives) -> Applied {
+        world.add_load_balancer(world.resolve(&self.clients), self.idle_timeout);
+        Applied::Lasting(Box::new(Balancing))
+    }
+}
+
+/// It has an effect once it drops a message, which the world notes.
+struct Balancing;
+
+impl Lasting for Balancing {
+    fn has_effect(&self, _: &dyn Primitives) -> bool {
+        false
+    }
+
+    fn undo(self: Box<Self>, world: &mut dyn Primitives) {
+        world.remove_load_balancer();
+    }
+}
+
+fn read(value: &Value<'_>) -> Option<Fault> {
+    let table = value.table()?;
+    let clients = table.required("clients").and_then(|value| target::read(&value));
+    let idle_timeout = table.required("idle_timeout").and_then(|value| value.duration());
+    let (clients, idle_timeout) = clients.zip(idle_timeout)?;
+    Some(LoadBalancer { clients, idle_timeout }.into())
+}

@@ -1,0 +1,61 @@
+//! Zones as the targets of faults.
+
+use super::surroundings::{Wrong, did_you_mean};
+use super::{Draw, Fault, Surroundings, Target};
+
+impl Surroundings {
+    /// Whether the cluster has such a zone.
+    ///
+    /// # Errors
+    /// If it has none.
+    pub fn zone_exists(&self, name: &str) -> Result<(), Wrong> {
+        if self.zones.iter().any(|zone| zone == name) {
+            return Ok(());
+        }
+        let zones = self.zones.iter().map(String::as_str);
+        let hint = did_you_mean(name, zones, "list it under `zones` in `[cluster]`");
+        Err((format!("there is no zone `{name}`"), hint))
+    }
+
+    /// The brokers and dedicated controllers in a zone.
+    pub(super) fn servers_in(&self, zone: &str) -> Vec<Target> {
+        let numbers = |count| {
+            (1..=count)
+                .zip(self.zones.iter().cycle())
+                .filter(|(_, its)| *its == zone)
+        };
+        let brokers = numbers(self.brokers).map(|(number, _)| Target::Broker(number));
+        let controllers = numbers(self.controllers).map(|(number, _)| Target::ControllerNode(number));
+        brokers.chain(controllers).collect()
+    }
+
+    /// The same targets with each zone replaced by its servers.
+    pub(super) fn without_zones(&self, targets: &[Target]) -> Vec<Target> {
+        let expanded = targets.iter().flat_map(|target| match target {
+            Target::Zone(zone) => self.servers_in(zone),
+            other => vec![other.clone()],
+        });
+        expanded.collect()
+    }
+
+    /// [`FaultKind::affects`](super::FaultKind::affects), with a zone counted as all of its servers.
+    #[must_use]
+    pub fn affected_by(&self, fault: &Fault, everybody: u32) -> (u32, Vec<Target>) {
+        let (count, known) = fault.affects(everybody);
+        let servers = self.without_zones(&known);
+        (count + servers.len() as u32 - known.len() as u32, servers)
+    }
+}
+
+impl Draw<'_> {
+    /// A zone whose servers are all free, if there is room for them.
+    #[must_use]
+    pub fn zone(&self) -> Option<Target> {
+        let fits = |zone: &&String| {
+            let servers = self.scenario.servers_in(zone);
+            (1..=self.room as usize).contains(&servers.len()) && servers.iter().all(|server| self.free.contains(server))
+        };
+        let zones: Vec<&String> = self.scenario.zones.iter().filter(fits).collect();
+        self.one_of(&zones).map(|zone| Target::Zone(zone.clone()))
+    }
+}

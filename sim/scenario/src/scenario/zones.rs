@@ -1,0 +1,36 @@
+//! Which zone each node of a scenario is in.
+
+use super::Scenario;
+
+impl Scenario {
+    /// The zone of the node with this name: `broker 2`, `controller 1`, `billing/3`, `billing/3 producer`.
+    #[must_use]
+    pub fn zone_of(&self, node: &str) -> Option<&str> {
+        if let Some((group, _)) = node.split_once('/') {
+            let mut groups = self.client_zones();
+            return groups.find(|(_, name, _)| *name == group)?.2;
+        }
+        let (kind, number) = node.split_once(' ')?;
+        let number = number
+            .parse()
+            .ok()
+            .filter(|_| matches!(kind, "broker" | "controller"))?;
+        self.cluster.zone_of(number)
+    }
+
+    /// Each group of clients: its table and its index there, its name, and its zone.
+    pub(super) fn client_zones(&self) -> impl Iterator<Item = ((&'static str, usize), &str, Option<&str>)> {
+        macro_rules! of {
+            ($table:ident) => {
+                self.$table
+                    .iter()
+                    .enumerate()
+                    .map(|(index, group)| ((stringify!($table), index), &*group.name, group.zone.as_deref()))
+            };
+        }
+        of!(producers)
+            .chain(of!(consumers))
+            .chain(of!(workers))
+            .chain(of!(programs))
+    }
+}

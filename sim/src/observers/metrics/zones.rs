@@ -1,0 +1,29 @@
+//! Bytes that cross from one zone to another, which clouds charge for.
+
+use broker_core::sorted::SortedMap;
+use broker_core::types::NodeId;
+
+use super::Metrics;
+use crate::history::{At, Link, Traffic};
+use crate::scenario::measures::Quantity;
+
+impl Metrics {
+    /// Counts the bytes between nodes that are in different ones of these zones.
+    #[must_use]
+    pub fn with_zones(mut self, zones: SortedMap<NodeId, String>) -> Metrics {
+        self.zones = zones;
+        self
+    }
+
+    /// A request or response counts when it is sent, for the group of the connection's client.
+    pub(crate) fn count_cross_zone(&mut self, at: At, link: Link, traffic: Traffic<'_>) {
+        let ends = self.zones.get(&link.client).zip(self.zones.get(&link.server));
+        let bytes = match traffic {
+            _ if ends.is_none_or(|(one, other)| one == other) => return,
+            Traffic::Asked(_, request) => request.wire_size(),
+            Traffic::Answered(_, response) => response.wire_size(),
+            _ => return,
+        };
+        self.did(at.time, link.client, Quantity::CrossZone, bytes);
+    }
+}

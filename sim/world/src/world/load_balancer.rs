@@ -1,0 +1,56 @@
+//! Load balancers that forget idle connections, and tell neither end.
+//!
+//! No timer runs for that: a connection is found to be forgotten when one of its ends next sends or closes.
+
+use core::time::Duration;
+
+use super::engine::World;
+use super::network::{Condition, Connection};
+
+/// The load balancer of one fault.
+pub(super) struct LoadBalancer {
+    fault: usize,
+    clients: Vec<usize>,
+    idle_timeout: Duration,
+    /// Idle time counts from here at the earliest.
+    since: u64,
+    forgotten: Vec<Connection>,
+}
+
+impl World<'_> {
+    pub(super) fn add_load_balancer(&mut self, fault: usize, clients: Vec<usize>, idle_timeout: Duration) {
+        self.load_balancers.push(LoadBalancer {
+            fault,
+            clients,
+            idle_timeout,
+            since: self.now,
+            forgotten: Vec::new(),
+        });
+    }
+
+    /// The ends of the connections that it has forgotten learn of that, once they can reach each other.
+    pub(super) fn remove_load_balancer(&mut self, fault: usize) {
+        for balancer in self.load_balancers.extract_if(.., |balancer| balancer.fault == fault) {
+            self.network.silent.extend(balancer.forgotten);
+        }
+    }
+
+    /// The fault whose load balancer has forgotten a connection, which passes nothing from then on.
+    pub(super) fn forgotten_by(&mut self, connection: Connection) -> Option<usize> {
+        let (state, now) = (&mut self.network.connections[connection as usize], self.now);
+        let client = state.client;
+        let balancers = self.load_balancers.iter_mut();
+        for balancer in balancers.filter(|balancer| balancer.clients.contains(&client)) {
+            let idle = Duration::from_nanos(now.saturating_sub(state.last_used().max(balancer.since)));
+            // Messages that another fault holds are on their way.
+            if state.condition == Condition::Open && state.held == [false; 2] && idle > balancer.idle_timeout {
+                state.condition = Condition::Broken;
+                balancer.forgotten.push(connection);
+            }
+            if state.condition == Condition::Broken && balancer.forgotten.contains(&connection) {
+                return Some(balancer.fault);
+            }
+        }
+        None
+    }
+}
