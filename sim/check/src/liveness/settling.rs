@@ -77,6 +77,9 @@ impl<'a> Settling<'a> {
         let Some(leader) = leader.filter(|leader| leader.leading.is_some() && leader.epoch == state.leader_epoch)
         else {
             let cause = match partition.has_elr && state.electable().len() == 0 {
+                true if state.elr.len() > 0 => {
+                    ": its only eligible replicas were dropped by a reassignment, so it needs an unclean election"
+                }
                 true => {
                     ": a change of min.insync.replicas has cleared its eligible replicas, so it needs an unclean election"
                 }

@@ -46,6 +46,10 @@ impl Rule for CleanerPasses {
         self.0.of(replica).keys.clear();
     }
 
+    fn replica_removed(&mut self, _: &mut Scene<'_>, replica: ReplicaRef<'_>) {
+        self.0.of(replica).keys.clear();
+    }
+
     fn truncated(&mut self, _: &mut Scene<'_>, replica: ReplicaRef<'_>, _: &Truncation<'_>) {
         self.0.of(replica).keys.clear();
     }

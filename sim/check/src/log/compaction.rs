@@ -178,6 +178,10 @@ impl Rule for DeleteHorizons {
         self.0.of(replica).clear();
     }
 
+    fn replica_removed(&mut self, _: &mut Scene<'_>, replica: ReplicaRef<'_>) {
+        self.0.of(replica).clear();
+    }
+
     fn truncated(&mut self, _: &mut Scene<'_>, replica: ReplicaRef<'_>, truncation: &Truncation<'_>) {
         self.0.of(replica).retain(|base, _| *base < truncation.fact.to);
     }

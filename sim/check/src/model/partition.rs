@@ -107,7 +107,9 @@ impl ControllerState {
     /// The replicas that can be elected without an unclean election (KIP-966).
     pub fn electable(&self) -> ReplicaSet {
         let preferred = [self.isr, self.elr].into_iter().find(|set| set.len() > 0);
-        preferred.unwrap_or_else(|| self.last_known_leader.into_iter().collect())
+        let eligible = preferred.unwrap_or_else(|| self.last_known_leader.into_iter().collect());
+        // The ELR may name a replica that a reassignment has dropped.
+        eligible.within(self.replicas)
     }
 
     /// The replicas that joined the ISR on the leader's proposal. One that completes a reassignment may end its epoch.

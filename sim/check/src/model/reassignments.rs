@@ -97,7 +97,7 @@ impl Partition {
         replica.history.truncate(Offset::ZERO);
         (replica.high_watermark, replica.epoch, replica.leading) = (Offset::ZERO, LeaderEpoch::NONE, None);
         (replica.active, replica.lowered, replica.cut) = (None, scene.at.time, scene.at.time);
-        replica.is_removed = true;
+        (replica.is_removed, replica.removed_at) = (true, Some(scene.at.time));
         scene.note(&mut self.notes, Noted::Removed);
         self.note_shortened(scene, slot);
     }
@@ -109,7 +109,7 @@ impl Partition {
             // Its leader may not have known yet.
             (Some(_), Some(state)) => Commit {
                 at: commit.at,
-                isr: commit.isr.without(commit.isr.without(state.replicas)),
+                isr: commit.isr.within(state.replicas),
             },
             _ => *commit,
         }

@@ -30,6 +30,8 @@ pub(crate) struct Replica {
     pub unassigned: Option<SimTime>,
     /// Its broker has deleted it, and has not created it again.
     pub is_removed: bool,
+    /// When its broker last deleted it.
+    pub removed_at: Option<SimTime>,
     /// The offsets that it copied only after compaction had removed their producer's batches.
     pub(super) gaps: Vec<Range<Offset>>,
     /// The size of its active segment and the timestamp of its first batch; unknown after a truncation or restart.

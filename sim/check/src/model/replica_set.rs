@@ -37,6 +37,11 @@ impl ReplicaSet {
         ReplicaSet(self.0 & !others.0)
     }
 
+    /// Those that are among `others`.
+    pub fn within(self, others: ReplicaSet) -> ReplicaSet {
+        ReplicaSet(self.0 & others.0)
+    }
+
     /// All, in order of their places.
     pub fn iter(self) -> impl Iterator<Item = usize> {
         let mut rest = self.0;

@@ -90,7 +90,7 @@ impl Reach {
     /// `None` while the high watermark must not move.
     fn of(scene: &Scene<'_>, leader: ReplicaRef<'_>) -> Option<Reach> {
         let (partition, log) = (leader.partition, &leader.mirror);
-        let (leading, state) = (leader.leading.as_ref()?, partition.state.as_ref()?);
+        let leading = leader.leading.as_ref()?;
         if leading.isr.len() < partition.sufficient_isr() || log.offline {
             return None;
         }
@@ -100,7 +100,8 @@ impl Reach {
             log.end()
         };
         let (mut isr, mut all) = (own, own);
-        for slot in state.replicas.iter().filter(|slot| *slot != leader.slot) {
+        // The leader may not know yet that a replica was dropped.
+        for slot in (0..partition.replicas.len()).filter(|slot| *slot != leader.slot) {
             let end = leading.fetched_by(slot).map(|fetched| fetched.end);
             if leading.maximal_isr.contains(slot) {
                 (isr, all) = (isr.min(end?), all.min(end?));

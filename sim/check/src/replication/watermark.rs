@@ -95,11 +95,15 @@ fn check_advance(scene: &mut Scene<'_>, leader: ReplicaRef<'_>, leading: &Leadin
     let count = count_below(leader.mirror.batches(), to);
     for slot in leading.maximal_isr.iter().filter(|slot| *slot != leader.slot) {
         let (follower, fetched) = (leader.peer(slot), leading.fetched_by(slot).map(|fetched| fetched.end));
-        // After its fetch a follower may crash, or truncate for a leader that gave the records up.
+        // After its fetch a follower may crash, be dropped by a later epoch, or truncate for a leader that gave the records up.
         let may_lack = || {
             let crashes = scene.nodes.crashes_since(follower.node, follower.mirror.life);
             let has_lost = follower.mirror.has_lost(to.plus(-1));
-            has_lost || crashes.iter().any(|crash| *crash != DiskLoss::Nothing) || leader.is_given_up(epoch)
+            let was_dropped = epoch < partition.newest_epoch() && follower.removed_at >= Some(leading.since);
+            has_lost
+                || was_dropped
+                || crashes.iter().any(|crash| *crash != DiskLoss::Nothing)
+                || leader.is_given_up(epoch)
         };
         let shape = if fetched < Some(to) {
             "a high watermark advanced beyond what an in-sync replica had fetched in the epoch"

@@ -39,6 +39,30 @@ pub(super) fn all(scenario: &Scenario) -> Vec<Attempt> {
         let remove = format!("at = '15s', quota = {{ client_id = '<default>', remove = ['{rate}'] }}");
         attempt("clients exceed a quota", Action::Delay, 6, &[&set, &remove]);
     }
+    // Those of real load balancers are minutes. What counts is that some connection is idle for longer.
+    for program in &scenario.programs {
+        let name = &program.name;
+        let forgets = format!("for = '20s', load_balancer = {{ clients = 'client {name}/1', idle_timeout = '4s' }}");
+        attempt(
+            &format!("{name}: idle connections are forgotten"),
+            Action::Lose,
+            4,
+            &[&forgets],
+        );
+    }
+    if let Some(zone) = scenario
+        .cluster
+        .zones
+        .first()
+        .filter(|_| scenario.cluster.zones.len() > 2)
+    {
+        attempt(
+            "a zone fails",
+            Action::Kill,
+            16,
+            &[&format!("for = '20s', kill = 'zone {zone}'")],
+        );
+    }
     attempts
 }
 
