@@ -1,7 +1,9 @@
 //! Several runs side by side: their lag, and what else tells them apart if they move partitions or are throttled.
 
+use std::collections::BTreeMap;
+
 use super::lag::{HOT, OTHERS};
-use super::operations::{self, Line, PUBLISH_LATENCY, RECEIVED, THROTTLE_TIME, TO_COPY, Unit};
+use super::operations::{self, Line, PUBLISH_LATENCY, RECEIVED, SENT, THROTTLE_TIME, TO_COPY, Unit};
 use super::scene::{Anchor, Colour, HEIGHT, Mark, Scene, Text, WIDTH};
 use super::sheet::{INK, QUIET, SMALL};
 use super::{text, ticks};
@@ -18,6 +20,8 @@ const OTHER: Colour = Colour::hex(0x8a_9bb5);
 const LABEL: f64 = 11.0;
 /// The most runs that get a column each.
 const COLUMNS: usize = 4;
+/// The rates of network cards are means of this many buckets.
+const SMOOTHED: usize = 9;
 
 /// One run: its partitions' lag, the worst first.
 struct Field<'a> {
@@ -75,16 +79,21 @@ pub fn scene(name: &str, records: &[RunRecord]) -> Scene {
 
 /// A column for each run, in the given order, and a row for each quantity that any of them has.
 fn in_columns(name: &str, records: &[RunRecord]) -> Scene {
-    let lag = |record| {
-        let series = Field::of(record).series;
-        series
-            .iter()
-            .map(|(partition, lag)| operations::line(partition, lag))
-            .collect()
-    };
-    let mut rows: Vec<(&str, Unit, Vec<Vec<Line>>)> = vec![("Lag", Unit::Records, records.iter().map(lag).collect())];
-    let charts = [PUBLISH_LATENCY, RECEIVED, TO_COPY, THROTTLE_TIME];
-    rows.extend(charts.map(|chart| (chart.title, chart.unit, records.iter().map(chart.lines).collect())));
+    let mut rows: Vec<(&str, Unit, Vec<Vec<Line>>)> =
+        vec![("Lag", Unit::Records, records.iter().map(total_lag).collect())];
+    // Copies load the brokers that send them.
+    let has_moves = records.iter().any(|record| !record.operations.moves.is_empty());
+    let network = if has_moves { SENT } else { RECEIVED };
+    for chart in [PUBLISH_LATENCY, network, TO_COPY, THROTTLE_TIME] {
+        let mut runs: Vec<Vec<Line>> = records.iter().map(chart.lines).collect();
+        // A large message counts at once, which makes single buckets jump.
+        if matches!(chart.unit, Unit::BytesPerSecond) {
+            runs.iter_mut()
+                .flatten()
+                .for_each(|line| *line = operations::smoothed(line, SMOOTHED));
+        }
+        rows.push((chart.title, chart.unit, runs));
+    }
     rows.retain(|(_, _, runs)| runs.iter().any(|lines| !lines.is_empty()));
 
     let mut scene = Scene {
@@ -92,8 +101,7 @@ fn in_columns(name: &str, records: &[RunRecord]) -> Scene {
         ..Scene::default()
     };
     scene.text(Text::new((MARGIN, 44.0), 22.0, INK, format!("{name} — compared")).bold());
-    let said =
-        "a line for each partition (lag), broker (bytes in), topic or client; the panels of a row share one scale";
+    let said = "a line for each consumer, broker (smoothed), topic or client; the panels of a row share one scale";
     scene.text(Text::new((MARGIN, 66.0), 14.0, QUIET, said));
     let (left, top) = (MARGIN + 92.0, TOP + 14.0);
     let width = (WIDTH - MARGIN - left) / records.len() as f64;
@@ -129,6 +137,25 @@ fn in_columns(name: &str, records: &[RunRecord]) -> Scene {
         }
     }
     scene
+}
+
+/// The lag of each consumer group in all its partitions; without groups, that of each group of plain consumers.
+fn total_lag(record: &RunRecord) -> Vec<Line> {
+    let of_groups = record.groups.iter();
+    let of_groups = of_groups.flat_map(|group| group.lag.iter().map(|lag| (&group.group, &lag.records)));
+    let of_consumers = record.lag.iter().filter(|_| record.groups.is_empty());
+    let mut totals: BTreeMap<&String, Vec<u64>> = BTreeMap::new();
+    for (name, records) in of_groups.chain(of_consumers.map(|lag| (&lag.consumer, &lag.records))) {
+        let total = totals.entry(name).or_insert_with(|| vec![0; records.len()]);
+        total
+            .iter_mut()
+            .zip(records)
+            .for_each(|(total, lag)| *total = total.saturating_add(*lag));
+    }
+    totals
+        .iter()
+        .map(|(name, total)| operations::line(name, total))
+        .collect()
 }
 
 impl<'a> Field<'a> {

@@ -57,7 +57,7 @@ pub const RECEIVED: Chart = Chart {
     lines: |record| Vec::from_iter(record.operations.network.iter().map(|it| line(&it.node, &it.received))),
 };
 
-const SENT: Chart = Chart {
+pub const SENT: Chart = Chart {
     file: "network-out",
     title: "Bytes out",
     subtitle: "per broker, with replication",
@@ -106,6 +106,15 @@ pub fn line(name: &str, values: &[u64]) -> Line {
         name.to_owned(),
         values.iter().map(|value| Some(*value as f64)).collect(),
     )
+}
+
+/// Each value is the mean of those in this many buckets around it.
+pub fn smoothed((name, values): &Line, buckets: usize) -> Line {
+    let mean = |bucket: usize| {
+        let around = &values[bucket.saturating_sub(buckets / 2)..values.len().min(bucket + buckets / 2 + 1)];
+        Some(around.iter().flatten().sum::<f64>() / around.len() as f64)
+    };
+    (name.clone(), (0..values.len()).map(mean).collect())
 }
 
 pub fn peak((_, values): &Line) -> f64 {

@@ -543,7 +543,7 @@ fn load_moves_and_throttles_have_plots_with_their_peaks() {
 #[test]
 fn runs_with_a_move_are_compared_in_columns() {
     let scene = compare::scene("move", &[calm(), operated(), calm(), hot()]);
-    for row in ["Lag", "Bytes in", "Left to copy", "Throttle time"] {
+    for row in ["Lag", "Bytes out", "Left to copy", "Throttle time"] {
         assert_eq!(scene.texts().filter(|text| text.text == row).count(), 1, "{row}");
     }
     apart("columns", &scene);

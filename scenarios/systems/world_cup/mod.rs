@@ -1,5 +1,7 @@
 //! Stadiums send what happens in their matches, and score boards show it.
 
+mod peak;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -78,7 +80,7 @@ fn in_order(history: &History) -> Result<(), String> {
     for (event, sent) in history.processed() {
         let said = std::str::from_utf8(&sent.payload).expect("text");
         let (game, number) = said.split_once(' ').expect("a match and a number");
-        let number: u32 = number.parse().expect("a number");
+        let number: u32 = number.trim_end().parse().expect("a number");
         let next = shown.entry(game).or_default();
         if number > *next {
             let who = &event.who;

@@ -122,7 +122,8 @@ fn the_tour_is_short_and_small(place: &Place) {
     assert!(index.contains("<h2>Comparisons</h2>"));
     assert!(index.contains("With acks=1, the same crash loses") && index.contains("(shows lost-write)"));
     assert!(said.out.lines().all(|line| line.chars().count() <= 120), "{}", said.out);
-    let (_, exactly_once) = said.out.split_once("13-exactly-once").expect("the last row");
+    let (_, exactly_once) = said.out.split_once("13-exactly-once").expect("its row");
+    let (exactly_once, _) = exactly_once.split_once("14-scale-out").expect("the last row");
     assert!(!unwrapped(exactly_once).contains("at least once"), "{exactly_once}");
 }
 

@@ -7,6 +7,7 @@ use crate::history::{
     Effect, ProcessEnded, ProcessOutcome, Processing, SendFailed, SendUnknown, SendsOk, SentRecord, Sought, Uid,
 };
 
+mod operations;
 mod transactions;
 
 const PRODUCER: NodeId = NodeId(1000);
