@@ -28,7 +28,8 @@ const CHILD: &str = "TRIAL_DETERMINISM_CHILD";
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 const SEEDS: [u64; 4] = [0, 1, 2, 3];
 const EVERY_FAULT: &str = "tests/suites/determinism";
-const SCENARIOS: [&str; 7] = [
+const EVERY_OPERATION: &str = "tests/suites/determinism_operations";
+const SCENARIOS: [&str; 8] = [
     "scenarios/durability/nemesis",
     "scenarios/ordering/retries-with-idempotence",
     "scenarios/durability/power-loss-lazy-flush",
@@ -36,6 +37,7 @@ const SCENARIOS: [&str; 7] = [
     "scenarios/groups/nemesis-consumer-protocol",
     EVERY_FAULT,
     "scenarios/transactions/exactly-once",
+    EVERY_OPERATION,
 ];
 
 /// The digests of all trials, one after the other on one thread.
@@ -117,7 +119,7 @@ fn all_trials() -> Vec<(&'static str, u64)> {
 fn digest((name, seed): (&str, u64)) -> String {
     let outcome = run(&load(name), seed, Wanted::default());
     assert!(outcome.events > 10_000, "{name} has only {} events", outcome.events);
-    if name == EVERY_FAULT {
+    if [EVERY_FAULT, EVERY_OPERATION].contains(&name) {
         assert_eq!(outcome.idle_faults, [""; 0], "faults without effect at seed {seed}");
     }
     format!("{:016x}", outcome.digest)
@@ -132,13 +134,14 @@ fn in_another_process(leak: &str) -> Result<Vec<String>, Failed> {
 }
 
 fn every_kind_of_fault_takes_effect() -> Result<(), Failed> {
-    let scenario = load(EVERY_FAULT);
-    let kinds = scenario.faults.iter().map(|planned| planned.fault.entry().key.name);
+    let faults = [EVERY_FAULT, EVERY_OPERATION].map(|name| load(name).faults).concat();
+    let kinds = faults.iter().map(|planned| planned.fault.entry().key.name);
     // `revoke` acts only on real clients. Their tests repeat it in virtual time.
     let kinds = kinds.chain(["revoke"]);
     assert_eq!(kinds.collect::<BTreeSet<_>>(), BTreeSet::from(registry::NAMES));
     // Panics if a fault has no effect.
     digest((EVERY_FAULT, SEEDS[0]));
+    digest((EVERY_OPERATION, SEEDS[0]));
     Ok(())
 }
 

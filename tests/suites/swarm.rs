@@ -82,3 +82,15 @@ fn topics_are_deleted_with_committed_offsets() {
         assert_reaches(name, &["a committed position went with its topic"]);
     }
 }
+
+#[test]
+fn partitions_move_and_brokers_leave() {
+    assert_reaches(
+        "moves",
+        &[
+            "a replica was removed",
+            "a broker was unregistered",
+            "AlterPartition was answered NewLeaderElected",
+        ],
+    );
+}

@@ -36,6 +36,14 @@ impl Checks {
         self.model.wire.apply(scene, event);
         self.model.limits.apply(scene, event);
         self.model.apply_transaction_fact(scene, event);
+        if let Event::BecameLeader(fact) = event
+            && self
+                .model
+                .find(fact.partition)
+                .is_some_and(|partition| partition.moves.has_moved)
+        {
+            self.nodes.disturbances.moved(at, node);
+        }
         self.apply_fact(at, node, event);
         if self.model.contract.is_from_wire {
             self.model.external.claims.apply(&scene!(self, at, node), event);

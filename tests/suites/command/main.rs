@@ -22,6 +22,7 @@ mod judging;
 mod live;
 mod long;
 mod names;
+mod operations;
 mod output;
 mod place;
 mod released;
@@ -69,6 +70,7 @@ fn main() -> ExitCode {
         released_0_6::TESTS,
         output::TESTS,
         names::TESTS,
+        operations::TESTS,
         live::admin::TESTS,
         live::exec::TESTS,
         live::faults::TESTS,

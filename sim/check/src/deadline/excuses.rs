@@ -46,7 +46,7 @@ impl Excuses {
         let covering: &[Excuses] = match cause {
             Cause::Down | Cause::Paused => &[Downtime, Io, AnyFault],
             Cause::Stopped => &[Downtime, Io],
-            Cause::Damage => &[],
+            Cause::Damage | Cause::Move => &[],
             Cause::Fault(_, effect) => match effect {
                 Effect::Disturbance => &[Io, AnyFault, Impairment, ImpairmentExceptPartitions],
                 Effect::WrongClock | Effect::WrongMetadata => &[AnyFault, Impairment, ImpairmentExceptPartitions],

@@ -129,6 +129,28 @@ fn a_fault_excuses_only_its_nodes_and_its_interval() {
 }
 
 #[test]
+fn a_new_leader_after_a_move_restarts_the_budget_of_the_cluster_once() {
+    let mut nodes = Nodes::new(&SortedMap::new(), Duration::from_millis(10));
+    nodes.disturbances.moved(at(10), BROKER);
+    for (who, excuses, expected) in [
+        (Who::Servers, Excuses::AnyFault, 19),
+        (Who::Node(BROKER), Excuses::Downtime, 15),
+        (Who::Node(OTHER_BROKER), Excuses::AnyFault, 15),
+    ] {
+        let is_overdue = |second: &u64| {
+            let scene = Scene {
+                at: at(*second),
+                node: BROKER,
+                nodes: &nodes,
+                findings: &mut Findings::default(),
+            };
+            scene.is_overdue(Deadline::new(who, excuses, at(8).time, Duration::from_secs(6)))
+        };
+        assert_eq!((10..60).find(is_overdue), Some(expected), "{who:?} {excuses:?}");
+    }
+}
+
+#[test]
 fn a_timer_is_early_by_the_clock_of_its_node() {
     let is_early = |timeline: &Timeline, since: u64| {
         ask(timeline, since + 4, |scene| {

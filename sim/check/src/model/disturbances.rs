@@ -31,6 +31,8 @@ pub(crate) enum Cause {
     Paused,
     /// A batch on its disk was damaged, which takes no time.
     Damage,
+    /// It began to lead a partition that is or was being reassigned. Followers and clients have to catch up with that.
+    Move,
     Fault(String, Effect),
 }
 
@@ -106,6 +108,12 @@ impl Disturbances {
         };
         self.end(at, of_node);
         self.begin(at, cause, Some(vec![node]));
+    }
+
+    /// See [`Cause::Move`].
+    pub fn moved(&mut self, at: At, leader: NodeId) {
+        self.begin(at, Cause::Move, Some(vec![leader]));
+        self.end(at, |open| open.cause == Cause::Move);
     }
 
     fn begin(&mut self, began: At, cause: Cause, nodes: Option<Vec<NodeId>>) {

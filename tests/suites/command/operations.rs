@@ -1,0 +1,99 @@
+//! Reassignments and brokers that join, as a scenario file asks for them.
+
+use crate::Test;
+use crate::place::{Place, unwrapped};
+
+pub const TESTS: &[(&str, Test)] = tests![
+    operations_follow_a_plan_of_kafkas_tool,
+    operations_that_are_impossible_are_refused_with_their_place,
+];
+
+fn write_scenario(place: &Place, fault: &str) {
+    let text = format!(
+        "duration = '8s'
+cluster = {{ brokers = 3, spare_brokers = 1 }}
+topics = [{{ name = 'orders', partitions = 2 }}]
+producers = [{{ name = 'shop', topic = 'orders', rate = 10 }}]
+consumers = [{{ name = 'billing', topic = 'orders' }}]
+faults = [
+    {{ at = '3s', add_brokers = 1 }},
+    {{ at = '4s', {fault} }},
+]"
+    );
+    place.write("move.toml", &text);
+}
+
+fn plan(partition: u32, replicas: &str) -> String {
+    let entry =
+        format!(r#"{{"topic":"orders","partition":{partition},"replicas":{replicas},"log_dirs":["any","any"]}}"#);
+    format!("\u{feff}{{\"version\":1,\r\n\"partitions\":[{entry}]}}\r\n")
+}
+
+fn operations_follow_a_plan_of_kafkas_tool(place: &Place) {
+    write_scenario(place, "reassign = { file = 'plan.json' }");
+    place.write("plan.json", &plan(1, "[4,2]"));
+    let said = place
+        .trial("replay move.toml --seed 0 --follow orders/1 --out out")
+        .ended(0);
+    for expected in [
+        "broker 4: became leader of orders/1",
+        "broker 1: deleted its replica of orders/1",
+        "broker 3: deleted its replica of orders/1",
+    ] {
+        assert!(format!("{}{}", said.out, said.err).contains(expected), "{expected}");
+    }
+    let kept = place.files().into_iter().find(|file| file.ends_with("/scenario.toml"));
+    assert!(
+        place
+            .text(&kept.expect("the trial is kept"))
+            .contains("replicas = [4, 2]")
+    );
+}
+
+fn operations_that_are_impossible_are_refused_with_their_place(place: &Place) {
+    let from_file = "reassign = { file = 'plan.json' }";
+    for (fault, file, expected) in [
+        ("reassign = { drain = 5 }", String::new(), "there is no broker 5"),
+        (
+            "reassign = { topic = 'order' }",
+            String::new(),
+            "did you mean `orders`?",
+        ),
+        (
+            "reassign = { topic = 'orders', brokers = [1, 4] }",
+            String::new(),
+            "needs 3 brokers",
+        ),
+        (
+            "reassign = { topic = 'orders', replication_factor = 5 }",
+            String::new(),
+            "needs 5 brokers",
+        ),
+        (
+            "reassign = { drain = 1, file = 'plan.json' }",
+            String::new(),
+            "exclude each other",
+        ),
+        (
+            "reassign = { throttle = '1MB/s' }",
+            String::new(),
+            "does not say what moves",
+        ),
+        ("add_brokers = 2", String::new(), "set `spare_brokers = 2`"),
+        ("remove_broker = 1", String::new(), "is a voter of the metadata quorum"),
+        (from_file, plan(0, "[1,9]"), "there is no broker 9"),
+        (from_file, plan(0, "[1,1]"), "listed twice"),
+        (from_file, plan(0, "[0,1]"), "numbered from 1"),
+        (from_file, plan(2, "[1,2]"), "has no partition 2"),
+        (
+            from_file,
+            format!("Proposed partition reassignment\n{}", plan(0, "[1]")),
+            "line 1 column 1",
+        ),
+    ] {
+        write_scenario(place, fault);
+        place.write("plan.json", &file);
+        let error = unwrapped(&place.trial("run move.toml").ended(64).err);
+        assert!(error.contains(expected) && error.contains("move.toml:8:"), "{error}");
+    }
+}
