@@ -38,6 +38,9 @@ struct Arguments {
     /// Hunt only the drawn mutants with these ids
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
+    /// Draw only from the files whose paths contain one of these words
+    #[arg(long, value_delimiter = ',', value_name = "WORDS")]
+    files: Vec<String>,
     /// Build in the dev profile, which builds sooner and runs slower
     #[arg(long)]
     dev: bool,
@@ -56,6 +59,9 @@ fn main() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let folder = root.join("target/mutants");
     let mut sites = sites::find(&root.join("broker-core/src"));
+    if !arguments.files.is_empty() {
+        sites.retain(|site| arguments.files.iter().any(|word| site.file.to_string_lossy().contains(word)));
+    }
     println!(
         "building {} mutants of {} sites, seed {}",
         arguments.count,
