@@ -3,7 +3,7 @@
 use broker_core::config::millis;
 use broker_core::protocol::{AlterPartitionRequest, AlterPartitionResponse, Request, Response};
 use broker_core::sorted::SortedMap;
-use broker_core::trace::{BrokerChanged, QuorumRole};
+use broker_core::trace::{BrokerChanged, Event, QuorumRole};
 use broker_core::types::{BrokerEpoch, NodeId};
 
 use crate::deadline::{Deadline, slack};
@@ -58,6 +58,15 @@ impl Rule for BrokerSessions {
         {
             violation!(scene, exchange, Check::WrongAnswer => "a broker was unfenced before it had replayed its own registration",
                 "it unfenced the broker at metadata offset {}", request.current_metadata_offset);
+        }
+    }
+
+    fn fact(&mut self, _: &mut Scene<'_>, model: &Model, event: &Event) {
+        // The session ends with the registration. Nodes that replay the metadata report this again.
+        if let Event::BrokerUnregistered(fact) = event
+            && model.unregistered.contains(&fact.broker)
+        {
+            self.accepted.remove(&fact.broker);
         }
     }
 

@@ -142,7 +142,7 @@ fn a_load_balancer_silently_drops_what_follows_an_idle_time() {
     });
     let (clients, idle_timeout) = (Target::Broker(1), S);
     let play = play
-        .fault(MS * 500, Some(S * 6), LoadBalancer { clients, idle_timeout }.into())
+        .fault(MS * 500, Some(S * 6), LoadBalancer { clients, idle_timeout })
         .run();
     assert!(
         play.marks(1, S, S * 3).contains(&"response 4 from 2"),
