@@ -34,7 +34,7 @@ impl BrokerRole {
     ) {
         if let Some(topic) = image.topics.get(&id) {
             let throttled = ThrottledReplicas::of(&settings.overrides);
-            self.replicas.set_throttled_replicas(ctx.now, id, throttled);
+            self.replicas.set_throttled_replicas(id, throttled);
             let topic = ConfiguredTopic {
                 name: &topic.name,
                 config: &settings.config,
@@ -57,12 +57,12 @@ impl BrokerRole {
     }
 
     /// Takes over the throttles and quotas of a whole image.
-    pub(super) fn take_limits(&mut self, ctx: &mut Context<'_>, image: &ClusterImage) {
+    pub(super) fn take_limits(&mut self, image: &ClusterImage) {
         self.take_throttled_rates(image);
         self.replicas.set_client_quotas(&image.client_quotas);
         for (id, topic) in &image.topics {
             let throttled = ThrottledReplicas::of(&topic.overrides);
-            self.replicas.set_throttled_replicas(ctx.now, *id, throttled);
+            self.replicas.set_throttled_replicas(*id, throttled);
         }
     }
 

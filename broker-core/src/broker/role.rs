@@ -132,7 +132,7 @@ impl BrokerRole {
                 }
             }
         } else {
-            self.take_limits(ctx, image);
+            self.take_limits(image);
             for (partition, _) in image.partitions() {
                 self.take_partition(ctx, image, partition);
             }

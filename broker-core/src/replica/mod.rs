@@ -227,7 +227,7 @@ impl Replicas {
             upkeep: Upkeep::new(now, config),
             cleaner: Cleaner::new(now, config),
             quotas: Quotas::new(config, quirks),
-            throttles: Throttles::new(now, id, config),
+            throttles: Throttles::new(id, config),
             next_isr_check: now + rng.duration(Duration::ZERO, isr_check_interval(config)),
             next_checkpoint: now + millis(config.replica_high_watermark_checkpoint_interval_ms),
             checkpoint_is_stale: false,

@@ -16,7 +16,8 @@ use crate::types::{NodeId, TopicId, TopicPartition};
 pub(super) struct Throttles {
     broker: NodeId,
     windows: Windows,
-    started: Instant,
+    /// The first and the last response to a follower, until `sent` takes over.
+    served: Option<(Instant, Instant)>,
     /// Only topics that list some replica.
     topics: SortedMap<TopicId, ThrottledReplicas>,
     /// Bytes per second, by side.
@@ -41,7 +42,7 @@ impl OverRate<'_> {
 }
 
 impl Throttles {
-    pub fn new(now: Instant, broker: NodeId, config: &BrokerConfig) -> Throttles {
+    pub fn new(broker: NodeId, config: &BrokerConfig) -> Throttles {
         let windows = Windows::new(
             config.replication_quota_window_num,
             config.replication_quota_window_size_seconds,
@@ -49,7 +50,7 @@ impl Throttles {
         Throttles {
             broker,
             windows,
-            started: now,
+            served: None,
             topics: SortedMap::new(),
             limits: [None; 2],
             sent: None,
@@ -88,6 +89,7 @@ impl Throttles {
     #[inline]
     pub fn count_sent(&mut self, now: Instant, response: &FetchResponse) {
         if self.sent.is_none() {
+            self.served = Some((self.served.map_or(now, |(first, _)| first), now));
             return;
         }
         let listed = response.partitions.iter();
@@ -126,7 +128,7 @@ impl Replicas {
     }
 
     /// Sets which replicas of a topic are throttled.
-    pub fn set_throttled_replicas(&mut self, now: Instant, topic: TopicId, replicas: ThrottledReplicas) {
+    pub fn set_throttled_replicas(&mut self, topic: TopicId, replicas: ThrottledReplicas) {
         let throttles = &mut self.throttles;
         if replicas.is_empty() {
             throttles.topics.remove(&topic);
@@ -134,9 +136,10 @@ impl Replicas {
         }
         throttles.topics.insert(topic, replicas);
         // Kafka samples every response to a follower, so a new throttle finds its windows open and empty.
-        let (windows, started) = (throttles.windows, throttles.started);
-        throttles
-            .sent
-            .get_or_insert_with(|| Rate::idle_since(windows, started, now));
+        let (windows, served) = (throttles.windows, throttles.served);
+        throttles.sent.get_or_insert_with(|| match served {
+            Some((first, last)) => Rate::idle_since(windows, first, last),
+            None => Rate::new(windows),
+        });
     }
 }

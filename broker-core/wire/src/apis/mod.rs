@@ -112,6 +112,7 @@ apis! {
     OffsetDelete => offsets::delete,
     DescribeClientQuotas => quotas::describe,
     AlterClientQuotas => quotas::alter,
+    DescribeUserScramCredentials 0..=0 => quotas::describe_scram_credentials,
     DescribeQuorum => inspection::describe_quorum,
     DescribeCluster 0..=2 => metadata::describe_cluster,
     DescribeProducers => transaction_admin::describe_producers,

@@ -1,4 +1,4 @@
-//! DescribeClientQuotas and AlterClientQuotas.
+//! DescribeClientQuotas and AlterClientQuotas, and what else `kafka-configs.sh` asks about users.
 //!
 //! Only byte rates of users and client ids can be set. Other quotas are refused, since they would have no effect.
 
@@ -6,7 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::config::{EntityName, QuotaEntity, QuotaKind};
 use broker_core::protocol::{self as core, ErrorCode};
+use kafka_protocol::ResponseError;
 use kafka_protocol::messages::describe_client_quotas_request::ComponentData;
+use kafka_protocol::messages::describe_user_scram_credentials_response::DescribeUserScramCredentialsResult;
 use kafka_protocol::messages::{
     self as kafka, alter_client_quotas_request as asked, alter_client_quotas_response as altered,
     describe_client_quotas_response as described,
@@ -179,4 +181,26 @@ pub(super) fn alter(
         });
         kafka::AlterClientQuotasResponse::default().with_entries(results.collect())
     })
+}
+
+/// The tool asks this along with a user's quotas. The metadata has no credentials here: the host keeps the passwords.
+pub(super) fn describe_scram_credentials(
+    _: Context<'_>,
+    _: Call,
+    asked: kafka::DescribeUserScramCredentialsRequest,
+) -> Plan<kafka::DescribeUserScramCredentialsResponse> {
+    let mut users = asked.users.unwrap_or_default();
+    if users.len() > MAX_KEYS {
+        return Plan::Refuse(Refusal::TooManyKeys);
+    }
+    let repeated = dedup(&mut users, |user| user.name.clone());
+    let results = users.into_iter().map(|user| {
+        let error = match repeated.contains(&user.name) {
+            true => ResponseError::DuplicateResource,
+            false => ResponseError::ResourceNotFound,
+        };
+        let result = DescribeUserScramCredentialsResult::default().with_user(user.name);
+        result.with_error_code(error.code())
+    });
+    Plan::respond(kafka::DescribeUserScramCredentialsResponse::default().with_results(results.collect()))
 }

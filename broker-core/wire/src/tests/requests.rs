@@ -441,6 +441,7 @@ impl Names {
                     })]
                 })]
             }),
+            ApiKey::DescribeUserScramCredentials => sample(v, DescribeUserScramCredentialsRequest::default()),
             ApiKey::DescribeQuorum => of!(DescribeQuorumRequest {
                 topics: vec![message!(describe_quorum_request::TopicData {
                     topic_name: name("__cluster_metadata"),

@@ -130,6 +130,9 @@ fn every_version_reports_what_does_not_exist() {
             (ApiKey::AddOffsetsToTxn | ApiKey::EndTxn, _) => E::InvalidProducerIdMapping,
             (ApiKey::DescribeTransactions, _) => E::TransactionalIdNotFound,
             (ApiKey::ListTransactions, _) => E::None,
+            (ApiKey::DescribeClientQuotas | ApiKey::AlterClientQuotas | ApiKey::DescribeUserScramCredentials, _) => {
+                E::None
+            }
             _ => E::UnknownTopicOrPartition,
         };
         let expected = Vec::from_iter((!expected.is_ok()).then_some(expected as i16));

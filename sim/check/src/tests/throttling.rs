@@ -51,12 +51,12 @@ fn clients_are_held_to_their_quotas_and_no_further() {
     assert_found(QUOTAS, &rows);
 }
 
-/// The first batch takes 8 s of the quota, so the next one waits.
+/// The first batch takes 30 s of the quota, so the next one waits.
 const PAUSED: &str = r#"duration = "8s"
 cluster = { brokers = 3, config = { "quota.window.num" = 2 } }
 topics = [{ name = "orders" }]
 quotas = [{ client_id = "producer", producer_byte_rate = 1000 }]
-producers = [{ name = "shop", topic = "orders", rate = 1, record_size = 9000, stop = "5s" }]"#;
+producers = [{ name = "shop", topic = "orders", rate = 1, record_size = 30000, stop = "4s" }]"#;
 
 #[test]
 fn a_throttle_time_excuses_only_its_client_and_only_while_it_lasts() {

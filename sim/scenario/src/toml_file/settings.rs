@@ -112,7 +112,7 @@ pub fn unit_of(setting: &Setting) -> Option<&'static str> {
 }
 
 /// The ends of keys, with what their numbers count.
-const UNITS: [(&str, &str); 21] = [
+const UNITS: [(&str, &str); 22] = [
     (".version", "feature level"),
     (".ms", "ms"),
     (".seconds", "seconds"),
@@ -134,6 +134,7 @@ const UNITS: [(&str, &str); 21] = [
     (".fetchers", "fetchers"),
     (".isr", "replicas"),
     (".epoch", "epochs"),
+    (".window.num", "windows"),
 ];
 
 /// What a setting takes, in words.

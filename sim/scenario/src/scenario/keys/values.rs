@@ -541,6 +541,21 @@ pub const VALUES: &[NamedValue] = &[
         "zstd",
         "the leader recompresses other batches with zstd: nearly as small as gzip, and much faster",
     ),
+    value(
+        "faults.throttle_replication.side",
+        "both",
+        "leaders and followers each keep to the rate",
+    ),
+    value(
+        "faults.throttle_replication.side",
+        "leader",
+        "a leader sends no more, to all of its followers together",
+    ),
+    value(
+        "faults.throttle_replication.side",
+        "follower",
+        "a follower fetches no more, from all of its leaders together",
+    ),
 ];
 
 #[cfg(test)]
