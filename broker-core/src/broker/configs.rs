@@ -6,6 +6,7 @@ use alloc::boxed::Box;
 use super::BrokerRole;
 use crate::config::{ConfiguredTopic, ThrottleSide, ThrottledReplicas, TopicConfig, TopicSettings};
 use crate::controller::image::{ClusterImage, TopicImage};
+use crate::controller::records::MetadataRecord;
 use crate::machine::Context;
 use crate::protocol::{ConfigResource, DescribeConfigsRequest, DescribeConfigsResponse, ErrorCode};
 use crate::types::TopicId;
@@ -33,8 +34,6 @@ impl BrokerRole {
         settings: &TopicSettings,
     ) {
         if let Some(topic) = image.topics.get(&id) {
-            let throttled = ThrottledReplicas::of(&settings.overrides);
-            self.replicas.set_throttled_replicas(id, throttled);
             let topic = ConfiguredTopic {
                 name: &topic.name,
                 config: &settings.config,
@@ -47,7 +46,6 @@ impl BrokerRole {
 
     /// The dynamic configs of this broker, or the cluster default, have changed.
     pub(super) fn configure_broker(&mut self, ctx: &mut Context<'_>, image: &ClusterImage) {
-        self.take_throttled_rates(image);
         for (id, topic) in &image.topics {
             let config = self.topic_config(image, topic.configured());
             if !self.replicas.is_configured(*id, &config) {
@@ -56,20 +54,25 @@ impl BrokerRole {
         }
     }
 
-    /// Takes over the throttles and quotas of a whole image.
-    pub(super) fn take_limits(&mut self, image: &ClusterImage) {
-        self.take_throttled_rates(image);
-        self.replicas.set_client_quotas(&image.client_quotas);
-        for (id, topic) in &image.topics {
-            let throttled = ThrottledReplicas::of(&topic.overrides);
-            self.replicas.set_throttled_replicas(*id, throttled);
-        }
-    }
-
-    fn take_throttled_rates(&mut self, image: &ClusterImage) {
-        for side in ThrottleSide::ALL {
-            let rate = image.broker_configs.throttled_rate(self.lifecycle.id(), side);
-            self.replicas.set_throttled_rate(side, rate);
+    /// Takes over the throttle or quota that a record has changed. Call it for a whole batch of records before anything
+    /// else acts on them, so that no limit is enforced which the batch has lifted.
+    pub(super) fn take_limit(&mut self, image: &ClusterImage, record: &MetadataRecord) {
+        match record {
+            MetadataRecord::TopicSettings { id, settings } => {
+                let throttled = ThrottledReplicas::of(&settings.overrides);
+                self.replicas.set_throttled_replicas(*id, throttled);
+            }
+            MetadataRecord::RemoveTopic { id } => {
+                self.replicas.set_throttled_replicas(*id, ThrottledReplicas::default())
+            }
+            MetadataRecord::BrokerConfigs { .. } => {
+                for side in ThrottleSide::ALL {
+                    let rate = image.broker_configs.throttled_rate(self.lifecycle.id(), side);
+                    self.replicas.set_throttled_rate(side, rate);
+                }
+            }
+            MetadataRecord::ClientQuota { .. } => self.replicas.set_client_quotas(&image.client_quotas),
+            _ => {}
         }
     }
 

@@ -91,6 +91,7 @@ impl BrokerRole {
     /// contents. So nothing is taken before the registration, and then everything at once. But a topic that is deleted is so
     /// for good.
     pub(super) fn take_metadata(&mut self, ctx: &mut Context<'_>, image: &ClusterImage, changed: &[MetadataRecord]) {
+        changed.iter().for_each(|record| self.take_limit(image, record));
         for record in changed {
             if let MetadataRecord::RemoveTopic { id } = record {
                 self.replicas.delete_topic(ctx, *id);
@@ -127,12 +128,10 @@ impl BrokerRole {
                     MetadataRecord::Partition { partition, .. } => self.take_partition(ctx, image, *partition),
                     MetadataRecord::TopicSettings { id, settings } => self.configure_topic(ctx, image, *id, settings),
                     MetadataRecord::BrokerConfigs { .. } => self.configure_broker(ctx, image),
-                    MetadataRecord::ClientQuota { .. } => self.replicas.set_client_quotas(&image.client_quotas),
                     _ => {}
                 }
             }
         } else {
-            self.take_limits(image);
             for (partition, _) in image.partitions() {
                 self.take_partition(ctx, image, partition);
             }
