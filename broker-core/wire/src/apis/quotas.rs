@@ -16,7 +16,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 
 use super::convert::{dedup, error_text, text};
-use crate::plan::{Call, Context, MAX_KEYS, Plan, Refusal};
+use crate::plan::{Call, Context, MAX_KEYS, Plan, Refusal, ping};
 
 /// Kafka's entity types.
 const USER: &str = "user";
@@ -202,5 +202,8 @@ pub(super) fn describe_scram_credentials(
         let result = DescribeUserScramCredentialsResult::default().with_user(user.name);
         result.with_error_code(error.code())
     });
-    Plan::respond(kafka::DescribeUserScramCredentialsResponse::default().with_results(results.collect()))
+    let response = kafka::DescribeUserScramCredentialsResponse::default().with_results(results.collect());
+    Plan::ask(ping(), |_, answer: core::ApiVersionsResponse| {
+        response.with_error_code(answer.error as i16)
+    })
 }

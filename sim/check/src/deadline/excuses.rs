@@ -3,7 +3,7 @@
 
 use broker_core::types::NodeId;
 
-use crate::history::{Effect, SimTime};
+use crate::history::{Effect, FIRST_CLIENT, SimTime};
 use crate::model::disturbances::{Cause, Disturbances, slack};
 
 /// The nodes on which something depends. A fault that affects none of them is no excuse.
@@ -92,9 +92,14 @@ impl Disturbances {
 
     /// Throttling excuses a node as a slow link does. Its timers go on.
     pub(super) fn throttled_until(&self, who: Who, excuses: Excuses, time: SimTime) -> Option<SimTime> {
+        // A quota may also hold back the probe, which `includes` takes for a server.
+        let is_affected = |node: NodeId| match who {
+            Who::Servers | Who::ServersAnd(_) if node.0 >= FIRST_CLIENT => who == Who::ServersAnd(node),
+            _ => self.includes(who, node),
+        };
         let throttling = self
             .throttling(time)
-            .filter(|(node, _)| excuses >= Excuses::Io && self.includes(who, *node));
+            .filter(|(node, _)| excuses >= Excuses::Io && is_affected(*node));
         throttling.map(|(_, until)| until).max()
     }
 
