@@ -63,8 +63,8 @@ pub enum PlotError {
 
 /// Draws `throughput` and `lag`, if records were timed `latency` and `latency-distribution`, if there were disks `storage`,
 /// if there were transactions `last-stable-offset`, and if there were consumer groups `group-lag`,
-/// `assignment` and `processing`, and as far as it has their series `network-in`, `network-out`, `reassignment` and
-/// `throttle-time`, each as `.svg` and `.png`, into the folder `dir`, which is created if need be, and
+/// `assignment` and `processing`, and as far as it has their series `network-in`, `network-out`, `reassignment`,
+/// `throttle-time` and `cross-zone`, each as `.svg` and `.png`, into the folder `dir`, which is created if need be, and
 /// returns their paths in this order. Each file is there whole or not at all.
 ///
 /// # Errors
@@ -95,7 +95,7 @@ pub fn write_plots(record: &RunRecord, dir: &Path) -> Result<Vec<PathBuf>, PlotE
 }
 
 /// Draws the lag of several runs side by side, in the same scale, into `compare-<name>.svg` and `.png` in the folder
-/// `dir`; each run in a field of its own, the worst first. Up to four runs of which any has a reassignment or was throttled
+/// `dir`; each run in a field of its own, the worst first. Up to four runs of which any moved partitions, was throttled or measures a time
 /// get a column each instead, with latency, the load of brokers and the progress of the move below the lag.
 ///
 /// # Errors

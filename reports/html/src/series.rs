@@ -114,6 +114,14 @@ pub(crate) fn series(record: &RunRecord, lag: Lag) -> Vec<Series> {
     for card in &operations.network {
         add("sent", card.node.clone(), "bytes/s", &mut counts(&card.sent));
     }
+    if !operations.cross_zone.is_empty() {
+        add(
+            "zones",
+            "all".to_owned(),
+            "bytes/s",
+            &mut counts(&operations.cross_zone),
+        );
+    }
     for topic in &operations.moves {
         add(
             "moving",

@@ -1,12 +1,13 @@
-//! Several runs side by side: their lag, and what else tells them apart if they move partitions or are throttled.
+//! Several runs side by side: their lag, and what else tells them apart if they are about more than that.
 
 use std::collections::BTreeMap;
 
 use super::lag::{HOT, OTHERS};
-use super::operations::{self, Line, PUBLISH_LATENCY, RECEIVED, SENT, THROTTLE_TIME, TO_COPY, Unit};
+use super::operations::{self, CROSS_ZONE, Line, RECEIVED, SENT, THROTTLE_TIME, TO_COPY, Unit};
 use super::scene::{Anchor, Colour, HEIGHT, Mark, Scene, Text, WIDTH};
 use super::sheet::{INK, QUIET, SMALL};
 use super::{text, ticks};
+use crate::latency::Span;
 use crate::numbers::{counted, thousands};
 use crate::record::RunRecord;
 
@@ -31,9 +32,7 @@ struct Field<'a> {
 
 /// Fields in a grid, the worst first, in the same scale: what is low in one is low in all.
 pub fn scene(name: &str, records: &[RunRecord]) -> Scene {
-    let is_operated =
-        |record: &RunRecord| !(record.operations.moves.is_empty() && record.operations.throttles.is_empty());
-    if records.len() <= COLUMNS && records.iter().any(is_operated) {
+    if records.len() <= COLUMNS && records.iter().any(is_about_more_than_lag) {
         return in_columns(name, records);
     }
     let mut fields: Vec<Field<'_>> = records.iter().map(Field::of).collect();
@@ -77,14 +76,24 @@ pub fn scene(name: &str, records: &[RunRecord]) -> Scene {
     scene
 }
 
+/// Whether the run moved partitions, was throttled, or has a measure of a time.
+fn is_about_more_than_lag(record: &RunRecord) -> bool {
+    let is_timed = record.measures.iter().any(|measure| measure.unit == "ms");
+    is_timed || !record.operations.moves.is_empty() || !record.operations.throttles.is_empty()
+}
+
 /// A column for each run, in the given order, and a row for each quantity that any of them has.
 fn in_columns(name: &str, records: &[RunRecord]) -> Scene {
     let mut rows: Vec<(&str, Unit, Vec<Vec<Line>>)> =
         vec![("Lag", Unit::Records, records.iter().map(total_lag).collect())];
+    for (title, span) in [("Publish p99", Span::Publish), ("End to end p99", Span::EndToEnd)] {
+        let runs = records.iter().map(|record| operations::p99(record, span));
+        rows.push((title, Unit::Millis, runs.collect()));
+    }
     // Copies load the brokers that send them.
     let has_moves = records.iter().any(|record| !record.operations.moves.is_empty());
     let network = if has_moves { SENT } else { RECEIVED };
-    for chart in [PUBLISH_LATENCY, network, TO_COPY, THROTTLE_TIME] {
+    for chart in [network, CROSS_ZONE, TO_COPY, THROTTLE_TIME] {
         let mut runs: Vec<Vec<Line>> = records.iter().map(chart.lines).collect();
         // A large message counts at once, which makes single buckets jump.
         if matches!(chart.unit, Unit::BytesPerSecond) {
@@ -103,14 +112,14 @@ fn in_columns(name: &str, records: &[RunRecord]) -> Scene {
     scene.text(Text::new((MARGIN, 44.0), 22.0, INK, format!("{name} — compared")).bold());
     let said = "a line for each consumer, broker (smoothed), topic or client; the panels of a row share one scale";
     scene.text(Text::new((MARGIN, 66.0), 14.0, QUIET, said));
-    let (left, top) = (MARGIN + 92.0, TOP + 14.0);
+    let (left, top) = (MARGIN + 100.0, TOP + 14.0);
     let width = (WIDTH - MARGIN - left) / records.len() as f64;
     let height = (HEIGHT - top - 24.0) / rows.len() as f64;
     let seconds = records.iter().map(|record| record.sim_seconds).fold(1.0, f64::max);
     for (row, (title, unit, runs)) in rows.iter().enumerate() {
         let max = runs.iter().flatten().map(operations::peak).fold(0.0, f64::max);
         let (unit, factor) = unit.multiple(max);
-        let values = ticks::upto(max / factor, 4);
+        let values = ticks::upto(max / factor, if rows.len() > 5 { 2 } else { 4 });
         let middle = top + (row as f64 + 0.5) * height;
         scene.text(Text::new((MARGIN, middle), 13.0, INK, *title).bold());
         scene.text(Text::new((MARGIN, middle + 17.0), SMALL, QUIET, unit));

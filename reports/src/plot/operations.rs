@@ -89,17 +89,22 @@ pub const THROTTLE_TIME: Chart = Chart {
     },
 };
 
-/// Only in comparisons: a run has a plot of its latencies.
-pub const PUBLISH_LATENCY: Chart = Chart {
-    file: "latency",
-    title: "Publish p99",
-    subtitle: "",
-    unit: Unit::Millis,
+pub const CROSS_ZONE: Chart = Chart {
+    file: "cross-zone",
+    title: "Across zones",
+    subtitle: "of clients and replication",
+    unit: Unit::BytesPerSecond,
     lines: |record| {
-        let published = record.latencies.iter().filter(|it| it.span == Span::Publish);
-        published.map(|it| ("p99".to_owned(), it.p99.clone())).collect()
+        let bytes = &record.operations.cross_zone;
+        Vec::from_iter((!bytes.is_empty()).then(|| line("all", bytes)))
     },
 };
+
+/// The 99th percentile of a latency, if any record was timed.
+pub fn p99(record: &RunRecord, span: Span) -> Vec<Line> {
+    let timed = record.latencies.iter().filter(|it| it.span == span);
+    timed.map(|it| ("p99".to_owned(), it.p99.clone())).collect()
+}
 
 pub fn line(name: &str, values: &[u64]) -> Line {
     (
@@ -129,7 +134,7 @@ pub fn points((_, values): &Line, record: &RunRecord) -> impl Iterator<Item = (f
 
 /// The plots for which a run has series, each with the name of its files.
 pub fn scenes(record: &RunRecord) -> impl Iterator<Item = (String, Scene)> {
-    let charts = [RECEIVED, SENT, TO_COPY, THROTTLE_TIME].into_iter();
+    let charts = [RECEIVED, SENT, TO_COPY, THROTTLE_TIME, CROSS_ZONE].into_iter();
     charts.filter_map(|chart| Some((chart.file.to_owned(), scene(&chart, record)?)))
 }
 

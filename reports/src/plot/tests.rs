@@ -514,6 +514,7 @@ fn operated() -> RunRecord {
             client: "batch".to_owned(),
             millis: during(30),
         }],
+        cross_zone: during(1_000),
     };
     RunRecord { operations, ..record }
 }
@@ -526,6 +527,7 @@ fn load_moves_and_throttles_have_plots_with_their_peaks() {
         ("network-out", "24.0 MB/s"),
         ("reassignment", "20,000"),
         ("throttle-time", "600 ms"),
+        ("cross-zone", "20.0 kB/s"),
     ];
     let record = operated();
     let scenes: Vec<_> = operations::scenes(&record).collect();

@@ -15,6 +15,9 @@ pub struct Operations {
     /// The clients that quotas throttled.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub throttles: Vec<ThrottleSeries>,
+    /// Bytes per second between zones; empty if there were none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub cross_zone: Vec<u64>,
 }
 
 /// Bytes per second over a network card, of clients and of replication.
@@ -63,6 +66,7 @@ impl Operations {
             .iter()
             .map(|it| ("throttle time", &it.client, &it.millis));
         let all = network.chain(moves).chain(throttles);
-        all.map(|(what, whose, values)| (format!("{what} of {whose}"), &values[..]))
+        let all = all.map(|(what, whose, values)| (format!("{what} of {whose}"), &values[..]));
+        all.chain((!self.cross_zone.is_empty()).then(|| ("bytes across zones".to_owned(), &self.cross_zone[..])))
     }
 }

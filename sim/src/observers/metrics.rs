@@ -239,7 +239,10 @@ impl Metrics {
                 of_topic.add(bucket, count);
             });
         }
+        let crossed = self.work.total(Quantity::CrossZone);
+        let crossed = (!crossed.0.is_empty()).then(|| crossed.rates(buckets, bucket_seconds));
         let operations = Operations {
+            cross_zone: crossed.into_iter().flatten().map(|rate| rate.round() as u64).collect(),
             network: self
                 .network
                 .series(buckets, bucket_seconds, |node| self.node_name(node)),
