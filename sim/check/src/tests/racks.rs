@@ -80,18 +80,3 @@ fn new_replicas_are_in_as_many_racks_as_there_are() {
         }
     })));
 }
-
-#[test]
-fn a_follower_outside_the_isr_excuses_a_stall_only_until_the_choice_expires() {
-    let text = SCENARIO
-        .replace("8s", "22s")
-        .replace("[cluster]", "[cluster]\ndedicated_controllers = 1")
-        .replace(
-            "config = { \"replica",
-            "config = { \"replica.lag.time.max.ms\" = 2000, \"replica",
-        )
-        + "[[faults]]\nat = \"4s\"\npartition = [[\"broker 1\"], [\"broker 2\", \"broker 3\"]]";
-    let is_found = |altered| findings(&text, altered).violations(Check::StalledConsumer) > 0;
-    assert!(!is_found(Altered::Nothing));
-    assert!(is_found(Altered::Consumer(|config| config.metadata_max_age_ms = 2_000)));
-}

@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use broker_core::config::{AutoOffsetReset, millis};
 use broker_core::sorted::SortedMap;
-use broker_core::trace::{Event, FetchServed};
+use broker_core::trace::FetchServed;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 
 use super::{Kind, Stall, Stalled, Survey, survey};
@@ -60,8 +60,6 @@ pub(crate) struct ClientStalls {
     owed: Obligations<Owed>,
     /// How far each `read_committed` consumer has been served aborted records, which it gets through without a poll.
     skipped: SortedMap<(NodeId, TopicPartition), Offset>,
-    /// The follower that each consumer was last sent to, and when.
-    redirects: SortedMap<(NodeId, TopicPartition), (NodeId, SimTime)>,
 }
 
 /// The numbers are indexes of sends and of partitions.
@@ -148,13 +146,6 @@ impl Rule for ClientStalls {
         }
     }
 
-    fn fact(&mut self, scene: &mut Scene<'_>, _: &Model, event: &Event) {
-        if let Event::FetchRedirected(fact) = event {
-            self.redirects
-                .insert((fact.reader, fact.partition), (fact.to, scene.at.time));
-        }
-    }
-
     fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, awaited: &[NodeId], _hindered: &[NodeId]) {
         survey(&mut self.owed, (scene, model), |survey| {
             // A client may ask any broker for metadata.
@@ -183,11 +174,7 @@ impl Rule for ClientStalls {
                     && survey.is_free(stream.node)
                 {
                     let key = (stream.node, model.partitions[stream.partition].id);
-                    survey.consumer(
-                        stream,
-                        self.skipped.get(&key).copied(),
-                        self.redirects.get(&key).copied(),
-                    );
+                    survey.consumer(stream, self.skipped.get(&key).copied());
                 }
             }
         });
@@ -266,7 +253,7 @@ impl Survey<'_, '_, Owed> {
         }
     }
 
-    fn consumer(&mut self, stream: &Stream, skipped: Option<Offset>, redirect: Option<(NodeId, SimTime)>) {
+    fn consumer(&mut self, stream: &Stream, skipped: Option<Offset>) {
         let (model, nodes, node, index) = (self.model, self.scene.nodes, stream.node, stream.partition);
         let (Some(client), Some(consumer)) = (model.wire.clients.get(node), model.wire.clients.consumer(node)) else {
             return;
@@ -319,26 +306,16 @@ impl Survey<'_, '_, Owed> {
         let awaits_lookup =
             (client.found_no_offset).is_some_and(|at| self.scene.at.time.since(at) < client.timing.request_timeout);
         if wants_more && !awaits_lookup && config.auto_offset_reset != AutoOffsetReset::None && self.works(partition) {
-            let budget = client.timing.backoffs;
-            match redirect.filter(|(_, at)| {
-                self.scene
-                    .is_early(node, *at, client.timing.metadata_max_age + slack::TICK)
-            }) {
-                // Nothing tells a consumer that its follower has fallen behind, as long as that answers.
-                Some((follower, _)) if self.is_lagging(partition, follower) => {}
-                // A follower learns the high watermark with the response to its next fetch.
-                Some(_) => {
-                    let lag = millis(model.config.replica_fetch_wait_max_ms);
-                    self.owe(Owed::Records(node, index, next, skipped), who, budget + lag);
-                }
-                None => self.owe(Owed::Records(node, index, next, skipped), who, budget),
-            }
+            // A follower learns the high watermark with the response to its next fetch.
+            let lag = match (&config.client_rack, model.config.replica_selector_class) {
+                (Some(_), Some(_)) => millis(model.config.replica_fetch_wait_max_ms),
+                _ => Duration::ZERO,
+            };
+            self.owe(
+                Owed::Records(node, index, next, skipped),
+                who,
+                client.timing.backoffs + lag,
+            );
         }
-    }
-
-    /// Whether a broker runs, and has a replica that is not in sync.
-    fn is_lagging(&self, partition: &Partition, broker: NodeId) -> bool {
-        let is_lagging = |slot| partition.is_live(slot, self.scene.nodes) && !partition.is_in_sync(slot);
-        partition.slot_of(broker).is_some_and(is_lagging)
     }
 }

@@ -52,7 +52,7 @@ fn impossible_zones_are_refused() {
             "`broker 1` is not a client",
         ),
     ] {
-        let error = with_zones(&rest).unwrap_err().to_string();
+        let error = with_zones(&rest).unwrap_err().render(false);
         assert!(error.contains(message), "{error}");
     }
 }
