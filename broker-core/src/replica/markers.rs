@@ -32,8 +32,10 @@ impl Replicas {
                 let timeout = millis(self.config.request_timeout_ms);
                 self.await_appends(ctx, Waiter::Marker(id), Acks::All, timeout, [append].into());
             }
-            // WriteTxnMarkers names topics, so a deleted one is just unknown.
-            Err(ErrorCode::UnknownTopicId) => self.markers.results.push_back((id, ErrorCode::UnknownTopicOrPartition)),
+            // Unlike Produce, WriteTxnMarkers does not tell whether the partition was deleted or is on other brokers.
+            Err(_) if self.partitions.get(&partition).is_none() => {
+                self.markers.results.push_back((id, ErrorCode::UnknownTopicOrPartition));
+            }
             Err(error) => self.markers.results.push_back((id, error)),
         }
         self.settle_led(ctx);

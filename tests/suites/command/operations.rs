@@ -33,7 +33,7 @@ fn operations_follow_a_plan_of_kafkas_tool(place: &Place) {
     write_scenario(place, "reassign = { file = 'plan.json' }");
     place.write("plan.json", &plan(1, "[4,2]"));
     let said = place
-        .trial("replay move.toml --seed 0 --follow orders/1 --out out")
+        .real("replay move.toml --seed 0 --follow orders/1 --out out")
         .ended(0);
     for expected in [
         "broker 4: became leader of orders/1",

@@ -222,6 +222,7 @@ pub fn names() -> SortedMap<NodeId, String> {
         (1, "broker 1"),
         (2, "broker 2"),
         (3, "broker 3"),
+        (4, "broker 4"),
         (101, "p/1"),
         (201, "c/1"),
         (301, "w/1"),

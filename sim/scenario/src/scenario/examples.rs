@@ -66,7 +66,9 @@ pub fn of(section: &str, key: &str) -> Option<String> {
     let (table, inline) = section.rsplit_once('.')?;
     let has = |line: &str| line.contains(&format!("{key} = "));
     let behind = |line: &str| line.starts_with(inline) && has(line);
-    find(table, behind).or_else(|| find(table, |line| line.starts_with('{') && has(line)))
+    let found = find(table, behind).or_else(|| find(table, |line| line.starts_with('{') && has(line)));
+    // A table inside an inline table stands on the line of the outer one.
+    found.or_else(|| of(table, inline).filter(|line| has(line)))
 }
 
 /// The first table `section` with its header and its keys; of a table in one line, that line; of the table of a fault, a

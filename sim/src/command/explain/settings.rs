@@ -130,6 +130,7 @@ fn example_of(section: &SettingsSection, setting: &Setting) -> String {
     section.default_of(setting.key).unwrap_or_else(|| {
         match (setting.key, setting.takes) {
             ("group.remote.assignor", _) => "\"uniform\"",
+            (_, SettingType::Word([word, ..])) => return format!("\"{word}\""),
             (_, SettingType::String) => "\"billing\"",
             (_, SettingType::Whole(_) | SettingType::Limit) => "3600000",
             _ => "0",

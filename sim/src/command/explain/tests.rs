@@ -404,6 +404,11 @@ fn every_word_behind_a_key_is_explained() {
                 let worker = format!("workers = [{{ name = \"w\", topics = [\"orders\"], {example}{needed} }}]");
                 is_read(&format!("{}{}", with("", &worker), topics.concat()));
             }
+            "faults.throttle_replication.side" => {
+                let throttle = format!(r#"topic = "orders", rate = "1MB/s", {example}"#);
+                let fault = format!(r#"faults = [{{ at = "1s", throttle_replication = {{ {throttle} }} }}]"#);
+                is_read(&with("", &fault));
+            }
             key => panic!("where does a word of {key} stand?"),
         }
     }

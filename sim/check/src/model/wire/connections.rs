@@ -220,9 +220,9 @@ impl Connection {
         let exchange = &mut self.exchanges[index];
         // The server measures a throttle time on its own clock.
         (exchange.turn, exchange.is_answered) = (exchange.turn.min(now), true);
-        self.muted_until = now + throttle;
+        self.muted_until = if throttle.is_zero() { SimTime(0) } else { now + throttle };
         if let Some(next) = self.exchanges.get_mut(index + 1) {
-            next.turn = self.muted_until;
+            next.turn = now + throttle;
         }
         Some(index)
     }

@@ -542,6 +542,11 @@ pub const VALUES: &[NamedValue] = &[
         "the leader recompresses other batches with zstd: nearly as small as gzip, and much faster",
     ),
     value(
+        "cluster.config.replica.selector.class",
+        "org.apache.kafka.common.replica.RackAwareReplicaSelector",
+        "a leader sends a consumer to an in-sync replica in its `client.rack`",
+    ),
+    value(
         "faults.throttle_replication.side",
         "both",
         "leaders and followers each keep to the rate",

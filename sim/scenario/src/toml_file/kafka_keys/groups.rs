@@ -109,6 +109,7 @@ const GROUPS: &[Group] = &[
         "only tiered storage uses it, and a scenario has none",
         "remote.* local.retention.* log.local.retention.*",
     ),
+    group(Effect::None, "only consumers use it", "client.rack"),
     group(
         Effect::None,
         "only quotas that Trial does not have use it",

@@ -129,7 +129,7 @@ fn a_client_that_gives_up_meanwhile_sends_nothing() {
 
 #[test]
 fn a_load_balancer_silently_drops_what_follows_an_idle_time() {
-    let play = Stage::new(|node, _| match node {
+    let mut stage = Stage::new(|node, _| match node {
         1 => vec![
             (S, Act::Ask(2, 1, 1)),
             (S, Act::Ask(3, 2, 1)),
@@ -140,8 +140,9 @@ fn a_load_balancer_silently_drops_what_follows_an_idle_time() {
         ],
         _ => Vec::new(),
     });
+    stage.scenario.duration = S * 8;
     let (clients, idle_timeout) = (Target::Broker(1), S);
-    let play = play
+    let play = stage
         .fault(MS * 500, Some(S * 6), LoadBalancer { clients, idle_timeout })
         .run();
     assert!(
