@@ -4,12 +4,13 @@ use alloc::borrow::Cow;
 use alloc::boxed::Box;
 
 use super::BrokerRole;
-use crate::config::{ConfiguredTopic, ThrottleSide, ThrottledReplicas, TopicConfig, TopicSettings};
+use crate::config::{ConfiguredTopic, GroupConfig, ThrottleSide, ThrottledReplicas, TopicConfig, TopicSettings};
 use crate::controller::image::{ClusterImage, TopicImage};
 use crate::controller::records::MetadataRecord;
+use crate::coordinator::Topics;
 use crate::machine::Context;
 use crate::protocol::{ConfigResource, DescribeConfigsRequest, DescribeConfigsResponse, ErrorCode};
-use crate::types::TopicId;
+use crate::types::{GroupId, TopicId};
 
 impl BrokerRole {
     /// The configs of a topic that are in effect on this broker.
@@ -86,11 +87,15 @@ impl BrokerRole {
                 let topic = image.topic_ids.get(&request.topic).and_then(|id| image.topics.get(id));
                 topic.map(TopicImage::settings)
             }
-            ConfigResource::Broker(_) => Some(TopicSettings::new(self.topic_defaults.clone())),
+            ConfigResource::Broker(_) | ConfigResource::Group => Some(TopicSettings::new(self.topic_defaults.clone())),
         };
         DescribeConfigsResponse {
             settings: settings.map(Box::new).ok_or(ErrorCode::UnknownTopicOrPartition),
             broker_configs: image.broker_configs.seen_by(self.lifecycle.id()),
+            group_config: match request.resource {
+                ConfigResource::Group => image.group_config(&GroupId::from(&*request.topic.0)),
+                _ => GroupConfig::default(),
+            },
         }
     }
 }

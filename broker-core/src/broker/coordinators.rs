@@ -2,13 +2,18 @@
 
 use alloc::vec::Vec;
 
+use crate::config::GroupConfig;
 use crate::controller::image::ClusterImage;
 use crate::coordinator::Topics;
 use crate::protocol::{ErrorCode, FindCoordinatorResponse};
 use crate::topic_pattern::TopicPattern;
-use crate::types::{Listener, NodeId, TopicId, TopicName, TopicPartition};
+use crate::types::{GroupId, Listener, NodeId, TopicId, TopicName, TopicPartition};
 
 impl Topics for ClusterImage {
+    fn group_config(&self, group: &GroupId) -> GroupConfig {
+        self.group_configs.get(group).copied().unwrap_or_default()
+    }
+
     fn topic(&self, name: &TopicName) -> Option<(TopicId, u32)> {
         let id = self.topic_ids.get(name)?;
         Some((*id, self.topics.get(id)?.partitions.len() as u32))

@@ -144,6 +144,13 @@ pub(super) fn trace(ctx: &mut Context<'_>, image: &ClusterImage, offset: Offset,
             broker: *broker,
             rack: rack.clone(),
         })),
+        MetadataRecord::GroupConfig { group, config } => {
+            ctx.out.trace(Event::GroupConfigured(trace::GroupConfigured {
+                offset,
+                group: group.clone(),
+                config: Box::new(*config),
+            }))
+        }
         MetadataRecord::RemoveTopic { id } => {
             let topic = *id;
             ctx.out

@@ -1,5 +1,6 @@
 //! Changes of a broker's dynamic configs, and of the cluster default.
 
+use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -15,6 +16,11 @@ pub(super) fn records(
     broker: Option<NodeId>,
     request: &IncrementalAlterConfigsRequest,
 ) -> Result<Vec<MetadataRecord>, (ErrorCode, Option<String>)> {
+    let edits_list = |change: &ConfigChange| matches!(change, ConfigChange::Append(_) | ConfigChange::Subtract(_));
+    let mut changes = request.changes.iter();
+    if let Some((key, _)) = changes.find(|(key, change)| edits_list(change) && key != "log.cleanup.policy") {
+        return Err((ErrorCode::InvalidConfig, Some(format!("{key} is not a list."))));
+    }
     let before = match request.replaces_all {
         true => Vec::new(),
         false => view.image.broker_configs.get(broker).to_vec(),

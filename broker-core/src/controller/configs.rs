@@ -7,13 +7,15 @@ use alloc::vec::Vec;
 use super::broker_configs;
 use super::records::MetadataRecord;
 use super::view::{Decision, View};
-use crate::config::TopicSettings;
+use crate::config::{GroupConfig, GroupLimits, TopicSettings};
 use crate::protocol::{ConfigResource, ErrorCode, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse};
+use crate::types::GroupId;
 
-pub(super) fn alter(view: &View<'_>, request: &IncrementalAlterConfigsRequest) -> Decision {
+pub(super) fn alter(view: &View<'_>, group_limits: &GroupLimits, request: &IncrementalAlterConfigsRequest) -> Decision {
     let records = match request.resource {
         ConfigResource::Topic => topic_records(view, request),
         ConfigResource::Broker(broker) => broker_configs::records(view, broker, request),
+        ConfigResource::Group => group_records(view, group_limits, request),
     };
     let (records, error, message) = match records {
         Ok(_) if request.validate_only => (Vec::new(), ErrorCode::None, None),
@@ -24,6 +26,32 @@ pub(super) fn alter(view: &View<'_>, request: &IncrementalAlterConfigsRequest) -
         records,
         response: IncrementalAlterConfigsResponse { error, message }.into(),
     }
+}
+
+fn group_records(
+    view: &View<'_>,
+    limits: &GroupLimits,
+    request: &IncrementalAlterConfigsRequest,
+) -> Result<Vec<MetadataRecord>, (ErrorCode, Option<String>)> {
+    let invalid = |message| (ErrorCode::InvalidConfig, Some(message));
+    TopicSettings::check_operations(&request.changes).map_err(invalid)?;
+    if request.topic.0.is_empty() {
+        return Err((
+            ErrorCode::InvalidRequest,
+            Some("Groups have no default configs.".into()),
+        ));
+    }
+    let group = GroupId::from(&*request.topic.0);
+    let current = view.image.group_configs.get(&group).copied().unwrap_or_default();
+    let before = if request.replaces_all {
+        GroupConfig::default()
+    } else {
+        current
+    };
+    let config = limits.change(before, &request.changes).map_err(invalid)?;
+    Ok(Vec::from_iter(
+        (config != current).then_some(MetadataRecord::GroupConfig { group, config }),
+    ))
 }
 
 fn topic_records(

@@ -4,13 +4,13 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::hash::{Hash, Hasher};
 
-use crate::config::{BrokerConfigs, ClientQuotas, ConfiguredTopic, TopicConfig, TopicSettings};
+use crate::config::{BrokerConfigs, ClientQuotas, ConfiguredTopic, GroupConfig, TopicConfig, TopicSettings};
 use crate::controller::records::MetadataRecord;
 use crate::digest::digest_of;
 use crate::sorted::SortedMap;
 use crate::types::{
-    BrokerEpoch, DirectoryId, LeaderEpoch, Listeners, NodeId, Offset, PartitionEpoch, ProducerId, RackId, Reassignment,
-    TopicId, TopicName, TopicPartition,
+    BrokerEpoch, DirectoryId, GroupId, LeaderEpoch, Listeners, NodeId, Offset, PartitionEpoch, ProducerId, RackId,
+    Reassignment, TopicId, TopicName, TopicPartition,
 };
 
 /// Brokers, topics and partitions. Brokers and the controller replay the same records into it.
@@ -30,6 +30,8 @@ pub struct ClusterImage {
     pub broker_configs: BrokerConfigs,
     /// The client quotas.
     pub client_quotas: ClientQuotas,
+    /// The groups that have configs of their own.
+    pub group_configs: SortedMap<GroupId, GroupConfig>,
 }
 
 /// Dynamic configs and quotas count only if there are any, so the digests of other trials do not depend on them.
@@ -43,10 +45,14 @@ impl Hash for ClusterImage {
             next_producer_id,
             broker_configs,
             client_quotas,
+            group_configs,
         } = self;
         (brokers, topics, topic_ids, deleted_topics, next_producer_id).hash(state);
         if *broker_configs != BrokerConfigs::default() || *client_quotas != ClientQuotas::default() {
             (broker_configs, client_quotas).hash(state);
+        }
+        if !group_configs.is_empty() {
+            group_configs.hash(state);
         }
     }
 }
@@ -317,6 +323,12 @@ impl ClusterImage {
                 }
             }
             MetadataRecord::ClientQuota { entity, rates } => self.client_quotas.set((**entity).clone(), *rates),
+            MetadataRecord::GroupConfig { group, config } => {
+                match *config == GroupConfig::default() {
+                    true => self.group_configs.remove(group),
+                    false => self.group_configs.insert(group.clone(), *config),
+                };
+            }
             MetadataRecord::RemoveTopic { id } => {
                 let topic = self.topics.remove(id).ok_or("an unknown topic")?;
                 self.topic_ids.remove(&topic.name);

@@ -30,7 +30,7 @@ use self::image::ClusterImage;
 use self::records::MetadataRecord;
 use self::sessions::Sessions;
 use self::view::View;
-use crate::config::{BrokerConfig, Quirks, TopicConfig, millis};
+use crate::config::{BrokerConfig, GroupLimits, Quirks, TopicConfig, millis};
 use crate::machine::{Context, Instant, ReplyTo};
 use crate::protocol::{ErrorCode, Request, Response};
 use crate::quorum::{NotLeader, Quorum, QuorumFact};
@@ -47,6 +47,7 @@ pub struct Controller {
     periods: Vec<(Task, Duration)>,
     has_elr: bool,
     topic_defaults: TopicConfig,
+    group_limits: GroupLimits,
     quirks: Quirks,
     state: State,
 }
@@ -111,6 +112,7 @@ impl Controller {
             periods,
             has_elr: config.eligible_leader_replicas_version > 0,
             topic_defaults: config.topic_defaults(),
+            group_limits: GroupLimits::of(config),
             quirks,
             state: State::Inactive,
         }
@@ -177,7 +179,7 @@ impl Controller {
             Request::CreateTopics(body) => topics::create_topics(&view, ctx.rng, body),
             Request::DeleteTopics(body) => topics::delete_topics(&view, body),
             Request::CreatePartitions(body) => topics::create_partitions(&view, ctx.rng, body),
-            Request::IncrementalAlterConfigs(body) => configs::alter(&view, body),
+            Request::IncrementalAlterConfigs(body) => configs::alter(&view, &self.group_limits, body),
             Request::AlterClientQuotas(body) => quotas::alter(&view, body),
             Request::ElectLeaders(body) => elections::on_request(&view, body),
             Request::AlterPartitionReassignments(body) => reassignments::alter(&view, body),

@@ -8,10 +8,10 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::config::{ByteRates, Properties, QuotaEntity, TopicConfig, TopicSettings};
+use crate::config::{ByteRates, GroupConfig, Properties, QuotaEntity, TopicConfig, TopicSettings};
 use crate::types::{
-    BrokerEpoch, DirectoryId, LeaderEpoch, Listeners, NodeId, PartitionEpoch, ProducerId, RackId, Reassignment,
-    TopicId, TopicName, TopicPartition,
+    BrokerEpoch, DirectoryId, GroupId, LeaderEpoch, Listeners, NodeId, PartitionEpoch, ProducerId, RackId,
+    Reassignment, TopicId, TopicName, TopicPartition,
 };
 
 /// A change of the cluster's state (Kafka's `metadata/src/main/resources/common/metadata`).
@@ -126,6 +126,13 @@ pub enum MetadataRecord {
         broker: NodeId,
         /// Its `broker.rack`.
         rack: RackId,
+    },
+    /// An administrator changed the configs of a group; the whole new state.
+    GroupConfig {
+        /// The group.
+        group: GroupId,
+        /// Its configs.
+        config: GroupConfig,
     },
 }
 

@@ -12,13 +12,13 @@ mod writer;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::config::{BrokerConfig, Quirks};
+use crate::config::{BrokerConfig, GroupConfig, Quirks};
 use crate::machine::{Context, HaltReason, Instant, earliest};
 use crate::protocol::{EndTxnMarker, ErrorCode};
 use crate::replica::{ReplicaFact, Replicas};
 use crate::sorted::SortedMap;
 use crate::topic_pattern::TopicPattern;
-use crate::types::{Offset, PartitionIndex, ProducerId, TopicId, TopicName, TopicPartition};
+use crate::types::{GroupId, Offset, PartitionIndex, ProducerId, TopicId, TopicName, TopicPartition};
 
 pub(crate) use partial::{PartialResponses, ResponseId};
 pub(crate) use state_log::{Election, StateLog};
@@ -40,6 +40,10 @@ pub trait Topics {
     /// The name of the topic of this id, if that was deleted.
     fn deleted_name(&self, _id: TopicId) -> Option<TopicName> {
         None
+    }
+    /// What an administrator has set for a group.
+    fn group_config(&self, _group: &GroupId) -> GroupConfig {
+        GroupConfig::default()
     }
 }
 

@@ -97,11 +97,19 @@ impl Groups {
 
     /// Everything is replayed: every member gets a fresh session.
     pub fn loaded(&mut self, now: Instant) {
+        self.loaded_with(&NoTopics, now);
+    }
+
+    /// The same, with the groups' configs that `topics` has.
+    pub(super) fn loaded_with(&mut self, topics: &dyn Topics, now: Instant) {
         self.loaded = true;
         for (id, group) in &self.groups {
             match group {
                 Group::Classic(group) => group.start_sessions(id, &mut self.timers, now),
-                Group::Consumer(group) => group.start_sessions(id, &self.config, &mut self.timers, now),
+                Group::Consumer(group) => {
+                    let timeout = topics.group_config(id).session_timeout(&self.config);
+                    group.start_sessions(id, timeout, &mut self.timers, now);
+                }
             }
         }
     }
@@ -223,7 +231,8 @@ impl Groups {
         decision.facts.splice(0..0, facts);
         if upgrades {
             ctx.out.reached(Branch::GroupUpgraded);
-            group.restart_sessions(&request.group, config, timers, ctx.now);
+            let timeout = topics.group_config(&request.group).session_timeout(config);
+            group.restart_sessions(&request.group, timeout, timers, ctx.now);
             if let Some(Group::Classic(classic)) = groups.get_mut(&request.group) {
                 decision.replies.extend(classic.abandon(ErrorCode::RebalanceInProgress));
             }

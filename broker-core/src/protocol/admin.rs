@@ -8,7 +8,7 @@ use core::ops::RangeInclusive;
 use bytes::Bytes;
 
 use super::declaration::{Api, Route};
-use crate::config::{BrokerConfigs, ConfigChange, TopicSettings};
+use crate::config::{BrokerConfigs, ConfigChange, GroupConfig, TopicSettings};
 use crate::protocol::ErrorCode;
 use crate::types::{
     AssignorName, ClientId, GroupEpoch, GroupId, GroupInstanceId, MemberId, NodeId, TopicName, TopicPartition,
@@ -22,6 +22,8 @@ pub enum ConfigResource {
     Topic,
     /// Those of one broker, or the cluster default. The request's topic is ignored.
     Broker(Option<NodeId>),
+    /// Those of the group whose id the request has in place of a topic.
+    Group,
 }
 
 /// Reads the configs of a topic, or of the broker that is asked.
@@ -40,6 +42,8 @@ pub struct DescribeConfigsResponse {
     pub settings: Result<Box<TopicSettings>, ErrorCode>,
     /// The dynamic configs of the broker, and the cluster default.
     pub broker_configs: BrokerConfigs,
+    /// The configs of the group, if the request is about one.
+    pub group_config: GroupConfig,
 }
 
 impl Api for DescribeConfigsRequest {
@@ -52,6 +56,7 @@ impl Api for DescribeConfigsRequest {
         DescribeConfigsResponse {
             settings: Err(error),
             broker_configs: BrokerConfigs::default(),
+            group_config: GroupConfig::default(),
         }
     }
 

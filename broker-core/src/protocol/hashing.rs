@@ -38,7 +38,7 @@ hash! {
     ProduceResponse { partitions; throttle_time_ms }
     FetchResponse { error, session_id, partitions; throttle_time_ms }
     DescribeConfigsRequest { topic; resource }
-    DescribeConfigsResponse { settings; broker_configs }
+    DescribeConfigsResponse { settings; broker_configs, group_config }
     IncrementalAlterConfigsRequest { topic, replaces_all, changes, validate_only; resource }
     FetchRequest { replica, metadata, max_wait_ms, min_bytes, max_bytes, isolation, partitions, forgotten; rack }
     BrokerRegistrationRequest { broker, incarnation, directory, listeners, previous_broker_epoch; rack }

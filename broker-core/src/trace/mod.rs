@@ -45,7 +45,7 @@ pub use metadata::{
     TopicCreated, TopicDeleted,
 };
 pub use quorum::{MetadataApplied, QuorumRole, QuorumRoleChanged, VoteGranted, VoteRecovered, VoteStored};
-pub use quota::{BrokerConfigured, ClientThrottled, QuotaChanged, ReplicaThrottled};
+pub use quota::{BrokerConfigured, ClientThrottled, GroupConfigured, QuotaChanged, ReplicaThrottled};
 pub use replication::{
     BecameFollower, BecameLeader, FetchRedirected, FetchServed, FollowerFetched, HighWatermarkChanged, IsrChanged,
     IsrProposalRejected, IsrProposed, OffsetListed, ProduceAnswered, RecordsDeleted, ReplicaRemoved,
@@ -138,6 +138,7 @@ pub enum Event {
     QuotaChanged(QuotaChanged),
     ClientThrottled(ClientThrottled),
     ReplicaThrottled(ReplicaThrottled),
+    GroupConfigured(GroupConfigured),
     // ---- reassignments, and brokers that leave
     PartitionReassigning(PartitionReassigning),
     ReplicaRemoved(ReplicaRemoved),

@@ -3,9 +3,9 @@
 use alloc::boxed::Box;
 use core::time::Duration;
 
-use crate::config::{ByteRates, ClientIdentity, Properties, QuotaEntity, QuotaKind, ThrottleSide};
+use crate::config::{ByteRates, ClientIdentity, GroupConfig, Properties, QuotaEntity, QuotaKind, ThrottleSide};
 use crate::machine::ConnectionId;
-use crate::types::{NodeId, Offset, TopicPartition};
+use crate::types::{GroupId, NodeId, Offset, TopicPartition};
 
 /// An administrator set dynamic configs of a broker, or the cluster default.
 #[derive(Clone, Debug, Hash)]
@@ -18,6 +18,17 @@ pub struct BrokerConfigured {
     pub configs: Properties,
     /// The change named `min.insync.replicas`, so every partition lost its eligible leader replicas.
     pub clears_elr: bool,
+}
+
+/// An administrator changed the configs of a group.
+#[derive(Clone, Debug, Hash)]
+pub struct GroupConfigured {
+    /// The offset of the record in the metadata log.
+    pub offset: Offset,
+    /// The group.
+    pub group: GroupId,
+    /// All of its configs from now on.
+    pub config: Box<GroupConfig>,
 }
 
 /// An administrator set or removed client quotas.

@@ -82,6 +82,7 @@ facts! {
     Event::TopicCreated(_) => "a topic was created",
     Event::TopicConfigured(_) => "a topic's configs were set",
     Event::BrokerConfigured(_) => "a broker's dynamic configs were set",
+    Event::GroupConfigured(_) => "a group's configs were set",
     Event::QuotaChanged(_) => "a client quota was set or removed",
     Event::ClientThrottled(fact) if fact.kind == QuotaKind::Produce => "a producer was throttled",
     Event::ClientThrottled(_) => "a consumer was throttled",

@@ -83,11 +83,12 @@ impl ConsumerGroup {
         let full = request.rebalance_timeout.is_some() && names_topics(request);
         let is_known = !joins && current.assigned == before && !(full && request.owned.is_some());
         draft.finish();
-        turn.start(Timer::Session(request.member.clone()), session_timeout(turn.config));
+        let own = turn.topics.group_config(&turn.group);
+        turn.start(Timer::Session(request.member.clone()), own.session_timeout(turn.config));
         Ok(ConsumerGroupHeartbeatResponse {
             error: ErrorCode::None,
             member_epoch: current.epoch,
-            heartbeat_interval: millis(turn.config.group_consumer_heartbeat_interval_ms),
+            heartbeat_interval: own.heartbeat_interval(turn.config),
             assignment: (!is_known).then_some(current.assigned),
         })
     }

@@ -213,9 +213,9 @@ impl ConsumerGroup {
     }
 
     /// Every member without a session gets one, and time to release what it has to.
-    pub(super) fn start_sessions(&self, group: &GroupId, config: &BrokerConfig, timers: &mut Timers, now: Instant) {
+    pub(super) fn start_sessions(&self, group: &GroupId, timeout: Duration, timers: &mut Timers, now: Instant) {
         for (id, member) in &self.members {
-            timers.ensure(group, Timer::Session(id.clone()), now + member.session_timeout(config));
+            timers.ensure(group, Timer::Session(id.clone()), now + member.session_timeout(timeout));
             if member.current.state == MemberState::UnrevokedPartitions && member.wishes.classic.is_none() {
                 timers.ensure(
                     group,
@@ -227,9 +227,9 @@ impl ConsumerGroup {
     }
 
     /// The sessions of all members restart.
-    pub(super) fn restart_sessions(&self, group: &GroupId, config: &BrokerConfig, timers: &mut Timers, now: Instant) {
+    pub(super) fn restart_sessions(&self, group: &GroupId, timeout: Duration, timers: &mut Timers, now: Instant) {
         for (id, member) in &self.members {
-            timers.start(group, Timer::Session(id.clone()), now + member.session_timeout(config));
+            timers.start(group, Timer::Session(id.clone()), now + member.session_timeout(timeout));
         }
     }
 
@@ -257,7 +257,8 @@ impl ConsumerGroup {
 
     /// Nothing of a decision is in memory before it is in the log, but for timers.
     pub(super) fn append_failed(&self, turn: &mut Turn<'_, '_>) {
-        self.start_sessions(&turn.group, turn.config, turn.timers, turn.ctx.now);
+        let timeout = turn.topics.group_config(&turn.group).session_timeout(turn.config);
+        self.start_sessions(&turn.group, timeout, turn.timers, turn.ctx.now);
     }
 
     pub(super) fn epoch(&self) -> GroupEpoch {
@@ -395,13 +396,9 @@ impl Member {
         }
     }
 
-    /// A classic member brings its own; for the others the coordinator decides.
-    fn session_timeout(&self, config: &BrokerConfig) -> Duration {
+    /// A classic member brings its own; the others have that of the group.
+    fn session_timeout(&self, of_group: Duration) -> Duration {
         let own = self.wishes.classic.as_ref().map(|classic| classic.session_timeout);
-        own.unwrap_or_else(|| session_timeout(config))
+        own.unwrap_or(of_group)
     }
-}
-
-fn session_timeout(config: &BrokerConfig) -> Duration {
-    crate::config::millis(config.group_consumer_session_timeout_ms)
 }

@@ -300,7 +300,7 @@ impl coordinator::Shard for Shard {
             end,
             digest: self.digest(),
         }));
-        self.groups.loaded(ctx.now);
+        self.groups.loaded_with(host.topics, ctx.now);
         self.note_missed_deletions(host.topics);
         self.topics_changed(ctx, host);
     }

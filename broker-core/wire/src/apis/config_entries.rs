@@ -1,8 +1,8 @@
 //! The entries of DescribeConfigs: each config with its value, where that comes from, and the values that it hides.
 
 use broker_core::config::{
-    BrokerConfig, BrokerConfigs, ConfiguredTopic, DynamicKey, INERT_TOPIC_KEYS, Setting, SettingType, TOPIC_SYNONYMS,
-    TopicConfig, TopicSettings,
+    BrokerConfig, BrokerConfigs, ConfiguredTopic, DynamicKey, GroupConfig, INERT_TOPIC_KEYS, Setting, SettingType,
+    TOPIC_SYNONYMS, TopicConfig, TopicSettings,
 };
 use broker_core::types::{NodeId, TopicName};
 use kafka_protocol::messages::describe_configs_response::{
@@ -21,6 +21,7 @@ const DYNAMIC_BROKER: i8 = 2;
 const DYNAMIC_CLUSTER: i8 = 3;
 const STATIC_BROKER: i8 = 4;
 const DEFAULT: i8 = 5;
+const DYNAMIC_GROUP: i8 = 8;
 
 /// Kafka's config types.
 const BOOLEAN: i8 = 1;
@@ -170,6 +171,33 @@ impl<'a> Sources<'a> {
         }
         synonyms
     }
+}
+
+/// The configs of a group. Kafka calls one that comes from the broker's file a default.
+pub(super) fn of_group(group: GroupConfig, broker: &BrokerConfig) -> Vec<Entry> {
+    let configs = [
+        (
+            GroupConfig::SESSION_TIMEOUT,
+            group.session_timeout_ms,
+            group.session_timeout(broker),
+        ),
+        (
+            GroupConfig::HEARTBEAT_INTERVAL,
+            group.heartbeat_interval_ms,
+            group.heartbeat_interval(broker),
+        ),
+    ];
+    let entries = configs.map(|(key, own, in_effect)| {
+        let (value, source) = (
+            in_effect.as_millis().to_string(),
+            own.map_or(DEFAULT, |_| DYNAMIC_GROUP),
+        );
+        with_synonyms(
+            plain_entry(key, &value, INT),
+            vec![synonym(key, Some(text(&value)), source)],
+        )
+    });
+    entries.into()
 }
 
 /// A struct of settings as JSON, which has Kafka's keys.

@@ -10,7 +10,7 @@ use kafka_protocol::messages::list_config_resources_response::ConfigResource;
 use kafka_protocol::messages::{self as kafka, alter_configs_response, incremental_alter_configs_response};
 use kafka_protocol::protocol::StrBytes;
 
-use super::config_entries::Sources;
+use super::config_entries::{Sources, of_group};
 use super::convert::{dedup, error_text, text};
 use crate::plan::{Call, Context, MAX_KEYS, Plan, Refusal};
 
@@ -18,8 +18,9 @@ use crate::plan::{Call, Context, MAX_KEYS, Plan, Refusal};
 const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
 const BROKER_LOGGER: i8 = 8;
-/// With those of client metrics and groups.
-const RESOURCE_TYPES: [i8; 5] = [TOPIC, BROKER, BROKER_LOGGER, 16, 32];
+const CLIENT_METRICS: i8 = 16;
+const GROUP: i8 = 32;
+const RESOURCE_TYPES: [i8; 5] = [TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP];
 
 type Failure = (ErrorCode, Option<StrBytes>);
 
@@ -39,7 +40,7 @@ fn named_broker(call: Call, name: &str) -> Result<Option<NodeId>, Failure> {
     }
 }
 
-/// Kafka lists groups and client metrics only if they have configs, which none has here. Version 0 asks for the latter.
+/// Kafka also lists the groups and client metrics that have configs. Version 0 asks for the latter, which Trial lacks.
 pub(super) fn list_resources(
     _: Context<'_>,
     call: Call,
@@ -87,6 +88,7 @@ pub(super) fn describe(
         let resource = match of.resource_type {
             TOPIC => core::ConfigResource::Topic,
             BROKER => core::ConfigResource::Broker(Some(call.broker)),
+            GROUP => core::ConfigResource::Group,
             _ => return None,
         };
         let topic = of.resource_name.as_str().into();
@@ -100,7 +102,7 @@ pub(super) fn describe(
         let results = asked.resources.into_iter().map(|resource| {
             let entries = match resource.resource_type {
                 _ if has_unknown_type => Err(invalid("A resource has an unknown type.")),
-                kind @ (TOPIC | BROKER) => {
+                kind @ (TOPIC | BROKER | GROUP) => {
                     let answer: core::DescribeConfigsResponse = answers.next().expect("each was asked for");
                     let sources = |broker| Sources::new(cx, &answer.broker_configs, broker);
                     let name = TopicName::from(resource.resource_name.as_str());
@@ -108,10 +110,12 @@ pub(super) fn describe(
                         (TOPIC, Ok(settings)) => Ok(sources(Some(call.broker)).of_topic(&name, settings)),
                         (TOPIC, Err(_)) if !name.is_legal() => Err((ErrorCode::InvalidTopic, None)),
                         (_, Err(error)) => Err((*error, None)),
+                        (GROUP, Ok(_)) if name.0.is_empty() => Err(invalid("A group's name must not be empty.")),
+                        (GROUP, Ok(_)) => Ok(of_group(answer.group_config, cx.config)),
                         (_, Ok(_)) => named_broker(call, &name.0).map(|broker| sources(broker).of_broker()),
                     }
                 }
-                _ => Err(invalid("Trial only has the configs of topics and brokers.")),
+                _ => Err(invalid("Trial only has the configs of topics, brokers and groups.")),
             };
             // The one entry for a resource that is named with different keys has all keys.
             let is_repeated = repeated.contains(&(resource.resource_type, resource.resource_name.clone()));
@@ -203,7 +207,12 @@ fn change(
         let resource = match *kind {
             TOPIC => core::ConfigResource::Topic,
             BROKER => core::ConfigResource::Broker(named_broker(call, name)?),
-            _ => return Err(invalid("Trial can only change the configs of topics and brokers.")),
+            GROUP => core::ConfigResource::Group,
+            _ => {
+                return Err(invalid(
+                    "Trial can only change the configs of topics, brokers and groups.",
+                ));
+            }
         };
         let (mut changes, mut keys) = (Vec::new(), BTreeSet::new());
         for (key, operation, value) in configs {

@@ -19,6 +19,8 @@ pub(super) fn alter(
     _: Call,
     asked: kafka::AlterPartitionReassignmentsRequest,
 ) -> Plan<kafka::AlterPartitionReassignmentsResponse> {
+    // Without topics, the response has this field's default.
+    let allow_replication_factor_change = asked.allow_replication_factor_change || asked.topics.is_empty();
     let topics = asked.topics.into_iter().map(|topic| (topic.name, topic.partitions));
     let (layout, known) = Layout::resolve(cx, topics, |partition| partition.partition_index);
     let targets = known.into_iter().map(|(id, partition)| {
@@ -27,7 +29,6 @@ pub(super) fn alter(
             .map(|brokers| brokers.into_iter().map(node).collect());
         (id, target)
     });
-    let allow_replication_factor_change = asked.allow_replication_factor_change;
     let request = core::AlterPartitionReassignmentsRequest {
         partitions: targets.collect(),
         allow_replication_factor_change,

@@ -100,8 +100,9 @@ fn despite_request(scene: &Scene<'_>, group: &Group, fact: &MemberRemoved) -> Op
     let has_revoked = session.topics.is_some() && member.is_some_and(|member| member.revoking.is_empty());
     let revoking_since = member.and_then(|member| member.revoking_since);
     let is_early = |since, timeout| scene.is_early(scene.node, since, timeout);
+    let shortest = group.session_timeouts.iter().copied().fold(session.timeout, Ord::min);
     let shape = match fact.cause {
-        RemovalCause::SessionTimeout if is_early(renewed, session.timeout) => {
+        RemovalCause::SessionTimeout if is_early(renewed, shortest) => {
             "a member was removed before its session expired"
         }
         RemovalCause::RebalanceTimeout

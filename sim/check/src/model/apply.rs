@@ -1,5 +1,6 @@
 //! Routes each event to the part of the model that it changes. Nothing here reports a finding.
 
+use broker_core::config::GroupConfig;
 use broker_core::protocol::{ErrorCode, Response};
 use broker_core::trace::{BrokerChanged, Event, TopicCreated};
 use broker_core::types::{NodeId, TopicId, TopicName, TopicPartition};
@@ -48,6 +49,13 @@ impl Model {
                 .repeated(fact.offset, fact)
                 .unwrap_or_else(|| self.configure_broker(fact)),
             Event::QuotaChanged(fact) => quorum.repeated(fact.offset, fact).unwrap_or(Change::None),
+            Event::GroupConfigured(fact) => quorum.repeated(fact.offset, fact).unwrap_or_else(|| {
+                let timeouts = [*fact.config, GroupConfig::default()].map(|of| of.session_timeout(&self.config));
+                self.groups.configure(&fact.group, timeouts);
+                let longest = &mut self.external.members.longest_session;
+                *longest = timeouts.into_iter().fold(*longest, Ord::max);
+                Change::None
+            }),
             Event::TopicDeleted(fact) => {
                 let repeated = quorum.repeated(fact.offset, fact);
                 repeated.unwrap_or_else(|| self.delete_topic(scene.at, fact.topic))

@@ -373,6 +373,7 @@ impl Words<'_> {
             Event::LastStableOffsetChanged(fact) => self.last_stable_offset(fact),
 
             Event::BrokerConfigured(fact) => Words::broker_configured(fact),
+            Event::GroupConfigured(fact) => Words::group_configured(fact),
             Event::QuotaChanged(fact) => Words::quota_changed(fact),
             Event::ClientThrottled(fact) => self.client_throttled(fact),
             Event::ReplicaThrottled(fact) => self.replica_throttled(fact),

@@ -1,8 +1,8 @@
 //! Describes dynamic broker configs, quotas and throttles.
 
-use broker_core::config::{QuotaKind, ThrottleSide};
+use broker_core::config::{GroupConfig, QuotaKind, ThrottleSide};
 use broker_core::protocol::ConfigResource;
-use broker_core::trace::{BrokerConfigured, ClientThrottled, QuotaChanged, ReplicaThrottled};
+use broker_core::trace::{BrokerConfigured, ClientThrottled, GroupConfigured, QuotaChanged, ReplicaThrottled};
 use broker_core::types::{NodeId, TopicName};
 
 use super::Words;
@@ -10,6 +10,7 @@ use super::Words;
 pub(super) fn config_resource(resource: ConfigResource, topic: &TopicName) -> String {
     match resource {
         ConfigResource::Topic => format!("topic {topic}"),
+        ConfigResource::Group => format!("group {topic}"),
         ConfigResource::Broker(broker) => broker_or_default(broker),
     }
 }
@@ -30,6 +31,19 @@ impl Words<'_> {
             "applied metadata: dynamic configs of {}: {configs}",
             broker_or_default(fact.broker)
         )
+    }
+
+    pub(super) fn group_configured(fact: &GroupConfigured) -> String {
+        let configs = [
+            (GroupConfig::SESSION_TIMEOUT, fact.config.session_timeout_ms),
+            (GroupConfig::HEARTBEAT_INTERVAL, fact.config.heartbeat_interval_ms),
+        ];
+        let configs = settings(
+            configs
+                .into_iter()
+                .filter_map(|(key, value)| Some(format!("{key}={}", value?))),
+        );
+        format!("applied metadata: configs of group {}: {configs}", fact.group)
     }
 
     pub(super) fn quota_changed(fact: &QuotaChanged) -> String {

@@ -91,6 +91,7 @@ pub(super) fn kind_of_fact(event: &Event) -> Option<Kind> {
         Event::TopicCreated(_)
         | Event::TopicConfigured(_)
         | Event::BrokerConfigured(_)
+        | Event::GroupConfigured(_)
         | Event::QuotaChanged(_)
         | Event::TopicDeleted(_)
         | Event::PartitionChanged(_)
@@ -155,6 +156,7 @@ pub(super) fn metadata_offset(event: &Event) -> Option<Offset> {
         Event::TopicCreated(fact) => Some(fact.offset),
         Event::TopicConfigured(fact) => Some(fact.offset),
         Event::BrokerConfigured(fact) => Some(fact.offset),
+        Event::GroupConfigured(fact) => Some(fact.offset),
         Event::QuotaChanged(fact) => Some(fact.offset),
         Event::TopicDeleted(fact) => Some(fact.offset),
         Event::PartitionChanged(fact) => Some(fact.offset),

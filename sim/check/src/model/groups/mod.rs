@@ -15,6 +15,8 @@ mod utilization;
 pub(crate) mod work;
 pub(crate) mod workers;
 
+use core::time::Duration;
+
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::OffsetCommitted;
 use broker_core::types::{GroupEpoch, GroupId, NodeId, Offset, PartitionIndex, TopicPartition};
@@ -68,6 +70,9 @@ pub(crate) struct Group {
     pub changed: SimTime,
     pub members: Members,
     pub sessions: Sessions,
+    /// Every session timeout that it has had, if an administrator has changed its configs. A coordinator may use any of
+    /// them, since it learns of a change at a time of its own.
+    pub session_timeouts: SortedSet<Duration>,
     pub offsets: Offsets,
     pub owners: Owners,
     pub work: Work,
@@ -121,6 +126,7 @@ impl Groups {
                 changed: SimTime(0),
                 members: Members::default(),
                 sessions: Sessions::default(),
+                session_timeouts: SortedSet::new(),
                 offsets: Offsets::default(),
                 owners: Owners::default(),
                 work: Work::new(self.workers.of_group(id).next().is_some()),

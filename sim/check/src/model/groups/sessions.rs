@@ -54,6 +54,12 @@ fn sender(request: &Request) -> Option<(&GroupId, Option<&MemberId>)> {
 }
 
 impl Groups {
+    /// An administrator changed a group's configs, so its sessions may last for any of `timeouts`.
+    pub fn configure(&mut self, id: &GroupId, timeouts: [Duration; 2]) {
+        let index = self.index(id);
+        self.list[index].session_timeouts.extend(timeouts);
+    }
+
     /// A client sent a request. `timeout` is `group.consumer.session.timeout.ms`.
     pub fn request_sent(&mut self, now: SimTime, client: NodeId, request: &Request, timeout: Duration) {
         let Some((id, member)) = sender(request) else { return };
@@ -71,7 +77,7 @@ impl Groups {
         match request {
             Request::JoinGroup(join) => (session.timeout, session.is_synced) = (join.session_timeout, false),
             Request::ConsumerGroupHeartbeat(heartbeat) => {
-                session.timeout = timeout;
+                session.timeout = group.session_timeouts.iter().copied().fold(timeout, Ord::max);
                 session.has_left = Some(session.has_left == Some(true) || heartbeat.member_epoch < GroupEpoch::ZERO);
                 session.rebalance_timeout = heartbeat.rebalance_timeout.unwrap_or(session.rebalance_timeout);
                 if let Some(topics) = &heartbeat.subscribed_topics {
