@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use broker_core::protocol::{ErrorCode, IsolationLevel, OffsetSpec, Request, Response};
+use broker_core::protocol::{ConfigResource, ErrorCode, IsolationLevel, OffsetSpec, Request, Response};
 use broker_core::types::{EpochEndOffset, LeaderEpoch, Timestamp, TopicPartition};
 
 use crate::deadline::{Deadline, Excuses, Who, slack};
@@ -27,8 +27,14 @@ impl Rule for UnexpectedErrors {
             return;
         }
         let is_exhausted = |id: &Id| model.has_reached_last_epoch(id, exchange.sent.min(scene.ago(slack::RECOVERY)));
+        let changes_broker_configs = matches!(
+            exchange.request(),
+            Some(Request::IncrementalAlterConfigs(request)) if matches!(request.resource, ConfigResource::Broker(_))
+        );
         let is_unexpected = |error: &ErrorCode| match error {
             ErrorCode::UnknownServerError if model.transactions.ids.values().any(is_exhausted) => false,
+            // Kafka refuses an administrator's invalid broker config with this code.
+            ErrorCode::InvalidRequest if changes_broker_configs => false,
             // A voter with a new disk is no voter any more, and the others do not know that.
             ErrorCode::InvalidRequest | ErrorCode::UnknownServerError => {
                 let is_for_voter = matches!(
