@@ -73,10 +73,14 @@ class Cluster(ABC):
 
     name: str
 
-    def __init__(self, folder: Path, settings: Settings, brokers: int, dedicated_controllers: int) -> None:
+    def __init__(
+        self, folder: Path, settings: Settings, brokers: int, dedicated_controllers: int, racks: Sequence[str]
+    ) -> None:
         self.folder = folder
         self.settings = settings
         self.brokers = list(range(1, brokers + 1))
+        self.racks = racks
+        """Brokers are put into these in turn."""
         self.nodes = list(range(1, brokers + dedicated_controllers + 1))
         self.controllers = self.nodes[brokers:] or self.brokers[: 3 if brokers >= 3 else 1]
         self.ports: dict[int, int] = {}
@@ -174,11 +178,12 @@ class Kafka(Cluster):
         settings: Settings | None = None,
         brokers: int = 3,
         dedicated_controllers: int = 0,
+        racks: Sequence[str] = (),
         proxied: bool = False,
         jvm: Sequence[str] = (*LIGHT_JVM, f"-XX:SharedArchiveFile={CLASS_ARCHIVE}"),
         log_level: str = "warn",
     ) -> None:
-        super().__init__(folder, settings or {}, brokers, dedicated_controllers)
+        super().__init__(folder, settings or {}, brokers, dedicated_controllers, racks)
         logging = [f"defaultLogLevel={log_level}", "showDateTime=true", "dateTimeFormat=HH:mm:ss.SSS"]
         self._java = ["java", *jvm, *(f"-Dorg.slf4j.simpleLogger.{option}" for option in logging), "-cp", CLASS_PATH]
         self._proxied = proxied
@@ -235,6 +240,7 @@ class Kafka(Cluster):
                 "controller.listener.names": "CONTROLLER",
                 "log.dirs": str(self.data(node)),
                 "log.cleaner.dedupe.buffer.size": 4 << 20,
+                **({"broker.rack": self.racks[(node - 1) % len(self.racks)]} if self.racks else {}),
                 **self.settings,
             }
             lines = (
@@ -347,9 +353,14 @@ class Trial(Cluster):
     name = "Trial"
 
     def __init__(
-        self, folder: Path, settings: Settings | None = None, brokers: int = 3, dedicated_controllers: int = 0
+        self,
+        folder: Path,
+        settings: Settings | None = None,
+        brokers: int = 3,
+        dedicated_controllers: int = 0,
+        racks: Sequence[str] = (),
     ) -> None:
-        super().__init__(folder, settings or {}, brokers, dedicated_controllers)
+        super().__init__(folder, settings or {}, brokers, dedicated_controllers, racks)
         self._down: dict[int, list[int]] = {node: [] for node in self.nodes}
         self._paused: dict[int, int] = {}
         self._network: list[int] = []
@@ -357,6 +368,7 @@ class Trial(Cluster):
     def _launch(self) -> None:
         scenario = self.folder / "cluster.toml"
         lines = ["[cluster]", f"brokers = {len(self.brokers)}"]
+        lines += [f"zones = {json.dumps(self.racks)}"] if self.racks else []
         lines += [f"dedicated_controllers = {len(self.nodes) - len(self.brokers)}", "[cluster.config]"]
         lines += [f'"{key}" = {json.dumps(value)}' for key, value in self.settings.items()]
         scenario.write_text("\n".join(lines) + "\n")

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from cluster import Cluster
-from wire import Connections, check
+from wire import CLIENT_ID, Connections, check
 
 POLL_INTERVAL = 0.1
 
@@ -65,6 +65,10 @@ class Call:
         return self.options.get("group", self.context.name)
 
     @property
+    def client_id(self) -> str:
+        return self.options.get("client", CLIENT_ID)
+
+    @property
     def settings(self) -> dict[str, str]:
         return {key: value for key, value in self.options.items() if "." in key}
 
@@ -73,7 +77,7 @@ class Call:
 
     async def ask(self, api: str, **fields: Any) -> Any:
         """Sends a request that any broker can serve."""
-        return await self.context.connections.call(self.number("at", self.context.via), api, **fields)
+        return await self.context.connections.call(self.number("at", self.context.via), api, self.client_id, **fields)
 
     async def metadata(self) -> Any:
         auto_create = "auto_create" in self.options
@@ -89,7 +93,7 @@ class Call:
             return await self.ask(api, **fields)
         partition = await self.partition()
         check(partition.error_code)
-        return await self.context.connections.call(partition.leader_id, api, **fields)
+        return await self.context.connections.call(partition.leader_id, api, self.client_id, **fields)
 
     async def coordinator(self) -> int:
         response = await self.ask("FindCoordinator", key=self.group)
@@ -98,7 +102,7 @@ class Call:
 
     async def ask_coordinator(self, api: str, **fields: Any) -> Any:
         broker = int(self.options.get("at") or await self.coordinator())
-        return await self.context.connections.call(broker, api, **fields)
+        return await self.context.connections.call(broker, api, self.client_id, **fields)
 
 
 Step = Callable[[Call], Awaitable[object]]

@@ -30,9 +30,10 @@ def run(suite: Suite, on_kafka: bool, on_trial: bool) -> tuple[dict[str, Results
         clusters: list[Cluster] = []
         if on_kafka:
             settings = {**suite.settings, **suite.kafka_settings}
-            clusters.append(stack.enter_context(Kafka(folder / "kafka", settings, *sizes, proxied=suite.faults)))
+            kafka = Kafka(folder / "kafka", settings, *sizes, suite.racks, proxied=suite.faults)
+            clusters.append(stack.enter_context(kafka))
         if on_trial:
-            clusters.append(stack.enter_context(Trial(folder / "trial", suite.settings, *sizes)))
+            clusters.append(stack.enter_context(Trial(folder / "trial", suite.settings, *sizes, suite.racks)))
 
         async def on_all() -> dict[str, Results]:
             asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(64))

@@ -42,6 +42,8 @@ class Suite:
     experiments: list[Experiment]
     brokers: int
     dedicated_controllers: int = 0
+    racks: list[str] = field(default_factory=list)
+    """Brokers are put into these in turn."""
     settings: Settings = field(default_factory=dict)
     kafka_settings: Settings = field(default_factory=dict)
     """Settings that only Kafka needs."""

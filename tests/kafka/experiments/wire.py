@@ -13,12 +13,16 @@ from cluster import KAFKA_HOME, KAFKA_VERSION, OUTPUT, Cluster
 from proxy import read_frame
 
 VERSIONS = {
+    "AlterClientQuotas": 1,
+    "AlterPartitionReassignments": 1,
     "ApiVersions": 0,
     "ConsumerGroupHeartbeat": 1,
     "CreateTopics": 5,
     "DeleteRecords": 1,
     "DeleteTopics": 4,
+    "DescribeConfigs": 4,
     "DescribeGroups": 5,
+    "DescribeLogDirs": 4,
     "DescribeTopicPartitions": 0,
     "Fetch": 12,
     "FindCoordinator": 2,
@@ -28,13 +32,16 @@ VERSIONS = {
     "JoinGroup": 9,
     "LeaveGroup": 2,
     "ListOffsets": 5,
+    "ListPartitionReassignments": 0,
     "Metadata": 9,
     "OffsetCommit": 9,
     "OffsetFetch": 7,
     "Produce": 9,
     "SyncGroup": 4,
+    "UnregisterBroker": 0,
 }
-ERROR_NAMES = {6: "NOT_LEADER_OR_FOLLOWER", 39: "INVALID_REPLICA_ASSIGNMENT"}
+CLIENT_ID = "experiments"
+ERROR_NAMES = {6: "NOT_LEADER_OR_FOLLOWER", 10: "MESSAGE_TOO_LARGE", 39: "INVALID_REPLICA_ASSIGNMENT"}
 """Where kafka-python has an older name."""
 
 Connection = tuple[asyncio.StreamReader, asyncio.StreamWriter]
@@ -77,30 +84,30 @@ def build(struct: Any, fields: dict[str, Any], **options: int) -> Any:
     return struct(**fields, **options)
 
 
-async def exchange(connection: Connection, api: str, fields: dict[str, Any]) -> Any:
+async def exchange(connection: Connection, api: str, fields: dict[str, Any], client_id: str = CLIENT_ID) -> Any:
     reader, writer = connection
     request = build(message_class(f"{api}Request"), fields, version=VERSIONS[api])
-    request.with_header(client_id="experiments")
+    request.with_header(client_id=client_id)
     writer.write(request.encode(header=True, framed=True))
     frame = await read_frame(reader)
     return message_class(f"{api}Response").decode(frame, version=VERSIONS[api], header=True, framed=True)
 
 
 class Connections:
-    """Gives each request a connection to itself, and keeps it for later ones."""
+    """Gives each request a connection to itself, and keeps it for later ones with the same client id."""
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
-        self._idle: defaultdict[int, list[Connection]] = defaultdict(list)
+        self._idle: defaultdict[tuple[int, str], list[Connection]] = defaultdict(list)
 
-    async def call(self, broker: int, api: str, **fields: Any) -> Any:
-        idle = self._idle[broker]
+    async def call(self, broker: int, api: str, client_id: str = CLIENT_ID, /, **fields: Any) -> Any:
+        idle = self._idle[broker, client_id]
         connection = None
         try:
             while idle and (idle[-1][0].at_eof() or idle[-1][1].is_closing()):
                 idle.pop()[1].close()
             connection = idle.pop() if idle else await asyncio.open_connection(*self._cluster.address(broker))
-            response = await exchange(connection, api, fields)
+            response = await exchange(connection, api, fields, client_id)
             idle.append(connection)
             connection = None
             return response

@@ -58,7 +58,7 @@ pub struct Context {
     pub producer_id: Cell<Option<i64>>,
     pub members: RefCell<BTreeMap<String, Member>>,
     pub consumers: RefCell<BTreeMap<String, Consumer>>,
-    idle: RefCell<BTreeMap<u32, Connection>>,
+    idle: RefCell<BTreeMap<(u32, String), Connection>>,
 }
 
 impl Context {
@@ -80,19 +80,25 @@ impl Context {
         Ok(self.host.connect(NodeId(broker)).ok_or(DISCONNECTED)?)
     }
 
-    /// Gives the request a connection to itself, and keeps that for a later one.
-    async fn call<R: Request>(&self, broker: u32, version: i16, request: &R) -> Outcome<R::Response> {
-        let idle = self.idle.borrow_mut().remove(&broker).filter(Connection::is_open);
+    /// Gives the request a connection to itself, and keeps that for a later one with the same client id.
+    async fn call<R: Request>(&self, broker: u32, client_id: &str, version: i16, request: &R) -> Outcome<R::Response> {
+        let key = (broker, client_id.to_owned());
+        let idle = self.idle.borrow_mut().remove(&key).filter(Connection::is_open);
         let connection = idle.map_or_else(|| self.connect(broker), Ok)?;
-        let response = exchange(&connection, version, request).await;
-        self.idle.borrow_mut().insert(broker, connection);
+        let response = exchange(&connection, client_id, version, request).await;
+        self.idle.borrow_mut().insert(key, connection);
         response
     }
 }
 
-pub async fn exchange<R: Request>(connection: &Connection, version: i16, request: &R) -> Outcome<R::Response> {
+pub async fn exchange<R: Request>(
+    connection: &Connection,
+    client_id: &str,
+    version: i16,
+    request: &R,
+) -> Outcome<R::Response> {
     let header = RequestHeader::default()
-        .with_client_id(Some(text("experiments")))
+        .with_client_id(Some(text(client_id)))
         .with_request_api_key(R::KEY)
         .with_request_api_version(version);
     let mut frame = Vec::new();
@@ -129,6 +135,10 @@ impl Call {
         text(self.option("group").unwrap_or(&self.context.name))
     }
 
+    pub fn client_id(&self) -> &str {
+        self.option("client").unwrap_or("experiments")
+    }
+
     pub fn settings(&self) -> impl Iterator<Item = (StrBytes, Option<StrBytes>)> {
         let settings = self.options.iter().filter(|(key, _)| key.contains('.'));
         settings.map(|(key, value)| (text(key), Some(text(value))))
@@ -139,7 +149,7 @@ impl Call {
         let broker = self
             .option("at")
             .map_or(self.context.via.get(), |at| at.parse().unwrap());
-        self.context.call(broker, version, request).await
+        self.context.call(broker, self.client_id(), version, request).await
     }
 
     pub async fn metadata(&self) -> Outcome<MetadataResponseTopic> {
@@ -163,7 +173,9 @@ impl Call {
         }
         let partition = self.partition().await?;
         check(partition.error_code)?;
-        self.context.call(partition.leader_id.0 as u32, version, request).await
+        self.context
+            .call(partition.leader_id.0 as u32, self.client_id(), version, request)
+            .await
     }
 
     pub async fn coordinator(&self) -> Outcome<u32> {
@@ -176,7 +188,9 @@ impl Call {
         if self.option("at").is_some() {
             return self.ask(version, request).await;
         }
-        self.context.call(self.coordinator().await?, version, request).await
+        self.context
+            .call(self.coordinator().await?, self.client_id(), version, request)
+            .await
     }
 
     /// Repeats an attempt until it succeeds.

@@ -30,6 +30,8 @@ struct Suite {
     #[serde(default)]
     dedicated_controllers: u32,
     #[serde(default)]
+    racks: Vec<String>,
+    #[serde(default)]
     settings: toml::Table,
     #[serde(default)]
     prepare: String,
@@ -88,9 +90,13 @@ pub fn trials() -> Vec<Trial> {
 impl Suite {
     fn scenario(&self) -> Result<Scenario, String> {
         let (brokers, controllers, settings) = (self.brokers, self.dedicated_controllers, &self.settings);
+        let zones = match &self.racks[..] {
+            [] => String::new(),
+            racks => format!("zones = {racks:?}"),
+        };
         let text = format!(
             "duration = \"1h\"\nwall_clock = {WALL_CLOCK}\n\
-             [cluster]\nbrokers = {brokers}\ndedicated_controllers = {controllers}\n[cluster.config]\n{settings}"
+             [cluster]\nbrokers = {brokers}\ndedicated_controllers = {controllers}\n{zones}\n[cluster.config]\n{settings}"
         );
         let parsed = parse("experiment", "experiment.toml", &text);
         parsed

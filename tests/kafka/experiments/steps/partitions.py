@@ -26,7 +26,8 @@ async def create(call: Call) -> None:
         "configs": [{"name": key, "value": value} for key, value in call.settings.items()],
     }
     if "factor" in call.options:
-        topic |= {"num_partitions": 1, "replication_factor": call.number("factor", 1), "assignments": []}
+        counts = {"num_partitions": call.number("partitions", 1), "replication_factor": call.number("factor", 1)}
+        topic |= {**counts, "assignments": []}
     check((await call.ask("CreateTopics", topics=[topic], timeout_ms=TIMEOUT_MS)).topics[0].error_code)
     while True:
         with suppress(StepError):
@@ -80,6 +81,10 @@ async def elr(call: Call) -> str:
 @step
 async def produce(call: Call) -> None:
     """Writes one batch of `value` or `key:value` records. An empty value is a tombstone."""
+    await append(call, call.words[0].split(","))
+
+
+async def append(call: Call, records: list[str]) -> Any:
     identity = {}
     if "sequence" in call.options:
         if call.context.producer_id is None:
@@ -89,7 +94,7 @@ async def produce(call: Call) -> None:
         sequence = call.number("sequence", 0)
         identity = {"producer_id": call.context.producer_id, "producer_epoch": 0, "base_sequence": sequence}
     batch = MemoryRecordsBuilder(2, 0, 1 << 20, **identity)
-    for record in call.words[0].split(","):
+    for record in records:
         key, _, value = record.rpartition(":")
         batch.append(int(time.time() * 1000) - call.number("age", 0), key.encode() or None, value.encode() or None)
     batch.close()
@@ -97,13 +102,24 @@ async def produce(call: Call) -> None:
     acks, timeout = call.number("acks", -1), call.number("timeout", TIMEOUT_MS)
     response = await call.ask_leader("Produce", acks=acks, timeout_ms=timeout, topic_data=[topic])
     check(response.responses[0].partition_responses[0].error_code)
+    return response
+
+
+async def fetch_response(call: Call, offset: int) -> Any:
+    partitions = [{"partition": 0, "fetch_offset": offset, "partition_max_bytes": call.number("max_bytes", 1 << 20)}]
+    limits = {"max_wait_ms": call.number("wait", 0), "min_bytes": call.number("min_bytes", 1)}
+    topics = [{"topic": call.topic, "partitions": partitions}]
+    return await call.ask_leader("Fetch", **limits, topics=topics, rack_id=call.options.get("rack", ""))
 
 
 async def fetch_from(call: Call, offset: int) -> tuple[list[str], int]:
-    """The values that one request returns, and the offset that follows them. A tombstone is `null`."""
-    partitions = [{"partition": 0, "fetch_offset": offset, "partition_max_bytes": 1 << 20}]
-    limits = {"max_wait_ms": call.number("wait", 0), "min_bytes": call.number("min_bytes", 1)}
-    response = await call.ask_leader("Fetch", **limits, topics=[{"topic": call.topic, "partitions": partitions}])
+    return read_batches(await fetch_response(call, offset), offset)
+
+
+def read_batches(response: Any, offset: int) -> tuple[list[str], int]:
+    """The values of a response to a fetch from `offset`, and the offset that follows them. A tombstone is `null`."""
+    if not response.responses:
+        return [], offset
     partition = response.responses[0].partitions[0]
     check(partition.error_code)
     found: list[str] = []
@@ -115,7 +131,16 @@ async def fetch_from(call: Call, offset: int) -> tuple[list[str], int]:
 
 @step
 async def fetch(call: Call) -> str:
-    return listed((await fetch_from(call, 0))[0])
+    return listed((await fetch_from(call, call.number("offset", 0)))[0])
+
+
+@step
+async def redirect(call: Call) -> int | str:
+    """The replica that a consumer in the `rack` is sent to."""
+    partition = (await fetch_response(call, call.number("offset", 0))).responses[0].partitions[0]
+    check(partition.error_code)
+    broker: int = partition.preferred_read_replica
+    return "none" if broker < 0 else broker
 
 
 @step

@@ -28,7 +28,9 @@ pub async fn send(call: &Call) -> String {
         Some("false") => None,
         _ => Some(call.retry(async || partitions::init_producer_id(call).await).await),
     };
-    call.retry(async || partitions::append(call, producer_id).await).await
+    call.retry(async || partitions::append(call, &call.words[0], producer_id).await)
+        .await;
+    ok()
 }
 
 pub async fn read(call: &Call) -> Outcome {

@@ -3,7 +3,9 @@
 mod clients;
 mod faults;
 mod groups;
+mod moves;
 mod partitions;
+mod quotas;
 
 use super::context::{Call, Exit, Outcome, listed};
 
@@ -29,12 +31,29 @@ pub async fn run(name: &str, call: Call) -> Outcome {
         "isr" => Ok(partitions::sorted(call.partition().await?.isr_nodes)),
         "elr" => partitions::elr(call).await,
         "produce" => partitions::produce(call).await,
-        "fetch" => Ok(listed(partitions::fetch(call, 0).await?.0)),
+        "fetch" => Ok(listed(
+            partitions::fetch(call, call.number("offset", 0).into()).await?.0,
+        )),
+        "redirect" => partitions::redirect(call).await,
         "values" => partitions::values(call, 0).await,
         "log_start" => Ok(partitions::list_offset(call, partitions::EARLIEST).await?.to_string()),
         "high_watermark" => Ok(partitions::list_offset(call, partitions::LATEST).await?.to_string()),
         "delete_records" => partitions::delete_records(call).await,
         "idle" => partitions::idle(call).await,
+
+        "reassign" | "cancel" => moves::reassign(call).await,
+        "moving" => moves::moving(call).await,
+        "replicas" => Ok(moves::ids(&call.partition().await?.replica_nodes)),
+        "leader_epoch" => Ok(call.partition().await?.leader_epoch.to_string()),
+        "hosted" => moves::hosted(call).await,
+        "unregister" => moves::unregister(call).await,
+        "racks" => moves::racks(call).await,
+
+        "configure" => quotas::configure(call).await,
+        "setting" => quotas::setting(call).await,
+        "quota" => quotas::quota(call).await,
+        "fill" => quotas::fill(call).await,
+        "drain" => quotas::drain(call).await,
 
         "coordinator" => Ok(call.coordinator().await?.to_string()),
         "join" => Ok(format!("generation-{}", groups::join(call).await?.generation_id)),

@@ -13,11 +13,11 @@ use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListO
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{
     ApiVersionsRequest, BrokerId, CreateTopicsRequest, DeleteRecordsRequest, DeleteTopicsRequest,
-    DescribeTopicPartitionsRequest, FetchRequest, IncrementalAlterConfigsRequest, InitProducerIdRequest,
-    ListOffsetsRequest, MetadataRequest, ProduceRequest,
+    DescribeTopicPartitionsRequest, FetchRequest, FetchResponse, IncrementalAlterConfigsRequest, InitProducerIdRequest,
+    ListOffsetsRequest, MetadataRequest, ProduceRequest, ProduceResponse,
 };
 
-use crate::experiments::context::{Call, Outcome, WALL_CLOCK, check, exchange, listed, ok};
+use crate::experiments::context::{Call, Outcome, WALL_CLOCK, check, exchange, listed, ok, text};
 
 pub const EARLIEST: i64 = -2;
 pub const LATEST: i64 = -1;
@@ -44,7 +44,7 @@ pub async fn create(call: &Call) -> Outcome {
         .with_configs(call.settings().map(config).collect());
     if let Some(factor) = call.option("factor") {
         topic.assignments.clear();
-        (topic.num_partitions, topic.replication_factor) = (1, factor.parse().unwrap());
+        (topic.num_partitions, topic.replication_factor) = (call.number("partitions", 1), factor.parse().unwrap());
     }
     let request = CreateTopicsRequest::default()
         .with_topics(vec![topic])
@@ -103,14 +103,15 @@ pub async fn produce(call: &Call) -> Outcome {
     if is_idempotent && call.context.producer_id.get().is_none() {
         call.context.producer_id.set(Some(init_producer_id(call).await?));
     }
-    append(call, call.context.producer_id.get().filter(|_| is_idempotent)).await
+    let producer_id = call.context.producer_id.get().filter(|_| is_idempotent);
+    append(call, &call.words[0], producer_id).await.map(|_| ok())
 }
 
-/// Sends the step's records as one batch.
-pub async fn append(call: &Call, producer_id: Option<i64>) -> Outcome {
+/// Sends a list of records as one batch.
+pub async fn append(call: &Call, records: &str, producer_id: Option<i64>) -> Outcome<ProduceResponse> {
     let timestamp = WALL_CLOCK + call.context.host.now().as_millis() as i64 - i64::from(call.number("age", 0));
     let mut builder = BatchBuilder::new();
-    for record in call.words[0].split(',') {
+    for record in records.split(',') {
         let parts: [&str; 2] = record.split_once(':').unwrap_or(("", record)).into();
         let [key, value] = parts.map(|part| (!part.is_empty()).then_some(part.as_bytes()));
         builder.push(Timestamp(timestamp), key, value, &[]);
@@ -128,7 +129,8 @@ pub async fn append(call: &Call, producer_id: Option<i64>) -> Outcome {
                 .with_partition_data(partitions)
                 .with_name(call.topic()),
         ]);
-    check(call.ask_leader(9, &request).await?.responses[0].partition_responses[0].error_code)
+    let response = call.ask_leader(9, &request).await?;
+    check(response.responses[0].partition_responses[0].error_code).map(|_| response)
 }
 
 /// Fetches from an offset until nothing more comes.
@@ -145,9 +147,20 @@ pub async fn values(call: &Call, mut offset: i64) -> Outcome {
 }
 
 /// The values that one request returns, and the offset that follows them.
-pub async fn fetch(call: &Call, mut offset: i64) -> Outcome<(Vec<String>, i64)> {
+pub async fn fetch(call: &Call, offset: i64) -> Outcome<(Vec<String>, i64)> {
+    read_batches(fetch_response(call, offset).await?, offset)
+}
+
+pub async fn redirect(call: &Call) -> Outcome {
+    let response = fetch_response(call, call.number("offset", 0).into()).await?;
+    let partition = &response.responses[0].partitions[0];
+    check(partition.error_code)?;
+    Ok(listed(u32::try_from(partition.preferred_read_replica.0)))
+}
+
+pub async fn fetch_response(call: &Call, offset: i64) -> Outcome<FetchResponse> {
     let partition = FetchPartition::default()
-        .with_partition_max_bytes(1 << 20)
+        .with_partition_max_bytes(call.number("max_bytes", 1 << 20))
         .with_fetch_offset(offset);
     let request = FetchRequest::default()
         .with_topics(vec![
@@ -156,14 +169,16 @@ pub async fn fetch(call: &Call, mut offset: i64) -> Outcome<(Vec<String>, i64)> 
                 .with_topic(call.topic()),
         ])
         .with_max_wait_ms(call.number("wait", 0))
-        .with_min_bytes(call.number("min_bytes", 1));
-    let partition = call
-        .ask_leader(12, &request)
-        .await?
-        .responses
-        .remove(0)
-        .partitions
-        .remove(0);
+        .with_min_bytes(call.number("min_bytes", 1))
+        .with_rack_id(text(call.option("rack").unwrap_or_default()));
+    call.ask_leader(12, &request).await
+}
+
+pub fn read_batches(response: FetchResponse, mut offset: i64) -> Outcome<(Vec<String>, i64)> {
+    // A throttled response is empty.
+    let Some(partition) = response.responses.into_iter().flat_map(|topic| topic.partitions).next() else {
+        return Ok((Vec::new(), offset));
+    };
     check(partition.error_code)?;
     let (mut bytes, mut values) = (partition.records.unwrap_or_default(), Vec::new());
     while !bytes.is_empty() {
@@ -203,7 +218,7 @@ pub async fn delete_records(call: &Call) -> Outcome {
 
 pub async fn idle(call: &Call) -> Outcome {
     let connection = call.context.connect(call.context.via.get())?;
-    exchange(&connection, 0, &ApiVersionsRequest::default()).await?;
+    exchange(&connection, call.client_id(), 0, &ApiVersionsRequest::default()).await?;
     connection.receive().await;
     Ok(ok())
 }
