@@ -22,6 +22,8 @@ const PATIENCE: Duration = Duration::from_secs(90);
 pub(crate) const CLIENT_ID: &str = "requests";
 pub(crate) const BROKERS: [i32; 3] = [1, 2, 3];
 pub(crate) const TOPIC_RESOURCE: i8 = 2;
+pub(crate) const BROKER_RESOURCE: i8 = 4;
+pub(crate) const GROUP_RESOURCE: i8 = 32;
 /// The key types of FindCoordinator.
 pub(crate) const GROUP_KEY: i8 = 0;
 pub(crate) const TRANSACTION_KEY: i8 = 1;
@@ -124,6 +126,8 @@ pub struct Cluster {
     /// The last marker that [`Cluster::await_metadata`] began to write, and its connections.
     marker: AtomicU64,
     marking: Mutex<Vec<Connection>>,
+    /// Held by the sequence that has changed the configs of brokers.
+    pub(crate) broker_configs: Mutex<()>,
 }
 
 impl Cluster {
@@ -146,6 +150,7 @@ impl Cluster {
             nonce: now() as u64 % (1 << 32),
             prefixes: AtomicU64::new(0),
             marker: AtomicU64::new(0),
+            broker_configs: Mutex::default(),
         };
         let topic = CreatableTopic::default().with_name(cluster.marker_topic());
         let topic = topic.with_num_partitions(1).with_replication_factor(1);

@@ -80,7 +80,7 @@ impl<'a> Parser<'a> {
 
     fn word(&mut self) -> &'a str {
         let text = self.0.trim_start();
-        let end = text.find(|c: char| !c.is_alphanumeric() && c != '_' && c != '-');
+        let end = text.find(|c: char| !c.is_alphanumeric() && !['_', '-', '.'].contains(&c));
         let (word, rest) = text.split_at(end.unwrap_or(text.len()));
         self.0 = rest;
         word

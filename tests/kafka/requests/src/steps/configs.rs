@@ -7,12 +7,9 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 
 use super::any_broker;
-use crate::cluster::{TOPIC_RESOURCE, text};
+use crate::cluster::{BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE, text};
 use crate::dice::Dice;
 use crate::run::{GROUPS, Run, To};
-
-const BROKER_RESOURCE: i8 = 4;
-const GROUP_RESOURCE: i8 = 32;
 
 type Config = (&'static str, Option<&'static str>);
 
@@ -150,7 +147,7 @@ pub(super) fn describe(run: &mut Run<'_>, dice: &Dice) {
             (Some("broker-configs"), vec![of(broker, Some(keys))])
         }
         1 => (
-            Some("broker-configs"),
+            None,
             vec![of(
                 (GROUP_RESOURCE, run.name(GROUPS[0])),
                 Some(vec!["consumer.session.timeout.ms"]),
@@ -216,6 +213,34 @@ pub(super) fn alter(run: &mut Run<'_>, dice: &Dice) {
     // An empty name stands for all brokers, which other sequences use too.
     resources.retain(|((kind, name), _)| *kind != BROKER_RESOURCE || !name.is_empty());
     send_changes(run, dice, resources);
+}
+
+/// Changes the configs of a group, and reads them back.
+pub(super) fn alter_group(run: &mut Run<'_>, dice: &Dice) {
+    const KEYS: [&str; 2] = ["consumer.session.timeout.ms", "consumer.heartbeat.interval.ms"];
+    const VALUES: [&str; 8] = ["50000", " 50000", "44999", "1200001", "6000", "15000", "4999", "soon"];
+    let name: StrBytes = run.name(dice.mostly(GROUPS[0], 8, &[""]));
+    let changes = dice.few(|| {
+        let key = dice.mostly(dice.pick(&KEYS), 8, &["no.such.config"]);
+        let config = incremental::AlterableConfig::default().with_name(text(key));
+        config
+            .with_value(Some(text(dice.pick(&VALUES))))
+            .with_config_operation(dice.mostly(0, 25, &[1, 1, 2]))
+    });
+    let resource = incremental::AlterConfigsResource::default()
+        .with_resource_type(GROUP_RESOURCE)
+        .with_resource_name(name.clone())
+        .with_configs(changes);
+    let request = kafka::IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
+    let version = run.version(dice, ApiKey::IncrementalAlterConfigs);
+    run.call(any_broker(dice), version, &request.with_validate_only(dice.percent(15)));
+    run.cluster.await_metadata();
+    let resource = DescribeConfigsResource::default()
+        .with_resource_type(GROUP_RESOURCE)
+        .with_resource_name(name)
+        .with_configuration_keys(Some(KEYS.map(text).into()));
+    let request = kafka::DescribeConfigsRequest::default().with_resources(vec![resource]);
+    run.call(any_broker(dice), 4, &request);
 }
 
 /// A resource's type and name, and its configs with their operations.

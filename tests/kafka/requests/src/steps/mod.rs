@@ -1,5 +1,6 @@
 //! Sequences, and the steps that they consist of.
 
+mod broker_configs;
 mod classic;
 mod configs;
 mod consumer;
@@ -7,7 +8,9 @@ mod fetch;
 mod frames;
 mod groups;
 mod metadata;
+mod moves;
 mod produce;
+mod quotas;
 mod tools;
 mod topics;
 mod transaction_admin;
@@ -54,6 +57,19 @@ const ADMIN: Weights = &[
     (6, configs::alter),
     (3, configs::replace),
     (2, frames::malformed),
+];
+
+const OPERATIONS: Weights = &[
+    (6, moves::reassign),
+    (2, moves::list),
+    (1, moves::unregister),
+    (5, quotas::alter),
+    (4, quotas::describe),
+    (1, quotas::describe_credentials),
+    (5, broker_configs::validate),
+    (2, broker_configs::validate_replacement),
+    (1, broker_configs::alter),
+    (3, configs::alter_group),
 ];
 
 const GROUP: Weights = &[
@@ -138,7 +154,11 @@ const TRANSACTIONAL_THEMES: usize = 4;
 
 const STEPS: usize = 24;
 
-/// Every sequence ends with a few of these, which inspect what it has left.
+/// The themes about administration. Their sequences go on to operate the cluster, last because that changes leaders.
+const OPERATING_THEMES: Range<usize> = 3..5;
+const OPERATION_STEPS: usize = 12;
+
+/// A few of these follow in every sequence, and inspect what it has left.
 const TOOLS: &[Step] = &[
     tools::describe_log_dirs,
     tools::alter_replica_log_dirs,
@@ -164,14 +184,16 @@ impl Sequence {
     #[must_use]
     pub fn new(seed: u64) -> Sequence {
         let dice = Dice::new(seed);
-        let (weights, classic_members, consumer_members) = THEMES[seed as usize % THEMES.len()];
-        let choices = weights.iter().copied().flatten();
-        let choices = Vec::from_iter(choices.flat_map(|(weight, step)| std::iter::repeat_n(*step, *weight)));
+        let theme = seed as usize % THEMES.len();
+        let (weights, classic_members, consumer_members) = THEMES[theme];
+        let (choices, operations) = (weighted(weights), weighted(&[OPERATIONS]));
         let rest = (1..STEPS).map(|_| dice.pick(&choices));
         let tools = (0..TOOL_STEPS).map(|_| dice.pick(TOOLS));
+        let operations = (0..OPERATION_STEPS).map(|_| dice.pick(&operations));
         let steps = std::iter::once(topics::create_assigned as Step)
             .chain(rest)
-            .chain(tools);
+            .chain(tools)
+            .chain(operations.filter(|_| OPERATING_THEMES.contains(&theme)));
         Sequence {
             classic_members,
             consumer_members,
@@ -221,6 +243,13 @@ impl Sequence {
     pub(crate) fn seeds(&self) -> Vec<u64> {
         self.steps.iter().map(|(_, seed)| *seed).collect()
     }
+}
+
+/// Each step as often as its weight says.
+fn weighted(weights: &[Weights]) -> Vec<Step> {
+    let all = weights.iter().copied().flatten();
+    all.flat_map(|(weight, step)| std::iter::repeat_n(*step, *weight))
+        .collect()
 }
 
 /// The partitions that a request names, by topic.

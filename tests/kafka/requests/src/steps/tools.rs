@@ -13,7 +13,7 @@ use kafka_protocol::messages::{self as kafka, ApiKey};
 use serde_json::{Value, json};
 
 use super::any_broker;
-use crate::cluster::{frame, text};
+use crate::cluster::{GROUP_RESOURCE, frame, text};
 use crate::dice::Dice;
 use crate::normalize::{PLACED, walk};
 use crate::run::{NEIGHBOUR, Run, To};
@@ -113,7 +113,8 @@ pub(super) fn list_config_resources(run: &mut Run<'_>, dice: &Dice) {
     let prefix = run.symbols.prefix.clone();
     if let Some(Value::Array(all)) = run.last().response.get_mut("config_resources") {
         all.retain(|resource| {
-            resource["resource_type"] != TOPIC_RESOURCE || string(&resource["resource_name"]).starts_with(&prefix)
+            let is_shared = resource["resource_type"] != TOPIC_RESOURCE && resource["resource_type"] != GROUP_RESOURCE;
+            is_shared || string(&resource["resource_name"]).starts_with(&prefix)
         });
     }
 }
