@@ -18,6 +18,7 @@ pub use outbox::{Context, Outbox};
 use crate::disk::{DiskError, DiskOp, DiskReply, FileName, OpId};
 use crate::protocol::{Request, Response};
 use crate::trace::Event;
+pub use crate::types::ConnectionId;
 use crate::types::{ClientId, Endpoint, Listener, NodeId, Timestamp, TopicPartition};
 
 /// A point in time on one node's monotonic clock: nanoseconds since a moment that means nothing to other nodes. It never
@@ -82,16 +83,6 @@ impl fmt::Debug for Instant {
 /// Names one request among all that its sender has sent since it started.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
 pub struct RequestId(pub u64);
-
-/// Names one connection of a node in one run of its process. Requests go over it one way and answers the other; in each
-/// direction they keep their order, and what has arrived has arrived once (TCP).
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
-pub enum ConnectionId {
-    /// A peer opened it; the host chose the number.
-    Inbound(u64),
-    /// This machine opened it; its [`Outbox`] counts them from 1.
-    Outbound(u64),
-}
 
 /// What a machine has a connection of its own for. Kafka has a `NetworkClient` for each of these, so that no request
 /// waits behind one of another kind.

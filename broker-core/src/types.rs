@@ -301,6 +301,16 @@ macro_rules! name {
     };
 }
 
+/// Names one connection of a node in one run of its process. Requests go over it one way and answers the other; in each
+/// direction they keep their order, and what has arrived has arrived once (TCP).
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
+pub enum ConnectionId {
+    /// A peer opened it; the host chose the number.
+    Inbound(u64),
+    /// This machine opened it; its outbox counts them from 1.
+    Outbound(u64),
+}
+
 /// The rack or availability zone of a broker (`broker.rack`) or a consumer (`client.rack`); cheap to clone.
 ///
 /// Unlike the other names it is a thin pointer, which keeps a Fetch request small.

@@ -1,7 +1,9 @@
 //! Throughput, lag, latency, storage and groups over time, as SVG and PNG.
 //!
-//! A record becomes a `Scene`, the scene becomes files: `throughput`, `lag`, `latency`, `storage`, `operations` and `groups` decide what is shown, `compare`
-//! draws several records side by side, `table` figures that somebody has made of them, `frame` is what the plots of one record share (`events`, `lanes`, `ticks`), `svg` and `raster` paint it with plotters. Equal records give equal files.
+//! A record becomes a `Scene`, the scene becomes files: `throughput`, `lag`, `latency`, `storage`, `operations` and
+//! `groups` decide what is shown, `compare` draws several records side by side, `table` figures that somebody has made
+//! of them, `frame` is what the plots of one record share (`events`, `lanes`, `ticks`), `svg` and `raster` paint it
+//! with plotters. Equal records give equal files.
 
 mod capacity;
 mod compare;
@@ -95,8 +97,9 @@ pub fn write_plots(record: &RunRecord, dir: &Path) -> Result<Vec<PathBuf>, PlotE
 }
 
 /// Draws the lag of several runs side by side, in the same scale, into `compare-<name>.svg` and `.png` in the folder
-/// `dir`; each run in a field of its own, the worst first. Up to four runs of which any moved partitions, was throttled or measures a time
-/// get a column each instead, with latency, the load of brokers and the progress of the move below the lag.
+/// `dir`; each run in a field of its own, the worst first. Up to four runs of which any moved partitions, was throttled
+/// or measures a time get a column each instead, with latency, the load of brokers and the progress of the move below
+/// the lag.
 ///
 /// # Errors
 /// As [`write_plots`].

@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 
 use super::TopicConfig;
 
-/// Topic configs of Kafka 4.1 that are only stored as text, with their defaults. None has an effect here, except the lists
-/// of [throttled replicas](super::ThrottledReplicas).
+/// Topic configs of Kafka 4.1 that are only stored as text, with their defaults. None has an effect here, except the
+/// lists of [throttled replicas](super::ThrottledReplicas).
 pub const INERT_TOPIC_KEYS: &[(&str, &str)] = &[
     ("compression.gzip.level", "-1"),
     ("compression.lz4.level", "9"),

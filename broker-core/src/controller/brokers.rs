@@ -71,7 +71,8 @@ pub(super) fn register(
     answer(records, ErrorCode::None, broker_epoch)
 }
 
-/// Takes a broker out of ISRs and leaderships, and forgets it. If it still runs, its heartbeats are refused until it restarts.
+/// Takes a broker out of ISRs and leaderships, and forgets it. If it still runs, its heartbeats are refused until it
+/// restarts.
 pub(super) fn unregister(view: &View<'_>, broker: NodeId) -> Decision {
     let (mut records, mut error) = (Vec::new(), ErrorCode::BrokerIdNotRegistered);
     if view.image.brokers.contains_key(&broker) {

@@ -58,7 +58,7 @@ enum State {
     /// This node leads the quorum, but what its log has below its own first entry is not committed yet. Requests
     /// wait for that: brokers know the new leader at once, and would try again only after a heartbeat interval.
     Waiting(Vec<(ReplyTo, Request)>),
-    Active(Active),
+    Active(Box<Active>),
 }
 
 /// What an active controller has in memory.
@@ -137,12 +137,12 @@ impl Controller {
                 State::Waiting(requests) => {
                     if quorum.epoch_start_offset().is_some_and(|start| *end > start) {
                         let requests = core::mem::take(requests);
-                        self.state = State::Active(Active {
+                        self.state = State::Active(Box::new(Active {
                             image: committed.clone(),
                             sessions: Sessions::new(ctx.now, self.session_timeout, committed),
                             replies: Replies::new(*end),
                             due: self.periods.iter().map(|(_, period)| ctx.now + *period).collect(),
-                        });
+                        }));
                         for (reply_to, request) in requests {
                             self.on_request(ctx, quorum, reply_to, request);
                         }

@@ -23,8 +23,8 @@ impl Rack {
 /// Takes the replicas of each partition from the racks in turn, so that no rack gets a second one before all have one.
 /// Spreading over racks comes first: a small rack, or one whose brokers are all fenced, still gets its share.
 ///
-/// Each partition begins one rack and one broker further on, which spreads the leaders. The order is shuffled after as many
-/// partitions as there are active brokers, which spreads the pairs. At least one broker must be active.
+/// Each partition begins one rack and one broker further on, which spreads the leaders. The order is shuffled after as
+/// many partitions as there are active brokers, which spreads the pairs. At least one broker must be active.
 pub(super) fn place(
     rng: &mut Random,
     mut racks: Vec<Rack>,

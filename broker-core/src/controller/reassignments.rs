@@ -63,7 +63,8 @@ fn validate(view: &View<'_>, current: &PartitionImage, target: &[NodeId], may_re
     }
 }
 
-/// During a move, the new target is compared with the union. Kafka keeps a list of the earlier move if the new one is empty.
+/// During a move, the new target is compared with the union. Kafka keeps a list of the earlier move if the new one is
+/// empty.
 fn start(view: &View<'_>, topic: TopicId, current: &PartitionImage, target: &[NodeId]) -> Option<PartitionImage> {
     let sorted_or = |mut brokers: Vec<NodeId>, earlier: &[NodeId]| {
         brokers.sort_unstable();
@@ -83,7 +84,8 @@ fn start(view: &View<'_>, topic: TopicId, current: &PartitionImage, target: &[No
     change.apply(current, |node| view.is_active(node))
 }
 
-/// Drops the added replicas. If no other is in sync, that amounts to an unclean election (`PartitionReassignmentRevert`).
+/// Drops the added replicas. If no other is in sync, that amounts to an unclean election
+/// (`PartitionReassignmentRevert`).
 fn cancel(view: &View<'_>, topic: TopicId, current: &PartitionImage) -> Result<Option<PartitionImage>, ErrorCode> {
     if !current.reassignment.is_in_progress() {
         return Err(ErrorCode::NoReassignmentInProgress);

@@ -1,7 +1,7 @@
 //! Client quotas (Kafka's `ClientQuotaManager`).
 //!
-//! A client above its quota gets its response at once, with the time that it should pause, and its connection is not read
-//! for that long (KIP-219). A throttled Produce is written; a throttled Fetch is empty and does not count.
+//! A client above its quota gets its response at once, with the time that it should pause, and its connection is not
+//! read for that long (KIP-219). A throttled Produce is written; a throttled Fetch is empty and does not count.
 
 use alloc::boxed::Box;
 use core::time::Duration;

@@ -1,8 +1,8 @@
 //! Which replica a consumer reads from (KIP-392; Kafka `ReplicaManager.findPreferredReadReplica`).
 //!
-//! A consumer that names its rack may read from any replica, up to that replica's high watermark. Only the leader tells it
-//! which one. A follower learns the high watermark from the response to its next fetch, and the leader does not send that any
-//! sooner: without new records it takes `replica.fetch.wait.max.ms`.
+//! A consumer that names its rack may read from any replica, up to that replica's high watermark. Only the leader tells
+//! it which one. A follower learns the high watermark from the response to its next fetch, and the leader does not send
+//! that any sooner: without new records it takes `replica.fetch.wait.max.ms`.
 
 use crate::config::ReplicaSelector;
 use crate::machine::Context;

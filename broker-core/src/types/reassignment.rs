@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use super::NodeId;
 
-/// The replicas that a partition is gaining and losing (KIP-455). Until the move ends, both kinds are among its replicas.
+/// The replicas that a partition is gaining and losing (KIP-455). Until the move ends, both kinds are among its
+/// replicas.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Reassignment {
     /// The replicas that a cancellation would drop.

@@ -60,7 +60,12 @@ fn main() {
     let folder = root.join("target/mutants");
     let mut sites = sites::find(&root.join("broker-core/src"));
     if !arguments.files.is_empty() {
-        sites.retain(|site| arguments.files.iter().any(|word| site.file.to_string_lossy().contains(word)));
+        sites.retain(|site| {
+            arguments
+                .files
+                .iter()
+                .any(|word| site.file.to_string_lossy().contains(word))
+        });
     }
     println!(
         "building {} mutants of {} sites, seed {}",

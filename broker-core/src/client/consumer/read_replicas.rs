@@ -1,7 +1,8 @@
 //! Fetching from followers (KIP-392; the preferred read replica of Kafka's `SubscriptionState`).
 //!
-//! The consumer goes back to the leader after `metadata.max.age.ms`, after an error or a lost connection, when the leader
-//! changes, and when the metadata says that the follower is offline. It does not notice that a follower has left the ISR.
+//! The consumer goes back to the leader after `metadata.max.age.ms`, after an error or a lost connection, when the
+//! leader changes, and when the metadata says that the follower is offline. It does not notice that a follower has left
+//! the ISR.
 
 use crate::config::millis;
 use crate::machine::Instant;

@@ -5,7 +5,8 @@
 //! excuses and how much [`slack`] a deadline gets.
 //!
 //! A fault or congestion excuses only the nodes that it affects, and only while it lasts: the budget starts again when
-//! it ends. So does a quota, for the throttle times of its client. A wrong clock excuses no timer at all, because a timer is measured on the clock of its node.
+//! it ends. So does a quota, for the throttle times of its client. A wrong clock excuses no timer at all, because a
+//! timer is measured on the clock of its node.
 
 mod excuses;
 #[cfg(test)]

@@ -199,10 +199,10 @@ impl ThrottleTimes {
                 show_seconds(delay), show_seconds(windows.remembered()));
         }
         // A slow disk keeps a response from the checks long after it was counted, and a crash for good.
-        let is_complete = !(kind == QuotaKind::Produce && self.has_unanswered.contains(&broker))
-            && !scene.is_excused(Who::Node(broker), Excuses::Io, counted.from, time);
+        let may_lack_bytes = kind == QuotaKind::Produce && self.has_unanswered.contains(&broker)
+            || scene.is_excused(Who::Node(broker), Excuses::Io, counted.from, time);
         let needed = time_for(most, rate).saturating_sub(windows.shortest()) + Duration::from_millis(2);
-        if is_complete && delay > needed {
+        if !may_lack_bytes && delay > needed {
             violation!(scene, server, Check::UnjustifiedThrottle => "a client was throttled for longer than its quota needs",
                 "throttled {client} for {} at {time}, although at most {most} bytes can count against {setting}={rate}",
                 show_seconds(delay));

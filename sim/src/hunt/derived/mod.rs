@@ -2,8 +2,8 @@
 //!
 //! An application's bugs lie between two of its own steps, so random faults of the cluster rarely reach them. A
 //! [`Search`] starts from one good run and takes away what the programs relied on in it, as in lineage-driven fault
-//! injection. `subjects` says what that was, `attempts` and `operations` list the faults, and this module makes ordinary scenarios of
-//! them.
+//! injection. `subjects` says what that was, `attempts` and `operations` list the faults, and this module makes
+//! ordinary scenarios of them.
 
 mod attempts;
 mod operations;

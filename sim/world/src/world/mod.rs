@@ -5,9 +5,10 @@
 //! All times are whole nanoseconds, all chance comes from the seed, and every delivered event goes into the digest.
 //!
 //! The modules: `engine` the loop · `event` what the queue holds · `turn` one input and its consequences · `traffic` messages
-//! on their way · `lifecycle` start, death, pause · `plan`, `faults`, `filters`, `load_balancer`, `target` the fault plan · `node`, `network`,
-//! `disk` the hardware, with `cores`, `kafka_cpu`, `drives`, `sockets`, `flows`, `write_back`, `stalls` · `host` the executor of
-//! programs · `drivers`, `steps` Trial's own clients · `external` real ones · `record` digest, history and trace · `queue`, `rope` the tools.
+//! on their way · `lifecycle` start, death, pause · `plan`, `faults`, `filters`, `load_balancer`, `target` the fault
+//! plan · `node`, `network`, `disk` the hardware, with `cores`, `kafka_cpu`, `drives`, `sockets`, `flows`,
+//! `write_back`, `stalls` · `host` the executor of programs · `drivers`, `steps` Trial's own clients · `external` real
+//! ones · `record` digest, history and trace · `queue`, `rope` the tools.
 
 mod backlog;
 mod cluster;

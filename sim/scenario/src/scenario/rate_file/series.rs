@@ -29,8 +29,8 @@ struct Cell<'a> {
     text: &'a str,
 }
 
-/// The sum of the selected series at each time that has a value, in order; never empty. A series keeps its value through
-/// a gap in its column. One that has rows of its own ends with its last row, as when its host is replaced.
+/// The sum of the selected series at each time that has a value, in order; never empty. A series keeps its value
+/// through a gap in its column. One that has rows of its own ends with its last row, as when its host is replaced.
 pub(super) fn samples(
     sheet: &Sheet,
     times: &[f64],
