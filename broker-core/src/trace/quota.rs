@@ -4,8 +4,7 @@ use alloc::boxed::Box;
 use core::time::Duration;
 
 use crate::config::{ByteRates, ClientIdentity, GroupConfig, Properties, QuotaEntity, QuotaKind, ThrottleSide};
-use crate::machine::ConnectionId;
-use crate::types::{GroupId, NodeId, Offset, TopicPartition};
+use crate::types::{ConnectionId, GroupId, NodeId, Offset, TopicPartition};
 
 /// An administrator set dynamic configs of a broker, or the cluster default.
 #[derive(Clone, Debug, Hash)]
