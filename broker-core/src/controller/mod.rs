@@ -21,6 +21,7 @@ mod tests;
 mod topics;
 mod view;
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::time::Duration;
 
