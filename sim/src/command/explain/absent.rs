@@ -18,7 +18,7 @@ pub const ABSENT: &[Absent] = &[
     },
     Absent {
         names: &["group configuration"],
-        consequence: "the settings of topics and brokers can change during a trial. Groups have none of their own",
+        consequence: "real admin clients can set a group's session timeout and heartbeat interval; scenario files cannot",
     },
     Absent {
         names: &["admin client in Rust programs", "admin client", "admin"],
