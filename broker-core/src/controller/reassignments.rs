@@ -30,7 +30,7 @@ pub(super) fn alter(view: &View<'_>, request: &AlterPartitionReassignmentsReques
             (None, _) => Err(ErrorCode::UnknownTopicOrPartition),
             (Some(current), None) => cancel(view, id.topic, current),
             (Some(current), Some(target)) => validate(view, current, target, request.allow_replication_factor_change)
-                .map(|()| start(view, id.topic, current, target)),
+                .and_then(|()| start(view, id.topic, current, target)),
         };
         let error = match next {
             Ok(None) => ErrorCode::None,
@@ -65,7 +65,12 @@ fn validate(view: &View<'_>, current: &PartitionImage, target: &[NodeId], may_re
 
 /// During a move, the new target is compared with the union. Kafka keeps a list of the earlier move if the new one is
 /// empty.
-fn start(view: &View<'_>, topic: TopicId, current: &PartitionImage, target: &[NodeId]) -> Option<PartitionImage> {
+fn start(
+    view: &View<'_>,
+    topic: TopicId,
+    current: &PartitionImage,
+    target: &[NodeId],
+) -> Result<Option<PartitionImage>, ErrorCode> {
     let sorted_or = |mut brokers: Vec<NodeId>, earlier: &[NodeId]| {
         brokers.sort_unstable();
         if brokers.is_empty() { earlier.to_vec() } else { brokers }
@@ -81,7 +86,13 @@ fn start(view: &View<'_>, topic: TopicId, current: &PartitionImage, target: &[No
         allow_unclean: false,
         ..view.change(topic, &current.isr)
     };
-    change.apply(current, |node| view.is_active(node))
+    let next = change.apply(current, |node| view.is_active(node));
+    // Only a dropped replica that stayed in the ELR can be elected as it is added. Kafka's `LeaderAcceptor` throws,
+    // because it finds no log directory for it.
+    match next.as_ref().and_then(|next| next.leader) {
+        Some(leader) if !current.replicas.contains(&leader) => Err(ErrorCode::UnknownServerError),
+        _ => Ok(next),
+    }
 }
 
 /// Drops the added replicas. If no other is in sync, that amounts to an unclean election

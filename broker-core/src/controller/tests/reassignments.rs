@@ -83,6 +83,8 @@ const MOVES: &str = "
     move 13, cancel                | None                     | 12 12/ 1@1       | a cancellation drops what was added
     move 34, isr 123, alive 2345, alive 345, cancel | InvalidReplicaAssignment | 3412+34-12 3/2 3@1 | but not the whole ISR
     move 34, isr 13, cancel        | None                     | 12 1/3 1@1       | the ELR may keep a dropped replica
+    move 34, isr 13, cancel, alive 345, move 13 | UnknownServerError | 12 /13 @2 | which cannot be added while it is active
+    move 34, isr 13, cancel, alive 45, move 13  | None   | 132+3-2 /13 @2   | but while it is fenced
     cancel                         | NoReassignmentInProgress | 12 12/ 1@0       |
     move                           | InvalidReplicaAssignment | 12 12/ 1@0       | an empty target
     move 11                        | InvalidReplicaAssignment | 12 12/ 1@0       | a broker twice

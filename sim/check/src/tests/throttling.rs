@@ -3,9 +3,10 @@
 use core::time::Duration;
 
 use broker_core::config::{ByteRates, QuotaKind};
+use broker_core::protocol::{ErrorCode, Response};
 use broker_core::trace::Event;
 
-use super::altered::Altered;
+use super::altered::{Altered, findings};
 use super::omissions::assert_found;
 use crate::verdict::Check;
 
@@ -145,4 +146,21 @@ faults = [
         }
     });
     assert_found(scenario, &[(unchanged, "under min.insync.replicas")]);
+}
+
+#[test]
+fn only_a_broker_config_may_be_refused_as_an_invalid_request() {
+    let refused = Altered::Responses(|response| {
+        if let Response::IncrementalAlterConfigs(body) = response {
+            body.error = ErrorCode::InvalidRequest;
+        }
+    });
+    let is_reported = |change: &str| {
+        let scenario = format!("{QUOTAS}\nfaults = [{{ at = '3s', alter_config = {{ {change} }} }}]");
+        let findings = findings(&scenario, refused);
+        let mut signatures = findings.kept().iter().map(|finding| finding.signature());
+        signatures.any(|signature| signature.contains("rejected as malformed"))
+    };
+    assert!(!is_reported("broker_config = { 'log.retention.ms' = 60000 }"));
+    assert!(is_reported("topic = 'orders', config = { 'retention.ms' = 60000 }"));
 }
