@@ -112,12 +112,12 @@ fn the_replicas_that_are_left_answer_for_committed_records() {
         story(
             "all of them lose power",
             moved!("3 removes\npower 1 2 4\nstart 1\n1 recovers 0\nelect 1 isr 1\n1 leads"),
-            "(R3) (lost-write)",
+            "(lost-write) (R3)",
         ),
         story(
             "the new one keeps the record",
             moved!("3 removes\n4 flushes\npower 1\nstart 1\n1 recovers 0\nelect 1 isr 1,4\n1 leads"),
-            "R3 lost-write",
+            "lost-write R3",
         ),
     ]);
 }

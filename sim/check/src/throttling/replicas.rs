@@ -64,7 +64,8 @@ impl Rule for ReplicationThrottles {
         }
     }
 
-    fn role_changed(&mut self, scene: &mut Scene<'_>, _: ReplicaRef<'_>, _: &RoleChange<'_>) {
+    fn role_changed(&mut self, scene: &mut Scene<'_>, replica: ReplicaRef<'_>, _: &RoleChange<'_>) {
+        self.lagging.remove(&(scene.node, replica.partition.id));
         self.role_changed.insert(scene.node, scene.at.time);
     }
 
@@ -143,6 +144,8 @@ impl ReplicationThrottles {
             ThrottleSide::Leader => (exchange.link.server, exchange.turn, until),
             ThrottleSide::Follower => (follower, exchange.sent, exchange.sent),
         };
+        // A follower discards the response to a fetch of an earlier leader epoch, however late it arrives.
+        let may_be_discarded = side == ThrottleSide::Follower && self.role_changed.get(&broker) > Some(&exchange.sent);
         let mut bytes = 0;
         for answer in &body.partitions {
             let id = answer.partition;
@@ -164,14 +167,14 @@ impl ReplicationThrottles {
                 };
                 self.passed.insert((broker, side), (id, follower, decision));
             }
-            if side == ThrottleSide::Follower && last.next_offset() < answer.high_watermark {
+            if side == ThrottleSide::Follower && !may_be_discarded && last.next_offset() < answer.high_watermark {
                 self.lagging.insert((broker, id));
             }
         }
         if bytes > 0 {
             let usage = self.usage.entry((broker, side)).or_default();
             usage.0.push_back(Counted {
-                from: until,
+                from: if may_be_discarded { from } else { until },
                 until,
                 bytes,
             });

@@ -18,7 +18,10 @@ pub fn named(name: &str) -> Vec<String> {
         .find(|entry| is_called(&path("faults", entry.key.name), name));
     texts.extend(fault.map(|entry| fault_text(entry)));
     for section in sections() {
-        let is_of_fault = section.name.starts_with("faults.");
+        let is_of_fault = section
+            .name
+            .rsplit_once('.')
+            .is_some_and(|(parent, _)| parent == "faults");
         let known_as = if section.name.is_empty() {
             "scenario"
         } else {

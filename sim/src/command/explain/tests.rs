@@ -247,7 +247,7 @@ fn every_table_is_explained() {
     for section in sections() {
         let (name, title) = match section.name {
             "" => ("scenario", "scenario: ".to_owned()),
-            name => match name.strip_prefix("faults.") {
+            name => match name.strip_prefix("faults.").filter(|fault| !fault.contains('.')) {
                 Some(fault) => (fault, format!("{fault} (fault)")),
                 None => (name, format!("{name}: ")),
             },
