@@ -131,6 +131,17 @@ fn replicas_are_held_to_their_throttles_and_no_further() {
 }
 
 #[test]
+fn only_a_listed_partition_may_be_left_out_of_every_response() {
+    let unlisted = Altered::Facts(|event| match event {
+        Event::TopicConfigured(fact) => fact.overrides.clear(),
+        Event::BrokerConfigured(fact) => fact.configs.clear(),
+        _ => {}
+    });
+    let scenario = throttled("leader") + "\n'replica.fetch.response.max.bytes' = 500";
+    assert_found(&scenario, &[(unlisted, "get its turn")]);
+}
+
+#[test]
 fn topics_follow_the_cluster_default() {
     let scenario = r#"duration = "12s"
 cluster = { brokers = 3, config = { "min.insync.replicas" = 3 } }

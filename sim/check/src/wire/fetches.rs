@@ -160,10 +160,14 @@ impl Rule for FetchFairness {
             });
             let is_served =
                 got.is_some_and(|got| !got.records.is_empty() || !got.error.is_ok() || got.diverging_epoch.is_some());
-            wanted.skipped = if is_served
-                || wanted.from >= wanted.end
-                || model.is_replica_throttled(*id, exchange.link.client, scene.at.time)
-            {
+            // `unjustified-throttle` judges what a leader withholds. Its response may come before that fact, or late.
+            let may_be_withheld = || {
+                !fetch.is_of_consumer
+                    && model
+                        .limits
+                        .may_have_listed(scene, exchange.link.server, *id, exchange.sent)
+            };
+            wanted.skipped = if is_served || wanted.from >= wanted.end || may_be_withheld() {
                 0
             } else {
                 wanted.skipped + 1

@@ -180,7 +180,9 @@ fn swarm(name: &str) -> Scenario {
 #[test]
 fn every_change_of_one_event_is_caught_somewhere_or_as_good() {
     match is_full() {
-        true => hunt(&SWARMS, 450, |kind| !is_of_transactions(kind)),
+        true => hunt(&SWARMS, 450, |kind| {
+            !is_of_transactions(kind) && !is_of_operations(kind)
+        }),
         false => hunt(&["replication"], 8, |kind| kind == "Polled"),
     }
 }
@@ -192,6 +194,23 @@ fn the_same_holds_for_transactions() {
         true => hunt(&["exactly-once", "transaction-coordinators"], 120, is_of_transactions),
         false => hunt(&["exactly-once"], 8, |kind| kind == "TxnOffsetApplied"),
     }
+}
+
+#[test]
+#[ignore = "long"]
+fn the_same_holds_for_operations() {
+    hunt(&["moves", "moves-zones", "moves-drain"], 45, is_of_operations);
+}
+
+fn is_of_operations(kind: &str) -> bool {
+    [
+        "PartitionReassigning",
+        "ReplicaRemoved",
+        "BrokerUnregistered",
+        "RackRegistered",
+        "FetchRedirected",
+    ]
+    .contains(&kind)
 }
 
 /// Trying every kind of event takes minutes, so only CI does.
@@ -245,6 +264,8 @@ fn hunt(swarms: &[&str], trials: u64, is_meant: fn(&str) -> bool) {
             ]
             .contains(kind)
         })
+        // Only real admin clients configure groups.
+        .filter(|kind| *kind != "GroupConfigured")
         // These swarms change no topic's settings: see `omissions`.
         .filter(|kind| is_meant(kind) && !kinds.contains(*kind) && *kind != "TopicConfigured")
         .collect();
