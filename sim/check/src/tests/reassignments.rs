@@ -1,5 +1,10 @@
 //! Partitions that move: when replicas may be dropped, and who answers for committed records afterwards.
 
+use broker_core::protocol::Request;
+use broker_core::types::NodeId;
+
+use super::altered::Altered;
+use super::omissions::assert_found;
 use super::script::PLAIN;
 use super::{Story, check_stories};
 
@@ -120,4 +125,18 @@ fn the_replicas_that_are_left_answer_for_committed_records() {
             "lost-write R3",
         ),
     ]);
+}
+
+#[test]
+fn an_accepted_move_assigns_its_whole_target() {
+    let scenario = r#"duration = "6s"
+cluster = { brokers = 4 }
+topics = [{ name = "orders", replication_factor = 2 }]
+faults = [{ at = "3s", reassign = { partitions = [{ topic = "orders", partition = 0, replicas = [1, 2, 3] }] } }]"#;
+    let wider = Altered::Requests(|request| {
+        if let Request::AlterPartitionReassignments(body) = request {
+            body.partitions[0].1 = Some([1, 2, 3, 9].map(NodeId).into());
+        }
+    });
+    assert_found(scenario, &[(wider, "reported as started")]);
 }
