@@ -42,6 +42,7 @@ const SECTION: Section = Section {
               until the topic is deleted",
     rules: &[
         Rule::AtLeastOne(&["config", "broker_config", "delete"]),
+        Rule::AtLeastOne(&["topic", "broker_config", "delete"]),
         Rule::Excludes("topic", &BROKER_KEYS),
         Rule::Excludes("config", &BROKER_KEYS),
     ],

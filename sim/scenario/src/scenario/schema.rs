@@ -210,6 +210,7 @@ fn add_rule(schema: &mut Value, section: &Section, rule: Rule) {
         Rule::Planned(_) | Rule::Refused(_) => {}
         Rule::ExactlyOne(keys) if schema.get("oneOf").is_some() => add_demand(schema, json!({ "oneOf": each(keys) })),
         Rule::ExactlyOne(keys) => schema["oneOf"] = each(keys),
+        Rule::AtLeastOne(keys) if schema.get("anyOf").is_some() => add_demand(schema, json!({ "anyOf": each(keys) })),
         Rule::AtLeastOne(keys) => schema["anyOf"] = each(keys),
         Rule::Excludes(key, others) => {
             let others: Map<String, Value> = others.iter().map(|other| ((*other).to_owned(), json!(false))).collect();

@@ -153,7 +153,6 @@ pub(super) fn all(scenario: &Scenario, subjects: &Subjects, odd: &[Odd]) -> (Vec
     }
     attempts.extend(of_brokers(scenario, subjects));
     attempts.extend(of_topics(scenario, subjects));
-    attempts.extend(super::operations::all(scenario));
     for &kind in odd {
         if scenario.producers.iter().any(|group| kind.suits(group, scenario)) {
             attempts.push(Attempt {

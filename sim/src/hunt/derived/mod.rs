@@ -76,6 +76,7 @@ impl Search {
     pub fn new(scenario: &Scenario, observation: &Observation, options: &Options) -> Option<Search> {
         let subjects = Subjects::of(scenario, observation, options.obstacle_to_two.is_none())?;
         let (mut attempts, mut left_out) = attempts::all(scenario, &subjects, &options.odd);
+        attempts.extend(operations::all(scenario));
         left_out.extend(
             options
                 .obstacle_to_two
