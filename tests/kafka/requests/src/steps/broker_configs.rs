@@ -87,9 +87,15 @@ pub(super) fn validate(run: &mut Run<'_>, dice: &Dice) {
         let (key, value) = config(dice);
         change(key, value, dice.mostly(SET, 25, &[DELETE, DELETE, 2, 3]))
     });
+    let edits_rate_as_list = changes
+        .iter()
+        .any(|change| change.config_operation > DELETE && change.name.ends_with(".throttled.rate"));
     let version = run.version(dice, ApiKey::IncrementalAlterConfigs);
     run.call(to, version, &request(&name, changes).with_validate_only(true));
     accept_unknown_config(run);
+    if edits_rate_as_list {
+        run.accept("rate-as-list", "error_code");
+    }
 }
 
 pub(super) fn validate_replacement(run: &mut Run<'_>, dice: &Dice) {
