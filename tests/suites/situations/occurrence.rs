@@ -53,6 +53,7 @@ fn condition(name: &str) -> Option<fn(&Recording) -> bool> {
                     .sent()
                     .all(|record| is_large(record) && acked.contains(&record.uid))
         },
+        "25-rack" => |trial| trial.has_fact(|fact| matches!(fact, Event::RackRegistered(_))),
         "26-partitioners-differ" => |trial| {
             let keys: BTreeMap<_, _> = trial.sent().map(|record| (record.uid, &record.key)).collect();
             let mut first_partition = BTreeMap::new();
