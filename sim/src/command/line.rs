@@ -142,15 +142,14 @@ impl TrialLine {
         line
     }
 
-    /// True when the two describe the same run: all but the wall time is equal.
+    /// True when the two describe the same run: all but the wall time and the scenario's name is equal. The name
+    /// depends on whether a file was given by itself or with its folder.
     #[must_use]
     pub fn same_run(&self, other: &TrialLine) -> bool {
         TrialLine {
-            wall_seconds: 0.0,
+            scenario: other.scenario.clone(),
+            wall_seconds: other.wall_seconds,
             ..self.clone()
-        } == TrialLine {
-            wall_seconds: 0.0,
-            ..other.clone()
-        }
+        } == *other
     }
 }

@@ -11,6 +11,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     replay_says_whether_the_failure_came_again,
     replay_follows_a_node_or_a_partition,
     one_seed_with_two_runs_is_reported,
+    a_trial_in_a_subfolder_is_the_same_in_a_second_process,
     the_real_trace_is_of_the_trial_alone,
     the_real_trial_is_the_same_in_two_processes,
 ];
@@ -130,6 +131,19 @@ fn replay_follows_a_node_or_a_partition(place: &Place) {
         .trial("replay scenarios/a.toml --seed 1 --follow order/0")
         .ended(64);
     assert!(said.err.contains("hint: did you mean `orders/0`?"), "{}", said.err);
+}
+
+fn a_trial_in_a_subfolder_is_the_same_in_a_second_process(place: &Place) {
+    place.write(
+        "suite/orders/idle.toml",
+        "duration = '1s'\ntopics = [{ name = 'orders' }]",
+    );
+    let said = place.real("run suite --seeds 0..60 --out out").ended(0);
+    let printed = said.out + &said.err;
+    assert!(
+        printed.contains("compared with the same in a second process"),
+        "{printed}"
+    );
 }
 
 fn one_seed_with_two_runs_is_reported(place: &Place) {

@@ -410,8 +410,12 @@ fn read(value: &reader::Value<'_>) -> Option<Fault> {
             return None;
         }
     }
-    let plan = if let Some(partitions) = table.get("partitions") {
-        let partitions: Vec<_> = partitions.tables().iter().map(read_partition).collect();
+    let plan = if let Some(value) = table.get("partitions") {
+        let partitions: Vec<_> = value.tables().iter().map(read_partition).collect();
+        if partitions.is_empty() {
+            value.problem("the plan has no partitions", "add one, or remove the fault");
+            return None;
+        }
         Plan::Explicit(partitions.into_iter().collect::<Option<_>>()?)
     } else if given.contains(&"file") {
         Plan::File(string("file")?)

@@ -32,7 +32,8 @@ pub struct Cost {
 #[must_use]
 pub fn estimate(scenario: &Scenario) -> Cost {
     let cluster = &scenario.cluster;
-    let brokers = f64::from(cluster.brokers);
+    // Spare brokers are there to be added.
+    let brokers = f64::from(cluster.brokers + cluster.spare_brokers);
     let nodes = brokers + f64::from(cluster.dedicated_controllers);
     let time = scenario.duration.as_secs_f64();
     let round = 2.0 * cluster.network.latency_mean.as_secs_f64();

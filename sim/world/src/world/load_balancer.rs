@@ -5,17 +5,7 @@
 use core::time::Duration;
 
 use super::engine::World;
-use super::network::{Condition, Connection};
-
-/// The load balancer of one fault.
-pub(super) struct LoadBalancer {
-    fault: usize,
-    clients: Vec<usize>,
-    idle_timeout: Duration,
-    /// Idle time counts from here at the earliest.
-    since: u64,
-    forgotten: Vec<Connection>,
-}
+use super::network::{Condition, Connection, LoadBalancer};
 
 impl World<'_> {
     pub(super) fn add_load_balancer(&mut self, fault: usize, clients: Vec<usize>, idle_timeout: Duration) {

@@ -1,8 +1,6 @@
 //! A broker does not read the connection of a client that it throttles, so its socket fills. That is all that slows a
 //! producer with acks=0, which gets no response with a throttle time.
 
-use std::collections::VecDeque;
-
 use broker_core::machine::RequestId;
 use broker_core::trace::ClientThrottled;
 
@@ -12,14 +10,6 @@ use super::network::Connection;
 
 /// How long after a throttle time the broker has read the next request, in nanoseconds.
 const READ_WITHIN: u64 = 500_000;
-
-/// The throttling of one connection.
-#[derive(Clone, Default, Debug)]
-pub(super) struct Muting {
-    until: u64,
-    /// Requests without a response that the broker's machine keeps for later. They still take up room in the socket.
-    unread: VecDeque<RequestId>,
-}
 
 impl World<'_> {
     pub(super) fn mute(&mut self, broker: usize, fact: &ClientThrottled) {

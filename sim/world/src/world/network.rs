@@ -13,7 +13,6 @@ use broker_core::random::Random;
 use broker_core::sorted::SortedMap;
 use broker_core::types::{ClientId, Listener, NodeId};
 
-use super::muting::Muting;
 use super::sockets::{Sockets, Window};
 use crate::faults::Trouble;
 use crate::history::Neglect;
@@ -143,6 +142,24 @@ pub(super) enum Handshake {
     Syn,
     /// Its answer reaches the client's machine.
     SynAck,
+}
+
+/// The load balancer of one fault.
+pub(super) struct LoadBalancer {
+    pub(super) fault: usize,
+    pub(super) clients: Vec<usize>,
+    pub(super) idle_timeout: Duration,
+    /// Idle time counts from here at the earliest.
+    pub(super) since: u64,
+    pub(super) forgotten: Vec<Connection>,
+}
+
+/// The throttling of one connection.
+#[derive(Clone, Default, Debug)]
+pub(super) struct Muting {
+    pub(super) until: u64,
+    /// Requests without a response that the broker's machine keeps for later. They still take up room in the socket.
+    pub(super) unread: VecDeque<RequestId>,
 }
 
 /// One connection.
