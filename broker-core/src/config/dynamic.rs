@@ -141,7 +141,7 @@ impl BrokerConfigs {
     #[must_use]
     pub fn seen_by(&self, broker: NodeId) -> BrokerConfigs {
         let mut seen = self.clone();
-        seen.0.retain(|of, _| of.is_none_or(|of| of == broker));
+        seen.0.retain(|owner, _| owner.is_none_or(|owner| owner == broker));
         seen
     }
 

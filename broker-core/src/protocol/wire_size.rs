@@ -108,9 +108,9 @@ impl Response {
 
 impl FetchResponse {
     pub(crate) fn wire_size(&self) -> u64 {
-        let sizes = self.partitions.iter().map(|of| {
-            let records: u64 = of.records.iter().map(RecordBatch::size).sum();
-            ENTRY + records + ABORTED_TRANSACTION * of.aborted_transactions.len() as u64
+        let sizes = self.partitions.iter().map(|answer| {
+            let records: u64 = answer.records.iter().map(RecordBatch::size).sum();
+            ENTRY + records + ABORTED_TRANSACTION * answer.aborted_transactions.len() as u64
         });
         ENVELOPE + sizes.sum::<u64>()
     }

@@ -133,7 +133,10 @@ impl Replicas {
                 throttled.extend(fetcher.following.iter().filter(|id| {
                     self.throttles.lists(ThrottleSide::Follower, **id)
                         && !fetcher.delayed.contains_key(id)
-                        && self.partitions.get(id).is_some_and(|of| of.is_caught_up != Some(true))
+                        && self
+                            .partitions
+                            .get(id)
+                            .is_some_and(|partition| partition.is_caught_up != Some(true))
                 }));
                 fetcher.changed.extend(throttled.iter().copied());
             }

@@ -84,14 +84,14 @@ pub(super) fn describe(
         )
     });
     let repeated = dedup(&mut asked.resources, |of| (of.resource_type, of.resource_name.clone()));
-    let requests = asked.resources.iter().filter_map(|of| {
-        let resource = match of.resource_type {
+    let requests = asked.resources.iter().filter_map(|wanted| {
+        let resource = match wanted.resource_type {
             TOPIC => core::ConfigResource::Topic,
             BROKER => core::ConfigResource::Broker(Some(call.broker)),
             GROUP => core::ConfigResource::Group,
             _ => return None,
         };
-        let topic = of.resource_name.as_str().into();
+        let topic = wanted.resource_name.as_str().into();
         Some(core::DescribeConfigsRequest { resource, topic })
     });
     let has_unknown_type = asked

@@ -32,7 +32,7 @@ impl Host {
         let entry = &response.results[0].configs[0];
         let value = |value: &Option<StrBytes>| value.as_deref().unwrap_or("null").to_owned();
         let synonyms = entry.synonyms.iter();
-        let synonyms = synonyms.map(|of| format!("{}={}@{}", of.name, value(&of.value), of.source));
+        let synonyms = synonyms.map(|synonym| format!("{}={}@{}", synonym.name, value(&synonym.value), synonym.source));
         format!("{}: {}", value(&entry.value), synonyms.collect::<Vec<_>>().join(" "))
     }
 

@@ -50,7 +50,8 @@ impl Model {
                 .unwrap_or_else(|| self.configure_broker(fact)),
             Event::QuotaChanged(fact) => quorum.repeated(fact.offset, fact).unwrap_or(Change::None),
             Event::GroupConfigured(fact) => quorum.repeated(fact.offset, fact).unwrap_or_else(|| {
-                let timeouts = [*fact.config, GroupConfig::default()].map(|of| of.session_timeout(&self.config));
+                let timeouts =
+                    [*fact.config, GroupConfig::default()].map(|config| config.session_timeout(&self.config));
                 self.groups.configure(&fact.group, timeouts);
                 let longest = &mut self.external.members.longest_session;
                 *longest = timeouts.into_iter().fold(*longest, Ord::max);

@@ -39,19 +39,23 @@ pub(crate) struct Applied {
 impl Limits {
     /// What a node has applied, if it is anything.
     pub fn of(&self, scene: &Scene<'_>, node: NodeId) -> Option<&Applied> {
-        self.nodes.get(&node).filter(|of| of.life == scene.nodes.life(node))
+        self.nodes
+            .get(&node)
+            .filter(|applied| applied.life == scene.nodes.life(node))
     }
 
     /// Whether a broker counts its replica of a partition against a throttle.
     pub fn lists(&self, scene: &Scene<'_>, broker: NodeId, side: ThrottleSide, id: TopicPartition) -> bool {
-        let listed = self.of(scene, broker).and_then(|of| of.topics.get(&id.topic));
+        let listed = self.of(scene, broker).and_then(|applied| applied.topics.get(&id.topic));
         listed.is_some_and(|listed| listed.contains(side, id.partition, broker))
     }
 
     /// Whether a leader may have counted a partition against its throttle at some moment since `since`.
     pub fn may_have_listed(&self, scene: &Scene<'_>, leader: NodeId, id: TopicPartition, since: SimTime) -> bool {
         self.lists(scene, leader, ThrottleSide::Leader, id)
-            || self.of(scene, leader).is_some_and(|of| of.throttles_since > since)
+            || self
+                .of(scene, leader)
+                .is_some_and(|applied| applied.throttles_since > since)
     }
 
     /// The bytes per second of a broker's throttle.
@@ -89,7 +93,8 @@ impl Limits {
             }
             Event::BrokerConfigured(fact) => {
                 let applied = self.applied(scene);
-                let rates = |of: &BrokerConfigs| ThrottleSide::ALL.map(|side| of.throttled_rate(scene.node, side));
+                let rates =
+                    |configs: &BrokerConfigs| ThrottleSide::ALL.map(|side| configs.throttled_rate(scene.node, side));
                 let before = rates(&applied.configs);
                 applied.configs.set(fact.broker, fact.configs.clone());
                 if rates(&applied.configs) != before {
@@ -151,7 +156,10 @@ impl Model {
 
     /// Whether a high watermark may wait for a follower: it is in the ISR, or has been caught up recently enough to join.
     fn is_awaited(&self, id: TopicPartition, follower: NodeId, now: SimTime) -> bool {
-        let Some((partition, slot)) = self.find(id).and_then(|of| Some((of, of.slot_of(follower)?))) else {
+        let Some((partition, slot)) = self
+            .find(id)
+            .and_then(|partition| Some((partition, partition.slot_of(follower)?)))
+        else {
             return false;
         };
         let mut leaderships = partition.replicas.iter().filter_map(|replica| replica.leading.as_ref());

@@ -68,7 +68,7 @@ impl Rule for RackPlacement {
             racks_of(&mut created.replicas.iter()),
             racks_of(&mut model.brokers.keys()),
         );
-        let is_assigned = |topic: &TopicName| model.partitions_of(&topic.0).any(|of| of.id == partition.id);
+        let is_assigned = |topic: &TopicName| model.partitions_of(&topic.0).any(|other| other.id == partition.id);
         if used < available.min(created.replicas.len()) && !self.assigned.iter().any(is_assigned) {
             violation!(scene, partition, Check::R8 => "the replicas of a new partition are not spread over racks",
                 "its {} replicas are in {used} of {available} racks", created.replicas.len());
@@ -133,15 +133,15 @@ impl Rule for Redirects {
         if let (true, Asked::Fetch(fetch), Response::Fetch(body)) = (self.has_selector, &exchange.asked, response)
             && scene.at.time.since(exchange.turn) >= fetch.max_wait
             // Records may have had to wait for the disk.
-            && body.partitions.iter().all(|of| of.records.is_empty())
+            && body.partitions.iter().all(|answer| answer.records.is_empty())
         {
-            self.timed_out.extend(body.partitions.iter().filter_map(|of| {
+            self.timed_out.extend(body.partitions.iter().filter_map(|answer| {
                 Some(TimedOut {
                     link: exchange.link,
                     turn: exchange.turn,
                     sent: scene.at,
-                    partition: of.partition,
-                    to: of.preferred_read_replica?,
+                    partition: answer.partition,
+                    to: answer.preferred_read_replica?,
                 })
             }));
         }
@@ -158,7 +158,9 @@ impl Rule for Redirects {
 impl Redirects {
     fn check_choice(&self, scene: &mut Scene<'_>, model: &Model, fact: &FetchRedirected) -> Option<()> {
         // The leader of a deleted topic continues until it hears of the deletion.
-        let partition = model.find(fact.partition).filter(|of| of.deleted.is_none())?;
+        let partition = model
+            .find(fact.partition)
+            .filter(|partition| partition.deleted.is_none())?;
         let replica = partition.replica(partition.slot_of(scene.node)?);
         let is_near = |broker| self.racks.get(&broker) == Some(&fact.rack);
         let shape = match &replica.leading {

@@ -133,7 +133,7 @@ impl ThrottleTimes {
         self.usage.entry(key.clone()).or_default().0.push_back(counted);
         let is_fetching = |connection: &&Connection| {
             let pending = connection.pending().filter(|_| connection.link.server == link.server);
-            pending.is_some_and(|of| matches!(&of.asked, Asked::Fetch(fetch) if fetch.is_of_consumer))
+            pending.is_some_and(|exchange| matches!(&exchange.asked, Asked::Fetch(fetch) if fetch.is_of_consumer))
         };
         let others = match delay.is_zero() {
             true => 0,
@@ -183,7 +183,7 @@ impl ThrottleTimes {
             let batches = model
                 .partitions
                 .iter()
-                .flat_map(|of| of.ledger.batches.iter().map(|batch| batch.size));
+                .flat_map(|partition| partition.ledger.batches.iter().map(|batch| batch.size));
             let largest = match delay.is_zero() {
                 true => 0,
                 false => batches.map(u64::from).fold(self.largest_batch, u64::max),

@@ -122,7 +122,7 @@ fn is_fruitless(now: SimTime, exchange: &Exchange, response: &Response) -> bool 
             answer
                 .partitions
                 .iter()
-                .all(|of| of.records.is_empty() && of.preferred_read_replica.is_none())
+                .all(|answer| answer.records.is_empty() && answer.preferred_read_replica.is_none())
                 && !is_news
                 && answer.throttle_time_ms == 0
                 && fetch.min_bytes > 0

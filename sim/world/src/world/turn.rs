@@ -163,7 +163,8 @@ impl World<'_> {
         if let Some(connection) = established {
             self.send_waiting(connection);
         }
-        let is_unread = unanswered.is_some_and(|of| self.leave_unread(self.connection_of(index, of.connection), of.id));
+        let is_unread = unanswered
+            .is_some_and(|request| self.leave_unread(self.connection_of(index, request.connection), request.id));
         self.carry_out_all(index, machine);
         if let Some(request) = unanswered {
             if !is_unread {

@@ -39,8 +39,9 @@ pub async fn moving(call: &Call) -> Outcome {
     let response = call.ask(0, &request).await?;
     check(response.error_code)?;
     let moves = response.topics.iter().flat_map(|topic| &topic.partitions);
-    Ok(listed(moves.map(|of| {
-        let [all, adding, removing] = [&of.replicas, &of.adding_replicas, &of.removing_replicas].map(|list| ids(list));
+    Ok(listed(moves.map(|ongoing| {
+        let [all, adding, removing] =
+            [&ongoing.replicas, &ongoing.adding_replicas, &ongoing.removing_replicas].map(|list| ids(list));
         format!("{all}+{adding}-{removing}")
     })))
 }
@@ -66,7 +67,7 @@ pub async fn racks(call: &Call) -> Outcome {
     let sets = call.metadata().await?.partitions.into_iter().map(|partition| {
         let replicas = brokers
             .iter()
-            .filter(|of| partition.replica_nodes.contains(&of.node_id));
+            .filter(|broker| partition.replica_nodes.contains(&broker.node_id));
         let racks: BTreeSet<&str> = replicas.filter_map(|broker| broker.rack.as_deref()).collect();
         Vec::from_iter(racks).join("+")
     });

@@ -131,7 +131,7 @@ impl Connections {
         let waiting = connection
             .exchanges
             .iter_mut()
-            .filter(|of| !of.is_answered && of.request().is_some());
+            .filter(|exchange| !exchange.is_answered && exchange.request().is_some());
         waiting.for_each(|exchange| exchange.turn = exchange.turn.max(until));
     }
 

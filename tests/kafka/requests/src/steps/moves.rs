@@ -52,7 +52,13 @@ pub(super) fn reassign(run: &mut Run<'_>, dice: &Dice) {
     let moved = request.topics.iter().map(|topic| {
         ListPartitionReassignmentsTopics::default()
             .with_name(topic.name.clone())
-            .with_partition_indexes(topic.partitions.iter().map(|of| of.partition_index).collect())
+            .with_partition_indexes(
+                topic
+                    .partitions
+                    .iter()
+                    .map(|partition| partition.partition_index)
+                    .collect(),
+            )
     });
     let list = kafka::ListPartitionReassignmentsRequest::default().with_topics(Some(moved.collect()));
     wait_for("moves to end", || {
@@ -61,7 +67,8 @@ pub(super) fn reassign(run: &mut Run<'_>, dice: &Dice) {
     });
     run.refresh();
     let topics = request.topics.into_iter();
-    let topics = topics.map(|of| kafka::metadata_request::MetadataRequestTopic::default().with_name(Some(of.name)));
+    let topics =
+        topics.map(|topic| kafka::metadata_request::MetadataRequestTopic::default().with_name(Some(topic.name)));
     let metadata = kafka::MetadataRequest::default().with_topics(Some(topics.collect()));
     run.call(any_broker(dice), 12, &metadata.with_allow_auto_topic_creation(false));
 }
