@@ -76,6 +76,7 @@ impl Rate {
     }
 
     /// Counts bytes, or takes them back if the number is negative.
+    #[cold]
     pub fn record(&mut self, now: Instant, bytes: i64) {
         self.add(as_millis(now), bytes);
     }
@@ -114,6 +115,7 @@ impl Rate {
     }
 
     /// Whether replication is above `limit` bytes per second. It is measured over one window at least (`SimpleRate`).
+    #[cold]
     pub fn exceeds(&mut self, now: Instant, limit: u64) -> bool {
         let (bytes, elapsed) = self.measure(now);
         u128::from(bytes) * 1_000 > u128::from(limit) * u128::from(elapsed.max(self.windows.length_ms))

@@ -94,9 +94,16 @@ impl AutoTopics {
     }
 
     /// Asks for the topics that wait, as soon as that is possible.
+    #[inline]
     pub fn drive(&mut self, ctx: &mut Context<'_>, controller: Option<NodeId>) {
-        if !self.waiting.is_empty()
-            && let Some(controller) = self.free_controller(ctx, controller)
+        if !self.waiting.is_empty() {
+            self.create_waiting(ctx, controller);
+        }
+    }
+
+    #[cold]
+    fn create_waiting(&mut self, ctx: &mut Context<'_>, controller: Option<NodeId>) {
+        if let Some(controller) = self.free_controller(ctx, controller)
             && let Some(others) = &self.others
         {
             let new = |name: TopicName| match &*name.0 {

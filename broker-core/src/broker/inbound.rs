@@ -57,6 +57,7 @@ impl Inbound {
     }
 
     /// A peer has opened a connection.
+    #[cold]
     pub fn opened(&mut self, now: Instant, connection: ConnectionId, listener: Listener, client_id: Option<ClientId>) {
         self.idle.used(now);
         // A host that says it twice changes nothing of what is in progress.
@@ -77,6 +78,7 @@ impl Inbound {
     }
 
     /// The peer of a connection has logged in.
+    #[cold]
     pub fn logged_in(&mut self, connection: ConnectionId, user: String) {
         if let Some(connection) = self.open.get_mut(&connection) {
             connection.user = Some(user);
@@ -84,6 +86,7 @@ impl Inbound {
     }
 
     /// Whose quotas apply to a connection.
+    #[cold]
     pub fn identity_of(&self, connection: ConnectionId) -> ClientIdentity {
         let user = self.open.get(&connection).and_then(|open| open.user.as_deref());
         ClientIdentity {
@@ -96,20 +99,13 @@ impl Inbound {
     #[inline]
     fn notice_throttled(&mut self, ctx: &mut Context<'_>) {
         while let Some((connection, until)) = ctx.out.next_muted() {
-            self.throttled.insert(connection, until);
+            self.throttle(connection, until);
         }
     }
 
-    /// Takes a request; gives it back, with the listener that it reached, if it need not wait for the one before it. Nothing is read of a connection that is not
-    /// open, as of one that was closed before its requests were read.
-    fn take(&mut self, now: Instant, reply_to: ReplyTo, request: Request) -> Option<(Listener, Request)> {
-        let connection = self.open.get_mut(&reply_to.connection)?;
-        connection.used_at = now;
-        if connection.in_progress.is_none() && !self.throttled.contains_key(&reply_to.connection) {
-            return Some((connection.listener, request));
-        }
-        connection.behind.push_back((reply_to, request));
-        None
+    #[cold]
+    fn throttle(&mut self, connection: ConnectionId, until: Instant) {
+        self.throttled.insert(connection, until);
     }
 
     /// A request waits for its answer, and what comes behind it for that.
@@ -153,10 +149,15 @@ impl Running {
     /// Takes a request that has come over a connection: now, or once the one before it is answered.
     pub(super) fn read(&mut self, ctx: &mut Context<'_>, reply_to: ReplyTo, request: Request) {
         let ReplyTo { connection, id, .. } = reply_to;
-        let Some((listener, request)) = self.inbound.take(ctx.now, reply_to, request) else {
+        // The connection may have been closed before its requests were read.
+        let Some(open) = self.inbound.open.get_mut(&connection) else {
             return;
         };
-        let is_answered = request.is_answered();
+        open.used_at = ctx.now;
+        if open.in_progress.is_some() || self.inbound.throttled.contains_key(&connection) {
+            return open.behind.push_back((reply_to, request));
+        }
+        let (listener, is_answered) = (open.listener, request.is_answered());
         if !request.api_key().is_served_by(listener) {
             return ctx.out.hang_up(connection);
         }
@@ -202,6 +203,7 @@ impl Running {
     }
 
     /// Forgets the connections that were closed here.
+    #[inline]
     pub(super) fn notice_hung_up(&mut self, ctx: &mut Context<'_>) {
         while let Some(connection) = ctx.out.next_hung_up() {
             self.on_inbound_closed(connection);
@@ -209,6 +211,7 @@ impl Running {
     }
 
     /// Nobody waits any more for answers over a connection that a peer had opened.
+    #[cold]
     pub(super) fn on_inbound_closed(&mut self, connection: ConnectionId) {
         self.inbound.forget(connection);
         if let Some(broker) = &mut self.broker {

@@ -108,6 +108,7 @@ impl Lifecycle {
     ///
     /// # Errors
     /// When the time for the first registration is up.
+    #[inline]
     pub fn drive(&mut self, ctx: &mut Context<'_>, leader: Option<NodeId>, applied: Offset) -> Result<(), HaltReason> {
         let now = ctx.now;
         if self.broker_epoch.is_none() && self.register_by <= now {
@@ -135,11 +136,13 @@ impl Lifecycle {
     }
 
     /// The request reached no controller.
+    #[cold]
     fn retry(&mut self, now: Instant) {
         (self.controller, self.in_flight) = (None, None);
         self.next_at = now + RECONNECT_BACKOFF;
     }
 
+    #[cold]
     fn send(&mut self, ctx: &mut Context<'_>, controller: NodeId, applied: Offset) {
         let request = match self.broker_epoch {
             None => BrokerRegistrationRequest {

@@ -208,7 +208,6 @@ struct BrokerRole {
 impl Running {
     // Inlined, its 40 KB of stack would be probed for every input.
     #[cold]
-    #[inline(never)]
     fn start(
         ctx: &mut Context<'_>,
         identity: &Identity,
@@ -323,7 +322,10 @@ impl Running {
             self.follow_up(ctx)?;
         }
         self.notice_ends(ctx);
-        self.continue_shutdown(ctx)
+        match self.shutdown {
+            Some(_) => self.continue_shutdown(ctx),
+            None => Ok(()),
+        }
     }
 
     fn on_request(&mut self, ctx: &mut Context<'_>, listener: Listener, reply_to: ReplyTo, request: Request) {
@@ -352,11 +354,20 @@ impl Running {
             },
             (_, request) => match &mut self.broker {
                 Some(broker) => {
-                    let controller = self.quorum.leader();
                     let identity = || self.inbound.identity_of(reply_to.connection);
                     broker.replicas.meter(reply_to.connection, &request, identity);
-                    let client = self.inbound.client_of(reply_to.connection);
-                    broker.on_client_request(ctx, (&self.image, controller), (listener, client), reply_to, request);
+                    match request {
+                        Request::Produce(body) => {
+                            broker.has_transactions |= body.transaction.is_some();
+                            broker.replicas.on_produce(ctx, reply_to, body);
+                        }
+                        Request::Fetch(body) => broker.replicas.on_fetch(ctx, reply_to, body),
+                        request => {
+                            let cluster = (&self.image, self.quorum.leader());
+                            let client = self.inbound.client_of(reply_to.connection);
+                            broker.on_client_request(ctx, cluster, (listener, client), reply_to, request);
+                        }
+                    }
                 }
                 // The process is about to end, and its connections with it.
                 None if self.shutdown.is_some() => {}
@@ -418,6 +429,7 @@ impl Running {
 
     /// Connections that this node has closed: one that was not established in time, or over which a request has waited for
     /// too long, with whatever else waits for answers over it; and those of peers.
+    #[inline]
     fn notice_ends(&mut self, ctx: &mut Context<'_>) {
         self.notice_hung_up(ctx);
         while let Some((peer, channel)) = ctx.out.next_timed_out(ctx.now) {
@@ -426,6 +438,7 @@ impl Running {
     }
 
     /// A connection to `peer` is gone.
+    #[cold]
     fn on_disconnected(&mut self, ctx: &mut Context<'_>, channel: Channel, peer: NodeId) {
         if channel == Channel::Raft {
             self.quorum.on_disconnected(ctx, peer);
@@ -452,6 +465,7 @@ impl Running {
         }
     }
 
+    #[inline(never)]
     fn on_disk(
         &mut self,
         ctx: &mut Context<'_>,
@@ -494,6 +508,7 @@ impl Running {
         Ok(())
     }
 
+    #[inline(never)]
     fn on_wake(&mut self, ctx: &mut Context<'_>) -> Result<(), HaltReason> {
         let now = ctx.now;
         let is_due = |deadline: Option<Instant>| deadline.is_some_and(|at| at <= now);
@@ -548,14 +563,7 @@ impl Running {
     /// the controller.
     fn follow_up(&mut self, ctx: &mut Context<'_>) -> Result<(), HaltReason> {
         while let Some(fact) = self.quorum.next_fact() {
-            match &fact {
-                QuorumFact::Committed { entries, end } => self.apply(ctx, entries, *end)?,
-                QuorumFact::Unreadable { offset } => return Err(corrupt_metadata(*offset, "unreadable records")),
-                QuorumFact::BecameLeader { .. } | QuorumFact::LostLeadership => {}
-            }
-            if let Some(controller) = &mut self.controller {
-                controller.on_quorum(ctx, &mut self.quorum, &self.image, &fact);
-            }
+            self.on_quorum_fact(ctx, &fact)?;
         }
         if let Some(broker) = &mut self.broker {
             broker.notify_coordinators(ctx, &self.image)?;
@@ -565,6 +573,19 @@ impl Running {
             let broker_epoch = broker.lifecycle.broker_epoch();
             broker.producer_ids.drive(ctx, controller, broker_epoch);
             broker.auto_topics.drive(ctx, controller);
+        }
+        Ok(())
+    }
+
+    #[inline(never)]
+    fn on_quorum_fact(&mut self, ctx: &mut Context<'_>, fact: &QuorumFact) -> Result<(), HaltReason> {
+        match fact {
+            QuorumFact::Committed { entries, end } => self.apply(ctx, entries, *end)?,
+            QuorumFact::Unreadable { offset } => return Err(corrupt_metadata(*offset, "unreadable records")),
+            QuorumFact::BecameLeader { .. } | QuorumFact::LostLeadership => {}
+        }
+        if let Some(controller) = &mut self.controller {
+            controller.on_quorum(ctx, &mut self.quorum, &self.image, fact);
         }
         Ok(())
     }

@@ -70,7 +70,15 @@ impl ProducerIds {
     }
 
     /// Asks for a block if somebody waits for one.
+    #[inline]
     pub fn drive(&mut self, ctx: &mut Context<'_>, controller: Option<NodeId>, broker_epoch: Option<BrokerEpoch>) {
+        if self.is_wanted || !self.waiting.is_empty() || self.in_flight.is_some() {
+            self.allocate(ctx, controller, broker_epoch);
+        }
+    }
+
+    #[cold]
+    fn allocate(&mut self, ctx: &mut Context<'_>, controller: Option<NodeId>, broker_epoch: Option<BrokerEpoch>) {
         if let Some((_, late, _)) = self.in_flight.take_if(|(_, _, give_up_at)| *give_up_at <= ctx.now) {
             ctx.out.time_out(Channel::Forwarding, late);
             self.refuse(ctx);

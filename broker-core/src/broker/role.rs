@@ -10,6 +10,8 @@ use crate::replica::PartitionState;
 use crate::types::{ClientId, Listener, NodeId, PartitionEpoch, TopicPartition};
 
 impl BrokerRole {
+    /// Handles a request other than Produce and Fetch. It is kept out of line, so that a new API does not slow those.
+    #[inline(never)]
     pub(super) fn on_client_request(
         &mut self,
         ctx: &mut Context<'_>,
@@ -20,11 +22,6 @@ impl BrokerRole {
     ) {
         let route = request.route();
         match request {
-            Request::Produce(body) => {
-                self.has_transactions |= body.transaction.is_some();
-                self.replicas.on_produce(ctx, reply_to, body);
-            }
-            Request::Fetch(body) => self.replicas.on_fetch(ctx, reply_to, body),
             Request::ListOffsets(body) => self.replicas.on_list_offsets(ctx, reply_to, &body),
             Request::DescribeProducers(body) => {
                 let described = self
@@ -141,11 +138,20 @@ impl BrokerRole {
 
     /// Notifies coordinators of what became of their partitions, and then of the cluster's topics: a coordinator that is none
     /// any more must not decide about those.
+    #[inline]
     pub(super) fn notify_coordinators(
         &mut self,
         ctx: &mut Context<'_>,
         image: &ClusterImage,
     ) -> Result<(), HaltReason> {
+        match self.replicas.has_facts() || self.topics_changed || self.has_transactions {
+            true => self.drive_coordinators(ctx, image),
+            false => Ok(()),
+        }
+    }
+
+    #[inline(never)]
+    fn drive_coordinators(&mut self, ctx: &mut Context<'_>, image: &ClusterImage) -> Result<(), HaltReason> {
         loop {
             while let Some(fact) = self.replicas.next_fact() {
                 match self.has_transactions && self.transactions.owns(fact.partition()) {

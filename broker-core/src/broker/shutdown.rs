@@ -62,6 +62,7 @@ impl Shutdown {
 
 impl Running {
     /// The process is asked to end. To be asked twice changes nothing.
+    #[cold]
     pub(super) fn begin_shutdown(&mut self, ctx: &mut Context<'_>, identity: &Identity) {
         if self.shutdown.is_some() {
             return;
@@ -91,6 +92,7 @@ impl Running {
     ///
     /// # Errors
     /// [`HaltReason::Stopped`] when everything is in order.
+    #[cold]
     pub(super) fn continue_shutdown(&mut self, ctx: &mut Context<'_>) -> Result<(), HaltReason> {
         if let Some(Shutdown::LeadersMove { give_up_at }) = &self.shutdown {
             let may_go = self

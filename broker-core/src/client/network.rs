@@ -182,17 +182,15 @@ impl<K> Network<K> {
     pub fn answered(&mut self, now: Instant, from: Peer, id: RequestId, body: Response) -> Option<(K, Response)> {
         let connection = self.connections.get_mut(&from)?;
         connection.used_at = Some(now);
-        let at = connection.in_flight.iter().position(|request| request.id == id)?;
-        let request = connection.in_flight.remove(at)?;
+        let request = match connection.in_flight.iter().position(|request| request.id == id)? {
+            0 => connection.in_flight.pop_front()?,
+            index => connection.in_flight.remove(index)?,
+        };
         if let Some(what) = request.what {
             connection.failures = 0;
             let pause = body.throttle_time();
             if !pause.is_zero() {
-                connection.throttled_until = connection.throttled_until.max(Some(now + pause));
-                // The broker does not read the requests behind it meanwhile, so that time does not count against them.
-                for request in &mut connection.in_flight {
-                    request.expires = request.expires + pause;
-                }
+                connection.throttle(now, pause);
                 self.is_uneven = true;
             }
             return Some((what, body));
@@ -349,6 +347,7 @@ impl<K> Network<K> {
         equals().nth(lot as usize).copied()
     }
 
+    #[cold]
     fn lose(&mut self, cx: &mut Context<'_>, peer: Peer, error: ErrorCode) -> Lost<K> {
         let reconnect = self.reconnect;
         let connection = self.connection(peer);
@@ -383,6 +382,15 @@ impl<K> Network<K> {
 }
 
 impl<K> Connection<K> {
+    #[cold]
+    fn throttle(&mut self, now: Instant, pause: Duration) {
+        self.throttled_until = self.throttled_until.max(Some(now + pause));
+        // The broker does not read the requests in flight meanwhile, so that time does not count against them.
+        for request in &mut self.in_flight {
+            request.expires = request.expires + pause;
+        }
+    }
+
     fn is_throttled(&self, now: Instant) -> bool {
         self.throttled_until.is_some_and(|until| until > now)
     }

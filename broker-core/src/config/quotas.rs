@@ -151,6 +151,7 @@ impl ClientQuotas {
 
     /// The most specific quota of this kind that matches a client.
     #[must_use]
+    #[cold]
     pub fn applying_to(&self, client: &ClientIdentity, kind: QuotaKind) -> Option<Quota> {
         let of_kind = self
             .iter()

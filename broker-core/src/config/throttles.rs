@@ -66,6 +66,7 @@ impl ThrottledReplicas {
 
     /// Whether the replica of `partition` on `broker` counts against that broker's rate.
     #[must_use]
+    #[cold]
     pub fn contains(&self, side: ThrottleSide, partition: PartitionIndex, broker: NodeId) -> bool {
         let list = &self.0[side as usize];
         list.has_all || list.replicas.contains(&(partition, broker))

@@ -136,10 +136,16 @@ impl Context<'_> {
 
     /// Opens a connection to `to` for this purpose unless there is one; returns its number.
     pub(crate) fn connect(&mut self, channel: Channel, to: NodeId) -> u64 {
-        let connections = &mut self.out.connections;
-        if let Some(place) = connections.to(channel, to) {
-            return connections.open[place].number;
+        let connections = &self.out.connections;
+        match connections.to(channel, to) {
+            Some(index) => connections.open[index].number,
+            None => self.open(channel, to),
         }
+    }
+
+    #[cold]
+    fn open(&mut self, channel: Channel, to: NodeId) -> u64 {
+        let connections = &mut self.out.connections;
         connections.opened += 1;
         connections.connecting += 1;
         let number = connections.opened;
@@ -225,16 +231,22 @@ impl Outbox {
 
     /// The next connection that was closed because a request over it has waited for too long, or because it was not
     /// established in time.
+    #[inline]
     pub fn next_timed_out(&mut self, now: Instant) -> Option<(NodeId, Channel)> {
-        if self.deadline().is_some_and(|at| at <= now) {
-            let mut open = self.connections.open.iter();
-            let late = open.find(|open| open.give_up_at.is_some_and(|at| at <= now));
-            if let Some((channel, peer)) = late.map(|open| (open.channel, open.peer)) {
-                self.reached(Branch::SetUpTimedOut);
-                self.time_out(channel, peer);
-            }
+        if self.connections.connecting > 0 {
+            self.time_out_set_up(now);
         }
         self.connections.timed_out.pop_front()
+    }
+
+    #[cold]
+    fn time_out_set_up(&mut self, now: Instant) {
+        let mut open = self.connections.open.iter();
+        let late = open.find(|open| open.give_up_at.is_some_and(|at| at <= now));
+        if let Some((channel, peer)) = late.map(|open| (open.channel, open.peer)) {
+            self.reached(Branch::SetUpTimedOut);
+            self.time_out(channel, peer);
+        }
     }
 
     /// Who answers over this connection, and what it is for; none if it is closed.
@@ -258,6 +270,7 @@ impl Outbox {
     }
 
     /// The next connection that a module has closed.
+    #[inline]
     pub fn next_hung_up(&mut self) -> Option<ConnectionId> {
         self.hung_up.pop_front()
     }
@@ -267,6 +280,7 @@ impl Outbox {
         self.muted.push_back((connection, until));
     }
 
+    #[inline]
     pub(crate) fn next_muted(&mut self) -> Option<(ConnectionId, Instant)> {
         self.muted.pop_front()
     }
@@ -285,6 +299,7 @@ impl Outbox {
     }
 
     /// The next request that was answered since this was last asked.
+    #[inline]
     pub fn next_answered(&mut self) -> Option<(ConnectionId, RequestId)> {
         self.answered.pop_front()
     }

@@ -65,6 +65,7 @@ impl Request {
 impl Response {
     /// How long the client is asked to pause.
     #[must_use]
+    #[inline]
     pub fn throttle_time(&self) -> Duration {
         Duration::from_millis(u64::from(match self {
             Response::Produce(body) => body.throttle_time_ms,

@@ -228,11 +228,11 @@ impl Replicas {
         };
         let reader = Reader::of(session);
         let max_bytes = u64::from(max_bytes.min(self.config.fetch_max_bytes));
-        let replica = session.replica;
+        let (replica, has_rack) = (session.replica, session.rack.is_some());
         let is_exceeded = replica.is_some() && self.throttles.is_exceeded(ThrottleSide::Leader, ctx.now);
         let over_rate = self.throttles.over_rate(is_exceeded, replica);
         // A throttled response tells the reader nothing, so it must leave the session as it was.
-        let before = self.quotas.is_metered(reply_to.connection).then(|| session.clone());
+        let before = self.quotas.is_metered(reply_to.connection).then(|| session.snapshot());
         let selector = Selector::of(&self.own, session);
         let mut found = find(&self.partitions, session, &selector, max_bytes, over_rate);
         if let Some(follower) = replica {
@@ -253,7 +253,7 @@ impl Replicas {
                 throttle_time_ms => return self.respond_throttled(ctx, reply_to, (id, before), throttle_time_ms),
             }
         }
-        if let Some(session) = self.sessions.get(id) {
+        if has_rack && let Some(session) = self.sessions.get(id) {
             trace_redirects(ctx, reply_to.node, session, &response.partitions);
         }
         response.session_id = self.sessions.answered(id);
@@ -284,17 +284,18 @@ impl Replicas {
     }
 
     /// Responds without partitions, and restores the session. A full fetch gets no session.
+    #[cold]
     fn respond_throttled(
         &mut self,
         ctx: &mut Context<'_>,
         reply_to: ReplyTo,
-        (id, before): (SessionId, Session),
+        (id, before): (SessionId, Box<Session>),
         throttle_time_ms: u32,
     ) {
         if before.answers_all() {
             self.sessions.end(id);
         } else if let Some(session) = self.sessions.get_mut(id) {
-            *session = before;
+            *session = *before;
         }
         let response = FetchResponse {
             throttle_time_ms,
@@ -421,6 +422,7 @@ impl Replicas {
     }
 
     /// The session of a parked fetch went on without it.
+    #[cold]
     fn refuse_parked(&mut self, ctx: &mut Context<'_>, parked: ParkedId) {
         if let Some(fetch) = self.fetches.remove(parked) {
             refuse(ctx, fetch.reply_to, ErrorCode::InvalidFetchSessionEpoch);
@@ -611,6 +613,7 @@ fn stable_read(answer: &FetchPartitionResponse) -> Box<trace::StableRead> {
     })
 }
 
+#[cold]
 fn refused(partition: Option<&Partition>, id: TopicPartition, error: ErrorCode) -> FetchPartitionResponse {
     let answer = FetchPartitionResponse::error(id, error);
     let Some(partition) = partition else {
@@ -625,6 +628,7 @@ fn refused(partition: Option<&Partition>, id: TopicPartition, error: ErrorCode) 
 }
 
 /// There is no such session, or this fetch is not its next.
+#[cold]
 fn refuse(ctx: &mut Context<'_>, reply_to: ReplyTo, error: ErrorCode) {
     let response = FetchResponse {
         throttle_time_ms: 0,

@@ -75,12 +75,19 @@ impl Replicas {
     }
 
     /// Sends all proposals that wait, if none is on its way.
+    #[inline]
     pub(super) fn send_alter_partition(&mut self, ctx: &mut Context<'_>) {
+        if !self.alter.wanted.is_empty() {
+            self.send_proposals(ctx);
+        }
+    }
+
+    #[cold]
+    fn send_proposals(&mut self, ctx: &mut Context<'_>) {
         let (Some(controller), Some(broker_epoch)) = (self.alter.controller, self.own.broker_epoch) else {
             return;
         };
-        let waits = self.alter.in_flight.is_some() || self.alter.retry_at.is_some_and(|at| ctx.now < at);
-        if self.alter.wanted.is_empty() || waits {
+        if self.alter.in_flight.is_some() || self.alter.retry_at.is_some_and(|at| ctx.now < at) {
             return;
         }
         let mut sent = Vec::new();
@@ -111,6 +118,7 @@ impl Replicas {
     }
 
     /// Takes the controller's answer; false if it answers no proposal of this broker.
+    #[inline(never)]
     pub(super) fn on_altered(
         &mut self,
         ctx: &mut Context<'_>,

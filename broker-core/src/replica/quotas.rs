@@ -75,6 +75,7 @@ impl Quotas {
     }
 
     /// Counts `bytes`, throttles the connection if they exceed its quota, and returns the throttle time in milliseconds.
+    #[cold]
     pub fn charge(&mut self, ctx: &mut Context<'_>, reply_to: ReplyTo, kind: QuotaKind, bytes: u64) -> u32 {
         let Some((rate, quota)) = self.rate(ctx.now, reply_to.connection, kind) else {
             return 0;

@@ -29,6 +29,7 @@ pub(super) struct Selector<'a> {
 }
 
 impl<'a> Selector<'a> {
+    #[inline]
     pub fn of(own: &'a Own, session: &Session) -> Selector<'a> {
         let rack = session.rack.clone().filter(|_| session.replica.is_none());
         Selector { own, rack }
@@ -40,6 +41,7 @@ impl<'a> Selector<'a> {
     }
 
     /// The partition, if the reader may read it here.
+    #[inline]
     pub fn readable<'p>(
         &self,
         partition: Option<&'p Partition>,
@@ -53,9 +55,14 @@ impl<'a> Selector<'a> {
 
     /// The follower that the reader is sent to: the most caught-up member of the ISR in its rack that has the offset, unless
     /// the leader is in that rack too.
+    #[inline]
     pub fn preferred_replica(&self, partition: &Partition, fetch: &FetchPartition) -> Option<NodeId> {
-        let rack = self.rack.as_ref().filter(|rack| !rack.as_str().is_empty())?;
-        let ReplicaSelector::RackAware = self.own.selector?;
+        self.replica_in(self.rack.as_ref()?, partition, fetch)
+    }
+
+    #[cold]
+    fn replica_in(&self, rack: &RackId, partition: &Partition, fetch: &FetchPartition) -> Option<NodeId> {
+        let ReplicaSelector::RackAware = self.own.selector.filter(|_| !rack.as_str().is_empty())?;
         let is_near = |broker: &NodeId| self.own.racks.get(broker) == Some(rack);
         let Some(leader) = partition.as_leader() else {
             let last = partition.isr().iter().copied().filter(is_near).max();
@@ -75,6 +82,7 @@ impl<'a> Selector<'a> {
 }
 
 /// Traces the redirects among the responses to a session's fetch.
+#[cold]
 pub(super) fn trace_redirects(
     ctx: &mut Context<'_>,
     reader: NodeId,

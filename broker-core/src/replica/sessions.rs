@@ -5,6 +5,7 @@
 //! when something about it changes, and a session looks at no other. A reader without a session has one for a single
 //! fetch.
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::time::Duration;
 
@@ -146,6 +147,7 @@ impl Sessions {
         Ok(id)
     }
 
+    #[cold]
     fn begin(&mut self, now: Instant, connection: ConnectionId, request: &FetchRequest) -> SessionId {
         let wants_one = request.metadata.epoch == 0 && !request.partitions.is_empty();
         let is_kept = wants_one && self.has_slot(now, request);
@@ -218,6 +220,7 @@ impl Sessions {
     }
 
     /// Ends a session. Returns the fetch that waits in it.
+    #[cold]
     pub fn end(&mut self, id: SessionId) -> Option<ParkedId> {
         let session = self.sessions.remove(&id)?;
         for partition in session.partitions.keys() {
@@ -307,6 +310,7 @@ impl Session {
         self.news.insert((wanted.turn, id))
     }
 
+    #[cold]
     fn all_is_news(&mut self) {
         let all = self.partitions.iter().map(|(id, wanted)| (wanted.turn, *id));
         self.news.extend(all);
@@ -361,6 +365,12 @@ impl Session {
     /// How many partitions an answer may have.
     pub fn news_count(&self) -> usize {
         self.news.len()
+    }
+
+    /// A copy to go back to if the next response is throttled.
+    #[cold]
+    pub fn snapshot(&self) -> Box<Session> {
+        Box::new(self.clone())
     }
 
     /// Looks no more at the partitions for which `is_settled` holds. It is called as `say` of [`Session::answer`] is.

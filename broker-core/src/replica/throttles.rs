@@ -36,6 +36,7 @@ pub(super) struct OverRate<'a> {
 
 impl OverRate<'_> {
     /// Whether the follower gets no records of a partition (`ReplicaManager.shouldLeaderThrottle`).
+    #[cold]
     pub fn withholds(self, id: TopicPartition, partition: &Partition) -> bool {
         self.throttles.lists(ThrottleSide::Leader, id) && !partition.isr().contains(&self.follower)
     }
@@ -113,6 +114,7 @@ fn size(records: &[RecordBatch]) -> u64 {
     records.iter().map(RecordBatch::size).sum()
 }
 
+#[cold]
 pub(super) fn trace_throttled(ctx: &mut Context<'_>, partition: TopicPartition, follower: NodeId, side: ThrottleSide) {
     ctx.out.trace(Event::ReplicaThrottled(ReplicaThrottled {
         partition,

@@ -198,10 +198,19 @@ impl Consumer {
         };
         let result = take(&mut self.session, &mut step);
         (self.wake, self.needs_poll) = (step.wake, step.needs_poll);
-        for action in step.actions {
-            self.perform(now, action);
+        let actions = step.actions;
+        if !actions.is_empty() {
+            self.perform_all(now, actions);
         }
         result
+    }
+
+    /// Out of line, because `step` has many copies and most steps have no action.
+    #[inline(never)]
+    fn perform_all(&mut self, now: Instant, actions: Vec<Action>) {
+        for action in actions {
+            self.perform(now, action);
+        }
     }
 
     fn perform(&mut self, now: Instant, action: Action) {
