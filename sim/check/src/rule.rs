@@ -179,7 +179,12 @@ hooks! {
     /// A broker responded. `asked` is the request and when it was sent, except for Produce.
     fn client_answered(model: &Model, asked: Option<(At, &Request)>, response: &Response);
 
-    // Requests other than Produce and Fetch. The scene's node is the client.
+    // Requests other than Produce and Fetch. The scene's node is the client. Most traffic skips these hooks, so prefer
+    // them where they suffice.
+    fn control_request_sent(model: &Model, connection: &Connection, request: &Request);
+    fn control_request_read(model: &Model, exchange: &Exchange);
+    fn control_response_sent(model: &Model, exchange: &Exchange, response: &Response);
+    fn control_response_received(model: &Model, exchange: &Exchange, response: &Response);
     fn group_request_sent(model: &Model, request: &Request);
     fn group_response_sent(model: &Model, exchange: GroupExchange<'_>, response: &Response);
     fn group_response_received(model: &Model, request: &Request, response: &Response);

@@ -1,31 +1,30 @@
 //! Applies traffic to the model, and hands it to the rules with the exchange that it belongs to.
+//!
+//! Nearly all of it is Produce and Fetch. The code for all other requests, the control requests, is kept out of line so
+//! that a rule about them costs those two nothing.
 
 use broker_core::config::millis;
+use broker_core::protocol::{Request, Response};
 
 use crate::Checks;
 use crate::history::{At, Link, Traffic};
 use crate::model::groups::sessions::GroupExchange;
 use crate::model::transactions::refused_producers;
+use crate::model::wire::Exchange;
+use crate::model::{Model, Scene};
+use crate::rules::Rules;
 
 impl Checks {
     pub(crate) fn route_traffic(&mut self, at: At, link: Link, traffic: Traffic<'_>) {
         let scene = &mut scene!(self, at, link.client);
         let (model, rules, now) = (&mut self.model, &mut self.rules, at.time);
         match traffic {
-            Traffic::Opened => {
-                model.wire.connections.add(scene, link);
-                model.wire.clients.connecting(scene);
-                rules.connecting(scene, model, &model.wire.connections[link]);
-            }
+            Traffic::Opened => opened(scene, model, rules, link),
             Traffic::Asked(id, request) => {
                 model.wire.connections[link].asked(now, id, request);
                 model.wire.clients.asked(scene, request);
-                model.transactions.note_protocol(request);
-                model.wire.heartbeats.asked(now, request);
                 if !traffic.is_routine() {
-                    let timeout = millis(model.config.group_consumer_session_timeout_ms);
-                    model.groups.request_sent(now, link.client, request, timeout);
-                    rules.group_request_sent(scene, model, request);
+                    control_request_sent(scene, model, rules, link, request);
                 }
                 rules.request_sent(scene, model, &model.wire.connections[link], request);
             }
@@ -33,12 +32,10 @@ impl Checks {
                 let Some(index) = model.wire.connections[link].received(now, id) else {
                     return;
                 };
-                let exchange = &model.wire.connections[link].exchanges[index];
-                model.wire.heartbeats.received(now, link.client, exchange);
-                if let Some(request) = exchange.request() {
-                    model.groups.request_handled(link.client, exchange.sent, request);
+                if model.wire.connections[link].exchanges[index].request().is_some() {
+                    control_request_read(scene, model, rules, link, index);
                 }
-                rules.request_read(scene, model, exchange);
+                rules.request_read(scene, model, &model.wire.connections[link].exchanges[index]);
             }
             Traffic::Answered(id, response) => {
                 let Some(index) = model.wire.connections[link].answered(now, id, response.throttle_time()) else {
@@ -46,17 +43,8 @@ impl Checks {
                 };
                 let exchange = &model.wire.connections[link].exchanges[index];
                 rules.response_sent(scene, model, exchange, response);
-                if let Some(request) = exchange.request() {
-                    let exchange = GroupExchange {
-                        server: link.server,
-                        sent: exchange.sent,
-                        turn: exchange.turn,
-                        request,
-                    };
-                    rules.group_response_sent(scene, model, exchange, response);
-                    model.groups.response_sent(exchange, response);
-                    model.groups.request_handled(link.client, exchange.sent, request);
-                    model.note_refusals(now, link.server, refused_producers(request, response));
+                if exchange.request().is_some() {
+                    control_response_sent(scene, model, rules, link, index, response);
                 }
             }
             Traffic::Returned(id, response) => {
@@ -65,11 +53,9 @@ impl Checks {
                 };
                 model.wire.clients.returned(scene, link.server, response);
                 model.apply_response(scene, response);
-                model.wire.heartbeats.returned(link.client, exchange.sent, response);
                 rules.response_received(scene, model, &exchange, response);
                 if let Some(request) = exchange.request() {
-                    model.groups.response_received(link.client, request, response);
-                    rules.group_response_received(scene, model, request, response);
+                    control_response_received(scene, model, rules, &exchange, request, response);
                 }
             }
             Traffic::HungUp => {
@@ -77,13 +63,81 @@ impl Checks {
                 model.wire.connections[link].hung_up();
             }
             Traffic::Abandoned => model.wire.connections[link].served = None,
-            Traffic::Closed | Traffic::Lost => {
-                if core::mem::take(&mut model.wire.connections[link].is_open) {
-                    model.wire.clients.disconnected(scene, link.server);
-                    let by_client = matches!(traffic, Traffic::Closed);
-                    rules.disconnected(scene, model, &model.wire.connections[link], by_client);
-                }
-            }
+            Traffic::Closed | Traffic::Lost => closed(scene, model, rules, link, matches!(traffic, Traffic::Closed)),
         }
     }
+}
+
+#[inline(never)]
+fn opened(scene: &mut Scene<'_>, model: &mut Model, rules: &mut Rules, link: Link) {
+    model.wire.connections.add(scene, link);
+    model.wire.clients.connecting(scene);
+    rules.connecting(scene, model, &model.wire.connections[link]);
+}
+
+#[inline(never)]
+fn closed(scene: &mut Scene<'_>, model: &mut Model, rules: &mut Rules, link: Link, by_client: bool) {
+    if core::mem::take(&mut model.wire.connections[link].is_open) {
+        model.wire.clients.disconnected(scene, link.server);
+        rules.disconnected(scene, model, &model.wire.connections[link], by_client);
+    }
+}
+
+#[inline(never)]
+fn control_request_sent(scene: &mut Scene<'_>, model: &mut Model, rules: &mut Rules, link: Link, request: &Request) {
+    let (now, timeout) = (scene.at.time, millis(model.config.group_consumer_session_timeout_ms));
+    model.transactions.note_protocol(request);
+    model.wire.heartbeats.asked(now, request);
+    model.groups.request_sent(now, link.client, request, timeout);
+    rules.group_request_sent(scene, model, request);
+    rules.control_request_sent(scene, model, &model.wire.connections[link], request);
+}
+
+#[inline(never)]
+fn control_request_read(scene: &mut Scene<'_>, model: &mut Model, rules: &mut Rules, link: Link, index: usize) {
+    let exchange = &model.wire.connections[link].exchanges[index];
+    let request = exchange.request().expect("a control request is kept whole");
+    model.wire.heartbeats.received(scene.at.time, link.client, exchange);
+    model.groups.request_handled(link.client, exchange.sent, request);
+    rules.control_request_read(scene, model, exchange);
+}
+
+#[inline(never)]
+fn control_response_sent(
+    scene: &mut Scene<'_>,
+    model: &mut Model,
+    rules: &mut Rules,
+    link: Link,
+    index: usize,
+    response: &Response,
+) {
+    let exchange = &model.wire.connections[link].exchanges[index];
+    let request = exchange.request().expect("a control request is kept whole");
+    rules.control_response_sent(scene, model, exchange, response);
+    let exchange = GroupExchange {
+        server: link.server,
+        sent: exchange.sent,
+        turn: exchange.turn,
+        request,
+    };
+    rules.group_response_sent(scene, model, exchange, response);
+    model.groups.response_sent(exchange, response);
+    model.groups.request_handled(link.client, exchange.sent, request);
+    model.note_refusals(scene.at.time, link.server, refused_producers(request, response));
+}
+
+#[inline(never)]
+fn control_response_received(
+    scene: &mut Scene<'_>,
+    model: &mut Model,
+    rules: &mut Rules,
+    exchange: &Exchange,
+    request: &Request,
+    response: &Response,
+) {
+    let client = exchange.link.client;
+    model.wire.heartbeats.returned(client, exchange.sent, response);
+    rules.control_response_received(scene, model, exchange, response);
+    model.groups.response_received(client, request, response);
+    rules.group_response_received(scene, model, request, response);
 }

@@ -72,7 +72,7 @@ impl Rule for Assignors {
     }
 
     #[inline]
-    fn response_received(&mut self, _: &mut Scene<'_>, _: &Model, exchange: &Exchange, response: &Response) {
+    fn control_response_received(&mut self, _: &mut Scene<'_>, _: &Model, exchange: &Exchange, response: &Response) {
         if let Response::Metadata(body) = response {
             let unknown = body.topics.iter().filter(|topic| topic.partitions.is_empty());
             let names = unknown.map(|topic| topic.name.clone()).collect();

@@ -32,7 +32,7 @@ pub(crate) struct GroupEpochs {
 impl Rule for GroupEpochs {
     const EVIDENCE: Tier = Tier::Brokers;
 
-    fn request_read(&mut self, _: &mut Scene<'_>, _: &Model, exchange: &Exchange) {
+    fn control_request_read(&mut self, _: &mut Scene<'_>, _: &Model, exchange: &Exchange) {
         if let Some(Request::ConsumerGroupHeartbeat(request)) = exchange.request()
             && request
                 .subscribed_topic_regex

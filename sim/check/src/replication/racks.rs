@@ -28,7 +28,7 @@ pub(crate) struct RackPlacement {
 impl Rule for RackPlacement {
     const EVIDENCE: Tier = Tier::Brokers;
 
-    fn request_sent(&mut self, _: &mut Scene<'_>, _: &Model, _: &Connection, request: &Request) {
+    fn control_request_sent(&mut self, _: &mut Scene<'_>, _: &Model, _: &Connection, request: &Request) {
         match request {
             Request::CreateTopics(body) => {
                 let assigned = body.topics.iter().filter(|topic| !topic.assignments.is_empty());

@@ -127,7 +127,7 @@ impl Rule for BrokerHeartbeats {
         }
     }
 
-    fn request_sent(&mut self, scene: &mut Scene<'_>, model: &Model, _: &Connection, request: &Request) {
+    fn control_request_sent(&mut self, scene: &mut Scene<'_>, model: &Model, _: &Connection, request: &Request) {
         let (node, config) = (scene.node, &model.config);
         match request {
             Request::BrokerRegistration(_) => {}
@@ -153,7 +153,7 @@ impl Rule for BrokerHeartbeats {
         }
     }
 
-    fn response_received(&mut self, scene: &mut Scene<'_>, _: &Model, exchange: &Exchange, _: &Response) {
+    fn control_response_received(&mut self, scene: &mut Scene<'_>, _: &Model, exchange: &Exchange, _: &Response) {
         self.completed(scene, exchange);
     }
 

@@ -44,7 +44,13 @@ impl Rule for QuorumTimers {
         }
     }
 
-    fn response_sent(&mut self, scene: &mut Scene<'_>, model: &Model, exchange: &Exchange, response: &Response) {
+    fn control_response_sent(
+        &mut self,
+        scene: &mut Scene<'_>,
+        model: &Model,
+        exchange: &Exchange,
+        response: &Response,
+    ) {
         if let Response::EndQuorumEpoch(response) = response
             && let Some(voter) = model.quorum.nodes.get(&exchange.link.server)
             && voter.since < exchange.sent

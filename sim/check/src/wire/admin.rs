@@ -18,7 +18,13 @@ pub(crate) struct AdminResults;
 impl Rule for AdminResults {
     const EVIDENCE: Tier = Tier::Brokers;
 
-    fn response_sent(&mut self, scene: &mut Scene<'_>, model: &Model, exchange: &Exchange, response: &Response) {
+    fn control_response_sent(
+        &mut self,
+        scene: &mut Scene<'_>,
+        model: &Model,
+        exchange: &Exchange,
+        response: &Response,
+    ) {
         let (Some(request), sent) = (exchange.request(), exchange.sent) else {
             return;
         };

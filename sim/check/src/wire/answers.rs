@@ -116,7 +116,13 @@ pub(crate) struct MetadataResponses;
 impl Rule for MetadataResponses {
     const EVIDENCE: Tier = Tier::Brokers;
 
-    fn response_sent(&mut self, scene: &mut Scene<'_>, model: &Model, exchange: &Exchange, response: &Response) {
+    fn control_response_sent(
+        &mut self,
+        scene: &mut Scene<'_>,
+        model: &Model,
+        exchange: &Exchange,
+        response: &Response,
+    ) {
         let Response::Metadata(body) = response else { return };
         if !model.wire.applied.is_current(scene, exchange.link.server) {
             return;

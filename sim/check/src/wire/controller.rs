@@ -26,13 +26,19 @@ pub(crate) struct BrokerSessions {
 impl Rule for BrokerSessions {
     const EVIDENCE: Tier = Tier::Brokers;
 
-    fn request_sent(&mut self, scene: &mut Scene<'_>, _: &Model, _: &Connection, request: &Request) {
+    fn control_request_sent(&mut self, scene: &mut Scene<'_>, _: &Model, _: &Connection, request: &Request) {
         if let Request::AlterPartition(_) = request {
             self.proposed.insert(scene.node, scene.at.time);
         }
     }
 
-    fn response_sent(&mut self, scene: &mut Scene<'_>, model: &Model, exchange: &Exchange, response: &Response) {
+    fn control_response_sent(
+        &mut self,
+        scene: &mut Scene<'_>,
+        model: &Model,
+        exchange: &Exchange,
+        response: &Response,
+    ) {
         let (Some(Request::BrokerHeartbeat(request)), Response::BrokerHeartbeat(response)) =
             (exchange.request(), response)
         else {
@@ -123,7 +129,13 @@ pub(crate) struct ControlledShutdown {
 impl Rule for ControlledShutdown {
     const EVIDENCE: Tier = Tier::Brokers;
 
-    fn response_sent(&mut self, scene: &mut Scene<'_>, model: &Model, exchange: &Exchange, response: &Response) {
+    fn control_response_sent(
+        &mut self,
+        scene: &mut Scene<'_>,
+        model: &Model,
+        exchange: &Exchange,
+        response: &Response,
+    ) {
         let (Some(Request::BrokerHeartbeat(request)), Response::BrokerHeartbeat(response)) =
             (exchange.request(), response)
         else {
@@ -168,7 +180,13 @@ pub(crate) struct ControllerResponses;
 impl Rule for ControllerResponses {
     const EVIDENCE: Tier = Tier::Brokers;
 
-    fn response_sent(&mut self, scene: &mut Scene<'_>, model: &Model, exchange: &Exchange, response: &Response) {
+    fn control_response_sent(
+        &mut self,
+        scene: &mut Scene<'_>,
+        model: &Model,
+        exchange: &Exchange,
+        response: &Response,
+    ) {
         let Some(request) = exchange.request() else { return };
         let Some(voter) = model.quorum.nodes.get(&exchange.link.server) else {
             return;

@@ -278,7 +278,7 @@ impl Rule for CoordinatorDelays {
         }
     }
 
-    fn request_read(&mut self, scene: &mut Scene<'_>, _: &Model, exchange: &Exchange) {
+    fn control_request_read(&mut self, scene: &mut Scene<'_>, _: &Model, exchange: &Exchange) {
         let (group, member) = match exchange.request() {
             Some(Request::JoinGroup(join)) => (&join.group, join.member.as_ref()),
             Some(Request::SyncGroup(sync)) => (&sync.group, None),
@@ -302,7 +302,13 @@ impl Rule for CoordinatorDelays {
             .retain(|pending, expires| Some(pending) != member && *expires + slack::RECOVERY > scene.at.time);
     }
 
-    fn response_sent(&mut self, scene: &mut Scene<'_>, model: &Model, exchange: &Exchange, response: &Response) {
+    fn control_response_sent(
+        &mut self,
+        scene: &mut Scene<'_>,
+        model: &Model,
+        exchange: &Exchange,
+        response: &Response,
+    ) {
         let link = exchange.link;
         let Some(request) = exchange.request() else { return };
         let (server, now) = (link.server, scene.at.time);

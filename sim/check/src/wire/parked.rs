@@ -31,7 +31,7 @@ pub(crate) struct ParkedRequests {
 impl Rule for ParkedRequests {
     const EVIDENCE: Tier = Tier::Brokers;
 
-    fn request_read(&mut self, _: &mut Scene<'_>, _: &Model, exchange: &Exchange) {
+    fn control_request_read(&mut self, _: &mut Scene<'_>, _: &Model, exchange: &Exchange) {
         if let Some(key) = member_request(exchange) {
             self.latest.insert(key, exchange.link.number);
         }

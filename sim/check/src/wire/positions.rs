@@ -95,7 +95,7 @@ impl Rule for Positions {
         }
     }
 
-    fn request_sent(&mut self, scene: &mut Scene<'_>, model: &Model, _: &Connection, request: &Request) {
+    fn control_request_sent(&mut self, scene: &mut Scene<'_>, model: &Model, _: &Connection, request: &Request) {
         let consumer = || model.wire.clients.consumer(scene.node);
         match request {
             Request::ListOffsets(request) => {
@@ -155,7 +155,7 @@ impl Rule for Positions {
         }
     }
 
-    fn response_received(&mut self, scene: &mut Scene<'_>, _: &Model, _: &Exchange, response: &Response) {
+    fn control_response_received(&mut self, scene: &mut Scene<'_>, _: &Model, _: &Exchange, response: &Response) {
         let Response::OffsetForLeaderEpoch(response) = response else {
             return;
         };

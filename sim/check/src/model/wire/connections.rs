@@ -205,6 +205,7 @@ impl Connection {
     }
 
     /// The server reads a request. Returns the index of its exchange.
+    #[inline]
     pub fn received(&mut self, now: SimTime, id: RequestId) -> Option<usize> {
         self.served = (!self.is_hung_up).then_some(now);
         let index = self.index_of(id)?;
@@ -214,6 +215,7 @@ impl Connection {
     }
 
     /// The server sends a response. Returns the index of its exchange.
+    #[inline]
     pub fn answered(&mut self, now: SimTime, id: RequestId, throttle: Duration) -> Option<usize> {
         self.served = self.served.and(Some(now));
         let index = self.index_of(id)?;
@@ -222,12 +224,13 @@ impl Connection {
         (exchange.turn, exchange.is_answered) = (exchange.turn.min(now), true);
         self.muted_until = if throttle.is_zero() { SimTime(0) } else { now + throttle };
         if let Some(next) = self.exchanges.get_mut(index + 1) {
-            next.turn = now + throttle;
+            next.turn = now.max(self.muted_until);
         }
         Some(index)
     }
 
     /// The client receives a response. Returns its exchange, if the client still waits for it.
+    #[inline]
     pub fn returned(&mut self, now: SimTime, id: RequestId, throttle: Duration) -> Option<Exchange> {
         self.used = now;
         let exchange = match self.index_of(id)? {
