@@ -519,6 +519,7 @@ impl<'a> World<'a> {
         Some(End::Limit(words))
     }
 
+    #[cold]
     fn tick_observer(&mut self) {
         self.next_tick = (SimTime(self.now) + TICK_INTERVAL).0;
         let awaited = self.station.awaited(SimTime(self.now));

@@ -34,6 +34,14 @@ impl Filters {
     /// Has a message pass all filters; `is_held` says whether it is held anyway. Of several fates the gravest comes true.
     #[inline]
     pub(super) fn pass(&mut self, message: &mut Message, is_held: bool) -> Option<Verdict> {
+        match self.filters.is_empty() {
+            true => None,
+            false => self.pass_each(message, is_held),
+        }
+    }
+
+    #[cold]
+    fn pass_each(&mut self, message: &mut Message, is_held: bool) -> Option<Verdict> {
         let Message { route, size, body, .. } = message;
         let mut found: Option<Verdict> = None;
         for (fault, filter) in &mut self.filters {
@@ -62,6 +70,7 @@ impl Filters {
     }
 
     /// A fault holds a message, or loses it; all behind it follows with [`Filters::hold_behind`].
+    #[cold]
     pub(super) fn hold(&mut self, Verdict { fate, fault }: Verdict, message: Message) {
         self.streams.push(Stream {
             fault,
@@ -74,6 +83,7 @@ impl Filters {
     }
 
     /// Holds a message behind one that is held. Returns the fault.
+    #[cold]
     pub(super) fn hold_behind(&mut self, message: Message) -> usize {
         let stream = self.stream(message.route.connection, message.route.direction);
         stream.messages.push(message);

@@ -26,6 +26,7 @@ impl World<'_> {
     }
 
     /// The fault whose load balancer has forgotten a connection, which passes nothing from then on.
+    #[cold]
     pub(super) fn forgotten_by(&mut self, connection: Connection) -> Option<usize> {
         let (state, now) = (&mut self.network.connections[connection as usize], self.now);
         let client = state.client;

@@ -12,6 +12,7 @@ use super::network::Connection;
 const READ_WITHIN: u64 = 500_000;
 
 impl World<'_> {
+    #[cold]
     pub(super) fn mute(&mut self, broker: usize, fact: &ClientThrottled) {
         let connection = self.connection_of(broker, fact.connection);
         let until = self.now + fact.delay.as_nanos() as u64;
@@ -28,6 +29,7 @@ impl World<'_> {
     }
 
     /// A throttle time is over. The broker has read all that waited, or at least the request that began the next one.
+    #[cold]
     pub(super) fn unmute(&mut self, connection: Connection) {
         let muting = &mut self.network.connections[connection as usize].muting;
         let count = match muting.until > self.now {

@@ -78,6 +78,27 @@ impl World<'_> {
     /// A machine states a fact.
     #[inline(always)]
     pub(super) fn state_fact(&mut self, index: usize, event: Event) {
+        // These come with every batch, and change nothing in the world.
+        let is_routine = matches!(
+            event,
+            Event::Appended(_)
+                | Event::HighWatermarkChanged(_)
+                | Event::FollowerFetched(_)
+                | Event::ProduceAnswered(_)
+                | Event::FetchServed(_)
+                | Event::BatchSent(_)
+                | Event::BatchCompleted(_)
+        );
+        if !is_routine || self.external.is_some() || self.watch.is_needed {
+            return self.act_on_fact(index, event);
+        }
+        let node = self.nodes[index].id;
+        say!(self, debug, node, "{}", Words(self).event(&event));
+        self.observer.fact(self.at(), node, event);
+    }
+
+    #[inline(never)]
+    fn act_on_fact(&mut self, index: usize, event: Event) {
         let node = self.nodes[index].id;
         self.cluster.observe(node, &event);
         if let Event::PartitionChanged(fact) = &event

@@ -52,6 +52,7 @@ impl World<'_> {
     // ---- departure
 
     /// A machine opens a connection. Where nobody listens, it is refused.
+    #[cold]
     pub(super) fn open_connection(
         &mut self,
         from: usize,
@@ -127,6 +128,7 @@ impl World<'_> {
     }
 
     /// A machine closes a connection: what is on its way arrives, and then the other end learns of it.
+    #[cold]
     pub(super) fn close_connection(&mut self, index: usize, connection: ConnectionId) {
         let towards = match connection {
             ConnectionId::Inbound(_) => Direction::ToClient,
@@ -448,16 +450,12 @@ impl World<'_> {
         if state.hole[direction as usize] {
             return;
         }
-        let (mut accepted_by, mut login) = (None, None);
+        let mut has_new_identity = false;
         let is_expected = match &message.body {
             Body::Request(request) => {
                 let is_expected =
                     state.server_incarnation == receiver.incarnation && !state.closed_by[Direction::ToClient as usize];
-                if is_expected && !state.is_accepted {
-                    state.is_accepted = true;
-                    accepted_by = Some((state.listener, state.client_id.clone()));
-                }
-                login = state.login.take();
+                has_new_identity = !state.is_accepted || state.login.is_some();
                 if is_expected && request.is_answered() {
                     state.asked(message.id, request, self.now);
                 }
@@ -487,17 +485,8 @@ impl World<'_> {
         }
         self.note_congestion(message.route, self.now, received);
         let name = self.network.name(connection, direction);
-        if let Some((listener, client_id)) = accepted_by {
-            let opened = Input::Opened {
-                connection: name,
-                peer: self.calls_from(from, connection),
-                listener,
-                client_id,
-            };
-            self.receive(to, received, opened, 0);
-        }
-        if let Some(user) = login {
-            self.receive(to, received, Input::LoggedIn { connection: name, user }, 0);
+        if has_new_identity {
+            self.introduce_client(connection, received);
         }
         let node = self.nodes[from].id;
         let input = || match message.body {
@@ -522,6 +511,26 @@ impl World<'_> {
         }
     }
 
+    /// Tells a server of a new connection, or of a login on it, ahead of the request that it receives then.
+    #[cold]
+    fn introduce_client(&mut self, connection: Connection, received: u64) {
+        let name = self.network.name(connection, Direction::ToServer);
+        let state = &mut self.network.connections[connection as usize];
+        let (client, server, login) = (state.client, state.server, state.login.take());
+        if !std::mem::replace(&mut state.is_accepted, true) {
+            let opened = Input::Opened {
+                connection: name,
+                listener: state.listener,
+                client_id: state.client_id.clone(),
+                peer: self.calls_from(client, connection),
+            };
+            self.receive(server, received, opened, 0);
+        }
+        if let Some(user) = login {
+            self.receive(server, received, Input::LoggedIn { connection: name, user }, 0);
+        }
+    }
+
     /// A process receives an input, now or once its bytes are in.
     fn receive(&mut self, node: usize, received: u64, input: Input, cost: u64) {
         match received == self.now {
@@ -542,6 +551,7 @@ impl World<'_> {
     // ---- broken connections
 
     /// Nothing more passes the connection; its ends learn of it at `when`.
+    #[cold]
     pub(super) fn break_connection(&mut self, connection: Connection, when: u64, reason: CloseReason) {
         let state = &mut self.network.connections[connection as usize];
         if matches!(state.condition, Condition::Connecting | Condition::Open) {
@@ -563,6 +573,7 @@ impl World<'_> {
     }
 
     /// A message was lost, and neither end can know.
+    #[cold]
     fn lose(&mut self, connection: Connection, direction: Direction) {
         self.network.connections[connection as usize].hole[direction as usize] = true;
         self.break_silently(connection);
