@@ -2,7 +2,9 @@
 //! computed here from the logs and the fetches, independently of the core.
 
 use core::mem::take;
+use core::time::Duration;
 
+use broker_core::config::millis;
 use broker_core::sorted::SortedMap;
 use broker_core::trace::{ReplicaRole, TruncationCause};
 use broker_core::types::{LeaderEpoch, NodeId, Offset, PartitionEpoch};
@@ -14,7 +16,7 @@ use crate::model::{
     Append, FollowerFetch, Leading, Model, Noted, PerReplica, Proposal, ReplicaRef, ReplicaSet, RoleChange, Scene,
     Watermark,
 };
-use crate::rule::{Rule, Tier, violation};
+use crate::rule::{Contract, Rule, Tier, violation};
 use crate::units::show_seconds;
 use crate::verdict::{Check, Clause, Ruling};
 
@@ -255,10 +257,22 @@ pub(crate) struct ReplicationLatency {
     draining: PerReplica<Option<SimTime>>,
     /// The slot of the last leader that each replica has known in this run, and whether it was also the one before.
     leaders: PerReplica<(Option<usize>, bool)>,
+    /// How long a leader may hold records back, because they are fewer than `replica.fetch.min.bytes`.
+    batching: Duration,
 }
 
 impl Rule for ReplicationLatency {
     const EVIDENCE: Tier = Tier::Brokers;
+
+    fn new(contract: &Contract) -> ReplicationLatency {
+        ReplicationLatency {
+            batching: match contract.config.replica_fetch_min_bytes {
+                0 | 1 => Duration::ZERO,
+                _ => millis(contract.config.replica_fetch_wait_max_ms),
+            },
+            ..ReplicationLatency::default()
+        }
+    }
 
     fn role_changed(&mut self, _: &mut Scene<'_>, replica: ReplicaRef<'_>, change: &RoleChange<'_>) {
         let known = self.leaders.of(replica);
@@ -286,9 +300,9 @@ impl Rule for ReplicationLatency {
         // that backlog, so their delay counts from the previous commit.
         let delay = now.since(draining.map_or(appended, |rose| rose.max(appended)));
         *draining = draining.and((now.since(appended) > fetch_wait / 2).then_some(now));
-        let needed = match delay {
-            _ if delay > slack::RECOVERY => slack::RECOVERY,
-            _ if delay > fetch_wait / 2 => slack::RECOVERY + delay,
+        let needed = match delay.saturating_sub(self.batching) {
+            excess if excess > slack::RECOVERY => slack::RECOVERY,
+            excess if excess > fetch_wait / 2 => slack::RECOVERY + delay,
             _ => return,
         };
         // The followers of a new leader may have fetched too early, and back off.

@@ -156,3 +156,45 @@ fn a_batch_may_outlast_its_timeout_only_during_a_transactional_request() {
     let found = evidence(&held_by_leader, seems_impatient, Check::L5);
     assert!(found.contains("to be acknowledged or to expire"), "{found}");
 }
+
+/// A Produce request takes a disk over 100 ms, first the leader's and then a follower's.
+const SLOW_DISKS: &str = r#"
+duration = "25s"
+cluster = { hardware = { disk = "500kB/s" }, config = { "replica.fetch.min.bytes" = 1, "replica.fetch.wait.max.ms" = 500 } }
+topics = [{ name = "orders", partitions = 1 }]
+producers = [{ name = "checkout", topic = "orders", rate = 0.5, record_size = 70000 }]
+"#;
+
+const DELAYED_COMMIT: &str = "to commit offset";
+
+/// The same disks with records that they write at once, and followers that wait for more bytes than they will get.
+fn batching_followers() -> String {
+    let small_records = SLOW_DISKS.replace("rate = 0.5, record_size = 70000", "rate = 10, record_size = 100");
+    small_records.replace(r#"min.bytes" = 1"#, r#"min.bytes" = 99999"#)
+}
+
+#[test]
+fn a_commit_may_wait_for_writes_to_slow_disks() {
+    let findings = findings(SLOW_DISKS, Altered::Nothing);
+    assert!(findings.is_clean(), "{findings:#?}");
+}
+
+#[test]
+fn slow_disks_that_keep_up_do_not_excuse_a_late_commit() {
+    let misses_wake_up = Altered::Scenario("99999", "1");
+    let found = evidence(&batching_followers(), misses_wake_up, Check::StalledHighWatermark);
+    assert!(found.contains(DELAYED_COMMIT), "{found}");
+}
+
+#[test]
+fn a_commit_may_wait_for_replica_fetch_min_bytes() {
+    let findings = findings(&batching_followers(), Altered::Nothing);
+    assert!(findings.is_clean(), "{findings:#?}");
+}
+
+#[test]
+fn replica_fetch_min_bytes_excuses_only_one_fetch_wait() {
+    let waits_twice = Altered::Scenario("= 500", "= 250");
+    let found = evidence(&batching_followers(), waits_twice, Check::StalledHighWatermark);
+    assert!(found.contains(DELAYED_COMMIT), "{found}");
+}

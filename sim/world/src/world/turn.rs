@@ -19,6 +19,8 @@ use crate::history::{ClockChange, Environment, SimTime, Traffic};
 
 /// A processor or a disk that has work for longer than this holds everybody up.
 pub(super) const OVERLOAD: u64 = 250_000_000;
+/// So does a disk that blocks the writes of one input for longer than this: a commit waits for several of them in turn.
+const BLOCKING_WRITES: u64 = 20_000_000;
 
 impl World<'_> {
     // ---- the way to the machine
@@ -172,13 +174,17 @@ impl World<'_> {
             }
             self.request_is_over(index, request.connection, self.now);
         }
+        let blocked = self.nodes[index].usage.writes - waited;
+        if blocked > BLOCKING_WRITES {
+            self.congested(index, self.nodes[index].busy_until.max(self.now));
+        }
         let node = &mut self.nodes[index];
         if let Some(cores) = &mut node.cores {
             if is_request {
                 node.usage.io_threads += cores.end_request(self.now, node.busy_until);
             }
             // Whoever waits for the page cache leaves the core to others. A process that has just ended waits for nothing.
-            node.busy_until = node.busy_until.saturating_sub(node.usage.writes - waited).max(self.now);
+            node.busy_until = node.busy_until.saturating_sub(blocked).max(self.now);
             cores.take_turns(&mut node.busy_until);
         }
     }
@@ -440,6 +446,7 @@ impl World<'_> {
 
     // ---- the disk
 
+    #[inline(never)]
     fn start_disk_operation(&mut self, index: usize, op: OpId, what: DiskOp) {
         let node = &mut self.nodes[index];
         if let Some(error) = node.fails(&what) {
