@@ -189,3 +189,35 @@ def test_a_secret_in_the_command_is_not_kept(secret, tmp_path):
     output = trial("exec", file, "--no-plots", "--out", "real", "--", "sh", "-c", f"echo {secret}; exit 1", code=1)
     assert "[redacted]" in output
     assert_no_secret_in(tmp_path)
+
+
+def test_a_quota_throttles_only_the_user_that_it_names(tmp_path):
+    text = """
+        cluster.brokers = 1
+        topics = [{ name = "orders" }]
+        quotas = [{ user = "import", producer_byte_rate = "20kB/s" }]
+        [security]
+        protocol = "SASL_PLAINTEXT"
+        mechanisms = ["PLAIN"]
+        users = [
+            { name = "billing", password_env = "KAFKA_PASSWORD" },
+            { name = "import", password_env = "KAFKA_PASSWORD" },
+        ]
+    """
+    with Server(tmp_path, scenario(tmp_path, text)) as server:
+
+        def is_throttled(user):
+            events = []
+            config = {"bootstrap.servers": server.bootstrap, "security.protocol": "SASL_PLAINTEXT"}
+            config |= {"sasl.mechanism": "PLAIN", "sasl.username": user, "sasl.password": PASSWORD}
+            producer = Producer(config | {"throttle_cb": events.append})
+            # Twelve seconds of the quota, of which ten pass at once.
+            producer.produce("orders", b"x" * 240_000)
+            assert producer.flush(PATIENCE) == 0
+            producer.poll(0)
+            return any(event.throttle_time > 0 for event in events)
+
+        assert is_throttled("import")
+        assert not is_throttled("billing")
+        outcome = server.stop()
+    assert outcome.verdict == "pass", outcome.output

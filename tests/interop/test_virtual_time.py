@@ -24,6 +24,13 @@ def test_a_seed_repeats(client, tmp_path):
     assert first[0] != other[0]
 
 
+@pytest.mark.parametrize("client", ["confluent-kafka", "franz-go", "java"])
+def test_a_correct_service_survives_operations(client, tmp_path):
+    scenario = clients.scenario(tmp_path, "operations.toml", client)
+    (result,) = trial("exec", scenario, "--virtual-time", "--out", tmp_path / "out")
+    assert result["faults_fired"] == result["faults_planned"] == 7
+
+
 def test_pytest_waits_out_a_session_timeout(tmp_path):
     scenario = tmp_path / "cluster.toml"
     scenario.write_text('duration = "5m"\ntopics = [{ name = "orders" }]')
