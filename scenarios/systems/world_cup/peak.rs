@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use reports::latency::Span;
+use reports::plot::Unit;
 use sim::program::{ConsumerConfig, Env, ProducerConfig, ProducerRecord};
 use sim::trial::{Run, Trial};
 
 use super::{IN_ORDER, ONCE, board, in_order, once};
-use crate::{SECOND, keep, member_of};
+use crate::{SECOND, draw, keep, member_of};
 
 /// Four broadcasters read every event, and so does the board. Rates, network cards and fetches are scaled down.
 const CLUSTER: &str = r#"
@@ -85,8 +86,22 @@ fn last_round(operations: &str) -> Run {
 
 #[test]
 fn three_more_brokers_carry_the_peak_and_each_match_stays_in_order() {
-    let median = |operations| last_round(operations).assert_pass().latencies[&Span::Processed].quantile(0.5);
-    let (three, six) = (median(""), median(SCALE_OUT));
-    println!("half of the events took {three} ms with three brokers, and {six} ms with six");
-    assert!(three > 4_000.0 && six < 2_000.0);
+    let until_shown = |operations| {
+        let run = last_round(operations);
+        let shown = &run.assert_pass().latencies[&Span::Processed];
+        vec![shown.quantile(0.5), shown.quantile(0.95)]
+    };
+    let (three, six) = (until_shown(""), until_shown(SCALE_OUT));
+    assert!(
+        three[0] > 4_000.0 && six[0] < 2_000.0,
+        "{three:?} ms with three brokers, {six:?} ms with six"
+    );
+
+    draw(
+        "world_cup/peak",
+        "Until an event is shown in the last round",
+        "Three brokers cannot send the peak to five applications. Three more join, and the partitions move.",
+        &[("median", Unit::Time), ("95th percentile", Unit::Time)],
+        vec![("3 brokers".to_owned(), three), ("3 brokers, then 6".to_owned(), six)],
+    );
 }
