@@ -88,7 +88,7 @@ impl<'a> Partition {
         let was_leading = replica.leading.replace(Leading::new(isr, end, scene.at.time)).is_some();
         let epoch_before = replace(&mut replica.epoch, epoch);
         (replica.high_watermark, replica.is_removed) = (high_watermark, false);
-        self.adopt_replicas(fact.partition_epoch);
+        self.adopt_replicas(scene, slot, fact.partition_epoch);
         let noted = Noted::BecameLeader {
             epoch,
             end,
@@ -263,7 +263,7 @@ impl<'a> Partition {
             }
             (leading.maximal_isr, leading.proposal) = (isr, None);
         }
-        self.adopt_replicas(fact.partition_epoch);
+        self.adopt_replicas(scene, slot, fact.partition_epoch);
         Update::IsrSettled(Some((fact.partition_epoch, isr)))
     }
 

@@ -15,6 +15,8 @@ pub(crate) struct Moves {
     handover: Option<Commit>,
     /// The fewest and the most replicas of the earlier states that its leader may still go by.
     earlier_counts: Option<(u32, u32)>,
+    /// Each partition epoch that brought other replicas, and how many there were before it.
+    counts_before: Vec<(PartitionEpoch, u32)>,
     /// Its replicas have changed since it was created.
     pub has_moved: bool,
 }
@@ -57,6 +59,7 @@ impl Partition {
         let count = before.replicas.len();
         let (fewest, most) = self.moves.earlier_counts.unwrap_or((count, count));
         self.moves.earlier_counts = Some((fewest.min(count), most.max(count)));
+        self.moves.counts_before.push((state.partition_epoch, count));
         self.moves.has_moved = true;
         let replicas = self.names(state.replicas);
         scene.note(&mut self.notes, Noted::Reassigned { replicas });
@@ -82,8 +85,12 @@ impl Partition {
         (fewest.min(count), most.max(count))
     }
 
-    /// The leader acts on the state with this epoch.
-    pub(super) fn adopt_replicas(&mut self, epoch: PartitionEpoch) {
+    /// A leader acts on the state with this epoch.
+    pub(super) fn adopt_replicas(&mut self, scene: &Scene<'_>, slot: usize, epoch: PartitionEpoch) {
+        let earlier = self.moves.counts_before.iter().find(|(changed, _)| epoch < *changed);
+        let current = self.state.as_ref().map_or(u32::MAX, |state| state.replicas.len());
+        let count = earlier.map_or(current, |(_, count)| *count);
+        self.replicas[slot].replica_counts.push((scene.at.step, count));
         if self.state.as_ref().is_some_and(|state| state.partition_epoch == epoch) {
             self.moves.earlier_counts = None;
         }

@@ -32,6 +32,8 @@ pub(crate) struct Replica {
     pub is_removed: bool,
     /// When its broker last deleted it.
     pub removed_at: Option<SimTime>,
+    /// Each step in which it adopted a state as the leader, and the number of replicas in that state.
+    pub(super) replica_counts: Vec<(u64, u32)>,
     /// The offsets that it copied only after compaction had removed their producer's batches.
     pub(super) gaps: Vec<Range<Offset>>,
     /// The size of its active segment and the timestamp of its first batch; unknown after a truncation or restart.
@@ -46,6 +48,24 @@ impl Replica {
             active: Some((0, None)),
             ..Replica::default()
         }
+    }
+
+    /// How many replicas it knew of as the leader at that moment. That caps the `min.insync.replicas` that it enforces.
+    pub fn known_replicas(&self, at: At) -> u32 {
+        let adopted = self.replica_counts.iter().rfind(|(step, _)| *step <= at.step);
+        adopted.map_or(u32::MAX, |(_, count)| *count)
+    }
+
+    /// The fewest replicas that it has known of as the leader from that moment on.
+    pub fn fewest_known_replicas(&self, since: At) -> u32 {
+        let later = self
+            .replica_counts
+            .iter()
+            .rev()
+            .take_while(|(step, _)| *step > since.step);
+        later
+            .map(|(_, count)| *count)
+            .fold(self.known_replicas(since), u32::min)
     }
 
     /// A lower bound for its high watermark at that time; zero before its current run.

@@ -93,7 +93,8 @@ impl Reach {
     fn of(scene: &Scene<'_>, leader: ReplicaRef<'_>) -> Option<Reach> {
         let (partition, log) = (leader.partition, &leader.mirror);
         let leading = leader.leading.as_ref()?;
-        if leading.isr.len() < partition.sufficient_isr() || log.offline {
+        let sufficient = partition.promise.highest_min_isr.min(leader.known_replicas(scene.at));
+        if leading.isr.len() < sufficient || log.offline {
             return None;
         }
         let own = if partition.promise.may_flush_each {
@@ -193,8 +194,10 @@ fn sample(scene: &mut Scene<'_>, leader: ReplicaRef<'_>, leading: &Leading, befo
                 "proposed ISR [{isr}] at {at} and has had no response, although a controller is active");
         }
     }
-    // A leader that had a proposal in flight leaves the ISR alone until its next check.
-    let may_propose = is_current && leading.proposal.is_none() && elapsed(leading.rejected) >= budget / 3;
+    // A leader that had a proposal in flight leaves the ISR alone until its next check. That proposal may have added a
+    // follower that lags, since the high watermark is all that one needs to join.
+    let settled = leading.rejected.max(leading.isr_since);
+    let may_propose = is_current && leading.proposal.is_none() && elapsed(settled) >= budget / 3;
     let followers = leading.isr.iter().filter(|slot| may_propose && *slot != leader.slot);
     let slowest = followers
         .filter_map(|slot| Some((leader.lag_of(scene, slot)?, slot)))

@@ -49,20 +49,19 @@ impl Rule for AcksAll {
             .high_watermark
             .min(answer.high_watermark)
             .min(partition.ledger.ever_end);
-        let min = partition.effective_min_isr();
+        let min = partition.promise.min_insync_replicas;
+        // The setting and the replicas may have changed since the append, and this may be a later retry of its batch.
+        let was_too_small = || match partition.append_of(first, scene.at) {
+            Some(append) => append.at.time >= partition.promise.since && isr < replica.fewest_known_replicas(append.at),
+            None => isr < replica.known_replicas(scene.at),
+        };
         let leads = replica.leading.is_some() || partition.deleted.is_some();
         let shape = match answer.error {
             ErrorCode::None if !leads => "acks=all was answered by a replica that does not lead",
             ErrorCode::None if last >= committed => "acks=all was answered before the record was committed",
             ErrorCode::RequestTimedOut if last < committed && leads => "a committed record was answered as timed out",
             ErrorCode::NotEnoughReplicas => "a refused record was appended",
-            _ if isr < min
-                && partition
-                    .append_of(first, scene.at)
-                    .is_none_or(|append| append.at.time >= partition.promise.since) =>
-            {
-                "acks=all was accepted under min.insync.replicas"
-            }
+            _ if isr < min && was_too_small() => "acks=all was accepted under min.insync.replicas",
             _ => return,
         };
         let (error, offsets) = (words::error_name(answer.error), words::offsets(first, last));

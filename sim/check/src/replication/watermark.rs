@@ -67,7 +67,10 @@ fn check_committed(scene: &mut Scene<'_>, replica: ReplicaRef<'_>, committed: Of
 
 fn check_advance(scene: &mut Scene<'_>, leader: ReplicaRef<'_>, leading: &Leading) {
     let (partition, epoch, to) = (leader.partition, leader.epoch, leader.high_watermark);
-    let min = partition.effective_min_isr();
+    let min = partition
+        .promise
+        .min_insync_replicas
+        .min(leader.known_replicas(scene.at));
     if leading.isr.len() < min {
         violation!(scene, leader, Check::R6 => "a high watermark advanced under min.insync.replicas",
             "committed up to offset {to} with ISR [{}] and min.insync.replicas={min}", partition.names(leading.isr));

@@ -1,11 +1,11 @@
 //! Partitions that move: when replicas may be dropped, and who answers for committed records afterwards.
 
-use broker_core::protocol::Request;
-use broker_core::types::NodeId;
+use broker_core::protocol::{ErrorCode, Request, Response};
+use broker_core::types::{NodeId, Offset};
 
 use super::altered::Altered;
 use super::omissions::assert_found;
-use super::script::PLAIN;
+use super::script::{Contract, PLAIN};
 use super::{Story, check_stories};
 
 /// Record `a` is committed on brokers 1 to 3, and broker 4 is about to take the place of broker 3.
@@ -139,4 +139,80 @@ faults = [{ at = "3s", reassign = { partitions = [{ topic = "orders", partition 
         }
     });
     assert_found(scenario, &[(wider, "reported as started")]);
+}
+
+#[test]
+fn an_append_is_held_to_the_replicas_that_its_leader_knew() {
+    let (append, grow) = ("1 appends a", "isr 1,2,3 replicas 1,2,3,4 adding 4\n1 adopts 1,2,3");
+    for (name, first, second, finds) in [
+        ("before the move", append, grow, ""),
+        ("during it", grow, append, "R13"),
+    ] {
+        let script = format!(
+            "send a
+            {first}
+            {second}
+            4 follows
+            2 copies\n3 copies\n4 copies
+            2 fetches\n3 fetches\n4 fetches
+            1 proposes 1,2,3,4
+            isr 1,2,3,4
+            1 adopts 1,2,3,4
+            1 hw 1
+            1 answers all 0-0 isr 3
+            ok a@0
+            unsettled
+            cut off"
+        );
+        let contract = Contract {
+            min_insync_replicas: 4,
+            ..PLAIN
+        };
+        check_stories(&[Story {
+            name,
+            contract,
+            script: &script,
+            finds,
+        }]);
+    }
+}
+
+#[test]
+fn a_retry_is_held_to_the_replicas_that_are_left() {
+    let retried = |name, state, finds| {
+        let script = format!("send a\ncommit a\n{state}\n1 leads\n1 answers all 0-0 isr 1\nok a@0\nunsettled\ncut off");
+        check_stories(&[Story {
+            name,
+            contract: PLAIN,
+            script: &script,
+            finds,
+        }]);
+    };
+    retried("one replica", "elect 1 isr 1 replicas 1", "");
+    retried("two replicas", "elect 1 isr 1,2 replicas 1,2", "R13");
+}
+
+/// Broker 1 hears of the move, which raises its minimum to two, but not that broker 2 has become the only replica.
+const DEPOSED: &str = r#"duration = "8s"
+cluster = { brokers = 1, spare_brokers = 1, dedicated_controllers = 1 }
+topics = [{ name = "orders", replication_factor = 1, config = { "min.insync.replicas" = 2 } }]
+producers = [{ name = "shop", topic = "orders", rate = 20 }]
+faults = [
+  { at = "100ms", add_brokers = 1 },
+  { at = "2s", for = "2s", hold = { from = "broker 2", to = "broker 1", api = "Fetch" } },
+  { at = "3s", reassign = { partitions = [{ topic = "orders", partition = 0, replicas = [2] }] } },
+  { at = "3500ms", for = "4s", drop = { from = "controller 1", to = "broker 1", api = "Fetch", response = true } },
+]
+"#;
+
+#[test]
+fn a_deposed_leader_may_refuse_writes_that_its_successor_must_accept() {
+    let successor_refuses = Altered::Responses(|response| {
+        if let Response::Produce(body) = response
+            && body.partitions[0].base_offset > Some(Offset(100))
+        {
+            body.partitions[0].error = ErrorCode::NotEnoughReplicas;
+        }
+    });
+    assert_found(DEPOSED, &[(successor_refuses, "the ISR is large enough")]);
 }

@@ -186,7 +186,8 @@ impl Answer<'_> {
     fn check_error(&self, scene: &mut Scene<'_>, epoch: Option<LeaderEpoch>, error: ErrorCode) {
         use ErrorCode as E;
         let (exchange, partition, replica, leading) = (self.exchange, self.partition, self.replica, self.leading);
-        let has_enough = leading.isr.len() >= partition.sufficient_isr() && leading.isr_since < exchange.sent;
+        let sufficient = partition.promise.highest_min_isr.min(replica.known_replicas(scene.at));
+        let has_enough = leading.isr.len() >= sufficient && leading.isr_since < exchange.sent;
         let (promise, asked) = (&partition.promise, &exchange.asked);
         let fits = matches!(asked, Asked::Produce { largest_batch, .. } if *largest_batch <= u64::from(promise.max_message_bytes));
         let is_transactional = matches!(
