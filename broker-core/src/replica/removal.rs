@@ -25,6 +25,51 @@ impl Replicas {
         self.delete_found(ctx, id);
         self.answer_deletions(ctx);
         self.correct_checkpoint(ctx.now);
+        // A broker without partitions has no timer for that.
+        if self.partitions.is_empty() {
+            self.write_checkpoint(ctx);
+        }
         self.settle(ctx);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+
+    use super::*;
+    use crate::config::{BrokerConfig, Quirks, TopicConfig};
+    use crate::disk::{DiskOp, FileName};
+    use crate::machine::{Instant, Now, Outbox, Output};
+    use crate::random::Random;
+    use crate::replica::PartitionState;
+    use crate::sorted::SortedMap;
+    use crate::types::{LeaderEpoch, NodeId, PartitionEpoch, TopicId};
+
+    #[test]
+    fn removing_the_last_replica_empties_the_checkpoint() {
+        let (now, broker, id) = (Instant(0), NodeId(1), TopicPartition::new(TopicId(100), 0));
+        let (mut rng, mut out) = (Random::new(1, "removal"), Outbox::default());
+        let (config, quirks) = (BrokerConfig::default(), Quirks::default());
+        let mut replicas = Replicas::new(now, &mut rng, broker, &config, quirks, SortedMap::new(), &Bytes::new());
+        let state = PartitionState {
+            replicas: [broker].into(),
+            isr: [broker].into(),
+            leader: Some(broker),
+            leader_epoch: LeaderEpoch(0),
+            partition_epoch: PartitionEpoch(0),
+        };
+        let ctx = &mut Context::new(Now::at(now), &mut rng, &mut out);
+        replicas.apply(ctx, id, &TopicConfig::default(), state);
+        replicas.remove(ctx, id);
+
+        let written = core::iter::from_fn(|| out.poll()).find_map(|output| match output {
+            Output::Disk {
+                what: DiskOp::Replace { file, bytes },
+                ..
+            } => (file == FileName::HighWatermarkCheckpoint).then_some(bytes),
+            _ => None,
+        });
+        assert_eq!(written, Some(Bytes::new()));
     }
 }
