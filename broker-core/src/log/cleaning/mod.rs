@@ -350,11 +350,7 @@ impl Pass {
             Some(group) if group.end == next.base_offset && group.size + next.size <= log.config.segment_bytes => {
                 group.join(next);
             }
-            group => {
-                self.full = group
-                    .replace(next)
-                    .filter(|group| group.is_changed && log.has_all(group))
-            }
+            group => self.full = group.replace(next).filter(|group| group.is_changed),
         }
         Ok(())
     }

@@ -38,6 +38,11 @@ fn keyed_at(keys: &str, timestamp: i64) -> RecordBatch {
 impl Rig {
     /// The next step of a pass; false when it is over. A replacement ends only if it may `finish`.
     pub(super) fn clean_once(&mut self, pass: &mut Pass, finish: bool) -> bool {
+        self.clean_once_while(pass, finish, |_| {})
+    }
+
+    /// The same, and `reading` happens before the result of a read arrives.
+    fn clean_once_while(&mut self, pass: &mut Pass, finish: bool, reading: impl FnOnce(&mut Rig)) -> bool {
         match self.call(|log, ctx| pass.next(ctx, log)) {
             Next::Nothing => return false,
             Next::Replace(_) if finish => self.answer_all(),
@@ -46,6 +51,7 @@ impl Rig {
                 let file = self.disk.file(read.file).expect("it is there");
                 let data = DiskReply::Data(file.content.clone().into());
                 let batches = self.log.read_done(&read, &Ok(data)).expect("it is intact");
+                reading(self);
                 let taken = pass.on_read(self.wall, &self.log, batches, Codecs::NONE);
                 taken.expect("it is well formed");
             }
@@ -380,7 +386,7 @@ fn producers_are_known_when_newer_batches_are_cut() {
 
 #[test]
 fn a_segment_that_is_deleted_during_a_pass_leaves_no_other_unclean() {
-    for steps in 0..11 {
+    for (steps, is_reading) in (0..11).flat_map(|steps| [(steps, false), (steps, true)]) {
         let mut rig = Rig::new(LogConfig {
             segment_bytes: 4 * keyed("a").size(),
             ..COMPACTED
@@ -395,11 +401,17 @@ fn a_segment_that_is_deleted_during_a_pass_leaves_no_other_unclean() {
         for _ in 0..steps {
             rig.clean_once(&mut pass, true);
         }
-        rig.call(|log, ctx| {
-            log.raise_start(ctx, Offset(4), end, crate::trace::StartCause::Age);
-            log.delete_old_segments(ctx, end, crate::trace::ReplicaRole::Leader)
-        });
-        rig.answer_all();
+        let delete = |rig: &mut Rig| {
+            rig.call(|log, ctx| {
+                log.raise_start(ctx, Offset(4), end, StartCause::Age);
+                log.delete_old_segments(ctx, end, ReplicaRole::Leader)
+            });
+            rig.answer_all();
+        };
+        match is_reading {
+            true => assert!(rig.clean_once_while(&mut pass, true, delete)),
+            false => delete(&mut rig),
+        }
         while rig.clean_once(&mut pass, true) {}
         assert_eq!(rig.offsets(), Vec::from_iter(16..24), "after {steps} steps");
     }
