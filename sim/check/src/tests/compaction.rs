@@ -161,3 +161,29 @@ fn the_cleaner_has_time_for_what_retention_leaves() {
         }]);
     }
 }
+
+#[test]
+fn only_a_damaged_closed_segment_makes_its_log_uncleanable() {
+    for (damage, finds) in [("damage 1 2", ""), ("damage 1 4", "L10"), ("damage 2 2", "L10")] {
+        let cleaned = "2 cleaned 4\n3 cleaned 4\npoll a@0 A@1 b@2 c-@3 B@4";
+        check_stories(&[Story {
+            name: damage,
+            contract: COMPACTED,
+            script: &format!("{FOUR}\nsend B\ncommit B\nok B@4\n{cleaned}\n{damage}\nwait 60\n1 flushes"),
+            finds,
+        }]);
+    }
+}
+
+#[test]
+fn a_follower_that_lags_owes_a_pass_from_when_it_closes_its_segment() {
+    let lags = "wait 2\n3 hw 4\nisr 1,2\n1 adopts 1,2\nsend B\ncommit B\nok B@4\n1 cleaned 4\n2 cleaned 4\nwait 60";
+    for (wait, finds) in [(0, ""), (60, "L10")] {
+        check_stories(&[Story {
+            name: "broker 3 catches up",
+            contract: COMPACTED,
+            script: &format!("{FOUR}\n{lags}\n3 rolls\n3 copies\n3 hw 5\nwait {wait}\npoll a@0 A@1 b@2 c-@3 B@4"),
+            finds,
+        }]);
+    }
+}
