@@ -151,8 +151,8 @@ fn check_dirty(scene: &mut Scene<'_>, replica: ReplicaRef<'_>, budget: Duration)
     if log.damaged.iter().any(|damaged| *damaged < log.closed_end(log.end())) {
         return;
     }
-    // Retention may just have deleted all that the cleaner had gone over. A follower that lags closes a segment only when
-    // it gets the batch after it.
+    // Retention may just have deleted all that the cleaner had gone over. A follower that lags closes a segment only
+    // when it gets the batch after it.
     let is_due = log.start < closed && log.start_raised < since && replica.high_watermark_at(since) > closed;
     // After the first pass the cleaner waits for the dirty ratio, but at most for `max.compaction.lag.ms`.
     let oldest = scene.earliest_wall(replica.node, since) + CLOCKS;
