@@ -65,7 +65,7 @@ impl ClockKind {
     /// A bit for each id of a wall clock: `CLOCK_REALTIME`, its coarse and alarm forms, and `CLOCK_TAI`.
     pub const WALL_IDS: u32 = 1 | 1 << 5 | 1 << 8 | 1 << 11;
 
-    pub fn from_id(id: u64) -> ClockKind {
+    pub fn from_id(id: i32) -> ClockKind {
         match ClockKind::WALL_IDS.checked_shr(id as u32) {
             Some(bits) if bits & 1 == 1 => ClockKind::Wall,
             _ => ClockKind::Monotonic,

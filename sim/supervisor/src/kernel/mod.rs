@@ -3,6 +3,7 @@
 pub mod cpu;
 pub mod filter;
 pub mod launcher;
+pub mod pointer;
 pub mod procfs;
 pub mod sys;
 pub mod tracee;

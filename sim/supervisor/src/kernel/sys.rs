@@ -88,17 +88,64 @@ pub fn wait_any() -> Result<(pid_t, c_int)> {
     check(tid.into()).map(|_| (tid, status))
 }
 
+/// A type that can be copied from and to another process.
+///
+/// # Safety
+/// Any bytes must be a valid value of the type.
+pub unsafe trait Plain: Copy {
+    fn zeroed() -> Self {
+        // SAFETY: the trait promises that zeros are valid.
+        unsafe { core::mem::zeroed() }
+    }
+}
+
+macro_rules! plain {
+    ($($name:ty),+ $(,)?) => {
+        // SAFETY: the listed types consist of integers and raw pointers.
+        $(unsafe impl Plain for $name {})+
+    };
+}
+
+plain! {
+    u8, u16, i32, u32, u64,
+    libc::timespec, libc::timeval, libc::sigevent, libc::pollfd, libc::rusage, libc::tms, libc::sysinfo, libc::utsname,
+    libc::stat, rustix::fs::Statx, ChildInfo,
+    libc::iovec, libc::msghdr, libc::mmsghdr, libc::sockaddr_in, libc::linger,
+}
+
+/// The beginning of the `siginfo_t` that `waitid` fills.
+#[derive(Clone, Copy)]
+#[repr(C)]
+pub struct ChildInfo {
+    _header: [c_int; 4],
+    pub pid: pid_t,
+}
+
+/// An `itimerspec` or an `itimerval`.
+#[derive(Clone, Copy)]
+#[repr(C)]
+pub struct TimerSetting<T> {
+    pub interval: T,
+    pub value: T,
+}
+
+// SAFETY: both fields are plain.
+unsafe impl<T: Plain> Plain for TimerSetting<T> {}
+
+// SAFETY: an array consists of its elements.
+unsafe impl<T: Plain, const N: usize> Plain for [T; N] {}
+
 /// Returns how many bytes were read, which is less than asked for at the end of a mapping.
-pub fn read_memory(tid: pid_t, address: u64, buffer: &mut [u8]) -> Result<usize> {
-    let (local, remote) = vectors(buffer.as_mut_ptr(), address, buffer.len());
-    // SAFETY: `local` is the buffer.
+pub fn read_memory<T: Plain>(tid: pid_t, address: u64, buffer: &mut [T]) -> Result<usize> {
+    let (local, remote) = vectors(buffer.as_mut_ptr().cast(), address, size_of_val(buffer));
+    // SAFETY: `local` is the buffer, in which any bytes are valid.
     let count = unsafe { libc::process_vm_readv(tid, &raw const local, 1, &raw const remote, 1, 0) };
     check(count as c_long).map(|count| count as usize)
 }
 
-pub fn write_memory(tid: pid_t, address: u64, bytes: &[u8]) -> Result<usize> {
-    let (local, remote) = vectors(bytes.as_ptr().cast_mut(), address, bytes.len());
-    // SAFETY: `local` is the bytes, which are only read.
+pub fn write_memory<T: Plain>(tid: pid_t, address: u64, values: &[T]) -> Result<usize> {
+    let (local, remote) = vectors(values.as_ptr().cast_mut().cast(), address, size_of_val(values));
+    // SAFETY: `local` is the values, which are only read.
     let count = unsafe { libc::process_vm_writev(tid, &raw const local, 1, &raw const remote, 1, 0) };
     check(count as c_long).map(|count| count as usize)
 }

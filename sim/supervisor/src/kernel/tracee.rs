@@ -10,6 +10,7 @@ use std::process::ExitStatus;
 use libc::pid_t;
 use rustix::io::{Errno, Result};
 
+use super::pointer::Ptr;
 use super::sys::{self, Registers, Request};
 
 /// A traced thread, by the id that it has for the supervisor.
@@ -164,35 +165,22 @@ impl Tracee {
     }
 
     pub fn read(self, address: u64, length: usize) -> Result<Vec<u8>> {
-        let mut bytes = vec![0; length];
-        self.read_into(address, &mut bytes)?;
-        Ok(bytes)
-    }
-
-    pub fn read_into(self, address: u64, buffer: &mut [u8]) -> Result<()> {
-        match sys::read_memory(self.0, address, buffer)? == buffer.len() {
-            true => Ok(()),
-            false => Err(Errno::FAULT),
-        }
+        Ptr::new(address).read_many(self, length)
     }
 
     pub fn read_words<const N: usize>(self, address: u64) -> Result<[u64; N]> {
-        let mut words = [[0; 8]; N];
-        self.read_into(address, words.as_flattened_mut())?;
-        Ok(words.map(u64::from_le_bytes))
+        Ptr::new(address).read(self)
     }
 
     pub fn read_u32(self, address: u64) -> Result<u32> {
-        let mut bytes = [0; 4];
-        self.read_into(address, &mut bytes)?;
-        Ok(u32::from_le_bytes(bytes))
+        Ptr::new(address).read(self)
     }
 
-    pub fn read_path(self, address: u64) -> Result<PathBuf> {
+    pub fn read_path(self, path: Ptr<u8>) -> Result<PathBuf> {
         // Most paths are short, and the page after one may not be mapped.
         for length in [256, libc::PATH_MAX as usize] {
             let mut bytes = vec![0; length];
-            let count = sys::read_memory(self.0, address, &mut bytes)?;
+            let count = sys::read_memory(self.0, path.address(), &mut bytes)?;
             if let Some(end) = bytes[..count].iter().position(|byte| *byte == 0) {
                 bytes.truncate(end);
                 return Ok(OsString::from_vec(bytes).into());
@@ -202,23 +190,11 @@ impl Tracee {
     }
 
     pub fn write(self, address: u64, bytes: &[u8]) -> Result<()> {
-        match sys::write_memory(self.0, address, bytes)? == bytes.len() {
-            true => Ok(()),
-            false => Err(Errno::FAULT),
-        }
+        Ptr::new(address).write_many(self, bytes)
     }
 
     pub fn write_words(self, address: u64, words: &[u64]) -> Result<()> {
-        let bytes: Vec<u8> = words.iter().flat_map(|word| word.to_le_bytes()).collect();
-        self.write(address, &bytes)
-    }
-
-    /// Writes a result for which the caller may have given a null pointer.
-    pub fn write_optional(self, address: u64, words: &[u64]) -> Result<()> {
-        match address {
-            0 => Ok(()),
-            _ => self.write_words(address, words),
-        }
+        Ptr::new(address).write_many(self, words)
     }
 }
 

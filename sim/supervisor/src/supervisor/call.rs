@@ -3,10 +3,12 @@
 use std::os::fd::OwnedFd;
 
 use rustix::event::PollFlags;
-use rustix::io::{Errno, Result};
+use rustix::io::Result;
 
 use super::ProgramId;
-use crate::clock::{Deadline, MICROSECOND, Nanos, SECOND};
+use super::arguments::Time;
+use crate::clock::{Deadline, Nanos};
+use crate::kernel::pointer::Ptr;
 use crate::kernel::sys::Registers;
 use crate::kernel::tracee::{Tracee, arguments};
 use crate::scheduler::ThreadId;
@@ -32,6 +34,10 @@ pub(super) struct Call {
     pub wait: Option<Wait>,
     /// The bytes that have been transferred, or the attempts that have failed.
     pub progress: usize,
+    /// The bytes that have been transferred so far.
+    pub transferred: usize,
+    /// How often the call has been tried and would have blocked.
+    pub attempts: usize,
     /// It only touches files. Such calls take no time and never switch threads, so caches on disk do not change a run.
     pub is_local: bool,
     /// It has been counted and charged.
@@ -88,27 +94,6 @@ impl Wait {
     }
 }
 
-/// The two forms in which calls give a time: seconds and a fraction.
-#[derive(Clone, Copy)]
-pub(super) enum TimeUnit {
-    Timespec = 1,
-    Timeval = MICROSECOND as isize,
-}
-
-impl TimeUnit {
-    pub fn decode(self, [seconds, fraction]: [u64; 2]) -> Result<Nanos> {
-        let is_valid = seconds as i64 >= 0 && fraction as i64 >= 0 && (fraction < SECOND || self as u64 > 1);
-        let nanos = seconds
-            .saturating_mul(SECOND)
-            .saturating_add(fraction.saturating_mul(self as u64));
-        is_valid.then_some(nanos).ok_or(Errno::INVAL)
-    }
-
-    pub fn encode(self, time: Nanos) -> [u64; 2] {
-        [time / SECOND, time % SECOND / self as u64]
-    }
-}
-
 impl Call {
     pub fn new(caller: Caller, registers: Registers) -> Call {
         Call {
@@ -118,6 +103,8 @@ impl Call {
             registers,
             wait: None,
             progress: 0,
+            transferred: 0,
+            attempts: 0,
             is_local: false,
             is_counted: false,
             was_deferred: false,
@@ -134,17 +121,8 @@ impl Call {
     }
 
     /// The time that an argument points to; `None` for a null pointer.
-    pub fn time(&self, index: usize, unit: TimeUnit) -> Result<Option<Nanos>> {
-        match self.args[index] {
-            0 => Ok(None),
-            address => unit.decode(self.tracee().read_words(address)?).map(Some),
-        }
-    }
-
-    /// The set of signals at an address; `None` for a null pointer.
-    pub fn signal_set(&self, address: u64) -> Result<Option<u64>> {
-        let set = (address != 0).then(|| self.tracee().read_words(address));
-        Ok(set.transpose()?.map(|[set]| set))
+    pub fn time(&self, time: Ptr<impl Time>) -> Result<Option<Nanos>> {
+        time.read_optional(self.tracee())?.map(Time::to_nanos).transpose()
     }
 
     /// The arguments with one replaced.

@@ -2,7 +2,7 @@
 //!
 //! A death is complete, with every descriptor closed, before anything else runs.
 
-use std::os::fd::OwnedFd;
+use std::os::fd::{OwnedFd, RawFd};
 
 use rand_chacha::ChaCha8Rng;
 use rand_core::Rng;
@@ -107,7 +107,12 @@ impl Supervisor {
         self.processes.get_mut(&id).expect("the process is alive")
     }
 
-    /// A copy of a thread's descriptor.
+    /// A copy of one of the caller's descriptors.
+    pub(super) fn descriptor(&self, call: &Call, fd: RawFd) -> Result<OwnedFd> {
+        self.borrow(call.caller.process, fd as u64)
+    }
+
+    /// A copy of a process's descriptor.
     pub(super) fn borrow(&self, process: ThreadId, fd: u64) -> Result<OwnedFd> {
         let pidfd = self.processes.get(&process).and_then(|process| process.pidfd.as_ref());
         match pidfd_getfd(pidfd.ok_or(Errno::SRCH)?, fd as i32, PidfdGetfdFlags::empty()) {

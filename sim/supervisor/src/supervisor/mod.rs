@@ -1,5 +1,6 @@
 //! The supervisor and its loop: run the threads that are due, look at their descriptors, and jump to the next deadline.
 
+mod arguments;
 mod call;
 mod calls;
 mod lifecycle;

@@ -90,8 +90,8 @@ impl Supervisor {
         if call.number != libc::SYS_poll {
             self.thread(thread).empty_polls = 0;
         }
-        let (name, handler) = calls::lookup(call.number);
-        let step = handler(self, &mut call).unwrap_or_else(|error| Step::Return(-error.raw_os_error() as u64));
+        let name = calls::name(call.number);
+        let step = calls::handle(self, &mut call).unwrap_or_else(|error| Step::Return(-error.raw_os_error() as u64));
         if !call.is_local && !std::mem::replace(&mut call.is_counted, true) {
             self.journal.call(self.now, thread, name, calls::size(&call));
             if step != Step::Gone {

@@ -1,20 +1,23 @@
 //! Files stay real, except for their times, their locks, and those that tell the state of the host.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::os::fd::RawFd;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use rustix::fs::{FileType, OFlags, Stat, fcntl_getfl, fcntl_setfl, fstat, makedev};
+use rustix::fs::{FileType, OFlags, Stat, Statx, fcntl_getfl, fcntl_setfl, fstat, makedev};
 use rustix::io::{Errno, Result};
 
 use super::{host, transfers};
 use crate::clock::{ClockKind, Nanos, SECOND};
+use crate::kernel::pointer::Ptr;
 use crate::kernel::procfs;
 use crate::kernel::vdso::SCRATCH_ADDRESS;
 use crate::supervisor::Supervisor;
-use crate::supervisor::call::{Call, Step, TimeUnit};
+use crate::supervisor::arguments::Slot;
+use crate::supervisor::call::{Call, Step};
 
 /// The file in the trial's folder that holds a substitute's contents while it is opened.
 const SUBSTITUTE: &str = ".substitute";
@@ -60,26 +63,32 @@ impl Supervisor {
     }
 }
 
-pub(super) fn open(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step> {
+/// `open` and `openat`, or `creat` if there are no flags.
+pub(super) fn open(
+    supervisor: &mut Supervisor,
+    call: &mut Call,
+    directory: RawFd,
+    path_slot: Slot<Ptr<u8>>,
+    flags_slot: Option<Slot<i32>>,
+) -> Result<Step> {
     call.is_local = true;
-    let (directory, path_index, flags) = match call.number {
-        libc::SYS_openat => (call.int(0), 1, call.int(2)),
-        libc::SYS_open => (libc::AT_FDCWD, 0, call.int(1)),
-        _ => (libc::AT_FDCWD, 0, libc::O_CREAT | libc::O_WRONLY),
-    };
+    let flags = flags_slot.map_or(libc::O_CREAT | libc::O_WRONLY | libc::O_TRUNC, |slot| slot.value);
     let tracee = call.tracee();
-    let Some(path) = procfs::absolute(tracee, directory, &tracee.read_path(call.args[path_index])?) else {
+    let Some(path) = procfs::absolute(tracee, directory, &tracee.read_path(path_slot.value)?) else {
         return Ok(Step::Pass);
     };
     if let Some(contents) = host::substitute(supervisor, call, &path) {
-        return open_substitute(supervisor, call, path_index, &contents.ok_or(Errno::NOENT)?);
+        return open_substitute(supervisor, call, path_slot, &contents.ok_or(Errno::NOENT)?);
     }
     if flags & (libc::O_DIRECTORY | libc::O_PATH) != 0 {
         return Ok(Step::Pass);
     }
     let kind = rustix::fs::stat(procfs::from_outside(tracee, &path)).map(|file| FileType::from_raw_mode(file.st_mode));
-    if kind == Ok(FileType::Fifo) && flags & libc::O_NONBLOCK == 0 && call.number != libc::SYS_creat {
-        return open_fifo(supervisor, call, path_index + 1);
+    if kind == Ok(FileType::Fifo)
+        && flags & libc::O_NONBLOCK == 0
+        && let Some(flags) = flags_slot
+    {
+        return open_fifo(supervisor, call, flags);
     }
     if flags & (libc::O_ACCMODE | libc::O_CREAT) == libc::O_RDONLY {
         if kind == Ok(FileType::RegularFile) {
@@ -95,27 +104,24 @@ pub(super) fn open(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step>
     Ok(Step::Return(fd))
 }
 
-fn open_substitute(supervisor: &mut Supervisor, call: &Call, path_index: usize, contents: &str) -> Result<Step> {
+fn open_substitute(supervisor: &mut Supervisor, call: &Call, path_slot: Slot<Ptr<u8>>, contents: &str) -> Result<Step> {
     let file = supervisor.folder.join(SUBSTITUTE);
     fs::write(&file, contents).map_err(|_| Errno::IO)?;
     let path = supervisor.launcher.folder.join(SUBSTITUTE);
     call.tracee()
         .write(SCRATCH_ADDRESS, &[path.as_os_str().as_bytes(), &[0]].concat())?;
-    let opened = supervisor.make(call, call.args_with(path_index, SCRATCH_ADDRESS));
+    let opened = supervisor.make(call, path_slot.replace(call.args, Ptr::new(SCRATCH_ADDRESS)));
     let _ = fs::remove_file(file);
     opened.map(Step::Return)
 }
 
 /// A reader does not wait here for a writer, but in its first read.
-fn open_fifo(supervisor: &mut Supervisor, call: &mut Call, flags_index: usize) -> Result<Step> {
+fn open_fifo(supervisor: &mut Supervisor, call: &mut Call, flags: Slot<i32>) -> Result<Step> {
     call.is_local = false;
     if supervisor.is_interrupted(call) {
         return Ok(Step::Pass);
     }
-    match supervisor.make(
-        call,
-        call.args_with(flags_index, call.args[flags_index] | libc::O_NONBLOCK as u64),
-    ) {
+    match supervisor.make(call, flags.replace(call.args, flags.value | libc::O_NONBLOCK)) {
         Err(Errno::NXIO) => transfers::retry(supervisor, call),
         opened => {
             let copy = supervisor.borrow(call.caller.process, opened?)?;
@@ -127,56 +133,72 @@ fn open_fifo(supervisor: &mut Supervisor, call: &mut Call, flags_index: usize) -
 
 /// Replaces the times that lie within the trial. The time of access, which earlier runs change, is that of
 /// modification.
-pub(super) fn stat(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step> {
+pub(super) fn stat(supervisor: &mut Supervisor, call: &mut Call, result: Ptr<libc::stat>) -> Result<Step> {
     call.is_local = true;
-    let (tracee, result) = (call.tracee(), supervisor.make(call, call.args)?);
-    let address = call.args[match call.number {
-        libc::SYS_statx => 4,
-        libc::SYS_newfstatat => 2,
-        _ => 1,
-    }];
-    // Both structs begin with 18 words, in which each time takes two.
-    let mut words: [u64; 18] = tracee.read_words(address)?;
-    let (file, accessed, modified, others) = match call.number {
-        libc::SYS_statx => (
-            (makedev(words[17] as u32, (words[17] >> 32) as u32), words[4]),
-            8,
-            14,
-            &[10, 12][..],
-        ),
-        _ => ((words[0], words[1]), 9, 11, &[13][..]),
-    };
-    let is_regular = match call.number {
-        libc::SYS_statx => words[3] >> 32,
-        _ => words[3],
-    } as u32
-        & libc::S_IFMT
-        == libc::S_IFREG;
-    // A folder may have the inode of a file that was removed.
-    let changed = supervisor.files.changed.get(&file).copied().filter(|_| is_regular);
-    let changed = changed.unwrap_or_else(|| supervisor.programs[call.caller.program.0].started);
-    for &index in others.iter().chain([&modified]) {
-        let real = TimeUnit::Timespec.decode([words[index], words[index + 1]]);
-        if real.is_ok_and(|real| real >= supervisor.files.started) {
-            words[index..index + 2].copy_from_slice(&TimeUnit::Timespec.encode(changed));
-        }
-    }
-    words.copy_within(modified..modified + 2, accessed);
-    tracee.write_words(address, &words)?;
-    Ok(Step::Return(result))
+    supervisor.make(call, call.args)?;
+    let mut file = result.read(call.tracee())?;
+    let shown = |time| shown_time(supervisor, call, (file.st_dev, file.st_ino), file.st_mode, time);
+    (file.st_mtime, file.st_mtime_nsec) = shown((file.st_mtime, file.st_mtime_nsec));
+    (file.st_ctime, file.st_ctime_nsec) = shown((file.st_ctime, file.st_ctime_nsec));
+    file.st_atime = file.st_mtime;
+    file.st_atime_nsec = file.st_mtime_nsec;
+    result.write(call.tracee(), &file).map(|()| Step::Made)
 }
 
-/// `flock` and `F_SETLKW`, in their forms that do not wait.
-pub(super) fn lock(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step> {
+pub(super) fn statx(supervisor: &mut Supervisor, call: &mut Call, result: Ptr<Statx>) -> Result<Step> {
+    call.is_local = true;
+    supervisor.make(call, call.args)?;
+    let mut file = result.read(call.tracee())?;
+    let id = (makedev(file.stx_dev_major, file.stx_dev_minor), file.stx_ino);
+    for time in [&mut file.stx_btime, &mut file.stx_ctime, &mut file.stx_mtime] {
+        let (seconds, nanoseconds) = shown_time(
+            supervisor,
+            call,
+            id,
+            file.stx_mode.into(),
+            (time.tv_sec, time.tv_nsec.into()),
+        );
+        time.tv_sec = seconds;
+        time.tv_nsec = nanoseconds as u32;
+    }
+    file.stx_atime = file.stx_mtime;
+    result.write(call.tracee(), &file).map(|()| Step::Made)
+}
+
+fn shown_time(supervisor: &Supervisor, call: &Call, file: (u64, u64), mode: u32, real: (i64, i64)) -> (i64, i64) {
+    let split = |time: Nanos| ((time / SECOND) as i64, (time % SECOND) as i64);
+    if real < split(supervisor.files.started) {
+        return real;
+    }
+    // A folder may have the inode of a file that was removed.
+    let changed = supervisor
+        .files
+        .changed
+        .get(&file)
+        .filter(|_| mode & libc::S_IFMT == libc::S_IFREG);
+    split(*changed.unwrap_or(&supervisor.programs[call.caller.program.0].started))
+}
+
+pub(super) fn lock_file(supervisor: &mut Supervisor, call: &mut Call, operation: Slot<i32>) -> Result<Step> {
+    let args = operation.replace(call.args, operation.value | libc::LOCK_NB);
+    try_lock(supervisor, call, args)
+}
+
+/// The filter traps `fcntl` only for `F_SETLKW` and `F_OFD_SETLKW`.
+pub(super) fn lock_range(supervisor: &mut Supervisor, call: &mut Call, command: Slot<i32>) -> Result<Step> {
+    let without_waiting = match command.value {
+        libc::F_SETLKW => libc::F_SETLK,
+        _ => libc::F_OFD_SETLK,
+    };
+    let args = command.replace(call.args, without_waiting);
+    try_lock(supervisor, call, args)
+}
+
+fn try_lock(supervisor: &mut Supervisor, call: &mut Call, args: [u64; 6]) -> Result<Step> {
     if supervisor.is_interrupted(call) {
         return Ok(Step::Pass);
     }
-    let command = match (call.number, call.int(1)) {
-        (libc::SYS_flock, operation) => operation | libc::LOCK_NB,
-        (_, libc::F_SETLKW) => libc::F_SETLK,
-        _ => libc::F_OFD_SETLK,
-    };
-    match supervisor.make(call, call.args_with(1, command as u64)) {
+    match supervisor.make(call, args) {
         Err(Errno::AGAIN | Errno::ACCESS) => transfers::retry(supervisor, call),
         result => result.map(Step::Return),
     }

@@ -4,53 +4,71 @@ use rustix::io::{Errno, Result};
 
 use crate::clock::{ClockKind, Deadline};
 use crate::futexes::{ANY_BITS, Key};
+use crate::kernel::pointer::Ptr;
 use crate::kernel::procfs;
 use crate::supervisor::Supervisor;
-use crate::supervisor::call::{Call, Step, TimeUnit, Wait};
+use crate::supervisor::call::{Call, Caller, Step, Wait};
 use crate::supervisor::waits::Wake;
 
-pub(super) fn futex(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step> {
+pub(super) struct Futex {
+    pub word: Ptr<i32>,
+    pub operation: i32,
+    /// What a waiter expects the word to be, or how many threads to wake.
+    pub value: i32,
+    /// For operations on two words, this is a count of threads instead.
+    pub timeout: Ptr<libc::timespec>,
+    pub second_word: Ptr<i32>,
+    /// A bit set, an expected value or an encoded operation.
+    pub extra: i32,
+}
+
+pub(super) fn futex(supervisor: &mut Supervisor, call: &mut Call, futex: Futex) -> Result<Step> {
     if call.wait.is_some() {
         return go_on_waiting(supervisor, call);
     }
-    let [address, _, _, other_count, other_address, extra] = call.args;
-    let operation = call.int(1) & libc::FUTEX_CMD_MASK;
-    let has_bits = matches!(operation, libc::FUTEX_WAIT_BITSET | libc::FUTEX_WAKE_BITSET);
-    let bits = if has_bits { extra as u32 } else { ANY_BITS };
-    let (count, other_count) = (call.int(2).max(0) as usize, other_count as u32 as usize);
-    let expect = |value: u64| match call.tracee().read_u32(address)? == value as u32 {
-        true => Ok(()),
-        false => Err(Errno::AGAIN),
+    let caller = call.caller;
+    let command = futex.operation & libc::FUTEX_CMD_MASK;
+    let has_bits = matches!(command, libc::FUTEX_WAIT_BITSET | libc::FUTEX_WAKE_BITSET);
+    let bits = if has_bits { futex.extra as u32 } else { ANY_BITS };
+    let count = futex.value.max(0) as usize;
+    let second_count = futex.timeout.address() as u32 as usize;
+    let key = |word: Ptr<i32>| key(caller, futex.operation, word.address());
+    let expect = |value| {
+        (futex.word.read(caller.tracee)? == value)
+            .then_some(())
+            .ok_or(Errno::AGAIN)
     };
-    let woken = match operation {
+    let woken = match command {
         libc::FUTEX_WAIT | libc::FUTEX_WAIT_BITSET => {
-            expect(call.args[2])?;
-            let timeout = call.time(3, TimeUnit::Timespec)?;
-            let clock = match call.int(1) & libc::FUTEX_CLOCK_REALTIME {
+            expect(futex.value)?;
+            let timeout = call.time(futex.timeout)?;
+            let clock = match futex.operation & libc::FUTEX_CLOCK_REALTIME {
                 0 => ClockKind::Monotonic,
                 _ => ClockKind::Wall,
             };
-            call.wait = Some(Wait::until(match has_bits {
-                true => timeout.map(|reading| Deadline { clock, reading }),
-                false => supervisor.deadline_after(call, timeout),
+            call.wait = Some(Wait::until(if has_bits {
+                timeout.map(|reading| Deadline { clock, reading })
+            } else {
+                supervisor.deadline_after(call, timeout)
             }));
-            supervisor.futexes.wait(call.caller.thread, key(call, address), bits);
+            supervisor.futexes.wait(caller.thread, key(futex.word), bits);
             return go_on_waiting(supervisor, call);
         }
-        libc::FUTEX_WAKE | libc::FUTEX_WAKE_BITSET => supervisor.wake_futex(key(call, address), bits, count.max(1)),
+        libc::FUTEX_WAKE | libc::FUTEX_WAKE_BITSET => supervisor.wake_futex(key(futex.word), bits, count.max(1)),
         libc::FUTEX_REQUEUE | libc::FUTEX_CMP_REQUEUE => {
-            if operation == libc::FUTEX_CMP_REQUEUE {
-                expect(extra)?;
+            if command == libc::FUTEX_CMP_REQUEUE {
+                expect(futex.extra)?;
             }
-            let (from, to) = (key(call, address), key(call, other_address));
-            supervisor.wake_futex(from, bits, count) + supervisor.futexes.requeue(from, to, other_count)
+            let from = key(futex.word);
+            supervisor.wake_futex(from, bits, count)
+                + supervisor.futexes.requeue(from, key(futex.second_word), second_count)
         }
         libc::FUTEX_WAKE_OP => {
-            let (new, is_met) = operate(call.tracee().read_u32(other_address)? as i32, extra as i32)?;
-            call.tracee().write(other_address, &new.to_le_bytes())?;
-            let other_count = if is_met { other_count.max(1) } else { 0 };
-            supervisor.wake_futex(key(call, address), bits, count.max(1))
-                + supervisor.wake_futex(key(call, other_address), bits, other_count)
+            let (new, is_met) = operate(futex.second_word.read(caller.tracee)?, futex.extra)?;
+            futex.second_word.write(caller.tracee, &new)?;
+            let second_count = if is_met { second_count.max(1) } else { 0 };
+            supervisor.wake_futex(key(futex.word), bits, count.max(1))
+                + supervisor.wake_futex(key(futex.second_word), bits, second_count)
         }
         _ => return super::refuse(supervisor, call, "a futex with priority inheritance"),
     };
@@ -74,10 +92,10 @@ fn go_on_waiting(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step> {
     }
 }
 
-fn key(call: &Call, address: u64) -> Key {
-    let may_be_shared = call.int(1) & libc::FUTEX_PRIVATE_FLAG == 0;
-    let shared = may_be_shared.then(|| procfs::shared_location(call.tracee(), address));
-    let process = call.caller.process;
+fn key(caller: Caller, operation: i32, address: u64) -> Key {
+    let may_be_shared = operation & libc::FUTEX_PRIVATE_FLAG == 0;
+    let shared = may_be_shared.then(|| procfs::shared_location(caller.tracee, address));
+    let process = caller.process;
     shared
         .flatten()
         .map_or(Key::Private { process, address }, |(file, offset)| Key::Shared {

@@ -6,6 +6,8 @@ use rand_core::Rng;
 use rustix::io::{Errno, Result};
 
 use crate::clock::{ClockKind, SECOND};
+use crate::kernel::pointer::Ptr;
+use crate::kernel::sys::Plain;
 use crate::supervisor::Supervisor;
 use crate::supervisor::call::{Call, Step};
 
@@ -80,10 +82,6 @@ pub(super) fn substitute(supervisor: &mut Supervisor, call: &Call, path: &Path) 
     }))
 }
 
-pub(super) fn random(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step> {
-    fill(supervisor, call, call.args[0], call.args[1] as usize)
-}
-
 pub(super) fn fill(supervisor: &mut Supervisor, call: &Call, address: u64, length: usize) -> Result<Step> {
     let mut bytes = vec![0; length.min(MAX_RANDOM)];
     supervisor.programs[call.caller.program.0]
@@ -101,40 +99,36 @@ pub(super) fn uname(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step
     Ok(Step::Return(0))
 }
 
-pub(super) fn sysinfo(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step> {
-    let uptime = supervisor.clocks(call).read(ClockKind::Monotonic, supervisor.now) / SECOND;
-    let words = [uptime, 0, 0, 0, MEMORY, MEMORY / 2, 0, 0, 0, 0, 1, 0, 0, 1];
-    call.tracee()
-        .write_words(call.args[0], &words)
-        .map(|()| Step::Return(0))
+pub(super) fn sysinfo(supervisor: &mut Supervisor, call: &mut Call, result: Ptr<libc::sysinfo>) -> Result<Step> {
+    let mut info = libc::sysinfo::zeroed();
+    info.uptime = (supervisor.clocks(call).read(ClockKind::Monotonic, supervisor.now) / SECOND) as _;
+    info.totalram = MEMORY;
+    info.freeram = MEMORY / 2;
+    info.procs = 1;
+    info.mem_unit = 1;
+    result.write(call.tracee(), &info).map(|()| Step::Return(0))
 }
 
-/// `getrusage` and `times`: computing takes no time.
-pub(super) fn usage(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step> {
-    if call.number == libc::SYS_getrusage {
-        return clear_usage(call, call.args[1]).map(|()| Step::Return(0));
-    }
-    call.tracee().write_optional(call.args[0], &[0; 4])?;
-    Ok(Step::Return(
-        supervisor.clocks(call).read(ClockKind::Monotonic, supervisor.now) / (SECOND / 100),
-    ))
+/// Computing takes no time, so all usage is zero.
+pub(super) fn usage(_: &mut Supervisor, call: &mut Call, result: Ptr<libc::rusage>) -> Result<Step> {
+    result.write(call.tracee(), &Plain::zeroed()).map(|()| Step::Return(0))
 }
 
-pub(super) fn clear_usage(call: &Call, address: u64) -> Result<()> {
-    call.tracee()
-        .write_optional(address, &[0; size_of::<libc::rusage>() / 8])
+pub(super) fn times(supervisor: &mut Supervisor, call: &mut Call, result: Ptr<libc::tms>) -> Result<Step> {
+    result.write_optional(call.tracee(), &Plain::zeroed())?;
+    let uptime = supervisor.clocks(call).read(ClockKind::Monotonic, supervisor.now);
+    Ok(Step::Return(uptime / (SECOND / 100)))
 }
 
-pub(super) fn affinity(_: &mut Supervisor, call: &mut Call) -> Result<Step> {
-    if call.int(1) < 8 {
+pub(super) fn affinity(_: &mut Supervisor, call: &mut Call, size: u32, cores: Ptr<u64>) -> Result<Step> {
+    if size < 8 {
         return Err(Errno::INVAL);
     }
-    call.tracee().write_words(call.args[2], &[1]).map(|()| Step::Return(8))
+    cores.write(call.tracee(), &1).map(|()| Step::Return(8))
 }
 
-pub(super) fn current_cpu(_: &mut Supervisor, call: &mut Call) -> Result<Step> {
-    for address in call.args[..2].iter().filter(|address| **address != 0) {
-        call.tracee().write(*address, &[0; 4])?;
-    }
+pub(super) fn current_cpu(_: &mut Supervisor, call: &mut Call, core: Ptr<u32>, node: Ptr<u32>) -> Result<Step> {
+    core.write_optional(call.tracee(), &0)?;
+    node.write_optional(call.tracee(), &0)?;
     Ok(Step::Return(0))
 }

@@ -7,91 +7,138 @@ mod network;
 mod polls;
 mod processes;
 mod time;
+mod timers;
 mod transfers;
 
+use libc::AT_FDCWD;
 use rustix::io::{Errno, Result};
 
 use super::Supervisor;
+use super::arguments::Argument;
 use super::call::{Call, Step};
+use crate::kernel::pointer::Ptr;
 pub(super) use files::Files;
 pub(super) use network::Network;
 
-type Handler = fn(&mut Supervisor, &mut Call) -> Result<Step>;
-
+/// Each row decodes a call: it names the arguments in their order, with `_` for one that is not needed. The handler's
+/// signature gives their types, after the supervisor and the call.
 macro_rules! table {
-    ($($($number:ident)|+ => $handler:expr,)+) => {
-        /// The name and the handler of a call.
-        pub(super) fn lookup(number: i64) -> (&'static &'static str, Handler) {
+    ($($($number:ident)|+ ($($argument:tt),*) => $($handler:ident)::+ ($($value:expr),*),)+) => {
+        pub(super) fn name(number: i64) -> &'static &'static str {
             match number {
-                $($(libc::$number => (const { &stringify!($number).split_at("SYS_".len()).1 }, $handler),)+)+
-                _ => (&UNKNOWN, unsupported),
+                $($(libc::$number => const { &stringify!($number).split_at("SYS_".len()).1 },)+)+
+                _ => &UNKNOWN,
             }
         }
+
+        pub(super) fn handle(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step> {
+            match call.number {
+                $($(libc::$number)|+ => {
+                    decode!(call, 0, $($argument)*);
+                    $($handler)::+(supervisor, call, $($value),*)
+                })+
+                _ => unsupported(supervisor, call),
+            }
+        }
+    };
+}
+
+macro_rules! decode {
+    ($call:ident, $index:expr,) => {};
+    ($call:ident, $index:expr, _ $($rest:tt)*) => { decode!($call, $index + 1, $($rest)*); };
+    ($call:ident, $index:expr, $name:ident $($rest:tt)*) => {
+        let $name = Argument::decode(&$call.args, $index);
+        decode!($call, $index + 1, $($rest)*);
     };
 }
 
 const UNKNOWN: &str = "an unknown system call";
 
 table! {
-    SYS_futex => futex::futex,
+    SYS_futex (word, operation, value, timeout, second_word, extra)
+        => futex::futex(futex::Futex { word, operation, value, timeout, second_word, extra }),
 
-    SYS_poll | SYS_ppoll => polls::poll,
-    SYS_select | SYS_pselect6 => polls::select,
-    SYS_epoll_wait | SYS_epoll_pwait | SYS_epoll_pwait2 => polls::epoll_wait,
+    SYS_poll (entries, count, millis) => polls::poll(entries, count, millis),
+    SYS_ppoll (entries, count, timeout, mask) => polls::ppoll(entries, count, timeout, mask),
+    SYS_select (count, read, write, except, timeout) => polls::select(count, [read, write, except], timeout),
+    SYS_pselect6 (count, read, write, except, timeout, mask)
+        => polls::pselect(count, [read, write, except], timeout, mask),
+    SYS_epoll_wait (fd, _, _, millis) => polls::epoll_wait(fd, polls::millis(millis), Ptr::NULL),
+    SYS_epoll_pwait (fd, _, _, millis, mask) => polls::epoll_wait(fd, polls::millis(millis), mask),
+    SYS_epoll_pwait2 (fd, _, _, timeout, mask) => polls::epoll_pwait2(fd, timeout, mask),
 
-    SYS_read | SYS_readv | SYS_preadv2 | SYS_recvfrom | SYS_recvmsg => transfers::read,
-    SYS_write | SYS_writev | SYS_pwritev2 => transfers::write,
-    SYS_sendto | SYS_sendmsg => network::send,
-    SYS_sendmmsg => network::send_many,
-    SYS_sendfile | SYS_splice | SYS_tee | SYS_recvmmsg => transfers::bulk,
+    SYS_read | SYS_readv | SYS_preadv2 | SYS_recvfrom | SYS_recvmsg () => transfers::read(),
+    SYS_write | SYS_writev | SYS_pwritev2 () => transfers::write(),
+    SYS_sendto | SYS_sendmsg () => network::send(),
+    SYS_sendmmsg () => network::send_many(),
+    SYS_sendfile | SYS_splice | SYS_tee | SYS_recvmmsg () => transfers::bulk(),
 
-    SYS_socket => network::socket,
-    SYS_bind => network::bind,
-    SYS_listen => network::listen,
-    SYS_connect => network::connect,
-    SYS_accept | SYS_accept4 => network::accept,
-    SYS_getsockname | SYS_getpeername => network::name,
-    SYS_getsockopt | SYS_setsockopt => network::option,
+    SYS_socket () => network::socket(),
+    SYS_bind () => network::bind(),
+    SYS_listen () => network::listen(),
+    SYS_connect () => network::connect(),
+    SYS_accept | SYS_accept4 () => network::accept(),
+    SYS_getsockname | SYS_getpeername () => network::name(),
+    SYS_getsockopt | SYS_setsockopt () => network::option(),
 
-    SYS_open | SYS_openat | SYS_creat => files::open,
-    SYS_stat | SYS_lstat | SYS_fstat | SYS_newfstatat | SYS_statx => files::stat,
-    SYS_flock | SYS_fcntl => files::lock,
-    SYS_fsync | SYS_fdatasync | SYS_sync | SYS_syncfs | SYS_sync_file_range => files::sync,
+    SYS_open (path, flags) => files::open(AT_FDCWD, path, Some(flags)),
+    SYS_openat (directory, path, flags) => files::open(directory, path, Some(flags)),
+    SYS_creat (path) => files::open(AT_FDCWD, path, None),
+    SYS_stat | SYS_lstat | SYS_fstat (_, result) => files::stat(result),
+    SYS_newfstatat (_, _, result) => files::stat(result),
+    SYS_statx (_, _, _, _, result) => files::statx(result),
+    SYS_flock (_, operation) => files::lock_file(operation),
+    SYS_fcntl (_, command) => files::lock_range(command),
+    SYS_fsync | SYS_fdatasync | SYS_sync | SYS_syncfs | SYS_sync_file_range () => files::sync(),
 
-    SYS_clock_gettime | SYS_gettimeofday | SYS_time => time::read_clock,
-    SYS_nanosleep | SYS_clock_nanosleep => time::sleep,
-    SYS_sched_yield => time::yield_now,
-    SYS_alarm | SYS_setitimer | SYS_getitimer => time::interval_timer,
-    SYS_timer_create => time::create_timer,
-    SYS_timer_delete => time::delete_timer,
-    SYS_timerfd_create => time::create_descriptor,
-    SYS_timer_settime | SYS_timerfd_settime => time::set_timer,
-    SYS_timer_gettime | SYS_timerfd_gettime => time::get_timer,
+    SYS_clock_gettime (clock, result) => time::clock_gettime(clock, result),
+    SYS_gettimeofday (result, zone) => time::gettimeofday(result, zone),
+    SYS_time (result) => time::time(result),
+    SYS_nanosleep (time, remaining) => time::sleep(libc::CLOCK_MONOTONIC, 0, time, remaining),
+    SYS_clock_nanosleep (clock, flags, time, remaining) => time::sleep(clock, flags, time, remaining),
+    SYS_sched_yield () => time::yield_now(),
 
-    SYS_exit => processes::exit,
-    SYS_set_tid_address => processes::set_tid_address,
-    SYS_wait4 | SYS_waitid => processes::wait,
-    SYS_kill | SYS_rt_sigqueueinfo | SYS_pidfd_send_signal => processes::signal_process,
-    SYS_tkill | SYS_tgkill | SYS_rt_tgsigqueueinfo => processes::signal_thread,
-    SYS_pause | SYS_rt_sigsuspend | SYS_rt_sigtimedwait => processes::await_signal,
+    SYS_alarm (seconds) => timers::alarm(seconds),
+    SYS_setitimer (kind, new, old) => timers::interval_timer(kind, Some(new), old),
+    SYS_getitimer (kind, result) => timers::interval_timer(kind, None, result),
+    SYS_timer_create (clock, event, id) => timers::create(clock, event, id),
+    SYS_timer_delete (id) => timers::delete(id),
+    SYS_timer_settime (id, flags, new, old) => timers::posix_timer(id, flags, Some(new), old),
+    SYS_timer_gettime (id, result) => timers::posix_timer(id, 0, None, result),
+    SYS_timerfd_create (clock) => timers::create_descriptor(clock),
+    SYS_timerfd_settime (fd, flags, new, old) => timers::descriptor(fd, flags, Some(new), old),
+    SYS_timerfd_gettime (fd, result) => timers::descriptor(fd, 0, None, result),
 
-    SYS_getrandom => host::random,
-    SYS_uname => host::uname,
-    SYS_sysinfo => host::sysinfo,
-    SYS_getrusage | SYS_times => host::usage,
-    SYS_sched_getaffinity => host::affinity,
-    SYS_getcpu => host::current_cpu,
+    SYS_exit () => processes::exit(),
+    SYS_set_tid_address (word) => processes::set_tid_address(word),
+    SYS_wait4 (_, _, options, usage) => processes::wait(None, options, usage),
+    SYS_waitid (_, _, info, options, usage) => processes::wait(Some(info), options, usage),
+    SYS_kill | SYS_rt_sigqueueinfo (pid, signal) => processes::signal_process(pid, signal),
+    SYS_pidfd_send_signal (fd, signal) => processes::signal_pidfd(fd, signal),
+    SYS_tkill (tid, signal) => processes::signal_thread(tid, signal),
+    SYS_tgkill | SYS_rt_tgsigqueueinfo (_, tid, signal) => processes::signal_thread(tid, signal),
+    SYS_pause () => processes::suspend(None),
+    SYS_rt_sigsuspend (mask) => processes::suspend(Some(mask)),
+    SYS_rt_sigtimedwait (signals, _, timeout) => processes::await_signal(signals, timeout),
+
+    SYS_getrandom (buffer, length) => host::fill(buffer, length),
+    SYS_uname () => host::uname(),
+    SYS_sysinfo (result) => host::sysinfo(result),
+    SYS_getrusage (_, result) => host::usage(result),
+    SYS_times (result) => host::times(result),
+    SYS_sched_getaffinity (_, size, cores) => host::affinity(size, cores),
+    SYS_getcpu (core, node) => host::current_cpu(core, node),
 
     // These would take the program off its core, or out of the supervisor's sight. A timer's overruns are not counted.
-    SYS_sched_setaffinity | SYS_prctl | SYS_timer_getoverrun => |_, _| Ok(Step::Return(0)),
-    SYS_restart_syscall => |_, _| Err(Errno::INTR),
+    SYS_sched_setaffinity | SYS_prctl | SYS_timer_getoverrun () => skip(Ok(0)),
+    SYS_restart_syscall () => skip(Err(Errno::INTR)),
     // Libraries try these and fall back, as on an older kernel.
-    SYS_clone3 | SYS_rseq | SYS_io_uring_setup | SYS_openat2 | SYS_futex_waitv => |_, _| Err(Errno::NOSYS),
+    SYS_clone3 | SYS_rseq | SYS_io_uring_setup | SYS_openat2 | SYS_futex_waitv () => skip(Err(Errno::NOSYS)),
 
     SYS_semget | SYS_semop | SYS_semtimedop | SYS_semctl | SYS_msgget | SYS_msgsnd | SYS_msgrcv | SYS_msgctl
     | SYS_mq_open | SYS_io_setup | SYS_ptrace | SYS_perf_event_open | SYS_userfaultfd | SYS_vmsplice | SYS_seccomp
     | SYS_unshare | SYS_setns | SYS_mount | SYS_chroot | SYS_personality | SYS_adjtimex | SYS_clock_adjtime
-    | SYS_clock_settime | SYS_settimeofday | SYS_bpf | SYS_keyctl | SYS_process_vm_readv => unsupported,
+    | SYS_clock_settime | SYS_settimeofday | SYS_bpf | SYS_keyctl | SYS_process_vm_readv () => unsupported(),
 }
 
 /// How many bytes a call asks to transfer, for the journal.
@@ -103,8 +150,13 @@ pub(super) fn size(call: &Call) -> Option<u32> {
     }
 }
 
+/// Returns a result without making the call.
+fn skip(_: &mut Supervisor, _: &mut Call, result: Result<u64>) -> Result<Step> {
+    result.map(Step::Return)
+}
+
 fn unsupported(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step> {
-    match *lookup(call.number).0 {
+    match *name(call.number) {
         UNKNOWN => refuse(supervisor, call, &format!("system call {}", call.number)),
         name => refuse(supervisor, call, name),
     }

@@ -1,11 +1,16 @@
 //! `poll`, `select` and `epoll_wait`. The kernel makes them once a descriptor is ready.
 
+use std::os::fd::RawFd;
+
+use libc::{pollfd, timespec, timeval};
 use rustix::event::PollFlags;
 use rustix::io::{Errno, Result};
 
 use crate::clock::{MICROSECOND, MILLISECOND, Nanos};
+use crate::kernel::pointer::Ptr;
 use crate::supervisor::Supervisor;
-use crate::supervisor::call::{Call, Descriptor, Step, TimeUnit, Wait};
+use crate::supervisor::arguments::Time;
+use crate::supervisor::call::{Call, Descriptor, Step, Wait};
 use crate::supervisor::waits::Wake;
 
 /// More than a process can have open, by the default of `fs.nr_open`.
@@ -13,18 +18,26 @@ const MAX_DESCRIPTORS: usize = 1 << 20;
 /// A thread spins if this many polls in a row find nothing, and do not wait.
 const SPINNING: u32 = 4;
 
-pub(super) fn epoll_wait(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step> {
+pub(super) fn epoll_pwait2(
+    supervisor: &mut Supervisor,
+    call: &mut Call,
+    fd: RawFd,
+    timeout: Ptr<timespec>,
+    mask: Ptr<u64>,
+) -> Result<Step> {
+    let timeout = call.time(timeout)?;
+    epoll_wait(supervisor, call, fd, timeout, mask)
+}
+
+pub(super) fn epoll_wait(
+    supervisor: &mut Supervisor,
+    call: &mut Call,
+    fd: RawFd,
+    timeout: Option<Nanos>,
+    mask: Ptr<u64>,
+) -> Result<Step> {
     if call.wait.is_none() {
-        let timeout = match call.number {
-            libc::SYS_epoll_pwait2 => call.time(3, TimeUnit::Timespec)?,
-            _ => millis(call.int(3)),
-        };
-        let mask = if call.number == libc::SYS_epoll_wait {
-            0
-        } else {
-            call.args[4]
-        };
-        begin(supervisor, call, [(call.int(0), PollFlags::IN)], timeout, mask)?;
+        begin(supervisor, call, [(fd, PollFlags::IN)], timeout, mask)?;
     }
     Ok(match supervisor.wake_reason(call) {
         None => Step::Wait,
@@ -33,24 +46,39 @@ pub(super) fn epoll_wait(supervisor: &mut Supervisor, call: &mut Call) -> Result
     })
 }
 
-pub(super) fn poll(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step> {
-    let (is_ppoll, thread) = (call.number == libc::SYS_ppoll, call.caller.thread);
+pub(super) fn ppoll(
+    supervisor: &mut Supervisor,
+    call: &mut Call,
+    entries: Ptr<pollfd>,
+    count: u32,
+    timeout: Ptr<timespec>,
+    mask: Ptr<u64>,
+) -> Result<Step> {
     if call.wait.is_none() {
-        let (timeout, mask) = match is_ppoll {
-            true => (call.time(2, TimeUnit::Timespec)?, call.args[3]),
-            false if call.int(2) == 0 => (Some(spin_delay(supervisor.thread(thread).empty_polls)), 0),
-            false => (millis(call.int(2)), 0),
-        };
-        let entries = call.tracee().read(call.args[0], 8 * count(call.args[1])?)?;
-        let entries = entries.as_chunks().0.iter().map(|entry| u64::from_le_bytes(*entry));
-        let entries = entries.map(|entry| (entry as i32, PollFlags::from_bits_retain((entry >> 32) as u16)));
-        if begin(supervisor, call, entries.filter(|(fd, _)| *fd >= 0), timeout, mask) == Err(Errno::BADF) {
-            // The kernel reports that descriptor at once.
+        let timeout = call.time(timeout)?;
+        if !begin_poll(supervisor, call, entries, count, timeout, mask)? {
             return Ok(Step::Pass);
         }
     }
-    if is_ppoll {
-        return finish(supervisor, call, 2, TimeUnit::Timespec);
+    finish(supervisor, call, timeout)
+}
+
+pub(super) fn poll(
+    supervisor: &mut Supervisor,
+    call: &mut Call,
+    entries: Ptr<pollfd>,
+    count: u32,
+    timeout_millis: i32,
+) -> Result<Step> {
+    let thread = call.caller.thread;
+    if call.wait.is_none() {
+        let timeout = match timeout_millis {
+            0 => Some(spin_delay(supervisor.thread(thread).empty_polls)),
+            _ => millis(timeout_millis),
+        };
+        if !begin_poll(supervisor, call, entries, count, timeout, Ptr::NULL)? {
+            return Ok(Step::Pass);
+        }
     }
     match supervisor.wake_reason(call) {
         None => Ok(Step::Wait),
@@ -60,14 +88,38 @@ pub(super) fn poll(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step>
         }
         Some(Wake::TimedOut) => {
             let empty = &mut supervisor.thread(thread).empty_polls;
-            *empty = if call.int(2) == 0 { empty.saturating_add(1) } else { 0 };
-            let mut entries = call.tracee().read(call.args[0], 8 * count(call.args[1])?)?;
-            if entries.chunks(8).any(|entry| entry[6..] != [0, 0]) {
-                entries.chunks_mut(8).for_each(|entry| entry[6..].fill(0));
-                call.tracee().write(call.args[0], &entries)?;
+            *empty = if timeout_millis == 0 {
+                empty.saturating_add(1)
+            } else {
+                0
+            };
+            let mut results = entries.read_many(call.tracee(), checked_count(count)?)?;
+            if results.iter().any(|entry| entry.revents != 0) {
+                results.iter_mut().for_each(|entry| entry.revents = 0);
+                entries.write_many(call.tracee(), &results)?;
             }
             Ok(Step::Return(0))
         }
+    }
+}
+
+/// Returns false if a descriptor is not open, which the kernel reports at once.
+fn begin_poll(
+    supervisor: &Supervisor,
+    call: &mut Call,
+    entries: Ptr<pollfd>,
+    count: u32,
+    timeout: Option<Nanos>,
+    mask: Ptr<u64>,
+) -> Result<bool> {
+    let entries = entries.read_many(call.tracee(), checked_count(count)?)?;
+    let entries = entries
+        .iter()
+        .filter(|entry| entry.fd >= 0)
+        .map(|entry| (entry.fd, PollFlags::from_bits_retain(entry.events as u16)));
+    match begin(supervisor, call, entries, timeout, mask) {
+        Err(Errno::BADF) => Ok(false),
+        result => result.map(|()| true),
     }
 }
 
@@ -78,31 +130,50 @@ fn spin_delay(empty_polls: u32) -> Nanos {
     turns.map_or(0, |turns| ((100 * MICROSECOND) << turns.min(5)).min(2 * MILLISECOND))
 }
 
-pub(super) fn select(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step> {
-    let is_pselect = call.number == libc::SYS_pselect6;
-    let unit = if is_pselect {
-        TimeUnit::Timespec
-    } else {
-        TimeUnit::Timeval
-    };
+pub(super) fn select(
+    supervisor: &mut Supervisor,
+    call: &mut Call,
+    count: u32,
+    sets: [Ptr<u8>; 3],
+    timeout: Ptr<timeval>,
+) -> Result<Step> {
+    select_with_mask(supervisor, call, count, sets, timeout, Ptr::NULL)
+}
+
+pub(super) fn pselect(
+    supervisor: &mut Supervisor,
+    call: &mut Call,
+    count: u32,
+    sets: [Ptr<u8>; 3],
+    timeout: Ptr<timespec>,
+    mask_address: Ptr<u64>,
+) -> Result<Step> {
+    let mask = mask_address.read_optional(call.tracee())?.map_or(Ptr::NULL, Ptr::new);
+    select_with_mask(supervisor, call, count, sets, timeout, mask)
+}
+
+fn select_with_mask(
+    supervisor: &mut Supervisor,
+    call: &mut Call,
+    count: u32,
+    sets: [Ptr<u8>; 3],
+    timeout: Ptr<impl Time>,
+    mask: Ptr<u64>,
+) -> Result<Step> {
     if call.wait.is_none() {
-        let (count, mut entries) = (count(call.args[0])?, Vec::new());
-        for (&set, events) in call.args[1..]
-            .iter()
-            .zip([PollFlags::IN, PollFlags::OUT, PollFlags::PRI])
-        {
-            if set != 0 {
-                let bits = call.tracee().read(set, count.div_ceil(8))?;
+        let count = checked_count(count)?;
+        let mut entries = Vec::new();
+        for (set, events) in sets.into_iter().zip([PollFlags::IN, PollFlags::OUT, PollFlags::PRI]) {
+            if !set.is_null() {
+                let bits = set.read_many(call.tracee(), count.div_ceil(8))?;
                 let members = (0..count).filter(|fd| bits[fd / 8] >> (fd % 8) & 1 == 1);
-                entries.extend(members.map(|fd| (fd as i32, events)));
+                entries.extend(members.map(|fd| (fd as RawFd, events)));
             }
         }
-        // The last argument points to the address of the mask.
-        let mask = call.signal_set(if is_pselect { call.args[5] } else { 0 })?;
-        let timeout = call.time(4, unit)?;
-        begin(supervisor, call, entries, timeout, mask.unwrap_or(0))?;
+        let timeout = call.time(timeout)?;
+        begin(supervisor, call, entries, timeout, mask)?;
     }
-    finish(supervisor, call, 4, unit)
+    finish(supervisor, call, timeout)
 }
 
 fn begin(
@@ -110,48 +181,47 @@ fn begin(
     call: &mut Call,
     entries: impl IntoIterator<Item = (i32, PollFlags)>,
     timeout: Option<Nanos>,
-    mask_address: u64,
+    mask: Ptr<u64>,
 ) -> Result<()> {
     let descriptors = entries.into_iter().map(|(number, events)| {
-        let copy = supervisor.borrow(call.caller.process, number as u64)?;
+        let copy = supervisor.descriptor(call, number)?;
         Ok(Descriptor { number, copy, events })
     });
     call.wait = Some(Wait {
         descriptors: descriptors.collect::<Result<_>>()?,
-        mask: call.signal_set(mask_address)?,
+        mask: mask.read_optional(call.tracee())?,
         ..Wait::until(supervisor.deadline_after(call, timeout))
     });
     Ok(())
 }
 
 /// Ends a call whose timeout is in memory. The kernel would write back what is left of it in real time.
-fn finish(supervisor: &mut Supervisor, call: &mut Call, timeout: usize, unit: TimeUnit) -> Result<Step> {
+fn finish(supervisor: &mut Supervisor, call: &mut Call, timeout: Ptr<impl Time>) -> Result<Step> {
     let Some(reason) = supervisor.wake_reason(call) else {
         return Ok(Step::Wait);
     };
     let Some(remaining) = supervisor.remaining(call) else {
         return Ok(Step::Pass);
     };
-    let address = call.args[timeout];
     if reason == Wake::TimedOut {
-        return match call.tracee().write_words(address, &[0, 0]) {
+        return match timeout.write(call.tracee(), &Time::from_nanos(0)) {
             Ok(()) => Ok(Step::Pass),
             // It is in read-only memory.
             Err(_) => Ok(Step::Return(0)),
         };
     }
     let _ = supervisor.make(call, call.args);
-    let _ = call.tracee().write_words(address, &unit.encode(remaining));
+    let _ = timeout.write(call.tracee(), &Time::from_nanos(remaining));
     Ok(Step::Made)
 }
 
 /// A negative timeout is none.
-fn millis(timeout: i32) -> Option<Nanos> {
+pub(super) fn millis(timeout: i32) -> Option<Nanos> {
     u64::try_from(timeout).ok().map(|millis| millis * MILLISECOND)
 }
 
-fn count(argument: u64) -> Result<usize> {
-    Some(argument as u32 as usize)
+fn checked_count(count: u32) -> Result<usize> {
+    Some(count as usize)
         .filter(|count| *count <= MAX_DESCRIPTORS)
         .ok_or(Errno::INVAL)
 }

@@ -1,12 +1,18 @@
 //! Exits, waiting for children, and signals between programs.
 
+use std::os::fd::RawFd;
+
+use libc::{pid_t, rusage, timespec};
 use rustix::io::{Errno, Result};
 
-use super::host;
-use crate::kernel::procfs::Status;
+use crate::kernel::pointer::Ptr;
+use crate::kernel::procfs::{self, Status};
+use crate::kernel::sys::{ChildInfo, Plain};
+use crate::kernel::vdso::SCRATCH_ADDRESS;
 use crate::scheduler::ThreadId;
 use crate::supervisor::Supervisor;
-use crate::supervisor::call::{Call, Step, TimeUnit, Wait};
+use crate::supervisor::arguments::Slot;
+use crate::supervisor::call::{Call, Step, Wait};
 use crate::supervisor::waits::Wake;
 
 pub(super) fn exit(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step> {
@@ -14,31 +20,43 @@ pub(super) fn exit(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step>
     Ok(Step::Gone)
 }
 
-pub(super) fn set_tid_address(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step> {
-    supervisor.thread(call.caller.thread).clear_tid = call.args[0];
+pub(super) fn set_tid_address(supervisor: &mut Supervisor, call: &mut Call, word: Ptr<u32>) -> Result<Step> {
+    supervisor.thread(call.caller.thread).clear_tid = word.address();
     Ok(Step::Pass)
 }
 
 /// `wait4` and `waitid`. A child that was sent SIGSTOP is not reported.
-pub(super) fn wait(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step> {
-    const SI_PID: u64 = 16;
-    let is_waitid = call.number == libc::SYS_waitid;
-    let options = if is_waitid { 3 } else { 2 };
-    let (usage, blocks) = (call.args[options + 1], call.int(options) & libc::WNOHANG == 0);
-    if !blocks || supervisor.is_interrupted(call) {
+pub(super) fn wait(
+    supervisor: &mut Supervisor,
+    call: &mut Call,
+    info: Option<Slot<Ptr<ChildInfo>>>,
+    options: Slot<i32>,
+    usage: Ptr<rusage>,
+) -> Result<Step> {
+    let tracee = call.tracee();
+    if options.value & libc::WNOHANG != 0 || supervisor.is_interrupted(call) {
         if supervisor.make(call, call.args).is_ok() {
-            host::clear_usage(call, usage)?;
+            usage.write_optional(tracee, &Plain::zeroed())?;
         }
         return Ok(Step::Made);
     }
-    let mut args = call.args_with(options, call.args[options] | libc::WNOHANG as u64);
-    if is_waitid && args[2] == 0 {
-        // Only the `siginfo_t` tells whether there was a child.
-        args[2] = crate::kernel::vdso::SCRATCH_ADDRESS;
-    }
-    let result = supervisor.make(call, args)?;
-    if result != 0 || (is_waitid && call.tracee().read_u32(args[2] + SI_PID)? != 0) {
-        return host::clear_usage(call, usage).map(|()| Step::Return(result));
+    let args = options.replace(call.args, options.value | libc::WNOHANG);
+    let result = match info {
+        None => Some(supervisor.make(call, args)?).filter(|child| *child != 0),
+        Some(slot) => {
+            // Only this struct tells whether `waitid` has found a child.
+            let info = if slot.value.is_null() {
+                Ptr::new(SCRATCH_ADDRESS)
+            } else {
+                slot.value
+            };
+            let result = supervisor.make(call, slot.replace(args, info))?;
+            (info.read(tracee)?.pid != 0).then_some(result)
+        }
+    };
+    if let Some(result) = result {
+        usage.write_optional(tracee, &Plain::zeroed())?;
+        return Ok(Step::Return(result));
     }
     call.wait = Some(Wait {
         ends_with_process: true,
@@ -48,13 +66,9 @@ pub(super) fn wait(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step>
 }
 
 /// `kill` and its relatives. Only processes of the trial can be signalled.
-pub(super) fn signal_process(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step> {
+pub(super) fn signal_process(supervisor: &mut Supervisor, call: &mut Call, pid: pid_t, signal: i32) -> Result<Step> {
     let group = |tracee| Status::of(tracee).inner_id("NSpgid");
-    let targets = match call.int(0) {
-        fd if call.number == libc::SYS_pidfd_send_signal => {
-            let pid = crate::kernel::procfs::pidfd_process(call.tracee(), fd).ok_or(Errno::BADF)?;
-            supervisor.processes_where(|process| process.leader == pid)
-        }
+    let targets = match pid {
         -1 if !supervisor.launcher.has_namespaces => return Err(Errno::PERM),
         -1 => Vec::from_iter(
             supervisor
@@ -63,7 +77,7 @@ pub(super) fn signal_process(supervisor: &mut Supervisor, call: &mut Call) -> Re
                 .copied()
                 .filter(|id| *id != call.caller.process),
         ),
-        pid @ 1.. => supervisor.processes_where(|process| process.inner_id == pid),
+        1.. => supervisor.processes_where(|process| process.inner_id == pid),
         negated => {
             let wanted = if negated == 0 {
                 group(call.tracee())
@@ -73,11 +87,21 @@ pub(super) fn signal_process(supervisor: &mut Supervisor, call: &mut Call) -> Re
             supervisor.processes_where(|process| group(process.leader) == wanted)
         }
     };
+    signal_all(supervisor, call, targets, signal)
+}
+
+pub(super) fn signal_pidfd(supervisor: &mut Supervisor, call: &mut Call, fd: RawFd, signal: i32) -> Result<Step> {
+    let leader = procfs::pidfd_process(call.tracee(), fd).ok_or(Errno::BADF)?;
+    let targets = supervisor.processes_where(|process| process.leader == leader);
+    signal_all(supervisor, call, targets, signal)
+}
+
+fn signal_all(supervisor: &mut Supervisor, call: &Call, targets: Vec<ThreadId>, signal: i32) -> Result<Step> {
     // In a PID namespace the kernel knows better: a zombie can still be signalled.
     if targets.is_empty() && !supervisor.launcher.has_namespaces {
         return Err(Errno::SRCH);
     }
-    let step = send(supervisor, call, call.int(1), &targets);
+    let step = send(supervisor, call, signal, &targets);
     for process in targets {
         supervisor.notice_signals(process);
     }
@@ -85,11 +109,10 @@ pub(super) fn signal_process(supervisor: &mut Supervisor, call: &mut Call) -> Re
 }
 
 /// `tgkill` and its relatives.
-pub(super) fn signal_thread(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step> {
-    let index = usize::from(call.number != libc::SYS_tkill);
-    let target = supervisor.thread_with_inner_id(call.int(index)).ok_or(Errno::SRCH)?;
+pub(super) fn signal_thread(supervisor: &mut Supervisor, call: &mut Call, tid: pid_t, signal: i32) -> Result<Step> {
+    let target = supervisor.thread_with_inner_id(tid).ok_or(Errno::SRCH)?;
     let process = supervisor.thread(target).caller.process;
-    let step = send(supervisor, call, call.int(index + 1), &[process]);
+    let step = send(supervisor, call, signal, &[process]);
     if supervisor.threads.contains_key(&target) {
         supervisor.notice_thread_signals(target);
     }
@@ -116,20 +139,27 @@ fn send(supervisor: &mut Supervisor, call: &Call, signal: i32, targets: &[Thread
     }
 }
 
-/// `pause`, `rt_sigsuspend` and `rt_sigtimedwait`.
-pub(super) fn await_signal(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step> {
+/// `pause` and `rt_sigsuspend`.
+pub(super) fn suspend(supervisor: &mut Supervisor, call: &mut Call, mask: Option<Ptr<u64>>) -> Result<Step> {
     if call.wait.is_none() {
-        let set = || call.signal_set(call.args[0])?.ok_or(Errno::FAULT);
-        call.wait = Some(match call.number {
-            libc::SYS_rt_sigsuspend => Wait {
-                mask: Some(set()?),
-                ..Wait::default()
-            },
-            libc::SYS_rt_sigtimedwait => Wait {
-                signals: set()?,
-                ..Wait::until(supervisor.deadline_after(call, call.time(2, TimeUnit::Timespec)?))
-            },
-            _ => Wait::default(),
+        call.wait = Some(Wait {
+            mask: mask.map(|mask| mask.read(call.tracee())).transpose()?,
+            ..Wait::default()
+        });
+    }
+    Ok(supervisor.wake_reason(call).map_or(Step::Wait, |_| Step::Pass))
+}
+
+pub(super) fn await_signal(
+    supervisor: &mut Supervisor,
+    call: &mut Call,
+    signals: Ptr<u64>,
+    timeout: Ptr<timespec>,
+) -> Result<Step> {
+    if call.wait.is_none() {
+        call.wait = Some(Wait {
+            signals: signals.read(call.tracee())?,
+            ..Wait::until(supervisor.deadline_after(call, call.time(timeout)?))
         });
     }
     match supervisor.wake_reason(call) {
