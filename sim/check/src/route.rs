@@ -160,6 +160,7 @@ impl Checks {
                 rules.process_ended(scene, model, &model.groups.list()[group], ended);
                 model.process_ended(scene, group, ended);
             }
+            What::Exchange(_) => {}
             What::Transformed(step) => model.transactions.outputs.push((at, step.clone())),
             _ => self.route_other_entry(entry),
         }

@@ -21,8 +21,10 @@ use twox_hash::XxHash3_64;
 
 use crate::units::show_seconds;
 
+mod exchange;
 mod transaction;
 
+pub use exchange::{Exchange, ExchangeStep};
 pub use transaction::{Decision, TransactionNumber, TransactionStep, Transactional, Transformed};
 
 /// The node of the first client. Servers have lower ids.
@@ -191,6 +193,8 @@ pub enum What {
     Transaction(Transactional),
     /// A program made an output of an input.
     Transformed(Transformed),
+    /// Something happened on a connection between two real programs.
+    Exchange(Exchange),
 }
 
 // Lines are moved by value.
@@ -529,6 +533,8 @@ pub enum Environment {
     SchemaRegistered(Box<sim_schemas::Registration>),
     /// A broker whose process has ended was taken out of the cluster. Nobody waits for it any more.
     Left,
+    /// The trial is ending, and is about to ask the first real programs to stop for good.
+    Stopping,
 }
 
 /// What the source or the sink of a pipeline printed.
@@ -552,6 +558,7 @@ impl Environment {
                 | Environment::ClockChanged(_)
                 | Environment::Listed(_)
                 | Environment::SchemaRegistered(_)
+                | Environment::Stopping
         )
     }
 }

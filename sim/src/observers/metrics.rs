@@ -408,6 +408,7 @@ impl Observer for Metrics {
             | What::Paused(_)
             | What::Transaction(_)
             | What::Transformed(_)
+            | What::Exchange(_)
             | What::ServiceCalled(_) => {}
         }
     }
@@ -554,6 +555,7 @@ impl Metrics {
             | Environment::HostLagged(_)
             | Environment::Listed(_)
             | Environment::Left
+            | Environment::Stopping
             | Environment::SchemaRegistered(_) => {}
             Environment::FaultBegan(what, _) => self.hold(time, node, Held::Fault(what.clone())),
             // Whatever stopped a process, it is over once the process runs; faults around it are not.

@@ -430,6 +430,7 @@ impl History {
                 offset: step.offset,
                 output: step.output,
             },
+            What::Exchange(_) => unreachable!("exchanges are not kept"),
             What::Environment(what) => Happened::Environment(what.clone()),
         }
     }
@@ -629,6 +630,7 @@ impl fmt::Display for Happened {
                 Environment::FaultTargets(_) | Environment::ClockChanged(_) => write!(f, "is affected by a fault"),
                 Environment::Failed(how) => f.write_str(how.lines().next().unwrap_or_default()),
                 Environment::Left => write!(f, "leaves the cluster"),
+                Environment::Stopping => write!(f, "the programs are asked to stop"),
                 Environment::SchemaRegistered(_) => write!(f, "a schema is registered"),
                 Environment::Listed(_) => write!(f, "a source or a sink is read"),
                 Environment::HostLagged(_) => write!(f, "the host falls behind real time"),

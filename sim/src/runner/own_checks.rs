@@ -101,7 +101,7 @@ impl OwnWatch {
         // What Trial does for itself is nothing that a user asks about.
         let is_ours = |name: &String| name == "probe" || name == "admin";
         let is_detail = matches!(&entry.what, What::Environment(what) if what.is_detail());
-        if is_detail || self.names.get(&entry.process).is_some_and(is_ours) {
+        if is_detail || matches!(entry.what, What::Exchange(_)) || self.names.get(&entry.process).is_some_and(is_ours) {
             return;
         }
         for entry in entry.singly() {

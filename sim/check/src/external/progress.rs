@@ -65,7 +65,11 @@ impl Rule for Programs {
             Environment::Failed(failure) => self.report_failure(scene, model, failure),
             Environment::HostLagged(lag) => self.lag = self.lag.max(*lag),
             Environment::Started => _ = self.refusing.remove(&scene.node),
-            Environment::Healed | Environment::Ended | Environment::Listed(_) | Environment::SchemaRegistered(_) => {}
+            Environment::Healed
+            | Environment::Ended
+            | Environment::Listed(_)
+            | Environment::Stopping
+            | Environment::SchemaRegistered(_) => {}
             _ => self.had_faults = true,
         }
         if matches!(event, Environment::Killed | Environment::Ended) && model.brokers.contains_key(&scene.node) {

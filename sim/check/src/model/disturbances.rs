@@ -73,6 +73,7 @@ impl Disturbances {
             | Environment::ClockChanged(_)
             | Environment::HostLagged(_)
             | Environment::Listed(_)
+            | Environment::Stopping
             | Environment::SchemaRegistered(_) => return,
             Environment::FaultBegan(name, effect) => {
                 return self.begin(at, Cause::Fault(name.clone(), effect.clone()), None);

@@ -7,8 +7,8 @@ use reports::numbers::{counted, size};
 
 use super::{Words, acks, edge, error_name, key, listed, offsets};
 use crate::history::{
-    CommitEnded, ConsumerFailure, Environment, PolledRecord, ProcessEnded, ProcessOutcome, Processing, SendPromise,
-    SendsOk, SentRecord, ServiceCalled, What,
+    CommitEnded, ConsumerFailure, Environment, Exchange, ExchangeStep, PolledRecord, ProcessEnded, ProcessOutcome,
+    Processing, SendPromise, SendsOk, SentRecord, ServiceCalled, What,
 };
 
 impl Words<'_> {
@@ -85,6 +85,28 @@ impl Words<'_> {
             What::Environment(event) => self.environment(event),
             What::Transaction(call) => self.transactional(call),
             What::Transformed(step) => self.transformed(step),
+            What::Exchange(exchange) => self.exchange(exchange),
+        }
+    }
+
+    fn exchange(&self, exchange: &Exchange) -> String {
+        let client = self.0.node(exchange.link.client);
+        let server = self.0.node(exchange.link.server);
+        let port = exchange.port;
+        let request = exchange.label.as_deref().unwrap_or("a request");
+        let status = exchange
+            .status
+            .as_ref()
+            .map_or(String::new(), |status| format!(": {status}"));
+        match exchange.step {
+            ExchangeStep::Connected => format!("connected to {server} on port {port}"),
+            ExchangeStep::Refused => format!("could not connect to {server} on port {port}"),
+            ExchangeStep::Requested => format!("sent {request} to {server}"),
+            ExchangeStep::Received => format!("received {request} from {client}"),
+            ExchangeStep::Responded => format!("replied to {request} from {client}{status}"),
+            ExchangeStep::Returned => format!("received the reply of {server} to {request}{status}"),
+            ExchangeStep::Closed => format!("closed the connection from {client} to {server}"),
+            ExchangeStep::Reset => format!("lost the connection from {client} to {server}"),
         }
     }
 
@@ -190,6 +212,7 @@ impl Words<'_> {
             Environment::ClockChanged(_) => "a fault changed its clock".to_owned(),
             Environment::FaultEnded(fault) => format!("fault ended: {fault}"),
             Environment::Failed(how) => how.lines().take(1).collect(),
+            Environment::Stopping => "the programs are asked to stop".to_owned(),
             Environment::Left => "left the cluster".to_owned(),
             Environment::SchemaRegistered(_) => "a schema was registered".to_owned(),
             Environment::Listed(_) => "a source or a sink was read".to_owned(),

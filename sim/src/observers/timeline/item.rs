@@ -146,6 +146,7 @@ pub(super) fn kind_of_entry(what: &What) -> Option<Kind> {
         | What::CommitEnded(_)
         | What::Transaction(_)
         | What::Transformed(_)
+        | What::Exchange(_)
         | What::ServiceCalled(_) => Kind::Record,
     })
 }
