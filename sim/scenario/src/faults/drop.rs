@@ -1,10 +1,11 @@
 //! `drop`: messages of one API are lost.
 
+use super::exchanges::{self, EXCHANGE};
 use super::kind_keys::{kind, weight};
 use super::lasting::Filtering;
 use super::messages::{API, Between};
 use super::{Applied, Drawn, Ends, Entry, Fate, FaultKind, Filter, Messages, Passing, Primitives, Target, Victims};
-use crate::toml_file::keys::{Default::*, Section, Type, key};
+use crate::toml_file::keys::{Default::*, Rule, Section, Type, key};
 
 /// See [`Drop`].
 pub const ENTRY: Entry = Entry {
@@ -14,8 +15,9 @@ pub const ENTRY: Entry = Entry {
              heartbeats are lost is replaced, as with `pause`",
     examples: &[
         "{ from = \"client billing/1\", to = \"the coordinator of billing-group\", api = \"ConsumerGroupHeartbeat\", response = true }",
+        "{ from = \"client invoicing/1\", to = \"client mailer/1\", exchange = \"POST /mail\", response = false }",
     ],
-    read: |value| Messages::read(value).map(|messages| Drop(messages).into()),
+    read: |value| exchanges::read(value, Fate::Lost, |messages| Drop(messages).into()),
     drawn: &[
         Drawn {
             weight: weight("drop", "0", "drop the messages of one API"),
@@ -48,11 +50,12 @@ const SECTION: Section = Section {
     name: "faults.drop",
     meaning: "drops the messages of one API, and all later messages on the same connection. The connection is reset \
               when the fault ends",
-    rules: &[],
+    rules: &[Rule::ExactlyOne(&["api", "exchange"])],
     keys: &[
         key("from", Type::Target, Required, "the sender of the messages"),
         key("to", Type::Target, Required, "their receiver"),
         API,
+        EXCHANGE,
         key(
             "response",
             Type::Boolean,

@@ -1,10 +1,11 @@
 //! `hold`: delays one message, and all that follow it on its connection.
 
+use super::exchanges::{self, EXCHANGE};
 use super::kind_keys::{kind, weight};
 use super::lasting::Filtering;
 use super::messages::{API, Between};
 use super::{Applied, Drawn, Ends, Entry, Fate, FaultKind, Filter, Messages, Passing, Primitives, Target, Victims};
-use crate::toml_file::keys::{Default::*, Section, Type, key};
+use crate::toml_file::keys::{Default::*, Rule, Section, Type, key};
 
 /// See [`Hold`].
 pub const ENTRY: Entry = Entry {
@@ -12,8 +13,11 @@ pub const ENTRY: Entry = Entry {
     allows: "a producer retries a send whose request or response is held for longer than `request.timeout.ms`; with \
              `enable.idempotence` = false that can duplicate or reorder records (`duplicate`, `nonmonotonic-send`). \
              A node or group member whose heartbeats are held is replaced, as with `pause`",
-    examples: &["{ from = \"broker 1\", to = \"broker 2\", api = \"AlterPartition\", response = true }"],
-    read: |value| Messages::read(value).map(|messages| Hold(messages).into()),
+    examples: &[
+        "{ from = \"broker 1\", to = \"broker 2\", api = \"AlterPartition\", response = true }",
+        "{ from = \"client invoicing/1\", to = \"client mailer/1\", exchange = \"POST /mail\", response = false }",
+    ],
+    read: |value| exchanges::read(value, Fate::Held, |messages| Hold(messages).into()),
     drawn: &[
         Drawn {
             weight: weight("hold", "0", "delay a message of one API, and those queued after it"),
@@ -46,11 +50,12 @@ const SECTION: Section = Section {
     name: "faults.hold",
     meaning: "holds back the next message of one API, and all later messages on the same connection, until the fault \
               ends",
-    rules: &[],
+    rules: &[Rule::ExactlyOne(&["api", "exchange"])],
     keys: &[
         key("from", Type::Target, Required, "the sender of the message"),
         key("to", Type::Target, Required, "its receiver"),
         API,
+        EXCHANGE,
         key(
             "response",
             Type::Boolean,

@@ -26,8 +26,39 @@ impl Lasting for KeptDown {
     }
 }
 
+/// The links that a fault acts on.
+pub(super) struct Links {
+    pub pairs: Vec<(Node, Node)>,
+    /// [`Primitives::affected_messages`] of each when the fault began.
+    affected_before: Vec<Option<u64>>,
+}
+
+impl Links {
+    pub(super) fn new(world: &dyn Primitives, pairs: Vec<(Node, Node)>) -> Links {
+        let counts = pairs.iter().map(|(from, to)| world.affected_messages(*from, *to));
+        Links {
+            affected_before: counts.collect(),
+            pairs,
+        }
+    }
+
+    /// Whether the fault has met traffic on a link that has no cuts but its `own_cuts`.
+    pub(super) fn have_met_traffic(&self, world: &dyn Primitives, own_cuts: u32) -> bool {
+        self.pairs
+            .iter()
+            .zip(&self.affected_before)
+            .any(|(&(from, to), before)| {
+                let has_traffic = match world.affected_messages(from, to) {
+                    None => world.is_alive(from) && world.is_alive(to),
+                    count => count > *before,
+                };
+                has_traffic && world.cuts(from, to) == own_cuts
+            })
+    }
+}
+
 /// Links that are cut.
-pub(super) struct Cut(Vec<(Node, Node)>);
+pub(super) struct Cut(Links);
 
 impl Cut {
     /// Cuts the links from the first to the second of each pair.
@@ -36,18 +67,17 @@ impl Cut {
         for (from, to) in &pairs {
             world.cut(*from, *to);
         }
-        Applied::Lasting(Box::new(Cut(pairs)))
+        Applied::Lasting(Box::new(Cut(Links::new(world, pairs))))
     }
 }
 
 impl Lasting for Cut {
     fn has_effect(&self, world: &dyn Primitives) -> bool {
-        let mut pairs = self.0.iter();
-        pairs.any(|(from, to)| world.is_alive(*from) && world.is_alive(*to) && world.cuts(*from, *to) == 1)
+        self.0.have_met_traffic(world, 1)
     }
 
     fn undo(self: Box<Self>, world: &mut dyn Primitives) {
-        for (from, to) in self.0 {
+        for (from, to) in self.0.pairs {
             world.mend(from, to);
         }
     }

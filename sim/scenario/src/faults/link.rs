@@ -3,10 +3,11 @@
 use core::time::Duration;
 
 use super::kind_keys::{kind, weight};
+use super::lasting::Links;
 use super::primitives::Trouble;
 use super::{
-    Applied, Draw, Drawn, Ends, Entry, Fate, Fault, FaultKind, Filter, Lasting, Node, Passing, Primitives,
-    Surroundings, Target, Victims, below,
+    Applied, Draw, Drawn, Ends, Entry, Fate, Fault, FaultKind, Filter, Lasting, Node, Passing, PassingBytes,
+    Primitives, Surroundings, Target, Victims, below,
 };
 use crate::toml_file::keys::{Default::*, Rule, Section, Type, key};
 use crate::toml_file::reader;
@@ -148,21 +149,20 @@ impl FaultKind for Link {
         for (from, to) in &pairs {
             world.trouble(*from, *to, trouble);
         }
-        Applied::Lasting(Box::new(Troubled(pairs)))
+        Applied::Lasting(Box::new(Troubled(Links::new(world, pairs))))
     }
 }
 
-struct Troubled(Vec<(Node, Node)>);
+struct Troubled(Links);
 
 impl Lasting for Troubled {
     fn has_effect(&self, world: &dyn Primitives) -> bool {
-        let mut pairs = self.0.iter();
-        pairs.any(|(from, to)| world.is_alive(*from) && world.is_alive(*to) && world.cuts(*from, *to) == 0)
+        self.0.have_met_traffic(world, 0)
     }
 
     fn undo(self: Box<Self>, world: &mut dyn Primitives) {
         world.end_filters();
-        for (from, to) in self.0 {
+        for (from, to) in self.0.pairs {
             world.relieve(from, to);
         }
     }
@@ -176,6 +176,14 @@ impl Filter for Stalled {
         match !message.is_held && self.0.contains(&(message.from, message.to)) {
             true => Fate::Held,
             false => Fate::Sent,
+        }
+    }
+
+    fn pass_bytes(&mut self, bytes: &PassingBytes<'_>) -> Fate {
+        if self.0.contains(&(bytes.from, bytes.to)) {
+            Fate::Held
+        } else {
+            Fate::Sent
         }
     }
 }

@@ -2,9 +2,8 @@
 
 use broker_core::protocol::ApiKey;
 
-use super::{Ends, Node, Passing, Primitives, api};
+use super::{Ends, Node, Passing, Primitives};
 use crate::toml_file::keys::{Default::*, Key, Type, key};
-use crate::toml_file::reader::Value;
 
 /// Which messages.
 #[derive(Clone, PartialEq, Debug)]
@@ -21,24 +20,11 @@ pub struct Messages {
 pub(super) const API: Key = key(
     "api",
     Type::Api,
-    Required,
+    Words("none"),
     "the API by Kafka's name: `Fetch`, `Produce`, `AlterPartition`, `Heartbeat`, …",
 );
 
 impl Messages {
-    /// Reads the table of a fault.
-    pub(super) fn read(value: &Value<'_>) -> Option<Messages> {
-        let table = value.table()?;
-        let ends = Ends::read(&table);
-        let api = table.required("api").and_then(|value| api::read(&value));
-        let response = table.get("response").map_or(Some(false), |value| value.boolean());
-        Some(Messages {
-            ends: ends?,
-            api: api?,
-            response: response?,
-        })
-    }
-
     /// The table of a fault.
     pub(super) fn write(&self) -> String {
         let Messages { ends, api, response } = self;

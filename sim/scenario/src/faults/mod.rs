@@ -8,6 +8,7 @@
 pub(crate) mod api;
 mod draw;
 mod ends;
+mod exchanges;
 mod failing_disk;
 mod kind_keys;
 mod lasting;
@@ -72,10 +73,11 @@ use crate::toml_file::reader::Value;
 pub use api::APIS;
 pub use draw::{Draw, below};
 pub use ends::Ends;
+pub use exchanges::{Calls, ExchangeFault};
 pub use layout::{Assignment, Member, Procedure};
 pub use messages::Messages;
 pub use occasions::Occasions;
-pub use primitives::{Drift, Fate, Filter, Node, Passing, Primitives, Trouble};
+pub use primitives::{Drift, Fate, Filter, Node, Passing, PassingBytes, Primitives, Trouble};
 pub use surroundings::{Objection, Programs, Surroundings, TopicShape, valid_topic_name};
 pub use target::Target;
 pub use trigger::Trigger;
@@ -93,6 +95,11 @@ pub struct Entry {
     pub read: fn(&Value<'_>) -> Option<Fault>,
     /// How the nemesis draws it.
     pub drawn: &'static [Drawn],
+}
+
+/// The kind of fault that holds messages, or that loses them.
+fn entry_for(fate: Fate) -> &'static Entry {
+    if fate == Fate::Held { &hold::ENTRY } else { &drop::ENTRY }
 }
 
 /// A weight of the nemesis, and what it draws.

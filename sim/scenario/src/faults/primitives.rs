@@ -76,6 +76,10 @@ pub trait Primitives {
     fn mend(&mut self, from: Node, to: Node);
     /// How many cuts lie on the link.
     fn cuts(&self, from: Node, to: Node) -> u32;
+    /// How many messages have met a fault on the link. `None` if the link is known to be in use while its ends run.
+    fn affected_messages(&self, _from: Node, _to: Node) -> Option<u64> {
+        None
+    }
     /// Messages on the link suffer this, until [`Primitives::relieve`].
     fn trouble(&mut self, from: Node, to: Node, trouble: Trouble);
     /// They do no more.
@@ -226,6 +230,27 @@ pub struct Drift {
 pub trait Filter {
     /// What becomes of a message.
     fn pass(&mut self, message: &mut Passing<'_>) -> Fate;
+
+    /// What becomes of bytes between two programs.
+    fn pass_bytes(&mut self, _bytes: &PassingBytes<'_>) -> Fate {
+        Fate::Sent
+    }
+}
+
+/// Bytes that one program is about to send to another, or the end of their stream. No fault holds them yet.
+#[derive(Default)]
+#[non_exhaustive]
+pub struct PassingBytes<'a> {
+    /// The sender.
+    pub from: Node,
+    /// The receiver.
+    pub to: Node,
+    /// Whether they go from the server to the client.
+    pub is_response: bool,
+    /// Whether a request or a reply begins with them.
+    pub is_first: bool,
+    /// The label of their exchange.
+    pub label: Option<&'a str>,
 }
 
 /// A message that is about to be sent.

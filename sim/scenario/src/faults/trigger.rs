@@ -5,7 +5,7 @@ use core::fmt;
 use broker_core::protocol::ApiKey;
 use broker_core::trace::TransactionPhase;
 
-use super::{Surroundings, Target, api, surroundings::Wrong};
+use super::{Calls, Surroundings, Target, api, surroundings::Wrong};
 use crate::toml_file::keys::Form;
 use crate::toml_file::reader::Value;
 
@@ -51,6 +51,10 @@ pub enum Counted {
     RequestsOf(ApiKey, String),
     /// Responses of an API that one client has received.
     ResponsesTo(ApiKey, String),
+    /// Requests that one program has sent to another.
+    Calls(Calls),
+    /// Replies that it has received.
+    Replies(Calls),
 }
 
 const PHASES: [TransactionPhase; 6] = [
@@ -63,7 +67,7 @@ const PHASES: [TransactionPhase; 6] = [
 ];
 
 /// Every trigger with an example.
-pub const TRIGGERS: [(&str, &str); 15] = [
+pub const TRIGGERS: [(&str, &str); 17] = [
     (
         "high_watermark(orders/0) >= 500",
         "this many records of a partition are committed",
@@ -125,12 +129,21 @@ pub const TRIGGERS: [(&str, &str); 15] = [
         "markers(orders/0) >= 1",
         "the leader of a partition has appended this many transaction markers since then",
     ),
+    (
+        "calls(invoicing/1, mailer) >= 1",
+        "a program has sent this many requests to another since then; the last is still on its way. Each is a group \
+         or an instance",
+    ),
+    (
+        "replies(invoicing/1, mailer, POST /mail) >= 1",
+        "it has received this many replies. In both triggers, a label selects the requests",
+    ),
 ];
 
 /// How a trigger is written.
 pub const FORM: Form = Form {
     words: "what happened before, such as `elections(orders/0) >= 1`",
-    pattern: r"^\s*((high_watermark|elections|isr_changes|segments|truncations|cleanings|markers)\(\s*\S+/\+?[0-9]+\s*\)|(rebalances|lag)\(\s*[^\s()]+\s*\)|transactions\(\s*(Empty|Ongoing|(Prepare|Complete)(Commit|Abort))\s*\)|requests\(\s*[A-Za-z]+\s*\)|(requests|responses)\(\s*[A-Za-z]+\s*,\s*[^\s()]+\s*\)|(votes|controllers)\(\s*\))\s*>=\s*\+?0*[1-9][0-9]*\s*$",
+    pattern: r"^\s*((high_watermark|elections|isr_changes|segments|truncations|cleanings|markers)\(\s*\S+/\+?[0-9]+\s*\)|(rebalances|lag)\(\s*[^\s()]+\s*\)|transactions\(\s*(Empty|Ongoing|(Prepare|Complete)(Commit|Abort))\s*\)|requests\(\s*[A-Za-z]+\s*\)|(requests|responses)\(\s*[A-Za-z]+\s*,\s*[^\s()]+\s*\)|(calls|replies)\(\s*[^\s(),]+\s*,\s*[^\s(),]+\s*(,\s*\S.*)?\)|(votes|controllers)\(\s*\))\s*>=\s*\+?0*[1-9][0-9]*\s*$",
 };
 
 impl fmt::Display for Trigger {
@@ -149,6 +162,8 @@ impl fmt::Display for Trigger {
             Counted::Requests(api) => write!(f, "requests({api:?})")?,
             Counted::RequestsOf(api, client) => write!(f, "requests({api:?}, {client})")?,
             Counted::ResponsesTo(api, client) => write!(f, "responses({api:?}, {client})")?,
+            Counted::Calls(calls) => write!(f, "calls({calls})")?,
+            Counted::Replies(calls) => write!(f, "replies({calls})")?,
             Counted::Transactions(phase) => write!(f, "transactions({phase:?})")?,
             Counted::Markers(topic, partition) => write!(f, "markers({topic}/{partition})")?,
         }
@@ -189,6 +204,8 @@ impl Trigger {
             "requests" if of.contains(',') => of_client().map(|(api, client)| Counted::RequestsOf(api, client)),
             "responses" => of_client().map(|(api, client)| Counted::ResponsesTo(api, client)),
             "requests" => api::named(of).map(Counted::Requests),
+            "calls" => Calls::parse(of).map(Counted::Calls),
+            "replies" => Calls::parse(of).map(Counted::Replies),
             "transactions" => PHASES
                 .into_iter()
                 .find(|phase| format!("{phase:?}") == of)
@@ -235,6 +252,7 @@ impl Trigger {
             Counted::RequestsOf(_, client) | Counted::ResponsesTo(_, client) => {
                 scenario.target_exists(&Target::Client(client.clone()))
             }
+            Counted::Calls(calls) | Counted::Replies(calls) => calls.can_happen(scenario),
             Counted::Controllers | Counted::Votes | Counted::Requests(_) => Ok(()),
         }
     }
@@ -267,6 +285,8 @@ mod tests {
             "requests(Join) >= 1",
             "requests(Fetch, ) >= 1",
             "responses(Fetch) >= 1",
+            "calls(billing/1) >= 1",
+            "replies(billing/1, db, ) >= 1",
             "transactions(Committed) >= 1",
             "leaders(orders/0) >= 1",
         ] {

@@ -137,6 +137,8 @@ impl Watch {
             | Counted::Requests(_)
             | Counted::RequestsOf(..)
             | Counted::ResponsesTo(..)
+            | Counted::Calls(_)
+            | Counted::Replies(_)
             | Counted::Transactions(_)
             | Counted::Markers(..) => None,
         }

@@ -1,0 +1,242 @@
+//! Exchanges between two real programs, as `hold`, `drop` and triggers name them.
+
+use core::fmt;
+use core::time::Duration;
+
+use super::lasting::Filtering;
+use super::surroundings::{Wrong, did_you_mean};
+use super::target::EXTERNAL;
+use super::{
+    Applied, Ends, Entry, Fate, Fault, FaultKind, Filter, Messages, Node, Objection, Passing, PassingBytes, Primitives,
+    Surroundings, Target, entry_for,
+};
+use crate::toml_file::keys::{Default, Key, Type, key};
+use crate::toml_file::reader::Value;
+use crate::toml_file::writer::quoted;
+
+/// The label that matches every exchange.
+const ANY: &str = "*";
+
+pub(super) const EXCHANGE: Key = key(
+    "exchange",
+    Type::String,
+    Default::Words("none"),
+    "instead of `api`, between two programs in virtual time: a label such as `COMMIT` or `POST /charges`, or `*` for any",
+);
+
+/// Holds or drops the requests or the replies that one program sends to another.
+#[derive(Clone, PartialEq, Debug)]
+#[non_exhaustive]
+pub struct ExchangeFault {
+    /// The sender and the receiver.
+    pub ends: Ends,
+    /// The label of the request; `None` for any.
+    pub label: Option<String>,
+    /// Whether it affects the reply instead of the request.
+    pub response: bool,
+    /// [`Fate::Held`] for `hold`, and [`Fate::Lost`] for `drop`.
+    pub fate: Fate,
+}
+
+impl ExchangeFault {
+    /// See the fields.
+    #[must_use]
+    pub fn new(ends: Ends, label: Option<String>, response: bool, fate: Fate) -> ExchangeFault {
+        ExchangeFault {
+            ends,
+            label,
+            response,
+            fate,
+        }
+    }
+}
+
+/// Reads the table of `hold` or `drop`. `for_api` makes the fault if the table names one of Kafka's APIs.
+pub(super) fn read(value: &Value<'_>, fate: Fate, for_api: fn(Messages) -> Fault) -> Option<Fault> {
+    let table = value.table()?;
+    let ends = Ends::read(&table);
+    let response = table.get("response").map_or(Some(false), |value| value.boolean());
+    match (table.get("api"), table.get("exchange")) {
+        (Some(api), None) => Some(for_api(Messages {
+            api: super::api::read(&api)?,
+            ends: ends?,
+            response: response?,
+        })),
+        (None, Some(label)) => {
+            let label = Some(label.text()?.to_owned()).filter(|label| label != ANY);
+            Some(ExchangeFault::new(ends?, label, response?, fate).into())
+        }
+        _ if table.has_unknown_key => None,
+        _ => {
+            value.problem(
+                format!("`{}` needs exactly one of `api` and `exchange`", value.name()),
+                "write `api = \"Produce\"` for Kafka's messages, or `exchange = \"*\"` for those between two programs",
+            );
+            None
+        }
+    }
+}
+
+impl FaultKind for ExchangeFault {
+    fn entry(&self) -> &'static Entry {
+        entry_for(self.fate)
+    }
+
+    fn write(&self) -> String {
+        let label = quoted(self.label.as_deref().unwrap_or(ANY));
+        format!(
+            "{{ {}, exchange = {label}, response = {} }}",
+            self.ends.write(),
+            self.response
+        )
+    }
+
+    fn text(&self, name: &dyn Fn(&Target) -> String) -> String {
+        let label = self.label.as_ref().map_or(String::new(), |label| format!("{label} "));
+        let kind = if self.response { "response" } else { "request" };
+        let route = format!("from {} to {}", name(&self.ends.from), name(&self.ends.to));
+        if self.fate == Fate::Held {
+            format!("hold the next {label}{kind} {route}")
+        } else {
+            format!("drop {label}{kind}s {route}")
+        }
+    }
+
+    fn ends(&self) -> Option<&Ends> {
+        Some(&self.ends)
+    }
+
+    fn problems(&self, _: Duration, scenario: &Surroundings) -> Vec<Objection> {
+        let path = format!("{}.exchange", self.entry().key.name);
+        let mut objections = Objection::of(path, needs_virtual_time(scenario));
+        for (path, end) in self.targets() {
+            let result = end.each().iter().try_for_each(|target| match target {
+                Target::Client(name) => is_program(scenario, name),
+                _ => Err((
+                    format!("`{target}` is not a program, so it has no exchanges"),
+                    "name one of Kafka's APIs with `api` instead of `exchange`".to_owned(),
+                )),
+            });
+            objections.extend(Objection::of(path, result));
+        }
+        objections
+    }
+
+    fn apply(&self, world: &mut dyn Primitives) -> Applied {
+        let pairs = world.pairs(&self.ends.from, &self.ends.to);
+        world.filter(Box::new(Matching {
+            fault: self.clone(),
+            pairs,
+        }));
+        Applied::Lasting(Box::new(Filtering))
+    }
+}
+
+struct Matching {
+    fault: ExchangeFault,
+    /// Senders and receivers. A `hold` clears them once it has caught its one message.
+    pairs: Vec<(Node, Node)>,
+}
+
+impl Filter for Matching {
+    fn pass(&mut self, _: &mut Passing<'_>) -> Fate {
+        Fate::Sent
+    }
+
+    fn pass_bytes(&mut self, bytes: &PassingBytes<'_>) -> Fate {
+        let matches = bytes.is_first
+            && bytes.is_response == self.fault.response
+            && has_label(self.fault.label.as_deref(), bytes.label)
+            && self.pairs.contains(&(bytes.from, bytes.to));
+        if !matches {
+            return Fate::Sent;
+        }
+        if self.fault.fate == Fate::Held {
+            self.pairs.clear();
+        }
+        self.fault.fate
+    }
+}
+
+fn has_label(wanted: Option<&str>, label: Option<&str>) -> bool {
+    wanted.is_none_or(|wanted| label.is_some_and(|label| label.eq_ignore_ascii_case(wanted)))
+}
+
+/// The exchanges that a trigger counts.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Calls {
+    /// The group or the instance that calls.
+    pub client: String,
+    /// The group or the instance that is called.
+    pub server: String,
+    /// The label of the request; `None` for any.
+    pub label: Option<String>,
+}
+
+impl Calls {
+    /// See the fields.
+    #[must_use]
+    pub fn new(client: String, server: String, label: Option<String>) -> Calls {
+        Calls { client, server, label }
+    }
+
+    /// Whether an exchange between two instances is one of these.
+    #[must_use]
+    pub fn include(&self, client: &str, server: &str, label: Option<&str>) -> bool {
+        let names = |wanted: &str, instance: &str| wanted == instance || wanted == group_of(instance);
+        names(&self.client, client) && names(&self.server, server) && has_label(self.label.as_deref(), label)
+    }
+
+    pub(super) fn parse(arguments: &str) -> Option<Calls> {
+        let mut arguments = arguments.splitn(3, ',').map(str::trim);
+        let is_name = |name: &&str| !name.is_empty() && !name.contains(['(', ')', ' ', '\t']);
+        let client = arguments.next().filter(is_name)?;
+        let server = arguments.next().filter(is_name)?;
+        let label = arguments.next().filter(|label| *label != ANY);
+        (label != Some("")).then(|| Calls::new(client.to_owned(), server.to_owned(), label.map(str::to_owned)))
+    }
+
+    pub(super) fn can_happen(&self, scenario: &Surroundings) -> Result<(), Wrong> {
+        for name in [&self.client, &self.server] {
+            is_program(scenario, name)?;
+            if name != group_of(name) {
+                scenario.target_exists(&Target::Client(name.clone()))?;
+            }
+        }
+        needs_virtual_time(scenario)
+    }
+}
+
+impl fmt::Display for Calls {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}, {}", self.client, self.server)?;
+        self.label.iter().try_for_each(|label| write!(f, ", {label}"))
+    }
+}
+
+/// Targets name an instance as `GROUP/NUMBER`.
+fn group_of(target: &str) -> &str {
+    target.split_once('/').map_or(target, |(group, _)| group)
+}
+
+fn is_program(scenario: &Surroundings, name: &str) -> Result<(), Wrong> {
+    let groups = || scenario.programs.iter().map(|group| &*group.name).chain([EXTERNAL]);
+    if groups().any(|group| group == group_of(name)) {
+        return Ok(());
+    }
+    Err((
+        format!("`{name}` is not one of the `[[programs]]`"),
+        did_you_mean(group_of(name), groups(), "only real programs have exchanges"),
+    ))
+}
+
+fn needs_virtual_time(scenario: &Surroundings) -> Result<(), Wrong> {
+    if scenario.has_virtual_time {
+        return Ok(());
+    }
+    Err((
+        "in real time, Trial does not see the connections between programs".to_owned(),
+        "set `time = \"virtual\"`, or `pause` or `kill` the program instead".to_owned(),
+    ))
+}
