@@ -5,6 +5,7 @@ use core::time::Duration;
 use broker_core::config::BrokerConfig;
 
 use super::hardware::{HARDWARE, Hardware, NETWORK, Network, PROFILES};
+use super::hosts::{self, DEFAULT_BROKER_ALIASES, HOST_AND_PORT};
 use super::profiles::Profile;
 use crate::toml_file::kafka_keys::Kind;
 use crate::toml_file::keys::{Form, Settings};
@@ -52,9 +53,24 @@ section! {
         key("rack_aware", Boolean, Value("true"), "with `zones`: each broker has its zone as its `broker.rack`");
     zone_latency: Duration => value(|value| value.duration(), |latency| (!zones.is_empty()).then(|| duration(*latency))),
         key("zone_latency", Duration, Value("\"500us\""), "with `zones`: added to the one-way latency between two zones");
+    aliases: Vec<String>
+        => value(hosts::read_addresses, |aliases| (*aliases != DEFAULT_BROKER_ALIASES).then(|| texts(aliases))),
+        key("aliases", List(&Form(&HOST_AND_PORT)), Value("[\"localhost:9092\", \"kafka:9092\"]"),
+            "addresses at which programs in virtual time reach a broker, besides those in `KAFKA_BOOTSTRAP_SERVERS`");
 }
 
 impl Cluster {
+    /// The host and the port of each of the `aliases`.
+    pub fn alias_addresses(&self) -> impl Iterator<Item = (&str, u16)> {
+        self.aliases.iter().filter_map(|alias| hosts::split_address(alias))
+    }
+
+    /// Whether the file gives other `aliases` than the default.
+    #[must_use]
+    pub fn has_custom_aliases(&self) -> bool {
+        self.aliases != DEFAULT_BROKER_ALIASES
+    }
+
     /// The zone of the broker or the dedicated controller with this number, from 1.
     #[must_use]
     pub fn zone_of(&self, number: u32) -> Option<&str> {

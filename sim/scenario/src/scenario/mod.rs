@@ -16,6 +16,7 @@ mod failure;
 mod faults;
 mod filter;
 mod hardware;
+mod hosts;
 mod injected;
 pub mod keys;
 mod limits;

@@ -3,11 +3,12 @@
 use broker_core::protocol::ApiKey;
 
 use super::clients::CLIENTS_NAME;
+use super::hosts::{self, HOST_NAME};
 use crate::faults::api;
 use crate::toml_file::keys::{self, Rule, Section, Type, key};
 use crate::toml_file::reader::Value;
 use crate::toml_file::section::{section, value};
-use crate::toml_file::writer::{text, texts};
+use crate::toml_file::writer::{inline, quoted, text, texts};
 
 section! {
     /// Identical long-running processes that use real Kafka clients.
@@ -34,12 +35,62 @@ section! {
         key("ready", Either(&[String, NonEmpty(&String), Table(&READY)]), Words("nothing waits for it"),
             "a command that succeeds once an instance is ready, or what the instance does then. Producers, faults, the \
              scenario's `command` and its `duration` begin when all are");
+    env: Vec<(String, String)> => value(read_variables, |variables| write_variables(variables)),
+        key("env", Strings, Value("{}"),
+            "environment variables. `${NAME}` in a value stands for one of Trial's variables, or an inherited one");
+    depends_on: Vec<String> => value(read_texts, |names| (!names.is_empty()).then(|| texts(names))),
+        key("depends_on", List(&Form(&CLIENTS_NAME)), Value("[]"),
+            "the programs that must be ready before these start, and that stop after them");
+    aliases: Vec<String> => value(hosts::read_names, |names| (!names.is_empty()).then(|| texts(names))),
+        key("aliases", List(&Form(&HOST_NAME)), Value("[]"), "their host names in virtual time, besides `name`");
+    capture: bool => value(|value| value.boolean(), |capture| capture.then(|| true.to_string())),
+        key("capture", Boolean, Value("false"),
+            "in virtual time, keep the bytes that they exchange with other programs, passwords included, beside their logs");
 }
+
+fn read_texts(value: &Value<'_>) -> Option<Vec<String>> {
+    value
+        .list()?
+        .iter()
+        .map(|item| item.text().map(str::to_owned))
+        .collect()
+}
+
+fn read_variables(value: &Value<'_>) -> Option<Vec<(String, String)>> {
+    let mut variables = Vec::new();
+    for variable in value.named("{ PORT = \"8080\" }")? {
+        if variable.name.is_empty() || variable.name.contains(['=', '\0']) {
+            variable.problem(
+                "a variable's name cannot be empty, or contain `=` or NUL",
+                "write `NAME = \"value\"`",
+            );
+        }
+        let text = variable
+            .value
+            .text_such_as("put the value in quotes, as in `PORT = \"8080\"`")?;
+        if text.contains('\0') {
+            variable
+                .value
+                .problem("a variable cannot contain a NUL character", "remove it");
+        }
+        variables.push((variable.name.to_owned(), text.to_owned()));
+    }
+    Some(variables)
+}
+
+fn write_variables(variables: &[(String, String)]) -> Option<String> {
+    let entries = variables
+        .iter()
+        .map(|(name, value)| format!("{} = {}", quoted(name), quoted(value)));
+    (!variables.is_empty()).then(|| inline(entries))
+}
+
+const READY_KEYS: &[&str] = &["output", "request", "port", "exit"];
 
 const READY: Section = Section {
     name: "programs.ready",
     meaning: "what an instance does once it is ready",
-    rules: &[Rule::ExactlyOne(&["output", "request"])],
+    rules: &[Rule::ExactlyOne(READY_KEYS)],
     keys: &[
         key(
             "output",
@@ -52,6 +103,18 @@ const READY: Section = Section {
             Type::Api,
             keys::Default::Words("none"),
             "it sends a request of this API, such as `Fetch`",
+        ),
+        key(
+            "port",
+            Type::Whole(1, 65_535),
+            keys::Default::Words("none"),
+            "it listens on this port",
+        ),
+        key(
+            "exit",
+            Type::Whole(0, 0),
+            keys::Default::Words("none"),
+            "it exits with code 0, as a migration does",
         ),
     ],
 };
@@ -94,6 +157,10 @@ pub enum Ready {
     Output(String),
     /// It has sent a request of this API.
     Request(ApiKey),
+    /// It listens on this port.
+    Port(u16),
+    /// It has done its job and exited.
+    Exit,
 }
 
 impl Ready {
@@ -102,13 +169,18 @@ impl Ready {
             return Command::read(value).map(Ready::Command);
         }
         let table = value.table()?;
-        match (table.get("output"), table.get("request")) {
-            (Some(output), None) => Some(Ready::Output(output.text()?.to_owned())),
-            (None, Some(request)) => api::read(&request).map(Ready::Request),
+        match table.given(READY_KEYS)[..] {
+            [("output", _)] => Some(Ready::Output(table.get("output")?.text()?.to_owned())),
+            [("request", _)] => api::read(&table.get("request")?).map(Ready::Request),
+            [("port", _)] => table.get("port")?.count().map(Ready::Port),
+            [("exit", _)] => table.get("exit")?.count().map(|_: u8| Ready::Exit),
             _ if table.has_unknown_key => None,
             _ => {
                 let hint = "write `{ output = \"Started\" }` or `{ request = \"Fetch\" }`";
-                value.problem("`ready` needs exactly one of `output` and `request`", hint);
+                value.problem(
+                    "`ready` needs exactly one of `output`, `request`, `port` and `exit`",
+                    hint,
+                );
                 None
             }
         }
@@ -118,6 +190,8 @@ impl Ready {
         match self {
             Ready::Command(command) => command.write(),
             Ready::Output(output) => format!("{{ output = {} }}", text(output)),
+            Ready::Port(port) => format!("{{ port = {port} }}"),
+            Ready::Exit => "{ exit = 0 }".to_owned(),
             Ready::Request(api) => format!("{{ request = \"{api:?}\" }}"),
         }
     }
@@ -146,6 +220,12 @@ impl ProgramGroup {
     #[must_use]
     pub fn argv(&self) -> Vec<String> {
         self.command.argv()
+    }
+
+    /// The host name of the whole group: its name, with `-` for each character that a host name cannot have.
+    #[must_use]
+    pub fn host_name(&self) -> String {
+        self.name.replace(|character| !hosts::is_legal(character), "-")
     }
 
     /// Whether an instance that fails is started again.

@@ -56,6 +56,7 @@ pub(crate) fn bare_scenario(brokers: u32) -> Scenario {
         settle: Duration::from_secs(60),
         seeds: 0..1,
         cluster: Cluster {
+            aliases: Vec::new(),
             brokers,
             spare_brokers: 0,
             dedicated_controllers: 0,

@@ -1,8 +1,11 @@
 //! Validates real programs and their pipelines.
 
+use std::collections::BTreeSet;
+
 use super::Judge;
 use crate::faults::target::EXTERNAL;
 use crate::faults::valid_topic_name;
+use crate::nearest::nearest;
 use crate::scenario::ProgramGroup;
 
 /// Each source and sink takes a range of ports.
@@ -28,6 +31,27 @@ impl Judge<'_> {
                 );
             }
             instances += group.count;
+            self.dependencies(index, group);
+        }
+    }
+
+    fn dependencies(&mut self, index: usize, group: &ProgramGroup) {
+        let programs = &self.scenario.programs;
+        for (position, name) in group.depends_on.iter().enumerate() {
+            let path = format!("programs.{index}.depends_on.{position}");
+            if programs.iter().all(|other| other.name != *name) {
+                let hint = match nearest(name, programs.iter().map(|other| &*other.name)) {
+                    Some(near) => format!("did you mean `{near}`?"),
+                    None => "name one of the `[[programs]]`; the brokers always start first".to_owned(),
+                };
+                self.add(&path, format!("there is no program `{name}`"), hint);
+            } else if with_dependencies(programs, name).contains(&*group.name) {
+                let message = format!(
+                    "`{}` depends on itself through `{name}`, so it would never start",
+                    group.name
+                );
+                self.add(&path, message, "remove one of the dependencies");
+            }
         }
     }
 
@@ -66,4 +90,16 @@ impl Judge<'_> {
             }
         }
     }
+}
+
+/// A program, and all that it depends on directly or indirectly.
+fn with_dependencies<'a>(programs: &'a [ProgramGroup], name: &'a str) -> BTreeSet<&'a str> {
+    let mut found = BTreeSet::from([name]);
+    let mut pending = vec![name];
+    while let Some(name) = pending.pop() {
+        let groups = programs.iter().filter(|group| group.name == name);
+        let dependencies = groups.flat_map(|group| &group.depends_on).map(String::as_str);
+        pending.extend(dependencies.filter(|dependency| found.insert(dependency)));
+    }
+    found
 }
