@@ -7,17 +7,13 @@ use std::io::{self, Write};
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
-use std::time::Duration;
 
 use sim_security::{Realm, Redactor};
 use sim_world::world::external::Arrival;
 
+use crate::expand::expand;
 use crate::tail::{Tail, last_lines};
 
-/// How long a process may take to stop before it is killed.
-pub(crate) const GRACE: Duration = Duration::from_secs(15);
-/// An exit is reported once the process's connections and output have been read to their ends, or after this long.
-pub(crate) const LINGER: Duration = Duration::from_secs(1);
 /// Output beyond this size of its file is not kept.
 const MAX_LOG: u64 = 64 << 20;
 /// The most that a source or a sink may print.
@@ -30,6 +26,8 @@ pub struct Command {
     pub name: String,
     /// The program and its arguments. There are none for the clients of `trial serve`, which the user starts.
     pub argv: Vec<OsString>,
+    /// Its variables from the scenario, before `${NAME}` is replaced.
+    pub env: Vec<(String, String)>,
     /// Its working directory, unless it is Trial's.
     pub directory: Option<PathBuf>,
     /// The file that its output is appended to.
@@ -40,6 +38,14 @@ pub struct Command {
     pub watch: Watch,
     /// What it needs to log in. The gateway fills it in.
     pub secrets: Option<Secrets>,
+}
+
+/// How one run of a command is started.
+pub(crate) struct Invocation {
+    pub argv: Vec<OsString>,
+    /// What is added to Trial's own environment. Of two with one name, the later counts.
+    pub variables: Vec<(OsString, OsString)>,
+    pub input: Option<Vec<u8>>,
 }
 
 /// The variables that give a command its credentials, and what keeps those out of its output.
@@ -67,6 +73,8 @@ pub enum Watch {
     Failure,
     /// Also that it has printed this text.
     Text(String),
+    /// Also that it listens on this port.
+    Port(u16),
     /// Also all of its standard output.
     Listing,
 }
@@ -124,14 +132,38 @@ pub(crate) struct Sink {
 }
 
 impl Command {
+    /// Whether the user starts the processes, as under `trial serve`.
+    pub(crate) fn is_external(&self) -> bool {
+        self.argv.is_empty()
+    }
+
+    pub(crate) fn invocation(&self, client: usize, addresses: &Addresses, seed: u64, state: &Path) -> Invocation {
+        let find = |variables: &[(OsString, OsString)], name: &str| {
+            let found = variables.iter().rfind(|(known, _)| known == name);
+            found.map(|(_, value)| value.clone())
+        };
+        let builtin = self.variables(client, addresses, seed, state);
+        let lookup = |name: &str| find(&builtin, name).or_else(|| std::env::var_os(name));
+        let given = self
+            .env
+            .iter()
+            .map(|(name, value)| (name.into(), expand(value, lookup)));
+        let variables: Vec<_> = builtin.iter().cloned().chain(given).collect();
+        // A shell expands its own script, and would take a value that is pasted into it for code.
+        let literal_from = self.argv.windows(2).position(starts_script).unwrap_or(usize::MAX);
+        let argv = self.argv.iter().enumerate().map(|(index, word)| match word.to_str() {
+            Some(word) if index < literal_from => expand(word, |name| find(&variables, name)),
+            _ => word.clone(),
+        });
+        Invocation {
+            argv: argv.collect(),
+            variables,
+            input: None,
+        }
+    }
+
     /// The variables that tell the client about its trial.
-    pub(crate) fn variables(
-        &self,
-        client: usize,
-        addresses: &Addresses,
-        seed: u64,
-        state: &Path,
-    ) -> Vec<(OsString, OsString)> {
+    fn variables(&self, client: usize, addresses: &Addresses, seed: u64, state: &Path) -> Vec<(OsString, OsString)> {
         // Programs keep a registry of the user's own, unless they need the scenario's schemas.
         let inherited = std::env::var_os("SCHEMA_REGISTRY_URL").filter(|_| !addresses.has_schemas);
         let variables = [
@@ -165,7 +197,7 @@ impl Command {
         };
         let first = match self.watch {
             Watch::Listing => Tail::keeping(MAX_LISTING + 1),
-            Watch::Failure | Watch::Text(_) => Tail::default(),
+            Watch::Failure | Watch::Text(_) | Watch::Port(_) => Tail::default(),
         };
         let streams = [(log.try_clone()?, stdout, first), (log, stderr, Tail::default())];
         Ok(streams.map(|(log, echo, tail)| Sink {
@@ -174,11 +206,6 @@ impl Command {
             redactor: self.redactor(),
             tail,
         }))
-    }
-
-    /// Whether it has printed the text that the world waits for.
-    pub(crate) fn has_announced(&self, tails: &[Tail; 2]) -> bool {
-        matches!(&self.watch, Watch::Text(text) if tails.iter().any(|tail| tail.contains(text)))
     }
 
     /// What the world is told when a run has ended. `failure` is its first line.
@@ -233,6 +260,13 @@ impl Sink {
         }
         let _ = self.echo.write_all(output).and_then(|()| self.echo.flush());
     }
+}
+
+/// Whether two arguments are a shell and an option, such as `sh -c`.
+fn starts_script(words: &[OsString]) -> bool {
+    let name = Path::new(&words[0]).file_name().and_then(|name| name.to_str());
+    matches!(name, Some("sh" | "ash" | "bash" | "dash" | "ksh" | "zsh"))
+        && words[1].as_encoded_bytes().starts_with(b"-")
 }
 
 fn listing(output: Vec<u8>) -> Result<String, String> {

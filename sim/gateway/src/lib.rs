@@ -12,6 +12,8 @@ mod channel;
 mod command;
 mod connection;
 pub mod control;
+mod expand;
+mod lifecycle;
 mod listener;
 mod pacing;
 mod process;
@@ -23,6 +25,7 @@ mod tail;
 pub mod virtual_time;
 
 pub use command::{Addresses, Command, Echo, Secrets, Watch};
+pub use expand::expand;
 pub use pacing::Paced;
 pub use reactor::{Options, Reactor, Stop};
 pub use recording::{Header, Recorder, Replayer};

@@ -3,17 +3,16 @@
 //! Each command runs in a process group of its own, whose leader is a small shell: the keeper. It waits on a pipe that
 //! only Trial holds, and when that closes, for whatever reason, it kills everything that the command has started.
 
-use std::ffi::OsString;
-use std::io::{self, IsTerminal, Read};
+use std::io::{self, IsTerminal, Read, Write};
 use std::os::unix::process::CommandExt;
-use std::process::{self, Child, Stdio};
+use std::process::{self, Child, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 
-use crate::command::{Command, Echo, GRACE, Sink, failure};
+use crate::command::{Command, Echo, Invocation, Sink};
 use crate::tail::Tail;
 
 /// The keeper. A daemon leaves the group, so where there is `/proc` it is found by the variable that it inherited.
@@ -23,18 +22,15 @@ kill -9 0"#;
 
 /// One run of a command. Dropping it kills whatever is left of it.
 pub(crate) struct Process {
-    pub run: u32,
     /// Of standard output and standard error.
     pub tails: [Tail; 2],
     child: Child,
     keeper: Child,
     copiers: Vec<JoinHandle<()>>,
-    /// When it is killed, once it has been asked to stop.
-    stop_by: Option<Instant>,
 }
 
 impl Process {
-    pub fn spawn(command: &Command, run: u32, variables: &[(OsString, OsString)]) -> io::Result<Process> {
+    pub fn spawn(command: &Command, invocation: Invocation) -> io::Result<Process> {
         static SPAWNED: AtomicU64 = AtomicU64::new(0);
         let marker = format!(
             "TRIAL_CHILD_{}_{}",
@@ -52,18 +48,19 @@ impl Process {
         // Its line says that it ignores the signals that the group will get.
         keeper.stdout.take().map(|mut ready| ready.read(&mut [0])).transpose()?;
 
-        let (program, arguments) = command.argv.split_first().ok_or(io::ErrorKind::InvalidInput)?;
+        let (program, arguments) = invocation.argv.split_first().ok_or(io::ErrorKind::InvalidInput)?;
         let mut spawner = process::Command::new(program);
-        spawner
-            .args(arguments)
-            .envs(variables.iter().cloned())
-            .env(&marker, "1");
+        spawner.args(arguments).envs(invocation.variables).env(&marker, "1");
         if let Some(directory) = &command.directory {
             spawner.current_dir(directory);
         }
         // A background group that read from the terminal would be suspended.
         let has_input = command.echo != Echo::No && !io::stdin().is_terminal();
-        spawner.stdin(if has_input { Stdio::inherit() } else { Stdio::null() });
+        spawner.stdin(match invocation.input {
+            Some(_) => Stdio::piped(),
+            None if has_input => Stdio::inherit(),
+            None => Stdio::null(),
+        });
         spawner.stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = spawner
             .process_group(keeper.id() as i32)
@@ -73,16 +70,19 @@ impl Process {
         let stdout = child.stdout.take().map(|pipe| Box::new(pipe) as Box<dyn Read + Send>);
         let stderr = child.stderr.take().map(|pipe| Box::new(pipe) as Box<dyn Read + Send>);
         let mut process = Process {
-            run,
             tails: sinks.each_ref().map(|sink| sink.tail.clone()),
             child,
             keeper,
             copiers: Vec::new(),
-            stop_by: None,
         };
         for (pipe, sink) in stdout.into_iter().chain(stderr).zip(sinks) {
             let copier = thread::Builder::new().stack_size(128 << 10);
             process.copiers.push(copier.spawn(move || copy(pipe, sink))?);
+        }
+        if let Some((mut pipe, input)) = process.child.stdin.take().zip(invocation.input) {
+            // A command need not read all of its input.
+            let writer = thread::Builder::new().spawn(move || drop(pipe.write_all(&input)))?;
+            process.copiers.push(writer);
         }
         Ok(process)
     }
@@ -94,19 +94,8 @@ impl Process {
         let _ = kill_process(keeper, Signal::CONT);
     }
 
-    pub fn ask_to_stop(&mut self, now: Instant) {
-        self.stop_by.get_or_insert(now + GRACE);
-        self.signal(Signal::TERM);
-    }
-
-    /// Once it has exited: how it failed, if it did. Any exit is fine after it was asked to stop.
-    pub fn exit(&mut self, now: Instant) -> Option<Option<String>> {
-        if self.stop_by.is_some_and(|deadline| deadline < now) {
-            let _ = self.child.kill();
-        }
-        let status = self.child.try_wait().ok()??;
-        self.kill();
-        Some(failure(status).filter(|_| self.stop_by.is_none()))
+    pub fn exit_status(&mut self) -> Option<ExitStatus> {
+        self.child.try_wait().ok()?
     }
 
     /// Starts killing everything, without waiting for it.

@@ -114,6 +114,7 @@ pub fn commands(scenario: &Scenario, base: &Path, logs: &Path, echo: Echo) -> Ve
     let of = |name: String, log: String, command, watch| Command {
         name,
         argv: argv(command),
+        env: Vec::new(),
         directory: directory(&scenario.directory),
         log: logs.join(format!("{log}.log")),
         echo: Echo::No,
@@ -135,9 +136,13 @@ pub fn commands(scenario: &Scenario, base: &Path, logs: &Path, echo: Echo) -> Ve
         .map(|((group, _), (name, log))| {
             let watch = match &group.ready {
                 Some(Ready::Output(text)) => Watch::Text(text.clone()),
+                Some(Ready::Port(port)) => Watch::Port(*port),
                 _ => Watch::Failure,
             };
-            of(name, log, &group.command, watch)
+            Command {
+                env: group.env.clone(),
+                ..of(name, log, &group.command, watch)
+            }
         });
     let queries = scenario.queries().map(|(query, command)| {
         let listing = |role: &str, pipeline: usize| {
@@ -149,12 +154,14 @@ pub fn commands(scenario: &Scenario, base: &Path, logs: &Path, echo: Echo) -> Ve
             )
         };
         match query {
-            Query::Ready(instance) => of(
-                names[instance].0.clone(),
-                format!("{}.ready", names[instance].1),
-                command,
-                Watch::Failure,
-            ),
+            Query::Ready(instance) => {
+                let (name, log) = &names[instance];
+                let (group, _) = scenario.instances().nth(instance).expect("a probe has an instance");
+                Command {
+                    env: group.env.clone(),
+                    ..of(name.clone(), format!("{log}.ready"), command, Watch::Failure)
+                }
+            }
             Query::Source(pipeline) => listing("source", pipeline),
             Query::Sink(pipeline) => listing("sink", pipeline),
         }
@@ -166,6 +173,7 @@ pub fn main_command(argv: Vec<OsString>, directory: Option<PathBuf>, logs: &Path
     Command {
         name: EXTERNAL.to_owned(),
         argv,
+        env: Vec::new(),
         directory,
         log: logs.join("command.log"),
         echo,

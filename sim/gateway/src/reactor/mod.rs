@@ -18,6 +18,7 @@ use sim_world::world::external::{Arrival, Emission};
 
 use crate::command::{Addresses, Command, Secrets};
 use crate::control::Token;
+use crate::lifecycle::Lifecycle;
 use crate::listener::Listener;
 use crate::pacing::{Paced, Request, Tick};
 use crate::server::{Schemas, Server, WAKER, raise_file_limit};
@@ -52,7 +53,7 @@ pub struct Options {
     pub registry: sim_schemas::Registry,
     /// Its port, or 0.
     pub registry_port: u16,
-    /// What to run for each client. One without a command counts as having exited, except client 0.
+    /// What to run for each client. One without a command exits as soon as it is started.
     pub commands: Vec<Option<Command>>,
     /// For `TRIAL_SEED`.
     pub seed: u64,
@@ -79,6 +80,7 @@ pub struct Reactor {
     requests: Receiver<Request>,
     ticks: Sender<Tick>,
     addresses: Addresses,
+    lifecycle: Lifecycle,
     processes: Processes,
     interrupted: Option<(Arc<AtomicBool>, Stop)>,
     /// An instant and the trial's time then, once the cluster is ready.
@@ -144,7 +146,8 @@ impl Reactor {
             server,
             requests,
             ticks,
-            processes: Processes::new(options.commands, addresses.clone(), options.seed, options.state),
+            processes: Processes::default(),
+            lifecycle: Lifecycle::new(options.commands, addresses.clone(), options.seed, options.state),
             addresses,
             interrupted: Some((options.interrupted, options.on_interrupt)),
             origin: None,
@@ -161,7 +164,7 @@ impl Reactor {
     /// When they cannot be written.
     pub fn secure(&mut self, realm: Realm, folder: &Path) -> io::Result<Files> {
         realm.write_files(folder)?;
-        Secrets::share(&realm, folder, &mut self.processes.commands);
+        Secrets::share(&realm, folder, &mut self.lifecycle.commands);
         Ok(self.server.sockets.realm.insert(realm).files(folder))
     }
 
@@ -174,7 +177,9 @@ impl Reactor {
     /// The environment variables of the command of client 0.
     #[must_use]
     pub fn variables(&self) -> Vec<(OsString, OsString)> {
-        self.processes.variables(0)
+        self.lifecycle
+            .invocation(0)
+            .map_or(Vec::new(), |invocation| invocation.variables)
     }
 
     /// Serves until its [`Paced`] is dropped, and then kills the processes that are left. `ready` is called when the cluster
@@ -240,9 +245,13 @@ impl Reactor {
             Emission::Ready => {
                 self.origin = Some((now, time));
                 ready(&self.addresses);
-                self.processes.begin(now);
+                self.lifecycle.begin(time, &mut self.processes);
             }
-            Emission::Process { client, run, order } => self.processes.order(client, run, order, now),
+            Emission::Process { client, run, order } => {
+                self.lifecycle
+                    .order(client, run, order, self.time(now), &mut self.processes)
+            }
+            Emission::Input { client, bytes } => self.lifecycle.set_input(client, bytes),
             other => self.server.carry_out(other, now)?,
         }
         Ok(())
@@ -250,12 +259,15 @@ impl Reactor {
 
     fn keep_house(&mut self, now: Instant, arrivals: &mut Vec<Arrival>) {
         self.server.keep_house(now, arrivals);
+        let time = self.time(now);
         match self.interrupted.take_if(|(flag, _)| flag.load(Ordering::Relaxed)) {
-            Some((_, Stop::Judge)) => self.processes.finish(now),
+            Some((_, Stop::Judge)) => self.lifecycle.skip(0, 0, None, time),
             Some((_, Stop::Abort)) => arrivals.push(Arrival::Abort("it was interrupted".to_owned())),
             None => {}
         }
-        self.processes.report_exits(now, &self.server.sockets, arrivals);
+        self.lifecycle.inspect(time, &mut self.processes, arrivals);
+        self.processes.reap();
+        self.lifecycle.report_exits(time, &self.server.sockets, arrivals);
     }
 
     /// Lets the world go on if its time has come or anything has arrived.

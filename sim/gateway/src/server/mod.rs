@@ -113,7 +113,11 @@ impl Server {
             Emission::LoginStep { connection, wall } => self.sockets.answer_login(connection, wall.0),
             Emission::Revoked { user, is_revoked } => self.sockets.set_revoked(&user, is_revoked),
             Emission::Reply(result) => self.controls.reply(result),
-            Emission::Ready | Emission::Process { .. } | Emission::Clocks { .. } | Emission::Fork(_) => {}
+            Emission::Ready
+            | Emission::Process { .. }
+            | Emission::Clocks { .. }
+            | Emission::Fork(_)
+            | Emission::Input { .. } => {}
         }
         Ok(())
     }

@@ -26,6 +26,7 @@ use sim_world::world::external::{Arrival, Emission, Gateway};
 use socket2::SockAddr;
 
 use crate::command::{Addresses, Command, Secrets};
+use crate::lifecycle::Lifecycle;
 use crate::listener::Listener;
 use crate::server::{Schemas, Server, raise_file_limit};
 use programs::Programs;
@@ -50,7 +51,7 @@ pub struct Options {
     pub spare_brokers: u32,
     /// What the schema registry holds at the start.
     pub registry: sim_schemas::Registry,
-    /// What to run for each client. One without a command counts as having exited, except client 0.
+    /// What to run for each client. One without a command exits as soon as it is started.
     pub commands: Vec<Option<Command>>,
     /// Decides the order of threads and the programs' random numbers.
     pub seed: u64,
@@ -64,7 +65,7 @@ pub struct Options {
 
 /// A gateway whose clients run under a supervisor.
 pub struct Supervised {
-    supervisor: Supervisor,
+    lifecycle: Lifecycle,
     server: Server,
     programs: Programs,
     addresses: Addresses,
@@ -120,9 +121,10 @@ impl Supervised {
             );
             server.sockets.realm = Some(realm);
         }
+        let state = supervisor.inner_folder().join(programs::STATE);
         Ok(Supervised {
-            programs: Programs::new(options.commands, &addresses, options.seed, &supervisor)?,
-            supervisor,
+            lifecycle: Lifecycle::new(options.commands, addresses.clone(), options.seed, state),
+            programs: Programs::new(supervisor, server.registry().try_clone()?, options.seed)?,
             server,
             addresses,
             origin: Instant::now(),
@@ -148,41 +150,42 @@ impl Supervised {
     /// Kills the programs, and moves what they have left in `TRIAL_STATE` to `state`, on the same file system.
     #[must_use]
     pub fn finish(mut self, state: &Path) -> Account {
-        let mut account = self.supervisor.finish();
+        let mut account = self.programs.supervisor.finish();
         account.warnings.extend(self.server.sockets.take_warnings());
         // The verdict does not depend on it.
-        let _ = fs::rename(self.supervisor.folder().join(programs::STATE), state);
+        let _ = fs::rename(self.programs.supervisor.folder().join(programs::STATE), state);
         account
     }
 
     fn now(&self) -> SimTime {
-        SimTime(self.supervisor.now())
+        SimTime(self.programs.supervisor.now())
     }
 
     fn instant(&self) -> Instant {
-        self.origin + Duration::from_nanos(self.supervisor.now())
+        self.origin + Duration::from_nanos(self.programs.supervisor.now())
     }
 
-    fn serve_ready(&mut self) {
+    fn serve_ready(&mut self, arrivals: Vec<Arrival>) {
         if let Err(error) = self.server.wait(Duration::ZERO) {
             self.abort(format!("failed to poll the sockets: {error}"));
         }
         for client in self.server.own_events() {
-            self.programs.read_output(client, &mut self.supervisor);
+            self.programs.read_output(client);
         }
-        self.serve(Vec::new());
+        self.serve(arrivals);
     }
 
     /// Serves the sockets, and queues what arrives after the given `arrivals`.
     fn serve(&mut self, mut arrivals: Vec<Arrival>) {
         let instant = self.instant();
         self.server.serve(instant, &mut arrivals);
-        let sockets = &self.server.sockets;
-        self.programs
-            .report_exits(self.now(), |client| sockets.is_connected(client), &mut arrivals);
+        self.lifecycle
+            .report_exits(self.now(), &self.server.sockets, &mut arrivals);
         for arrival in arrivals {
             if let Arrival::Frame { frame, .. } = &arrival {
-                self.supervisor.note(&"a request to a broker", digest_of(frame));
+                self.programs
+                    .supervisor
+                    .note(&"a request to a broker", digest_of(frame));
             }
             self.arrivals.push_back((self.now(), arrival));
         }
@@ -197,10 +200,11 @@ impl Supervised {
     fn step(&mut self, until: SimTime) -> bool {
         if self.server.sockets.has_work() {
             self.serve(Vec::new());
-            self.supervisor.touch();
+            self.programs.supervisor.touch();
             return true;
         }
         match self
+            .programs
             .supervisor
             .run(until.min(self.next_housekeeping).0, self.server.registry().as_fd())
         {
@@ -210,20 +214,21 @@ impl Supervised {
                 if self.interrupted.load(Ordering::Relaxed) {
                     self.abort("it was interrupted".to_owned());
                 }
-                self.programs.kill_overdue(&mut self.supervisor);
                 let mut arrivals = Vec::new();
-                self.programs.report_announcements(&mut arrivals);
+                self.lifecycle.inspect(self.now(), &mut self.programs, &mut arrivals);
                 self.server.keep_house(self.instant(), &mut arrivals);
                 self.serve(arrivals);
             }
-            Event::Readable => self.serve_ready(),
+            Event::Readable => self.serve_ready(Vec::new()),
             Event::Exited(program, status) => {
-                self.programs.exited(program, Some(status), &mut self.supervisor);
-                self.serve_ready();
+                self.programs.exited(program, status);
+                let mut arrivals = Vec::new();
+                self.lifecycle.inspect(self.now(), &mut self.programs, &mut arrivals);
+                self.serve_ready(arrivals);
             }
             Event::Stuck(reason) => self.abort(reason),
         }
-        self.supervisor.touch();
+        self.programs.supervisor.touch();
         true
     }
 }
@@ -237,23 +242,26 @@ impl Gateway for Supervised {
 
     fn emit(&mut self, now: SimTime, emission: Emission) {
         // The world does not ask while it boots, or while no program is left.
-        self.supervisor.skip_to(now.0);
-        let (supervisor, registry) = (&mut self.supervisor, self.server.registry());
+        self.programs.supervisor.skip_to(now.0);
+        let now = self.now();
         match emission {
-            Emission::Ready => self.programs.begin(supervisor, registry),
-            Emission::Process { client, run, order } => self.programs.order(client, run, order, supervisor, registry),
-            Emission::Clocks { client, clocks } => self.programs.set_clocks(client, &clocks, supervisor),
-            Emission::Fork(seed) => self.programs.reseed(seed, supervisor),
+            Emission::Ready => self.lifecycle.begin(now, &mut self.programs),
+            Emission::Process { client, run, order } => {
+                self.lifecycle.order(client, run, order, now, &mut self.programs)
+            }
+            Emission::Input { client, bytes } => self.lifecycle.set_input(client, bytes),
+            Emission::Clocks { client, clocks } => self.programs.set_clocks(client, &clocks),
+            Emission::Fork(seed) => self.programs.reseed(seed),
             other => {
                 if let Err(error) = self.server.carry_out(other, self.instant()) {
                     self.abort(error.to_string());
                 }
             }
         }
-        self.supervisor.touch();
+        self.programs.supervisor.touch();
     }
 
     fn take_output(&mut self) -> Vec<Line> {
-        self.programs.take_lines(&mut self.supervisor)
+        self.programs.take_lines()
     }
 }

@@ -71,10 +71,11 @@ impl Executor for RealTime<'_> {
         programs::raise_limits(scenario);
         if let Mode::Serve { .. } = self.mode {
             // It starts no program.
-            scenario
-                .programs
-                .iter_mut()
-                .for_each(|group| (group.restart, group.ready) = (None, None));
+            for group in &mut scenario.programs {
+                group.restart = None;
+                group.ready = None;
+                group.depends_on.clear();
+            }
         }
         let state = std::path::absolute(scratch.folder.join(STATE))?;
         std::fs::create_dir(&state)?;

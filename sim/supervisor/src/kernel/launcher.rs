@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 use std::os::fd::OwnedFd;
 use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::{env, fs, io};
@@ -38,6 +39,8 @@ pub struct Launch {
     pub directory: Option<PathBuf>,
     /// Its whole environment.
     pub environment: BTreeMap<OsString, OsString>,
+    /// Its standard input, unless that is empty.
+    pub input: Option<Vec<u8>>,
 }
 
 pub struct Launcher {
@@ -240,6 +243,14 @@ impl Launcher {
         if let Some(directory) = &launch.directory {
             let changed = injector.call(libc::SYS_chdir, &[arguments.string(directory)?]);
             changed.map_err(|cause| io::Error::other(format!("{}: {cause}", directory.display())))?;
+        }
+        if let Some(input) = &launch.input {
+            let fd = injector.call(
+                libc::SYS_memfd_create,
+                &[arguments.string("input")?, libc::MFD_CLOEXEC.into()],
+            )?;
+            injector.call(libc::SYS_dup2, &[fd, 0])?;
+            fs::File::from(borrow(child, 0)?).write_all_at(input, 0)?;
         }
         let mut pipe_for = |stream: u64| -> rustix::io::Result<OwnedFd> {
             let ends = arguments.words(&[0])?;

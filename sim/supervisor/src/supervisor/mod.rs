@@ -178,6 +178,11 @@ impl Supervisor {
         self.network.claim(port)
     }
 
+    /// Whether a program's host accepts connections on a port.
+    pub fn is_listening(&mut self, _program: ProgramId, port: u16) -> bool {
+        self.network.served.contains(&port)
+    }
+
     /// Starts a program, whose random numbers come from `seed`. Returns the pipes of its standard output and error too.
     ///
     /// # Errors

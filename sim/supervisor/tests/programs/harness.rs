@@ -64,6 +64,7 @@ impl Setup<'_> {
                     .into_iter()
                     .chain(self.arguments.iter().map(Into::into))
                     .collect(),
+                input: None,
                 directory: Some(supervisor.inner_folder().to_owned()),
                 environment: [("PATH".into(), std::env::var_os("PATH").unwrap())].into(),
             };

@@ -281,6 +281,7 @@ impl<'a> World<'a> {
         for index in 0..self.nodes.len() {
             match self.nodes[index].kind {
                 Kind::Client(place) if !self.cast.member_of(place).role.starts_at_once() => {}
+                Kind::Client(_) if self.awaits_dependencies(index) => {}
                 Kind::Server if self.nodes[index].membership == Membership::Spare => {}
                 _ => self.start(index),
             }

@@ -129,6 +129,8 @@ pub enum Emission {
     LoginStep { connection: u64, wall: Timestamp },
     /// Whether the logins of a `user` fail from now on.
     Revoked { user: String, is_revoked: bool },
+    /// The next run of a `client` gets these `bytes` on its standard input.
+    Input { client: usize, bytes: Vec<u8> },
 }
 
 /// What to do to a process.
@@ -180,6 +182,12 @@ pub(super) struct External<'a> {
     pub stage: Stage,
     /// The clients that the plan waits for.
     pub unready: BTreeSet<usize>,
+    /// The clients that wait for their dependencies before their first start.
+    pub unstarted: BTreeSet<usize>,
+    /// Each client that has connected to another, with that other.
+    pub callers: BTreeSet<(usize, usize)>,
+    /// The clients that have been asked to stop for good.
+    pub stopped: BTreeSet<usize>,
     /// By client.
     pub restarts: BTreeMap<usize, Restarts>,
     pub queries: Vec<QueryRun>,
@@ -208,7 +216,7 @@ pub(super) enum Stage {
     /// The programs have until then to store what they have received.
     Storing(SimTime),
     ReadingSinks,
-    /// The programs have been asked to stop for good.
+    /// Some programs have been asked to stop for good. Their dependencies follow after the sinks have been read again.
     Stopping,
     ReadingSinksAgain,
 }

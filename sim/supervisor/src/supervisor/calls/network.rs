@@ -38,7 +38,7 @@ pub(in crate::supervisor) struct Network {
     disguised: BTreeSet<u64>,
     next_port: u16,
     /// The ports that have had a server.
-    served: BTreeSet<u16>,
+    pub served: BTreeSet<u16>,
     /// The ports at which a connection was refused, and the first program that tried each.
     refused: BTreeMap<u16, String>,
     /// The Unix sockets that programs have bound.

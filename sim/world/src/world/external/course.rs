@@ -26,19 +26,39 @@ const STORING: Duration = Duration::from_secs(2);
 const MOST_FAULTS: usize = 100_000;
 
 impl World<'_> {
-    /// Starts real time once the cluster is up, or a fault has begun that a client should see.
+    /// Starts real time and the programs once the cluster has booted.
     pub(super) fn note_readiness(&mut self) {
-        let Some(external) = self.external.as_mut().filter(|external| !external.is_ready) else {
+        if self.external.as_ref().is_none_or(|external| external.is_ready) || !self.has_booted() {
             return;
-        };
-        let is_up = self.nodes.iter().all(|node| !node.is_closed) && self.station.has_topics();
-        let is_disturbed = self.faults.courses.iter().any(|course| course.began.is_some());
-        if is_up || is_disturbed || SimTime(self.now) >= SimTime::after(LONGEST_BOOT.min(self.scenario.duration / 2)) {
-            (external.is_ready, external.is_paced) = (true, true);
-            (0..self.nodes.len()).for_each(|index| self.show_clocks(index));
-            self.emit(Emission::Ready);
-            self.start_queries(|query| matches!(query, Query::Ready(_)));
         }
+        let Some(external) = &mut self.external else { return };
+        external.is_ready = true;
+        external.is_paced = true;
+        let unstarted = external.unstarted.clone();
+        (0..self.nodes.len()).for_each(|index| self.show_clocks(index));
+        self.emit(Emission::Ready);
+        self.start_queries(|query| matches!(query, Query::Ready(instance) if !unstarted.contains(&(1 + instance))));
+        self.start_dependents();
+    }
+
+    /// Whether the cluster is up, or as far up as the scenario's faults and topics allow.
+    fn has_booted(&self) -> bool {
+        let now = Duration::from_nanos(self.now);
+        let is_disturbed = self.faults.courses.iter().any(|course| course.began.is_some());
+        // A test that asks for an early fault wants to see it.
+        if now >= LONGEST_BOOT || is_disturbed && self.scenario.programs.is_empty() {
+            return true;
+        }
+        let brokers = 0..self.scenario.cluster.brokers as usize;
+        let is_running = |broker: usize| self.nodes[broker].state == node::State::Running;
+        let is_open = |broker: usize| is_running(broker) && !self.nodes[broker].is_closed;
+        let is_hindered = |broker: usize| {
+            let mut courses = self.faults.courses.iter();
+            !is_running(broker) || courses.any(|course| course.is_on() && course.hindered.contains(&broker))
+        };
+        let are_open =
+            brokers.clone().any(is_open) && brokers.into_iter().all(|broker| is_open(broker) || is_hindered(broker));
+        are_open && (self.station.has_topics() || is_disturbed || now >= self.scenario.duration / 2)
     }
 
     /// Passes on the clocks of a node to its real process, if it has one.
@@ -79,18 +99,10 @@ impl World<'_> {
             self.stop_load();
             self.heal();
         }
-        let is_needed =
-            self.live_processes().next().is_some() || !self.faults.healed || !self.awaited_restarts().is_empty();
+        let is_needed = !self.live_clients().is_empty() || !self.faults.healed || !self.awaited_restarts().is_empty();
         if let Some(external) = &mut self.external {
             external.is_paced = is_needed || !external.queries.is_empty();
         }
-    }
-
-    /// The nodes of the real processes that are running.
-    fn live_processes(&self) -> impl Iterator<Item = usize> {
-        (0..)
-            .map_while(|client| self.node_of(client))
-            .filter(|node| self.nodes[*node].is_alive())
     }
 
     fn stop_load(&mut self) {
@@ -110,6 +122,11 @@ impl World<'_> {
         let Some(external) = self.external.as_ref().filter(|_| !self.faults.healed) else {
             return;
         };
+        if !external.is_ready && external.site.ends_with_duration {
+            // The programs have not run at all, because the boot takes longer than the duration.
+            let later = SimTime(self.now) + self.scenario.duration.max(Duration::from_millis(1));
+            return self.queue.push(later.0, WorldEvent::Heal);
+        }
         match external.site.ends_with_duration {
             true => self.process_exited(0, 0, None),
             false => self.end_faults(0..external.planned),
@@ -119,10 +136,11 @@ impl World<'_> {
     /// The cluster has settled and the programs have caught up. Takes the next step towards the end, and returns
     /// whether there is more to wait for.
     ///
-    /// A sink is read twice, because some need the running service, and some services write when they shut down.
+    /// A sink is read before and after programs stop, because some sinks need a running program, and some services
+    /// write when they shut down.
     pub(in crate::world) fn wind_down(&mut self) -> bool {
         let (now, is_sink) = (SimTime(self.now), |query: Query| matches!(query, Query::Sink(_)));
-        let live: Vec<usize> = self.live_processes().collect();
+        let live = self.live_clients();
         let Some(external) = &mut self.external else {
             return false;
         };
@@ -136,8 +154,9 @@ impl World<'_> {
             Stage::Storing(until) if now < until => return true,
             Stage::Storing(_) => Stage::ReadingSinks,
             Stage::ReadingSources | Stage::ReadingSinks => Stage::Stopping,
-            Stage::Stopping if !live.is_empty() => return true,
+            Stage::Stopping if live.iter().any(|client| external.stopped.contains(client)) => return true,
             Stage::Stopping => Stage::ReadingSinksAgain,
+            Stage::ReadingSinksAgain if !live.is_empty() => Stage::Stopping,
             Stage::ReadingSinksAgain => return false,
         };
         let stage = external.stage;
@@ -147,7 +166,7 @@ impl World<'_> {
         match stage {
             Stage::ReadingSources => self.start_queries(|query| matches!(query, Query::Source(_))),
             Stage::ReadingSinks | Stage::ReadingSinksAgain => self.start_queries(is_sink),
-            Stage::Stopping => live.iter().for_each(|node| self.order_process(*node, Order::Stop)),
+            Stage::Stopping => self.stop_unneeded_programs(),
             Stage::Working | Stage::Storing(_) => {}
         }
         self.wind_down()

@@ -6,9 +6,11 @@
 //!
 //! `connections` translates frames, `course` starts and ends the trial and injected faults, `programs` waits for the
 //! programs and restarts them, and `queries` runs the commands that ask about them. `logins` keeps their sessions.
+//! `dependencies` decides the order in which programs start and stop.
 
 mod connections;
 mod course;
+mod dependencies;
 mod logins;
 mod programs;
 mod queries;
@@ -62,6 +64,9 @@ pub fn run<O: Observer>(
         is_paced: false,
         stage: Stage::Working,
         unready: BTreeSet::new(),
+        unstarted: BTreeSet::new(),
+        callers: BTreeSet::new(),
+        stopped: BTreeSet::new(),
         restarts: BTreeMap::new(),
         queries: Vec::from_iter(scenario.queries().map(|(query, _)| QueryRun {
             query,

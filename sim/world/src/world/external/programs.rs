@@ -18,11 +18,11 @@ const SHORT_RUN: Duration = Duration::from_secs(10);
 
 impl<'a> World<'a> {
     /// The programs that a client is an instance of.
-    fn group_of(&self, client: usize) -> Option<&'a ProgramGroup> {
+    pub(super) fn group_of(&self, client: usize) -> Option<&'a ProgramGroup> {
         Some(self.scenario.instances().nth(client.checked_sub(1)?)?.0)
     }
 
-    fn client_name(&self, client: usize) -> &str {
+    pub(super) fn client_name(&self, client: usize) -> &str {
         let node = self.node_of(client).expect("a program has a node");
         self.nodes[node].name.trim_start_matches("client ")
     }
@@ -36,6 +36,9 @@ impl<'a> World<'a> {
             .zip(self.scenario.instances())
             .filter(|(_, (group, _))| group.ready.is_some());
         external.unready = awaited.map(|(client, _)| client).collect();
+        let instances = (1..).zip(self.scenario.instances());
+        let dependents = instances.filter(|(_, (group, _))| !group.depends_on.is_empty());
+        external.unstarted = dependents.map(|(client, _)| client).collect();
         if !external.unready.is_empty() {
             let deadline = SimTime::after(self.scenario.settle);
             self.queue
@@ -46,6 +49,13 @@ impl<'a> World<'a> {
 
     /// Starts client 0, if it is a command.
     pub(in crate::world) fn start_command(&mut self) {
+        if self
+            .external
+            .as_ref()
+            .is_some_and(|external| external.site.ends_with_duration)
+        {
+            return;
+        }
         self.emit(Emission::Process {
             client: 0,
             run: 0,
@@ -71,8 +81,13 @@ impl<'a> World<'a> {
 
     pub(super) fn program_is_ready(&mut self, client: usize) {
         let Some(external) = &mut self.external else { return };
-        if external.unready.remove(&client) && external.unready.is_empty() && !self.faults.healed {
-            let planned = external.planned;
+        if !external.unready.remove(&client) || self.faults.healed {
+            return;
+        }
+        let is_last = external.unready.is_empty();
+        let planned = external.planned;
+        self.start_dependents();
+        if is_last {
             self.begin_plan(planned);
             self.start_command();
             self.drivers.news_for_all();
@@ -115,7 +130,11 @@ impl<'a> World<'a> {
             ProgramTimer::Probe(query) => self.start_query(query as usize),
             ProgramTimer::QueryTimeout { query, run } => self.query_timed_out(query as usize, run),
             ProgramTimer::ReadyTimeout => {
-                if let Some(&client) = self.external.as_ref().and_then(|external| external.unready.first()) {
+                if let Some(&client) = self
+                    .external
+                    .as_ref()
+                    .and_then(|external| external.unready.difference(&external.unstarted).next())
+                {
                     let (name, settle) = (self.client_name(client), show_duration(self.scenario.settle));
                     let reason = format!(
                         "{name} was not ready after {settle}; see its output, and check `ready` or raise `settle`"
