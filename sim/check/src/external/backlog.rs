@@ -32,6 +32,8 @@ pub(crate) fn waits(model: &Model, nodes: &Nodes, now: At) -> Vec<String> {
             (Some(Ok(read)), None) => {
                 !pipeline.open.is_empty() && (has_time || now.time.since(read.time) < AFTER_SOURCE)
             }
+            // A key's first result does not show that its later inputs are done.
+            _ if pipeline.spec.aggregate.is_some() => has_time && is_unread(model, pipeline),
             _ => has_time && !pipeline.open.is_empty() && pipeline.may_relay(model),
         };
         waits

@@ -20,8 +20,8 @@ use crate::rule::{Rule, Tier};
 use crate::scenario::Guarantee;
 use crate::verdict::{Check, Clause, Count, Ruling};
 
-/// missing-output, duplicate-output, invented-output, output-order, exactly-once-count, exactly-once-order, and
-/// aborted-read for an input.
+/// missing-output, duplicate-output, invented-output, output-order, exactly-once-count, exactly-once-order,
+/// wrong-aggregate, and aborted-read for an input.
 #[derive(Default)]
 pub(crate) struct Outputs {
     /// What could not be checked.

@@ -791,7 +791,7 @@ fn every_check_has_a_story() {
         );
         let is_from_wire = matches!(
             check,
-            Check::UndeliveredCommit | Check::OutputOrder | Check::RebalanceStorm
+            Check::UndeliveredCommit | Check::OutputOrder | Check::RebalanceStorm | Check::WrongAggregate
         );
         if is_of_user || is_from_wire || name.ends_with("-output") {
             continue;

@@ -211,6 +211,7 @@ checks! {
         replication throttle";
     UnjustifiedThrottle = "unjustified-throttle", Times: "a broker held back a client or a replica that has no limit, or for longer \
         than its limit needs";
+    WrongAggregate = "wrong-aggregate", Keys: "the final result of a key is not the count, the sum or the last value of its inputs";
 }
 
 impl Check {

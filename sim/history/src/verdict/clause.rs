@@ -72,7 +72,7 @@ clauses! {
         Reprocessed, UnexplainedReprocess, TerminalOutcome, RetryKeyOrder, G2, G5, TornTransaction, OutcomeLie,
         ZombieEffect, AbortedRead, IntermediateRead, PrecommittedRead, EarlyRead, WriteReadCycle, ExactlyOnceCount,
         UnstableOffset, ExactlyOnceOrder, TransactionOrder, DuplicateHop, FailedSends, R14, S4, X4, X5, X6, X8, L6,
-        MissingOutput, DuplicateOutput
+        MissingOutput, DuplicateOutput, WrongAggregate
     ]:
         "after an allowed loss: a log lost records, and with them producer state, group state, committed offsets or markers";
 
@@ -97,13 +97,14 @@ clauses! {
     DifferentPartitioners = "different-partitioners", [KeyMoved]:
         "different partitioners: the topic's producers do not share one partitioner.class";
 
-    ResetToLatest = "reset-to-latest", [PollSkip, MissingOutput]:
+    ResetToLatest = "reset-to-latest", [PollSkip, MissingOutput, WrongAggregate]:
         "auto.offset.reset=latest: a group without a committed offset starts at the end of the log";
     RecreatedTopic = "recreated-topic", [
-        PollSkip, KeyMoved, OverlappingOwners, StaleOwnerCommit, SkippedProcessing, ExactlyOnceCount, MissingOutput
+        PollSkip, KeyMoved, OverlappingOwners, StaleOwnerCommit, SkippedProcessing, ExactlyOnceCount, MissingOutput,
+        WrongAggregate
     ]:
         "recreated topic: clients know partitions by name, and keep their positions and assignments";
-    DeletionIgnoresConsumers = "deletion-ignores-consumers", [DeletedUnread, MissingOutput]:
+    DeletionIgnoresConsumers = "deletion-ignores-consumers", [DeletedUnread, MissingOutput, WrongAggregate]:
         "deleted before read: neither retention nor DeleteRecords waits for consumers";
     PartitionUnavailable = "partition-unavailable", [UnavailablePartition]:
         "a partition needs a leader to be served, and min.insync.replicas replicas in sync to commit";
@@ -126,13 +127,14 @@ clauses! {
     CommitFailed = "commit-failed", [Reprocessed]:
         "at least once: the offset commit failed";
     PositionReset = "position-reset", [
-        Reprocessed, RetryKeyOrder, ExactlyOnceCount, ExactlyOnceOrder, DuplicateHop, MissingOutput, DuplicateOutput
+        Reprocessed, RetryKeyOrder, ExactlyOnceCount, ExactlyOnceOrder, DuplicateHop, MissingOutput, DuplicateOutput,
+        WrongAggregate
     ]:
         "at least once: the consumer's position was reset to an earlier offset";
     Seek = "seek", [Reprocessed]:
         "seek: the application moved its position back";
     OffsetExpired = "offset-expired", [
-        Reprocessed, ExactlyOnceCount, ExactlyOnceOrder, DuplicateHop, MissingOutput, DuplicateOutput
+        Reprocessed, ExactlyOnceCount, ExactlyOnceOrder, DuplicateHop, MissingOutput, DuplicateOutput, WrongAggregate
     ]:
         "offset expired: a committed offset is kept for offsets.retention.minutes after the group becomes empty";
     RetryTopic = "retry-topic", [RetryKeyOrder]:
@@ -160,11 +162,12 @@ clauses! {
         "online migration: the group changed to the consumer protocol while a classic member had yet to revoke the partition";
     UnverifiedRead = "unverified-read", [D3]:
         "trial.verify.reads=false: a broker serves the bytes on its disk without verifying their checksums";
-    AtLeastOncePipeline = "at-least-once-pipeline", [DuplicateOutput]:
+    AtLeastOncePipeline = "at-least-once-pipeline", [DuplicateOutput, WrongAggregate]:
         "at least once: the pipeline may process an input again";
-    AtMostOncePipeline = "at-most-once-pipeline", [MissingOutput]:
+    AtMostOncePipeline = "at-most-once-pipeline", [MissingOutput, WrongAggregate]:
         "at most once: the pipeline may drop an input";
-    Suspected = "suspected", [Duplicate, NonmonotonicSend, PollSkip, UnexplainedReset, MissingOutput, L11]:
+    Suspected = "suspected", [Duplicate, NonmonotonicSend, PollSkip, UnexplainedReset, MissingOutput,
+        WrongAggregate, L11]:
         "suspected: the wire cannot tell it from what a program may do on purpose";
 
     FencedJoin = "fenced-join", [L11]:
@@ -182,17 +185,17 @@ clauses! {
     AbortedTransaction = "aborted-transaction", [Reprocessed, TerminalOutcome]:
         "aborted transaction: its inputs are processed again, and only its records and offsets are undone";
     UnfencedZombie = "unfenced-zombie", [
-        ExactlyOnceCount, ExactlyOnceOrder, DuplicateHop, MissingOutput, DuplicateOutput
+        ExactlyOnceCount, ExactlyOnceOrder, DuplicateHop, MissingOutput, DuplicateOutput, WrongAggregate
     ]:
         "unfenced zombie: the producers have different transactional ids, and send offsets without a member id (before KIP-447)";
     DelayedEndTxn = "delayed-end-txn", [
         TornTransaction, OutcomeLie, AbortedRead, IntermediateRead, PrecommittedRead, WriteReadCycle, ExactlyOnceCount,
-        ExactlyOnceOrder, TransactionOrder, DuplicateHop, FailedSends, MissingOutput, DuplicateOutput
+        ExactlyOnceOrder, TransactionOrder, DuplicateHop, FailedSends, MissingOutput, DuplicateOutput, WrongAggregate
     ]:
         "delayed EndTxn: transaction version 1 keeps the epoch, so the request of an earlier transaction ended this one (KIP-890)";
     DelayedProduce = "delayed-produce", [
         TornTransaction, OutcomeLie, AbortedRead, IntermediateRead, PrecommittedRead, WriteReadCycle, ExactlyOnceCount,
-        ExactlyOnceOrder, TransactionOrder, DuplicateHop, MissingOutput, DuplicateOutput
+        ExactlyOnceOrder, TransactionOrder, DuplicateHop, MissingOutput, DuplicateOutput, WrongAggregate
     ]:
         "delayed write: transaction version 1 keeps the epoch, so a Produce or TxnOffsetCommit request that arrived after its \
         transaction had ended became part of the next one (KIP-890)";
@@ -201,13 +204,15 @@ clauses! {
         opens a transaction that no coordinator knows (KIP-890)";
     LateMarker = "late-marker", [
         TornTransaction, OutcomeLie, AbortedRead, IntermediateRead, PrecommittedRead, WriteReadCycle, ExactlyOnceCount,
-        ExactlyOnceOrder, TransactionOrder, DuplicateHop, FailedSends, X4, MissingOutput, DuplicateOutput
+        ExactlyOnceOrder, TransactionOrder, DuplicateHop, FailedSends, X4, MissingOutput, DuplicateOutput,
+        WrongAggregate
     ]:
         "late marker: a WriteTxnMarkers request that had been sent again arrived during the next transaction, whose epoch is \
         the same (KAFKA-19446)";
     UnreplicatedState = "unreplicated-state", [
         TornTransaction, OutcomeLie, AbortedRead, IntermediateRead, PrecommittedRead, WriteReadCycle, ExactlyOnceCount,
-        ExactlyOnceOrder, TransactionOrder, DuplicateHop, MissingOutput, DuplicateOutput, FailedSends, L6
+        ExactlyOnceOrder, TransactionOrder, DuplicateHop, MissingOutput, DuplicateOutput,
+        WrongAggregate, FailedSends, L6
     ]:
         "unreplicated state: a new transaction coordinator acts at once on what it has loaded, and its successor lacked that record or had a later one";
     DeposedCoordinator = "deposed-coordinator", [FailedSends]:
@@ -220,12 +225,13 @@ clauses! {
         "last epoch: nothing can end a transaction in epoch 32767, which its producer began there (KAFKA-20090) or a failed \
         abort left there";
     CarriedOffset = "carried-offset", [
-        ExactlyOnceCount, ExactlyOnceOrder, DuplicateHop, MissingOutput, DuplicateOutput
+        ExactlyOnceCount, ExactlyOnceOrder, DuplicateHop, MissingOutput, DuplicateOutput, WrongAggregate
     ]:
         "carried offset: Java's producer keeps the offsets of a TxnOffsetCommit request that it gave up, and commits them with \
         its next transaction unless that has its own for the partition";
     ReusedSequence = "reused-sequence", [
-        LostWrite, FalseAckOffset, InconsistentOffset, ExactlyOnceCount, FailedSends, MissingOutput, DuplicateOutput
+        LostWrite, FalseAckOffset, InconsistentOffset, ExactlyOnceCount, FailedSends, MissingOutput, DuplicateOutput,
+        WrongAggregate
     ]:
         "reused sequence: a batch failed with an unknown outcome, and a later one got its sequence numbers in the same epoch. \
         Only under transaction version 1 can that one be committed";

@@ -17,6 +17,9 @@ impl Check {
                 "commit an input only after its output has been acknowledged, and produce with acks=all"
             }
             Check::OutputOrder => "process the records of a key one at a time, and produce with idempotence",
+            Check::WrongAggregate => {
+                "store a key's state together with its offset, and load both whenever a partition is assigned"
+            }
             Check::CrashLoop => "skip a record that cannot be processed, or send it to a dead-letter topic",
             Check::RebalanceStorm => "keep one consumer open, and poll it within max.poll.interval.ms",
             Check::TimedOutTransaction => "commit more often, or raise transaction.timeout.ms",

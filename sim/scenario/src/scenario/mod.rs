@@ -5,6 +5,7 @@
 //! [`Scenario`], [`validate`] refuses what is impossible, [`lint`] doubts what is probably not meant, and [`mod@write`] makes a
 //! file of a scenario.
 
+mod aggregate;
 mod clients;
 mod cluster;
 mod consumers;
@@ -73,6 +74,7 @@ use crate::faults::registry::FAULT;
 use crate::toml_file::section::{derived, optional, section, table, tables, value};
 use crate::toml_file::writer::texts;
 
+pub use aggregate::{Aggregate, Aggregation};
 pub use cluster::Cluster;
 pub use consumers::ConsumerGroup;
 pub use evidence::Evidence;

@@ -2,6 +2,7 @@
 
 use core::fmt;
 
+use super::aggregate::{AGGREGATE, Aggregate};
 use super::filter::{FILTER, Filter};
 use super::matching::{MATCH, Match};
 use super::programs::Command;
@@ -18,7 +19,8 @@ section! {
         rules: &[
             Rule::ExactlyOne(&["input", "source"]),
             Rule::AtLeastOne(&["outputs", "sink"]),
-            Rule::Excludes("source", &["filter", "order"]),
+            Rule::Excludes("source", &["filter", "order", "aggregate"]),
+            Rule::Excludes("aggregate", &["merges", "order"]),
         ],
     }
 
@@ -62,6 +64,9 @@ section! {
             "which inputs must have their results in order. Repeated results may come in between");
     filter: Option<Filter> => optional(Filter::read, Filter::write),
         key("filter", Table(&FILTER), Words("none: every input is owed a result"), "which inputs have a result; the others must have none");
+    aggregate: Option<Aggregate> => optional(Aggregate::read, Aggregate::write),
+        key("aggregate", Table(&AGGREGATE), Words("none: only ids are compared"),
+            "a count, a sum or the last value of the inputs that have the same `match`");
 }
 
 impl Pipeline {
@@ -86,7 +91,7 @@ fn read_input(table: &Table<'_>) -> Option<String> {
     let Some(source) = table.get("source") else {
         return Some(table.required("input")?.text()?.to_owned());
     };
-    for (other, _) in table.given(&["input", "filter", "order"]) {
+    for (other, _) in table.given(&["input", "filter", "order", "aggregate"]) {
         let hint = format!("remove one; `{other}` is for a service that reads a topic");
         source.problem(format!("`source` and `{other}` exclude each other"), hint);
     }

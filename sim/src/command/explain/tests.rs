@@ -330,7 +330,7 @@ fn every_word_behind_a_key_is_explained() {
                     &format!(r#"programs = [{{ name = "job", command = "job", {example} }}]"#),
                 ));
             }
-            "pipelines.guarantee" | "pipelines.order" => {
+            "pipelines.guarantee" | "pipelines.order" | "pipelines.aggregate.function" => {
                 let pipeline = format!(r#"input = "orders", outputs = ["out"], match = "key", {example}"#);
                 let topic = "[[topics]]\nname = \"out\"\n";
                 is_read(&(with("", &format!("pipelines = [{{ {pipeline} }}]")) + topic));

@@ -32,6 +32,7 @@ enum Need {
     Consumer,
     Group,
     Pipeline,
+    Aggregate,
     TransactionalWorker,
     RealClients,
     Rust,
@@ -91,6 +92,7 @@ fn needs(check: Check) -> &'static [Need] {
         C::ExactlyOnceCount | C::ExactlyOnceOrder => &[Need::Reports, Need::TransactionalWorker],
         C::CommandFailed | C::CrashLoop | C::RebalanceStorm => &[Need::RealClients],
         C::InventedOutput | C::OutputOrder => &[Need::Wire, Need::Pipeline],
+        C::WrongAggregate => &[Need::Aggregate],
         C::Panic | C::Own => &[Need::Rust],
         _ => &[],
     }
@@ -109,6 +111,7 @@ impl Need {
             Need::Pipeline => {
                 guests == Guests::Rust || workers.any(|group| matches!(group.program, WorkerProgram::Transform { .. }))
             }
+            Need::Aggregate => scenario.pipelines.iter().any(|pipeline| pipeline.aggregate.is_some()),
             Need::TransactionalWorker => {
                 guests == Guests::Rust || workers.any(|group| group.commit == CommitMode::Transaction)
             }
@@ -127,6 +130,7 @@ impl fmt::Display for Unenforced {
             Need::Consumer => "the scenario has no consumer or worker",
             Need::Group => "the scenario has no worker",
             Need::Pipeline => "no pipeline or `transform` worker says which outputs are owed",
+            Need::Aggregate => "no pipeline has an `aggregate`",
             Need::TransactionalWorker => "no worker has `commit = \"transaction\"`",
             Need::RealClients => "only `trial exec` runs commands",
             Need::Rust => "only a Rust test has user-defined code",

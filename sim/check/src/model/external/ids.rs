@@ -32,6 +32,26 @@ pub(super) fn id_with(registry: &Registry, matches: &Match, record: &Record) -> 
     id_of(matches, record).or_else(decoded)
 }
 
+/// The part of a record that is aggregated. A whole value may be a number from one of Kafka's binary serializers.
+pub(super) fn value_with(registry: &Registry, part: &Match, record: &Record) -> Option<Id> {
+    let whole = record.value.as_deref().filter(|_| *part == Match::Value);
+    let decoded = whole.and_then(|value| match registry.decode(value) {
+        Some(json) => field_id(&json, &[]),
+        None => Some(binary_number(value)?.into_bytes().into()),
+    });
+    decoded.or_else(|| id_with(registry, part, record))
+}
+
+/// A big-endian Integer, Long or Double as text. Longs of a realistic size begin with a byte of sign bits.
+fn binary_number(bytes: &[u8]) -> Option<String> {
+    match bytes {
+        _ if is_text(bytes.trim_ascii_end()) => None,
+        [_, _, _, _] => Some(i32::from_be_bytes(bytes.try_into().ok()?).to_string()),
+        [0 | 0xff, ..] => Some(i64::from_be_bytes(bytes.try_into().ok()?).to_string()),
+        _ => Some(f64::from_be_bytes(bytes.try_into().ok()?).to_string()),
+    }
+}
+
 pub(crate) fn is_text(bytes: &[u8]) -> bool {
     str::from_utf8(bytes).is_ok_and(|text| !text.contains(char::is_control))
 }
@@ -131,6 +151,14 @@ mod tests {
         assert_eq!(id(b"", r#"{"schema": null, "payload": {"order": "7"}}"#), seven);
         assert_eq!(id(b"", r#"{"payload": {"order": 7}}"#), None);
         assert_eq!(json_id(b"[6, 7]", &["1".to_owned()]), seven);
+    }
+
+    #[test]
+    fn binary_numbers_are_told_from_text() {
+        assert_eq!(binary_number(&10_i64.to_be_bytes()).as_deref(), Some("10"));
+        assert_eq!(binary_number(&(-3_i32).to_be_bytes()).as_deref(), Some("-3"));
+        assert_eq!(binary_number(&2.5_f64.to_be_bytes()).as_deref(), Some("2.5"));
+        assert_eq!(binary_number(b"123\n"), None);
     }
 
     #[test]

@@ -7,7 +7,7 @@ use broker_core::protocol::Record;
 use broker_core::types::{GroupId, Offset, ProducerId, TopicId};
 use sim_schemas::Registry;
 
-use super::ids::{Id, id_with};
+use super::ids::{Id, id_with, value_with};
 use super::rows;
 use crate::history::{At, Listing, Uid};
 use crate::model::transactions::Status;
@@ -23,6 +23,10 @@ pub(crate) struct Pipelined {
     pub open: BTreeSet<Id>,
     /// The ids in each open transaction, by partition and producer, each with its effect on [`Records::owed`].
     undecided: BTreeMap<(usize, ProducerId), Vec<(Id, i64)>>,
+    /// With an aggregate, the operand of each input and dead letter, and the value of each result.
+    pub values: BTreeMap<Uid, Id>,
+    /// With an aggregate, the value in each row of the sink.
+    pub row_values: Vec<Id>,
     pub last_output: Option<At>,
     /// When the source was read, or why it could not be. `None` until it is tried.
     pub source: Option<Result<At, String>>,
@@ -79,6 +83,8 @@ impl Pipelined {
             without_id: Records::default(),
             open: BTreeSet::new(),
             undecided: BTreeMap::new(),
+            values: BTreeMap::new(),
+            row_values: Vec::new(),
             last_output: None,
             source: None,
             sink: None,
@@ -114,6 +120,18 @@ impl Pipelined {
         }
     }
 
+    fn note_value(&mut self, registry: &Registry, topic: &str, uid: Uid, record: &Record) {
+        let Some(aggregate) = &self.spec.aggregate else { return };
+        let is_result = self.spec.input != topic && !self.is_dead_letter(topic);
+        let value = match &aggregate.operand {
+            _ if is_result => value_with(registry, &aggregate.result, record),
+            Some(operand) => value_with(registry, operand, record),
+            // A count is a sum of ones.
+            None => Some(Id::from(*b"1")),
+        };
+        self.values.extend(value.map(|value| (uid, value)));
+    }
+
     /// Takes what the source or the sink has printed.
     pub(super) fn listed(&mut self, at: At, listing: &Listing) {
         let matches = if listing.is_source {
@@ -121,18 +139,22 @@ impl Pipelined {
         } else {
             self.spec.result_match()
         };
-        let ids = match &listing.output {
-            Ok(output) => rows::ids(output, matches),
+        let mut columns = vec![matches];
+        columns.extend(self.spec.aggregate.as_ref().map(|aggregate| &aggregate.result));
+        let table = match &listing.output {
+            Ok(output) => rows::read(output, &columns),
             Err(failure) => {
                 let mut lines = failure.lines();
                 let (how, last) = (lines.next().unwrap_or_default(), lines.next_back());
                 Err(last.map_or(how.to_owned(), |line| format!("{how} after printing `{}`", line.trim())))
             }
         };
-        let read = ids.as_ref().map(|_| at).map_err(Clone::clone);
+        let read = table.as_ref().map(|_| at).map_err(Clone::clone);
         let mut rows: BTreeMap<Id, Vec<usize>> = BTreeMap::new();
-        for (id, number) in ids.into_iter().flatten().zip(1..) {
-            rows.entry(id).or_default().push(number);
+        let mut values = Vec::new();
+        for (mut cells, number) in table.into_iter().flatten().zip(1..) {
+            rows.entry(cells.remove(0)).or_default().push(number);
+            values.extend(cells);
         }
         if listing.is_source {
             self.source = Some(read);
@@ -150,6 +172,7 @@ impl Pipelined {
             .is_none_or(|first| first.is_ok() && read.is_ok() && self.by_id.iter().all(has_all))
         {
             self.sink = Some(read);
+            self.row_values = values;
             for (id, numbers) in rows {
                 self.by_id.entry(id).or_default().rows = numbers;
             }
@@ -163,6 +186,7 @@ impl Pipelined {
     }
 
     pub(super) fn output_sent(&mut self, registry: &Registry, topic: &str, uid: Uid, record: &Record) {
+        self.note_value(registry, topic, uid, record);
         if let Some(id) = self.id_in(registry, topic, record) {
             self.by_id.entry(id).or_default().sent.push(uid);
         }
@@ -200,6 +224,7 @@ impl Pipelined {
         };
         if is_input {
             matched.inputs.push(traced);
+            self.note_value(registry, topic, uid, record);
         } else {
             matched.outputs.push(traced);
             self.last_output = Some(at);
@@ -232,7 +257,7 @@ impl Pipelined {
     }
 
     fn count(&mut self, id: Id, owed: i64) {
-        let merges = self.merges();
+        let merges = self.merges() || self.spec.aggregate.is_some();
         let matched = self.by_id.entry(id.clone()).or_default();
         matched.owed += owed;
         match matched.owed > 0 && (!merges || matched.outputs.is_empty()) {

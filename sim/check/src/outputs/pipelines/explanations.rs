@@ -8,7 +8,7 @@ use crate::model::external::{Records, Traced};
 
 impl Pipeline<'_> {
     /// Who received an input, without other groups of the trial's own clients.
-    fn receivers(&self, input: Traced) -> impl Iterator<Item = (At, NodeId)> {
+    pub(super) fn receivers(&self, input: Traced) -> impl Iterator<Item = (At, NodeId)> {
         let (model, partition) = (self.model, self.model.partitions[input.partition].id);
         let is_of_service = move |node: NodeId| match self.groups.first() {
             Some(group) => model
@@ -22,7 +22,7 @@ impl Pipeline<'_> {
         deliveries.filter(move |(_, node)| is_of_service(*node))
     }
 
-    fn name(&self, node: NodeId) -> &str {
+    pub(super) fn name(&self, node: NodeId) -> &str {
         self.model.contract.names.get(&node).map_or("a client", String::as_str)
     }
 

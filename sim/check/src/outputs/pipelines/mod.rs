@@ -1,5 +1,6 @@
 //! The scenario's `[[pipelines]]`, whose inputs and outputs are matched by their content.
 
+mod aggregates;
 mod explanations;
 mod invented;
 mod order;
@@ -31,6 +32,9 @@ impl Outputs {
         end: &Finish<'_>,
     ) {
         let (service, spec) = (Pipeline::new(model, pipeline), &pipeline.spec);
+        if let Some(aggregate) = &spec.aggregate {
+            return self.check_aggregate(scene, &service, aggregate, end);
+        }
         let all = || {
             pipeline
                 .by_id
@@ -271,10 +275,11 @@ impl<'a> Pipeline<'a> {
             else {
                 return Duty::Optional;
             };
-            let original = match spec.matches {
-                // Equal records of one key are too common to be taken for retries.
-                Match::Key => model.external.sends.repeats.get(&record.uid).unwrap_or(&record.uid).0,
-                Match::Header(_) | Match::Json(_) | Match::Value => committed.fingerprint.into(),
+            // Equal records of one key are too common to be taken for retries.
+            let original = if spec.matches == Match::Key || spec.aggregate.is_some() {
+                model.external.sends.repeats.get(&record.uid).unwrap_or(&record.uid).0
+            } else {
+                committed.fingerprint.into()
             };
             let is_due = committed.status.is_effective() && committed.is_due(IsolationLevel::ReadCommitted);
             match passed {

@@ -101,6 +101,21 @@ pub const VALUES: &[NamedValue] = &[
     value("schemas.format", "protobuf", "Protocol Buffers, proto2 or proto3"),
     value("schemas.format", "json", "JSON that a JSON Schema validates"),
     value(
+        "pipelines.aggregate.function",
+        "count",
+        "a key's result is the number of its inputs",
+    ),
+    value(
+        "pipelines.aggregate.function",
+        "sum",
+        "a key's result is the sum of one part of its inputs",
+    ),
+    value(
+        "pipelines.aggregate.function",
+        "last",
+        "a key's result is one part of its last input",
+    ),
+    value(
         "pipelines.order",
         "key",
         "inputs with the same key have their results in order",

@@ -7,6 +7,10 @@ impl Lint<'_> {
     pub(super) fn pipelines(&mut self) {
         let scenario = self.scenario;
         for (index, pipeline) in scenario.pipelines.iter().enumerate() {
+            // The keys of an aggregate are meant to repeat.
+            if pipeline.aggregate.is_some() {
+                continue;
+            }
             let producers = scenario.producers.iter();
             for group in producers.filter(|group| group.highest_rate() > 0.0 && group.topics.contains(&pipeline.input))
             {

@@ -84,6 +84,16 @@ impl Judge<'_> {
                     self.add(&path, format!("`{output}` is named twice"), "remove one");
                 }
             }
+            for (key, is_given) in [
+                ("merges", pipeline.merges.is_some()),
+                ("order", pipeline.order.is_some()),
+            ] {
+                if is_given && pipeline.aggregate.is_some() {
+                    let message = format!("`aggregate` and `{key}` exclude each other");
+                    let hint = format!("remove `{key}`; only the final value of each key is compared");
+                    self.add(&format!("{path}.{key}"), message, hint);
+                }
+            }
             if pipeline.group.as_ref().is_some_and(String::is_empty) {
                 let hint = "write the service's `group.id`, or remove `group`";
                 self.add(&format!("{path}.group"), "`group` is empty", hint);

@@ -1,0 +1,68 @@
+//! `aggregate`: the value that a pipeline keeps for each key.
+
+use super::matching::{MATCH, Match};
+use crate::toml_file::keys::belongs;
+use crate::toml_file::reader::{Table, Value};
+use crate::toml_file::section::{section, together, value};
+use crate::toml_file::writer::text;
+
+section! {
+    /// A value that is computed from all inputs with one key.
+    #[non_exhaustive]
+    pub struct Aggregate is AGGREGATE {
+        name: "pipelines.aggregate",
+        meaning: "the value that the service keeps for each key, which `match` names. The key's last record or its row must have it",
+        rules: &[belongs("of", "function", &["sum", "last"], &["sum", "last"])],
+    }
+
+    function: Aggregation => value(Aggregation::read, |function| Some(text(function.name()))),
+        key("function", Word(&["count", "sum", "last"]), Required, "what is computed from the inputs of a key");
+    operand: Option<Match> => together(|table| read_operand(table, function).map(Some), |operand: &Option<Match>, written| {
+        written.put_some("of", operand.as_ref().map(Match::write));
+    }),
+        key("of", Form(&MATCH), Words("none"), "the part of an input that is summed or kept, written like `match`");
+    result: Match => value(Match::read, |result| Some(result.write())),
+        key("result", Form(&MATCH), Value("\"value\""),
+            "where a result has the aggregate. `json:NAME` also names a column of the sink");
+}
+
+/// What is computed from the inputs of a key.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
+pub enum Aggregation {
+    /// Their number.
+    #[default]
+    Count,
+    /// The sum of their operands.
+    Sum,
+    /// The operand of the last one.
+    Last,
+}
+
+impl Aggregation {
+    /// Its name in a scenario file.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Aggregation::Count => "count",
+            Aggregation::Sum => "sum",
+            Aggregation::Last => "last",
+        }
+    }
+
+    fn read(value: &Value<'_>) -> Option<Aggregation> {
+        Some(match value.word()? {
+            "count" => Aggregation::Count,
+            "sum" => Aggregation::Sum,
+            _ => Aggregation::Last,
+        })
+    }
+}
+
+fn read_operand(table: &Table<'_>, function: Aggregation) -> Option<Match> {
+    if function == Aggregation::Count {
+        table.refuse_keys_of_others("function", function.name());
+        return None;
+    }
+    Match::read(&table.required("of")?)
+}
