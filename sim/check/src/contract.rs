@@ -7,7 +7,7 @@ use broker_core::sorted::SortedMap;
 use broker_core::types::NodeId;
 use sim_schemas::Registry;
 
-use crate::scenario::{ConsumerGroup, Pipeline, ProducerGroup, Scenario, WorkerGroup};
+use crate::scenario::{ConsumerGroup, Pipeline, ProducerGroup, Scenario, Time, WorkerGroup};
 
 /// All that the checks know before a trial starts. Planned faults are not part of it: only their effects count.
 #[derive(Clone, Default, Debug)]
@@ -37,16 +37,29 @@ pub struct Contract {
     pub has_user_programs: bool,
     /// Clients are judged by their requests and responses alone. There are no `producers`, `consumers` or `workers` then.
     pub is_from_wire: bool,
-    /// The nodes of real processes: first that of the command or the clients of `serve`, then those of the programs.
+    /// The nodes of real processes: the programs, and the command or the clients of `serve`.
     pub real_clients: Vec<NodeId>,
     /// Those of them that are started again when they fail.
     pub restarting: Vec<NodeId>,
+    /// The real clients that are instances of the scenario's programs.
+    pub(crate) instances: SortedMap<NodeId, Instance>,
+    /// Whether the history has the connections between programs, as it does in virtual time.
+    pub(crate) shows_exchanges: bool,
     /// What programs promise to do with their inputs.
     pub pipelines: Vec<Pipeline>,
     /// The schemas that are registered at the start.
     pub registry: Registry,
     /// What wall clocks show at time 0, in epoch milliseconds, unless it is the default.
     pub wall_clock: Option<u64>,
+}
+
+/// An instance of a real program.
+#[derive(Clone, Debug)]
+pub(crate) struct Instance {
+    /// The name of its `[[programs]]` entry.
+    pub program: String,
+    /// The instances of the programs that its `depends_on` names.
+    pub depends_on: Vec<NodeId>,
 }
 
 /// A declared topic.
@@ -101,10 +114,39 @@ impl Contract {
             registry: scenario.registry.clone(),
             real_clients: Vec::new(),
             restarting: Vec::new(),
+            instances: SortedMap::new(),
+            shows_exchanges: scenario.time == Some(Time::Virtual),
             wall_clock: scenario.wall_clock,
             names: names.clone(),
             has_user_programs: false,
         }
+    }
+
+    /// Adds the real clients: the node of the `command`, and a node for each of [`Scenario::instances`].
+    #[must_use]
+    pub fn with_real_clients(mut self, scenario: &Scenario, command: NodeId, instances: &[NodeId]) -> Contract {
+        let programs = || {
+            scenario
+                .instances()
+                .map(|(program, _)| program)
+                .zip(instances.iter().copied())
+        };
+        self.real_clients = [&[command], instances].concat();
+        for (program, node) in programs() {
+            let dependencies = programs().filter(|(other, _)| program.depends_on.contains(&other.name));
+            let instance = Instance {
+                program: program.name.clone(),
+                depends_on: dependencies.map(|(_, node)| node).collect(),
+            };
+            self.instances.insert(node, instance);
+            self.restarting.extend(program.restarts().then_some(node));
+        }
+        self
+    }
+
+    /// The name of the real program that a node is an instance of.
+    pub(crate) fn program_of(&self, node: NodeId) -> Option<&str> {
+        Some(&self.instances.get(&node)?.program)
     }
 
     /// Whether a client is one of those that the trial is about: the real ones, or all if there are none.
@@ -114,6 +156,6 @@ impl Contract {
 
     /// The same without the command, which may stop consuming whenever it likes.
     pub(crate) fn is_service(&self, node: NodeId) -> bool {
-        self.is_under_test(node) && self.real_clients.first() != Some(&node)
+        self.real_clients.is_empty() || self.instances.contains_key(&node)
     }
 }

@@ -130,6 +130,7 @@ impl Checks {
     #[must_use]
     pub fn of(contract: &Contract) -> Checks {
         let (mut nodes, mut rules) = (Nodes::new(&contract.names, contract.round_trips), Rules::new(contract));
+        nodes.disturbances.clients.extend(contract.real_clients.iter().copied());
         nodes.wall_clock = contract.wall_clock;
         if contract.is_from_wire {
             rules.retain(|rule| rule.evidence <= Tier::Brokers);

@@ -160,7 +160,7 @@ impl Checks {
                 rules.process_ended(scene, model, &model.groups.list()[group], ended);
                 model.process_ended(scene, group, ended);
             }
-            What::Exchange(_) => {}
+            What::Exchange(exchange) => model.external.dependencies.observe(exchange),
             What::Transformed(step) => model.transactions.outputs.push((at, step.clone())),
             _ => self.route_other_entry(entry),
         }
@@ -226,6 +226,7 @@ impl Checks {
                 model.commit_ended(scene, group, commit);
             }
             What::Environment(Environment::Started) => drop(model.clients.failed.remove(&node)),
+            What::Environment(Environment::Stopping) => model.programs_stopping(),
             What::Environment(Environment::Healed) => {
                 model.sends.healed(at);
                 model.external.healed = Some(at);

@@ -177,13 +177,9 @@ pub(crate) fn run_real(
     wanted: Wanted<'_>,
 ) -> Outcome {
     let (mut plan, names) = (nemesis::plan(scenario, seed), external::names(scenario));
-    let mut contract = Contract::of(scenario, &names);
-    contract.real_clients = external::real_clients(scenario);
-    let instances = scenario.instances().zip(&contract.real_clients[1..]);
-    contract.restarting = instances
-        .filter(|((group, _), _)| group.restarts())
-        .map(|(_, node)| *node)
-        .collect();
+    let clients = external::real_clients(scenario);
+    let (command, instances) = clients.split_first().expect("the command has a node");
+    let contract = Contract::of(scenario, &names).with_real_clients(scenario, *command, instances);
     let mut observers = FromWire::new(FanOut {
         checks: Checks::of(&contract),
         ..observers(scenario, Own::NONE, names.clone(), wanted)

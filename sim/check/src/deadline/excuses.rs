@@ -110,7 +110,7 @@ impl Disturbances {
         congestion.map(|(_, until)| until).max()
     }
 
-    fn affects(&self, nodes: Option<&[NodeId]>, who: Who) -> bool {
+    pub(super) fn affects(&self, nodes: Option<&[NodeId]>, who: Who) -> bool {
         nodes.is_none_or(|nodes| nodes.iter().any(|node| self.includes(who, *node)))
     }
 

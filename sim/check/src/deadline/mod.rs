@@ -9,6 +9,7 @@
 //! timer is measured on the clock of its node.
 
 mod excuses;
+mod programs;
 #[cfg(test)]
 mod tests;
 
@@ -34,6 +35,8 @@ pub(crate) struct Deadline {
     /// What the settings allow, without any slack.
     pub budget: Duration,
     has_slack: bool,
+    /// How long after a disturbance the deadline cannot pass, whatever its budget.
+    back_off: Duration,
 }
 
 impl Deadline {
@@ -44,6 +47,7 @@ impl Deadline {
             since,
             budget,
             has_slack: true,
+            back_off: Duration::ZERO,
         }
     }
 
@@ -68,6 +72,11 @@ impl Deadline {
             has_slack: false,
             ..self
         }
+    }
+
+    /// Allows for a client that waits this long after a disturbance before it tries again.
+    pub fn backing_off(self, back_off: Duration) -> Deadline {
+        Deadline { back_off, ..self }
     }
 
     /// The same, but time counts only since `partition` has had its leader and enough replicas to commit.
@@ -124,6 +133,7 @@ impl Scene<'_> {
             since,
             budget,
             has_slack,
+            back_off,
         } = deadline;
         let (now, nodes) = (self.at.time, self.nodes);
         let slack = match (who, excuses) {
@@ -139,9 +149,11 @@ impl Scene<'_> {
             };
             since < now && elapsed >= budget.saturating_add(slack)
         };
+        let calm_since = self.ago(back_off);
         is_over(since)
             && !matches!(who, Who::Node(node) if nodes.has_ended_since(node, since))
             && is_over(nodes.disturbances.last_restart(who, excuses, since, now))
+            && (back_off.is_zero() || nodes.disturbances.last_restart(who, excuses, calm_since, now) == calm_since)
     }
 
     /// Whether a disturbance explains a timeout or a missed step in an interval.

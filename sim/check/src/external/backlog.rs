@@ -8,10 +8,13 @@ use broker_core::types::NodeId;
 use crate::deadline::slack;
 use crate::history::At;
 use crate::model::external::{Claim, Pipelined};
-use crate::model::{Model, Nodes};
+use crate::model::{Model, Nodes, Partition};
 
 /// How long a service has at least to write what its source lists, even if `settle` is used up.
 const AFTER_SOURCE: Duration = Duration::from_secs(10);
+/// How long a group may take to find a new partition. Sarama refreshes its metadata every 10 minutes, and compares it
+/// with the assignment as often.
+const DISCOVERY: Duration = Duration::from_secs(21 * 60);
 
 /// Something that a client has yet to do.
 pub(super) struct Task {
@@ -22,7 +25,10 @@ pub(super) struct Task {
 
 /// What the end of a trial waits for.
 pub(crate) fn waits(model: &Model, nodes: &Nodes, now: At) -> Vec<String> {
-    let mut waits: Vec<String> = unconsumed(model, nodes).into_iter().map(|task| task.text).collect();
+    let mut waits: Vec<String> = unconsumed(model, nodes, now)
+        .into_iter()
+        .map(|task| task.text)
+        .collect();
     // Programs may commit or flush only when they shut down, so they get the chance once `settle` is used up.
     let has_time = |healed: At| now.time.since(healed.time) + slack::TIMER < model.contract.settle;
     let has_time = model.external.healed.is_none_or(has_time);
@@ -34,7 +40,11 @@ pub(crate) fn waits(model: &Model, nodes: &Nodes, now: At) -> Vec<String> {
             }
             // A key's first result does not show that its later inputs are done.
             _ if pipeline.spec.aggregate.is_some() => has_time && is_unread(model, pipeline),
-            _ => has_time && !pipeline.open.is_empty() && pipeline.may_relay(model),
+            _ => {
+                has_time
+                    && !pipeline.open.is_empty()
+                    && (pipeline.may_relay(model) || pipeline.undiscovered(model).next().is_some())
+            }
         };
         waits
             .extend(may_follow.then(|| format!("the pipeline from {} may write more outputs", pipeline.spec.origin())));
@@ -57,11 +67,19 @@ fn is_unread(model: &Model, pipeline: &Pipelined) -> bool {
         let positions = cursors
             .filter(|(node, _)| model.contract.is_under_test(*node))
             .map(|(_, cursor)| cursor.position);
-        !partition.is_drained(
+        !model.is_caught_up(
+            partition,
             positions.max().flatten().unwrap_or_default(),
             IsolationLevel::ReadCommitted,
         )
     })
+}
+
+fn may_be_unknown(model: &Model, partition: &Partition, now: At) -> bool {
+    partition
+        .created
+        .is_some_and(|created| now.time.since(created) < DISCOVERY)
+        && model.is_undiscovered(partition)
 }
 
 fn is_any_running(model: &Model, nodes: &Nodes) -> bool {
@@ -70,7 +88,7 @@ fn is_any_running(model: &Model, nodes: &Nodes) -> bool {
 }
 
 /// What running clients have no reason to put off.
-pub(super) fn unconsumed(model: &Model, nodes: &Nodes) -> Vec<Task> {
+pub(super) fn unconsumed(model: &Model, nodes: &Nodes, now: At) -> Vec<Task> {
     let (external, mut tasks) = (&model.external, Vec::new());
     for (node, group) in external.members.joined.keys().filter(|(node, _)| nodes.is_up(*node)) {
         let mut members = external.members.of(group);
@@ -90,7 +108,7 @@ pub(super) fn unconsumed(model: &Model, nodes: &Nodes) -> Vec<Task> {
         let cursor = external.reads.cursor(claim.node, claim.partition);
         let position = cursor.position.max(claim.committed(model)).unwrap_or_default();
         if let Some(partition) = model.find(claim.partition)
-            && !partition.is_drained(position, cursor.isolation)
+            && !model.is_caught_up(partition, position, cursor.isolation)
             && !claim.is_self_fed(model)
         {
             let (owner, label, end) = (owner(nodes, claim), &partition.label, partition.ledger.end());
@@ -107,7 +125,7 @@ pub(super) fn unconsumed(model: &Model, nodes: &Nodes) -> Vec<Task> {
                 .pipelines
                 .iter()
                 .filter(|pipeline| pipeline.spec.sink.is_none())
-                .filter_map(|pipeline| unanswered(model, nodes, pipeline, &claims)),
+                .filter_map(|pipeline| unanswered(model, nodes, pipeline, &claims, now)),
         );
     }
     tasks
@@ -130,7 +148,7 @@ pub(super) fn uncommitted(model: &Model, nodes: &Nodes, is_meant: impl Fn(NodeId
 }
 
 /// The first input that has no output, and that the service has not passed.
-fn unanswered(model: &Model, nodes: &Nodes, pipeline: &Pipelined, claims: &[&Claim]) -> Option<Task> {
+fn unanswered(model: &Model, nodes: &Nodes, pipeline: &Pipelined, claims: &[&Claim], now: At) -> Option<Task> {
     let (groups, committed) = (pipeline.groups(model), &model.external.reads.committed);
     pipeline.input_partitions(model).find_map(|partition| {
         let offsets = groups
@@ -138,7 +156,9 @@ fn unanswered(model: &Model, nodes: &Nodes, pipeline: &Pipelined, claims: &[&Cla
             .map(|group| Some(committed.get(&((*group).clone(), partition.id))?.0));
         let resets = model.resets_of(&groups, partition.id).map(|reset| reset.skipped.end);
         let position = resets.chain(offsets.min().flatten()).max().unwrap_or_default();
-        if partition.is_drained(position, IsolationLevel::ReadCommitted) {
+        if model.is_caught_up(partition, position, IsolationLevel::ReadCommitted)
+            || may_be_unknown(model, partition, now)
+        {
             return None;
         }
         let inputs = pipeline.open.iter().flat_map(|id| &pipeline.by_id[id].inputs);

@@ -3,6 +3,9 @@
 use core::time::Duration;
 use std::collections::BTreeMap;
 
+use super::backlog::uncommitted;
+use super::stalls::last_progress;
+use crate::deadline::slack;
 use crate::history::Uid;
 use crate::model::{Evidence, Model, Scene};
 
@@ -32,14 +35,17 @@ impl CrashLoops {
         record: Option<Uid>,
         evidence: Evidence,
     ) -> Option<Evidence> {
-        let (name, started, now) = (
-            scene.name().to_string(),
-            scene.nodes.started_at(scene.node).time,
-            scene.at.time,
-        );
-        let programs = name.rsplit_once('/').map_or(&*name, |(programs, _)| programs);
-        let streak = self.0.entry(programs.to_owned()).or_default();
-        let counts = super::is_calm(scene, model, started) && (record.is_some() || now.since(started) < STARTUP);
+        let started = scene.nodes.started_at(scene.node);
+        let streak = self
+            .0
+            .entry(model.contract.program_of(scene.node)?.to_owned())
+            .or_default();
+        let is_stuck = || {
+            last_progress(model) < Some(started)
+                && !uncommitted(model, scene.nodes, |node| node == scene.node).is_empty()
+        };
+        let counts = !scene.is_program_excused(model, scene.node, started.time.min(scene.ago(slack::BACK_OFF)))
+            && (record.is_some() || scene.at.time.since(started.time) < STARTUP || is_stuck());
         if !counts || streak.record != record {
             streak.failures = 0;
         }

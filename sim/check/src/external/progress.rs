@@ -3,13 +3,15 @@
 use core::time::Duration;
 use std::collections::BTreeSet;
 
-use broker_core::config::millis;
 use broker_core::protocol::{Request, Response};
+use broker_core::trace::Event;
 use broker_core::types::NodeId;
 
 use super::backlog::{self, Task};
 use super::causes::{self, Causes};
 use super::crashes::{CRASHES, CrashLoops, SHAPE};
+use super::evictions::{self, Evictions};
+use super::stalls::{self, Stalls, last_progress};
 use crate::Finish;
 use crate::history::{At, Entry, Environment, What};
 use crate::model::external::Claim;
@@ -19,23 +21,15 @@ use crate::rule::{Rule, Tier};
 use crate::units::show_seconds;
 use crate::verdict::Check;
 
-/// How long a program may do nothing after faults: clients back off for up to 30 s.
-const AFTER_FAULTS: Duration = Duration::from_secs(30);
-/// The same in a trial without any. While a broker is down, it has both.
-const WITHOUT_FAULTS: Duration = Duration::from_secs(10);
-
-/// command-failed, crash-loop and stalled-consumer.
+/// command-failed, crash-loop, slow-poll and stalled-consumer.
 #[derive(Default)]
 pub(crate) struct Programs {
     causes: Causes,
     crash_loops: CrashLoops,
     /// The last failure of a program that is restarted.
     last_failure: Option<Line>,
-    had_faults: bool,
-    /// The nodes that were killed or stopped, and refuse connections. Clients notice that at once.
-    refusing: BTreeSet<NodeId>,
-    /// Since when programs have had work, and nothing has been wrong but that such brokers were down.
-    failed_over: Option<At>,
+    stalls: Stalls,
+    evictions: Evictions,
     has_stalled: bool,
     /// How far the trial fell behind real time at most. Clients were kept waiting then, and are not to blame for what follows.
     lag: Duration,
@@ -55,51 +49,41 @@ impl Rule for Programs {
         asked: Option<(At, &Request)>,
         response: &Response,
     ) {
+        self.stalls.answered(scene.node, response);
         self.causes.answered(scene, asked.map(|(_, request)| request), response);
     }
 
-    fn entry(&mut self, scene: &mut Scene<'_>, model: &Model, entry: &Entry) {
-        let What::Environment(event) = &entry.what else { return };
-        self.failed_over = None;
-        match event {
-            Environment::Failed(failure) => self.report_failure(scene, model, failure),
-            Environment::HostLagged(lag) => self.lag = self.lag.max(*lag),
-            Environment::Started => _ = self.refusing.remove(&scene.node),
-            Environment::Healed
-            | Environment::Ended
-            | Environment::Listed(_)
-            | Environment::Stopping
-            | Environment::SchemaRegistered(_) => {}
-            _ => self.had_faults = true,
+    fn client_asked(&mut self, scene: &mut Scene<'_>, model: &Model, request: &Request) {
+        if let Some(evidence) = self.evictions.asked(scene, model, request) {
+            self.blame(scene, Check::SlowPoll, evictions::SHAPE, evidence);
         }
-        if matches!(event, Environment::Killed | Environment::Ended) && model.brokers.contains_key(&scene.node) {
-            self.refusing.insert(scene.node);
+    }
+
+    fn fact(&mut self, scene: &mut Scene<'_>, model: &Model, event: &Event) {
+        if let Event::MemberRemoved(removal) = event {
+            self.evictions.removed(scene, model, removal);
+        }
+    }
+
+    fn entry(&mut self, scene: &mut Scene<'_>, model: &Model, entry: &Entry) {
+        if !model.contract.is_from_wire {
+            return;
+        }
+        self.stalls.entry(model, entry);
+        match &entry.what {
+            What::Environment(Environment::Failed(failure)) => self.report_failure(scene, model, failure),
+            What::Environment(Environment::HostLagged(lag)) => self.lag = self.lag.max(*lag),
+            What::Environment(Environment::Ended | Environment::Killed) => self.evictions.stopped(scene.node),
+            _ => {}
         }
     }
 
     fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
-        let is_watched = model.contract.is_from_wire && !self.has_stalled && self.has_failed_over(scene, model);
-        let tasks = if is_watched {
-            backlog::unconsumed(model, scene.nodes)
-        } else {
-            Vec::new()
-        };
-        // Whoever runs the command may stop polling at will, and a program that has done nothing yet may be starting.
-        let task = tasks
-            .iter()
-            .find(|task| task.node.is_some_and(|node| model.contract.is_service(node)));
-        let Some((task, progress)) = task.and_then(|task| Some((task, last_progress(model)?))) else {
-            self.failed_over = None;
-            return;
-        };
-        let since = progress.max(*self.failed_over.get_or_insert(scene.at));
-        if scene.at.time.since(since.time) >= self.patience(scene, model).max(AFTER_FAULTS) + WITHOUT_FAULTS {
-            self.report_stall(
-                scene,
-                model,
-                "a program stood still although the cluster had failed over",
-                task,
-            );
+        if model.contract.is_from_wire
+            && let Some((shape, task)) = self.stalls.tick(scene, model)
+            && !self.has_stalled
+        {
+            self.report_stall(scene, model, shape, &task);
         }
     }
 
@@ -109,22 +93,26 @@ impl Rule for Programs {
         }
         self.note_unchecked(model);
         let (nodes, contract) = (scene.nodes, &model.contract);
-        let Some(healed) = model.external.healed.filter(|_| end.cut_off.is_none()) else {
+        if model.external.healed.is_none() || end.cut_off.is_some() {
             return;
-        };
-        let idle = scene
-            .at
-            .time
-            .since(healed.max(last_progress(model).unwrap_or_default()).time);
+        }
         let is_service = |node| nodes.is_up(node) || contract.real_clients.contains(&node) && contract.is_service(node);
         if let Some(mut evidence) = self.crash_loops.unresolved(model) {
             evidence.text += "; that happened twice, and the record was never committed";
             return self.blame(scene, Check::CrashLoop, SHAPE, evidence);
         }
-        if let Some(task) = backlog::unconsumed(model, nodes).first() {
-            if idle >= self.patience(scene, model) {
-                return self.report_stall(scene, model, "a program stopped consuming", task);
+        if let Some(evidence) = self.evictions.unresolved(model) {
+            return self.blame(scene, Check::SlowPoll, evictions::SHAPE, evidence);
+        }
+        let tasks = backlog::unconsumed(model, nodes, scene.at);
+        if let Some(task) = tasks
+            .iter()
+            .find(|task| self.stalls.is_overdue_at_end(scene, model, task))
+        {
+            if !self.has_stalled {
+                self.report_stall(scene, model, stalls::STOPPED, task);
             }
+        } else if let Some(task) = tasks.first() {
             let text = self.explain(scene, model, task).text;
             self.undecided = Some(format!("`settle` ended before the programs had caught up: {text}"));
         } else if let Some(task) = backlog::uncommitted(model, nodes, is_service).first() {
@@ -137,33 +125,6 @@ impl Rule for Programs {
 }
 
 impl Programs {
-    /// Whether some brokers refuse connections, others have taken over all of their partitions, and there is no other
-    /// fault.
-    fn has_failed_over(&self, scene: &Scene<'_>, model: &Model) -> bool {
-        let (nodes, now) = (scene.nodes, scene.at.time);
-        let is_fine = |node: &NodeId| self.refusing.contains(node) || nodes.was_stopped(*node) || nodes.is_awake(*node);
-        let mut partitions = model.partitions.iter().filter(|partition| model.exists(partition));
-        !self.refusing.is_empty()
-            && model.contract.names.keys().all(is_fine)
-            && nodes.disturbances.faults(now, now).next().is_none()
-            && model.quorum.works(nodes, now)
-            && partitions.all(|partition| partition.is_led_for(scene).is_some())
-    }
-
-    fn patience(&self, scene: &Scene<'_>, model: &Model) -> Duration {
-        // A member that was killed keeps its partitions until its session expires.
-        let members = &model.external.members;
-        let session = members
-            .longest_session
-            .max(millis(model.config.group_consumer_session_timeout_ms));
-        let was_killed = members.joined.keys().any(|(node, _)| scene.nodes.life(*node) > 0);
-        match (was_killed, self.had_faults) {
-            (true, _) => session + AFTER_FAULTS,
-            (false, true) => AFTER_FAULTS,
-            (false, false) => WITHOUT_FAULTS,
-        }
-    }
-
     /// A task that is not done, with what has held its client up.
     fn explain(&self, scene: &Scene<'_>, model: &Model, task: &Task) -> Evidence {
         let is_meant = |node| match task.node {
@@ -220,7 +181,6 @@ impl Programs {
         if !model.contract.restarting.contains(&scene.node) {
             return self.blame(scene, Check::CommandFailed, "a command failed", evidence);
         }
-        self.had_faults = true;
         self.last_failure = Some(Line {
             at,
             text: evidence.text.clone(),
@@ -262,18 +222,4 @@ impl Programs {
         );
         self.unchecked.push(super::UNSEEN.to_owned());
     }
-}
-
-/// When the programs last received, committed or produced something new.
-fn last_progress(model: &Model) -> Option<At> {
-    let (external, is_program) = (&model.external, |node| model.contract.is_under_test(node));
-    let cursors = external.reads.cursors.iter().filter(|((node, _), _)| is_program(*node));
-    let deliveries = cursors.filter_map(|(_, cursor)| Some(cursor.delivered?.1));
-    let commits = external
-        .reads
-        .committed
-        .iter()
-        .filter(|((group, _), _)| external.claims.users(group).any(is_program));
-    let outputs = external.pipelines.iter().filter_map(|pipeline| pipeline.last_output);
-    deliveries.chain(commits.map(|(_, (_, at))| *at)).chain(outputs).max()
 }

@@ -73,12 +73,8 @@ impl Rule for RebalanceStorms {
 
 fn report(scene: &mut Scene<'_>, model: &Model, group: &GroupId, rounds: &[Line]) {
     let (since, last): (At, _) = (rounds[0].at, &rounds[ROUNDS - 1].text);
-    let is_of_service = model
-        .external
-        .claims
-        .users(group)
-        .any(|node| model.contract.is_service(node));
-    if is_of_service && super::is_calm(scene, model, since.time) {
+    let mut users = model.external.claims.users(group);
+    if users.any(|node| model.contract.is_service(node) && !scene.is_program_excused(model, node, since.time)) {
         scene.violation(
             Check::RebalanceStorm,
             "a group keeps rebalancing without a fault",

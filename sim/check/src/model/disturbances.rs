@@ -21,6 +21,8 @@ pub(crate) mod slack {
     pub const PROGRESS: Duration = Duration::from_secs(2);
     /// How long after a fault clients may still be finding their brokers and catching up.
     pub const RECOVERY: Duration = Duration::from_secs(10);
+    /// How long real clients may wait after a failure before they try again.
+    pub const BACK_OFF: Duration = Duration::from_secs(30);
 }
 
 #[derive(Clone, PartialEq, Debug)]

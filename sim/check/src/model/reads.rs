@@ -281,10 +281,16 @@ impl Partition {
 
     /// Whether a consumer at this position has got everything visible that is still there.
     pub fn is_drained(&self, position: Offset, isolation: IsolationLevel) -> bool {
-        !self
+        self.next_due(position, isolation).is_none()
+    }
+
+    /// The offset of the next record that a consumer at this position gets.
+    pub fn next_due(&self, position: Offset, isolation: IsolationLevel) -> Option<Offset> {
+        let index = self
             .rest(position, isolation)
             .iter()
-            .any(|record| record.is_due(isolation))
+            .position(|record| record.is_due(isolation))?;
+        Some(position.max(self.deleted_below).plus(index as i64))
     }
 
     /// Whether a program whose work ends at this position has got everything that is for programs.

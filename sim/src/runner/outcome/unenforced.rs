@@ -28,6 +28,7 @@ enum Need {
     /// What clients report about themselves.
     Reports,
     ReportsOrPipeline,
+    ReportsOrPrograms,
     Wire,
     Consumer,
     Group,
@@ -65,7 +66,6 @@ fn needs(check: Check) -> &'static [Need] {
         | C::EarlyRetry
         | C::RetryKeyOrder
         | C::DeadWorker
-        | C::SlowPoll
         | C::IdleGroup
         | C::L9 => &[Need::Reports, Need::Group],
         C::NonmonotonicPoll
@@ -85,6 +85,7 @@ fn needs(check: Check) -> &'static [Need] {
         | C::StalledProducer
         | C::S4 => &[Need::Reports],
         C::PollSkip | C::StalledConsumer | C::UnexplainedReset | C::UncommittedRead => &[Need::Consumer],
+        C::SlowPoll => &[Need::ReportsOrPrograms, Need::Group],
         C::AbortedRead => &[Need::Consumer, Need::ReportsOrPipeline],
         C::LostCommittedOffset | C::StaleOwnerCommit | C::OverlappingOwners => &[Need::Group],
         C::UndeliveredCommit => &[Need::Wire, Need::Group],
@@ -103,6 +104,7 @@ impl Need {
         let mut workers = scenario.workers.iter();
         match self {
             Need::Reports => !scenario.is_judged_from_wire(),
+            Need::ReportsOrPrograms => !scenario.is_judged_from_wire() || !scenario.programs.is_empty(),
             Need::Wire => scenario.is_judged_from_wire(),
             Need::ReportsOrPipeline => !scenario.is_judged_from_wire() || !scenario.pipelines.is_empty(),
             Need::Consumer => !scenario.consumers.is_empty() || Need::Group.is_met(scenario, guests),
@@ -124,7 +126,9 @@ impl Need {
 impl fmt::Display for Unenforced {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let why = match self.need {
-            Need::Reports => "it needs what clients report about themselves, and only their traffic is visible",
+            Need::Reports | Need::ReportsOrPrograms => {
+                "it needs what clients report about themselves, and only their traffic is visible"
+            }
             Need::Wire => "it judges only real clients, or others with `evidence = \"wire\"`",
             Need::ReportsOrPipeline => "without `[[pipelines]]`, it is not visible what clients do with records",
             Need::Consumer => "the scenario has no consumer or worker",

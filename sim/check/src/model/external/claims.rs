@@ -41,6 +41,15 @@ impl Claims {
         self.users.get(group).into_iter().flatten().copied()
     }
 
+    /// The users of all groups that a node uses.
+    pub fn fellow_users(&self, node: NodeId) -> impl Iterator<Item = NodeId> {
+        self.users
+            .values()
+            .filter(move |users| users.contains(&node))
+            .flatten()
+            .copied()
+    }
+
     pub(super) fn asked(&mut self, scene: &Scene<'_>, reads: &Reads, request: &Request) {
         let (group, offsets) = match request {
             Request::Produce(body) => {
@@ -201,7 +210,7 @@ impl Claim {
         };
         model
             .find(self.partition)
-            .filter(|partition| !partition.is_drained(done, cursor.isolation))
+            .filter(|partition| !model.is_caught_up(partition, done, cursor.isolation))
     }
 
     /// The same as a sentence.

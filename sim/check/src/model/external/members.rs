@@ -21,6 +21,8 @@ pub(crate) struct Members {
     pub joined: BTreeMap<(NodeId, GroupId), usize>,
     /// The classic groups whose members are not consumers, and whose assignments cannot be read.
     pub foreign: BTreeSet<GroupId>,
+    /// The groups whose members use the consumer protocol, in which the brokers set the session timeout.
+    pub with_consumer_protocol: BTreeSet<GroupId>,
     /// The longest session timeout of a classic member.
     pub longest_session: Duration,
 }
@@ -38,6 +40,11 @@ pub(crate) struct Member {
 impl Members {
     pub fn of(&self, group: &GroupId) -> impl Iterator<Item = (&MemberId, &Member)> {
         self.members.get(group).into_iter().flatten()
+    }
+
+    /// The node of a member that its coordinator has removed, if its process still runs.
+    pub fn expelled(&self, group: &GroupId, member: &MemberId) -> Option<NodeId> {
+        Some(self.removed.get(&(group.clone(), member.clone()))?.1)
     }
 
     fn get_mut(&mut self, group: &GroupId, member: &MemberId) -> Option<&mut Member> {
@@ -68,7 +75,10 @@ impl Members {
             Request::ConsumerGroupHeartbeat(heartbeat) if heartbeat.member_epoch < GroupEpoch::ZERO => {
                 self.leave(scene, &heartbeat.group, Some(&heartbeat.member), out);
             }
-            Request::ConsumerGroupHeartbeat(heartbeat) => self.join(scene, &heartbeat.group),
+            Request::ConsumerGroupHeartbeat(heartbeat) => {
+                self.with_consumer_protocol.insert(heartbeat.group.clone());
+                self.join(scene, &heartbeat.group);
+            }
             _ => {}
         }
     }

@@ -4,9 +4,11 @@
 //! reached the client acknowledges them. A fetched record is delivered, which is not to say processed.
 
 mod claims;
+mod dependencies;
 mod handling;
 pub(crate) mod ids;
 mod members;
+mod owed;
 mod pipelines;
 pub(crate) mod reads;
 mod resets;
@@ -26,6 +28,7 @@ use super::{Model, Scene};
 use crate::contract::Contract;
 use crate::history::{At, Entry, Environment, Link, What};
 pub(crate) use claims::{Claim, Claims};
+use dependencies::Dependencies;
 pub(crate) use handling::Handling;
 pub(crate) use members::Members;
 pub(crate) use pipelines::{Pipelined, Records, Traced};
@@ -52,6 +55,9 @@ pub(crate) struct External {
     pub claims: Claims,
     pub handling: Handling,
     pub healed: Option<At>,
+    pub dependencies: Dependencies,
+    /// The last stable offset of each partition when the programs were asked to stop for good.
+    final_offsets: Option<BTreeMap<TopicPartition, Offset>>,
     registry: Registry,
     resets: Resets,
     transactions: Transactions,

@@ -272,6 +272,12 @@ impl Pipelined {
             .filter(|partition| partition.deleted.is_none())
     }
 
+    /// The new input partitions that have records, and that the service has not found yet.
+    pub fn undiscovered<'a>(&'a self, model: &'a Model) -> impl Iterator<Item = &'a Partition> {
+        self.input_partitions(model)
+            .filter(|partition| partition.ledger.end() > Offset::ZERO && model.is_undiscovered(partition))
+    }
+
     /// The group that the scenario names, or else the groups of the programs that have committed in the input topic.
     /// One that they only used for a while counts only if there is no other.
     pub fn groups<'a>(&self, model: &'a Model) -> BTreeSet<&'a GroupId> {

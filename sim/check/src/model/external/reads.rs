@@ -10,7 +10,7 @@ use broker_core::protocol::{FetchPartitionResponse, RecordBatch, Request, Respon
 use broker_core::types::{GroupId, NodeId, Offset, TopicId, TopicPartition};
 use codecs::CODECS;
 
-use crate::history::{At, Link, PolledRecord, Uid, What};
+use crate::history::{At, Link, PolledRecord, SimTime, Uid, What};
 use crate::model::transactions::Status;
 use crate::model::{Model, Scene};
 
@@ -92,6 +92,12 @@ impl Reads {
         let key = (group.clone(), partition);
         let rises = self.rises.get(&key).filter(|_| self.committed.contains_key(&key))?;
         rises.get(rises.partition_point(|(next, _)| *next <= offset)).copied()
+    }
+
+    /// How many commits since then have advanced a group in a partition.
+    pub fn advances_since(&self, group: &GroupId, partition: TopicPartition, since: SimTime) -> usize {
+        let rises = self.rises.get(&(group.clone(), partition)).into_iter().flatten();
+        rises.rev().take_while(|(_, at)| at.time >= since).count()
     }
 
     pub(super) fn process_ended(&mut self, node: NodeId) {

@@ -32,6 +32,13 @@ impl Outputs {
         end: &Finish<'_>,
     ) {
         let (service, spec) = (Pipeline::new(model, pipeline), &pipeline.spec);
+        self.unchecked.extend(pipeline.undiscovered(model).map(|partition| {
+            format!(
+                "the records of the new partition {}, which the service has not looked for yet; some clients take 20 \
+                 minutes, so raise `settle`",
+                partition.label
+            )
+        }));
         if let Some(aggregate) = &spec.aggregate {
             return self.check_aggregate(scene, &service, aggregate, end);
         }
@@ -285,6 +292,9 @@ impl<'a> Pipeline<'a> {
             match passed {
                 _ if committed.status == Status::ABORTED => Duty::Aborted,
                 _ if !is_due || record.is_discarded || partition.deleted.is_some() => Duty::Optional,
+                None if model.is_after_stop(partition, record.offset) || model.is_undiscovered(partition) => {
+                    Duty::Optional
+                }
                 Some((_, Passed::Reset(_, clause))) => Duty::Excused(clause),
                 _ if self.pipeline.merges() && !originals.is_empty() => Duty::Optional,
                 _ => match (originals.insert(original), passed) {

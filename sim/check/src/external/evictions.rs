@@ -1,0 +1,162 @@
+//! Finds the members of real programs that keep outlasting their poll interval.
+//!
+//! A client with a heartbeat thread then leaves the group by itself. A static member, or a client that sends heartbeats
+//! only between records, falls silent until its session expires. Either joins again afterwards, which tells an eviction
+//! from a shutdown.
+
+use core::time::Duration;
+use std::collections::BTreeMap;
+
+use broker_core::config::millis;
+use broker_core::protocol::Request;
+use broker_core::trace::{MemberRemoved, RemovalCause};
+use broker_core::types::{GroupEpoch, GroupId, MemberId, NodeId};
+
+use crate::deadline::slack;
+use crate::model::witness::Line;
+use crate::model::{Evidence, Model, Scene};
+use crate::units::show_duration;
+
+pub(super) const SHAPE: &str = "members are evicted because they poll too late";
+/// How many evictions of one instance are a finding.
+const EVICTIONS: usize = 3;
+
+#[derive(Default)]
+pub(super) struct Evictions(BTreeMap<(NodeId, GroupId), Consumer>);
+
+#[derive(Default)]
+struct Consumer {
+    session_timeout: Duration,
+    /// Most clients send `max.poll.interval.ms` as this.
+    rebalance_timeout: Duration,
+    /// Its last eviction, until it joins again.
+    pending: Option<Line>,
+    evictions: Vec<Line>,
+}
+
+impl Evictions {
+    /// Returns the evidence if the scene's client comes back from one eviction too many.
+    pub fn asked(&mut self, scene: &Scene<'_>, model: &Model, request: &Request) -> Option<Evidence> {
+        model.contract.program_of(scene.node)?;
+        let (group, session_timeout, rebalance_timeout) = match request {
+            Request::JoinGroup(join) => (&join.group, join.session_timeout, join.rebalance_timeout),
+            Request::ConsumerGroupHeartbeat(join) if join.member_epoch == GroupEpoch::ZERO => (
+                &join.group,
+                millis(model.config.group_consumer_session_timeout_ms),
+                join.rebalance_timeout?,
+            ),
+            Request::ConsumerGroupHeartbeat(leave) if leave.member_epoch < GroupEpoch::ZERO => {
+                self.leaves(scene, model, &leave.group, &leave.member);
+                return None;
+            }
+            Request::LeaveGroup(leave) => {
+                self.leaves(scene, model, &leave.group, leave.member.as_ref()?);
+                return None;
+            }
+            _ => return None,
+        };
+        let consumer = self.0.entry((scene.node, group.clone())).or_default();
+        consumer.session_timeout = session_timeout;
+        consumer.rebalance_timeout = rebalance_timeout;
+        consumer.evictions.push(consumer.pending.take()?);
+        (consumer.evictions.len() == EVICTIONS).then(|| evidence(&consumer.evictions, ""))
+    }
+
+    fn leaves(&mut self, scene: &Scene<'_>, model: &Model, group: &GroupId, id: &MemberId) {
+        let member = model.external.members.of(group).find(|(other, _)| *other == id);
+        let (Some(consumer), Some((_, member))) = (self.0.get_mut(&(scene.node, group.clone())), member) else {
+            return;
+        };
+        let interval = consumer.rebalance_timeout;
+        let last_poll = scene.ago(interval * 9 / 10);
+        let reads = &model.external.reads;
+        let was_working = member.assigned.iter().any(|(partition, assigned)| {
+            let cursor = reads.cursor(scene.node, *partition);
+            let committed = reads
+                .committed
+                .get(&(group.clone(), *partition))
+                .map(|(offset, _)| *offset);
+            assigned.time <= last_poll
+                && cursor
+                    .delivered
+                    .is_some_and(|(next, at)| at > *assigned || Some(next) > committed)
+        });
+        // An automatic commit may follow the last poll. A consumer that commits more often is closed on purpose.
+        let has_polled = member
+            .assigned
+            .keys()
+            .any(|partition| reads.advances_since(group, *partition, last_poll) > 1);
+        if was_working && !has_polled {
+            let how = format!(
+                "left group {group} when its max.poll.interval.ms of {} had passed",
+                show_duration(interval)
+            );
+            consumer.evict(scene, model, scene.node, interval, &how);
+        }
+    }
+
+    pub fn removed(&mut self, scene: &Scene<'_>, model: &Model, removal: &MemberRemoved) {
+        let group = &removal.group;
+        let Some(node) = model.external.members.expelled(group, &removal.member) else {
+            return;
+        };
+        let Some(consumer) = self.0.get_mut(&(node, group.clone())) else {
+            return;
+        };
+        let (timeout, omission) = match removal.cause {
+            RemovalCause::SessionTimeout => (consumer.session_timeout, "sent no heartbeat"),
+            RemovalCause::RebalanceTimeout => (consumer.rebalance_timeout, "did not take part in a rebalance"),
+            RemovalCause::Left | RemovalCause::Replaced => return,
+        };
+        let how = format!(
+            "was removed from group {group} because it {omission} for {}",
+            show_duration(timeout)
+        );
+        consumer.evict(scene, model, node, timeout, &how);
+    }
+
+    /// A process has shut down or was killed, so it may have left on purpose.
+    pub fn stopped(&mut self, node: NodeId) {
+        for (_, consumer) in self.0.iter_mut().filter(|((owner, _), _)| *owner == node) {
+            consumer.pending = None;
+        }
+    }
+
+    /// An instance that was evicted twice, and has committed nothing of a partition since the first time. With long
+    /// batches, `settle` leaves no time for a third.
+    pub fn unresolved(&self, model: &Model) -> Option<Evidence> {
+        self.0.iter().find_map(|((_, group), consumer)| {
+            let evictions = Vec::from_iter(consumer.evictions.iter().chain(&consumer.pending).cloned());
+            if evictions.len() < EVICTIONS - 1 || consumer.evictions.len() >= EVICTIONS {
+                return None;
+            }
+            let mut stuck = model.external.claims.all().filter(|claim| {
+                claim.group == *group
+                    && model
+                        .external
+                        .reads
+                        .advances_since(group, claim.partition, evictions[0].at.time)
+                        == 0
+            });
+            let lag = stuck.find_map(|claim| claim.lag(model))?;
+            Some(evidence(&evictions, &format!(", and {lag}")))
+        })
+    }
+}
+
+impl Consumer {
+    fn evict(&mut self, scene: &Scene<'_>, model: &Model, node: NodeId, timeout: Duration, how: &str) {
+        let since = scene.ago(timeout + slack::RECOVERY);
+        if !scene.is_program_excused(model, node, since) && !scene.nodes.was_throttled(node, since, scene.at.time) {
+            let text = format!("{} {how}", scene.nodes.named(node));
+            self.pending = Some(Line { at: scene.at, text });
+        }
+    }
+}
+
+fn evidence(evictions: &[Line], consequence: &str) -> Evidence {
+    let count = evictions.len();
+    let last = &evictions[count - 1].text;
+    let text = format!("{last}; it lost its partitions {count} times while no fault was active{consequence}");
+    Evidence::from(text).and(evictions.iter().cloned())
+}

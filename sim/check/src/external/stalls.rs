@@ -1,0 +1,266 @@
+//! Decides when a program that has work and makes no progress is stalled.
+
+use core::ops::Range;
+use core::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
+
+use broker_core::config::millis;
+use broker_core::protocol::{ErrorCode, Response};
+use broker_core::types::{NodeId, Offset, TopicPartition};
+
+use super::backlog::{self, Task};
+use crate::deadline::{Deadline, Excuses, Who, slack};
+use crate::history::{At, Entry, Environment, SimTime, What};
+use crate::model::{Model, Scene};
+
+pub(super) const STOPPED: &str = "a program stopped consuming";
+const NO_FAILOVER: &str = "a program stood still although the cluster had failed over";
+
+/// The least time that a program with work may go without progress.
+const IDLE: Duration = Duration::from_secs(10);
+/// How long a client may wait for something that a fault took: the default `metadata.max.age.ms`, and a back-off.
+const LONGEST_TIMEOUT: Duration = Duration::from_secs(330);
+/// A fetch that returns this many records of a partition is part of a backlog.
+const BACKLOG: usize = 20;
+/// The time for each record of a backlog. Unless results go to a sink, one must show within `LONGEST_BATCH`.
+const PER_RECORD: Duration = Duration::from_millis(100);
+const LONGEST_BATCH: Duration = Duration::from_secs(60);
+/// The further time for each successful call to a dependency. Health checks are too rare to keep up with that.
+const PER_CALL: Duration = Duration::from_secs(1);
+const CALLS_PER_RECORD: u32 = 4;
+
+#[derive(Default)]
+pub(super) struct Stalls {
+    progress: Option<At>,
+    /// When the programs last made progress, or their tasks were last listed.
+    checked: SimTime,
+    /// By the node of their tasks.
+    silences: BTreeMap<Option<NodeId>, Silence>,
+    /// The longest silence that each program has ended by itself.
+    paces: BTreeMap<Option<NodeId>, Duration>,
+    /// The offsets of the backlog that each running process has received.
+    backlogs: BTreeMap<(NodeId, TopicPartition), Range<Offset>>,
+    /// The brokers that were killed or stopped, and refuse connections. Clients notice that at once.
+    refusing: BTreeSet<NodeId>,
+    /// When the cluster last lacked a leader or a controller.
+    unavailable: SimTime,
+}
+
+/// A time in which a program has work, and nothing moves.
+struct Silence {
+    since: SimTime,
+    earlier_calls: u32,
+    /// Its length so far, unless a fault or a rebalance accounts for it.
+    unexplained: Option<Duration>,
+}
+
+impl Stalls {
+    pub fn entry(&mut self, model: &Model, entry: &Entry) {
+        let node = entry.process;
+        match &entry.what {
+            What::Polled(records) if records.len() >= BACKLOG => {
+                let first = &records[0];
+                let backlog = self
+                    .backlogs
+                    .entry((node, first.partition))
+                    .or_insert(first.offset..first.offset);
+                backlog.end = records[records.len() - 1].offset.next();
+            }
+            What::Environment(Environment::Started) => {
+                self.refusing.remove(&node);
+                self.backlogs.retain(|(receiver, _), _| *receiver != node);
+            }
+            What::Environment(Environment::Killed | Environment::Ended) if model.brokers.contains_key(&node) => {
+                self.refusing.insert(node);
+            }
+            _ => {}
+        }
+    }
+
+    /// A consumer cannot start while an open transaction has offsets of its group. That ends with the timeout.
+    pub fn answered(&mut self, node: NodeId, response: &Response) {
+        if matches!(response, Response::OffsetFetch(_)) && response.errors().contains(&ErrorCode::UnstableOffsetCommit)
+        {
+            self.silences.remove(&Some(node));
+        }
+    }
+
+    /// A task that is overdue even if it is done later, with the shape of its finding.
+    pub fn tick(&mut self, scene: &Scene<'_>, model: &Model) -> Option<(&'static str, Task)> {
+        let progress = last_progress(model);
+        if progress > self.progress {
+            self.progress = progress;
+            self.checked = progress.unwrap_or_default().time;
+            for (node, silence) in core::mem::take(&mut self.silences) {
+                let pace = self.paces.entry(node).or_default();
+                *pace = silence.unexplained.unwrap_or_default().max(*pace);
+            }
+            return None;
+        }
+        let tasks = backlog::unconsumed(model, scene.nodes, scene.at);
+        self.note_silences(scene, model, &tasks);
+        // A program that has done nothing yet may be starting.
+        if tasks.is_empty() || progress.is_none() {
+            return None;
+        }
+        if !is_available(scene, model) {
+            self.unavailable = scene.at.time;
+        }
+        let (shape, excuses, least, back_off) = if self.is_only_refused(scene, model) {
+            (
+                NO_FAILOVER,
+                Excuses::Impairment,
+                slack::BACK_OFF + IDLE,
+                slack::BACK_OFF + IDLE,
+            )
+        } else {
+            (
+                STOPPED,
+                Excuses::AnyFault,
+                model.contract.settle.max(LONGEST_BATCH),
+                LONGEST_TIMEOUT,
+            )
+        };
+        let overdue = tasks.into_iter().find(|task| {
+            // Whoever runs the command may stop polling at will.
+            let Some(node) = task.node.filter(|node| model.contract.is_service(*node)) else {
+                return false;
+            };
+            let silence = &self.silences[&task.node];
+            let budget = self.budget(model, node, silence).max(least);
+            let deadline = Deadline::new(Who::Servers, excuses, silence.since.max(self.unavailable), budget);
+            model.peers_of(node).into_iter().any(|peer| scene.nodes.is_awake(peer))
+                && scene.is_program_overdue(
+                    model,
+                    node,
+                    deadline
+                        .without_slack()
+                        .backing_off(back_off + rejoin_time(model, node)),
+                )
+        });
+        overdue.map(|task| (shape, task))
+    }
+
+    /// Whether a task that is left when the trial ends has had enough time.
+    pub fn is_overdue_at_end(&self, scene: &Scene<'_>, model: &Model, task: &Task) -> bool {
+        let Some(silence) = self
+            .silences
+            .get(&task.node)
+            .filter(|_| last_progress(model) <= self.progress)
+        else {
+            return false;
+        };
+        let clients = scene.nodes.disturbances.clients.iter().copied();
+        let mut owners = clients.filter(|node| {
+            task.node
+                .map_or(model.contract.is_service(*node), |owner| owner == *node)
+        });
+        owners.all(|node| {
+            let deadline = Deadline::new(
+                Who::Servers,
+                Excuses::OnlyChanges,
+                silence.since,
+                self.budget(model, node, silence),
+            );
+            let back_off = slack::BACK_OFF + rejoin_time(model, node);
+            scene.is_program_overdue(model, node, deadline.without_slack().backing_off(back_off))
+        })
+    }
+
+    fn note_silences(&mut self, scene: &Scene<'_>, model: &Model, tasks: &[Task]) {
+        let owners: BTreeSet<Option<NodeId>> = tasks.iter().map(|task| task.node).collect();
+        self.silences.retain(|owner, _| owners.contains(owner));
+        for owner in owners {
+            let silence = self.silences.entry(owner).or_insert(Silence {
+                since: self.checked,
+                earlier_calls: owner.map_or(0, |node| model.external.dependencies.successes(node)),
+                unexplained: Some(Duration::ZERO),
+            });
+            let is_free = owner.is_some_and(|node| {
+                scene.nodes.is_up(node)
+                    && rejoin_time(model, node).is_zero()
+                    && !scene.is_program_excused(model, node, scene.ago(slack::RECOVERY))
+            });
+            silence.unexplained = silence
+                .unexplained
+                .and(is_free.then(|| scene.at.time.since(silence.since)));
+        }
+        self.checked = scene.at.time;
+    }
+
+    /// How long a program may be silent, given its usual pace and the backlog that it is working on.
+    fn budget(&self, model: &Model, node: NodeId, silence: &Silence) -> Duration {
+        let external = &model.external;
+        let claims = external.claims.all().filter(|claim| claim.node == node);
+        let uncommitted = claims.filter_map(|claim| {
+            let backlog = self.backlogs.get(&(node, claim.partition))?;
+            u32::try_from(backlog.end.0 - claim.committed(model).unwrap_or_default().max(backlog.start).0).ok()
+        });
+        let records: u32 = uncommitted.sum();
+        let mut working = PER_RECORD * records;
+        if external.pipelines.iter().all(|pipeline| pipeline.spec.sink.is_none()) {
+            working = working.min(LONGEST_BATCH);
+        }
+        let calls = external.dependencies.successes(node) - silence.earlier_calls;
+        let pace = self.paces.get(&Some(node)).copied().unwrap_or_default();
+        IDLE.max(working).max(2 * pace) + PER_CALL * calls.min(records.saturating_mul(CALLS_PER_RECORD))
+    }
+
+    /// Whether some brokers refuse connections, and there is no other fault.
+    fn is_only_refused(&self, scene: &Scene<'_>, model: &Model) -> bool {
+        let nodes = scene.nodes;
+        let is_fine = |node: &NodeId| self.refusing.contains(node) || nodes.was_stopped(*node) || nodes.is_awake(*node);
+        !self.refusing.is_empty()
+            && model.contract.names.keys().all(is_fine)
+            && nodes.disturbances.faults(scene.at.time, scene.at.time).next().is_none()
+    }
+}
+
+fn is_available(scene: &Scene<'_>, model: &Model) -> bool {
+    let mut partitions = model.partitions.iter().filter(|partition| model.exists(partition));
+    model.quorum.works(scene.nodes, scene.at.time) && partitions.all(|partition| partition.is_led_for(scene).is_some())
+}
+
+/// How long a program that lacks its assignment may have to wait for the session of a dead member to expire.
+fn rejoin_time(model: &Model, node: NodeId) -> Duration {
+    let members = &model.external.members;
+    let joined = members
+        .joined
+        .keys()
+        .filter(|(joiner, _)| *joiner == node)
+        .map(|(_, group)| group);
+    let unassigned = joined.filter(|group| {
+        !members
+            .of(group)
+            .any(|(_, member)| member.node == node && member.synced.is_some())
+    });
+    let released = model
+        .external
+        .claims
+        .all()
+        .filter(|claim| claim.node == node && claim.released.is_some());
+    let sessions = unassigned.chain(released.map(|claim| &claim.group)).map(|group| {
+        if members.with_consumer_protocol.contains(group) {
+            members
+                .longest_session
+                .max(millis(model.config.group_consumer_session_timeout_ms))
+        } else {
+            members.longest_session
+        }
+    });
+    sessions.max().unwrap_or_default()
+}
+
+/// When the programs last received, committed or produced something new.
+pub(super) fn last_progress(model: &Model) -> Option<At> {
+    let (external, is_program) = (&model.external, |node| model.contract.is_under_test(node));
+    let cursors = external.reads.cursors.iter().filter(|((node, _), _)| is_program(*node));
+    let deliveries = cursors.filter_map(|(_, cursor)| Some(cursor.delivered?.1));
+    let commits = external
+        .reads
+        .committed
+        .iter()
+        .filter(|((group, _), _)| external.claims.users(group).any(is_program));
+    let outputs = external.pipelines.iter().filter_map(|pipeline| pipeline.last_output);
+    deliveries.chain(commits.map(|(_, (_, at))| *at)).chain(outputs).max()
+}
