@@ -66,5 +66,5 @@ install_services() {
     require go go 1.26
     require sqlite3 sqlite 3
     compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || require initdb postgresql 17
-    "$root/scenarios/programs/install" python java spring javascript go postgresql
+    "$root/scenarios/programs/install" python java spring javascript go
 }

@@ -8,6 +8,7 @@ mod args;
 mod capacity;
 mod catalogue;
 mod columns;
+mod databases;
 mod diagnose;
 mod exit;
 mod explain;

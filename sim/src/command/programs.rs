@@ -2,11 +2,13 @@
 
 use core::time::Duration;
 use std::ffi::OsString;
+use std::io;
 use std::path::{Component, Path, PathBuf};
 
 use reports::escape;
 use sim_gateway::{Command, Echo, Watch};
 
+use super::databases;
 use super::overrides::Overrides;
 use super::plan::{PlanError, needs_exec};
 use crate::faults::target::EXTERNAL;
@@ -39,6 +41,7 @@ pub fn load_in(time: Time, path: &Path, command: &[OsString]) -> Result<Loaded, 
     if scenario.programs.is_empty() && scenario.command.is_none() {
         return Err(PlanError::NothingToExec);
     }
+    databases::prepare(scenario, &base).map_err(PlanError::Host)?;
     Ok(loaded)
 }
 
@@ -106,7 +109,8 @@ pub fn relative(from: &Path, to: &Path) -> Option<PathBuf> {
 
 /// What to run for each client, of which the first is the command. `base` is the folder of the scenario's file, and
 /// `logs` that for their output.
-pub fn commands(scenario: &Scenario, base: &Path, logs: &Path, echo: Echo) -> Vec<Option<Command>> {
+pub fn commands(scenario: &Scenario, base: &Path, logs: &Path, echo: Echo) -> io::Result<Vec<Option<Command>>> {
+    let servers = databases::prepare(scenario, base)?;
     let argv = |command: &scenario::Command| command.argv().into_iter().map(OsString::from).collect();
     let directory = |given: &Option<String>| Some(base.join(given.as_deref().unwrap_or(".")));
     let command = scenario.command.as_ref();
@@ -139,10 +143,12 @@ pub fn commands(scenario: &Scenario, base: &Path, logs: &Path, echo: Echo) -> Ve
                 Some(Ready::Port(port)) => Watch::Port(*port),
                 _ => Watch::Failure,
             };
-            Command {
-                env: group.env.clone(),
-                ..of(name, log, &group.command, watch)
+            let mut command = of(name, log, &group.command, watch);
+            command.env.clone_from(&group.env);
+            if let Some((_, server)) = servers.iter().find(|(name, _)| *name == group.name) {
+                command.argv.clone_from(&server.argv);
             }
+            command
         });
     let queries = scenario.queries().map(|(query, command)| {
         let listing = |role: &str, pipeline: usize| {
@@ -166,7 +172,7 @@ pub fn commands(scenario: &Scenario, base: &Path, logs: &Path, echo: Echo) -> Ve
             Query::Sink(pipeline) => listing("sink", pipeline),
         }
     });
-    [command].into_iter().chain(programs.chain(queries).map(Some)).collect()
+    Ok([command].into_iter().chain(programs.chain(queries).map(Some)).collect())
 }
 
 pub fn main_command(argv: Vec<OsString>, directory: Option<PathBuf>, logs: &Path, echo: Echo) -> Command {

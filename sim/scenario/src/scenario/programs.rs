@@ -3,11 +3,12 @@
 use broker_core::protocol::ApiKey;
 
 use super::clients::CLIENTS_NAME;
+use super::database::{DATABASE, Database, DatabaseKind};
 use super::hosts::{self, HOST_NAME};
 use crate::faults::api;
 use crate::toml_file::keys::{self, Rule, Section, Type, key};
-use crate::toml_file::reader::Value;
-use crate::toml_file::section::{section, value};
+use crate::toml_file::reader::{Table, Value};
+use crate::toml_file::section::{section, together, value};
 use crate::toml_file::writer::{inline, quoted, text, texts};
 
 section! {
@@ -15,7 +16,7 @@ section! {
     pub struct ProgramGroup is PROGRAM {
         name: "programs",
         meaning: "a group of identical long-running processes with real Kafka clients; only `trial exec` and `--exec` start them",
-        rules: &[],
+        rules: &[Rule::ExactlyOne(&["command", "database"])],
     }
 
     name: String,
@@ -23,16 +24,24 @@ section! {
     count: u32,
         key("count", Whole(1, ProgramGroup::MAX_INSTANCES as u64), Value("1"),
             "how many instances; at most 64 in all groups together");
-    command: Command => value(Command::read, |command| Some(command.write())),
-        key("command", Either(&[String, NonEmpty(&String)]), Required,
+    database: Option<Database>
+        => value(|value| Database::from_value(value).map(Some), |database| database.as_ref().map(Database::to_toml)),
+        key("database", Either(&[Word(&DatabaseKind::WORDS), Table(&DATABASE)]), Words("none"),
+            "instead of a `command`: an installed server, which starts each trial on fresh state");
+    /// Empty for a database.
+    command: Command => together(read_command, |command, written| {
+        written.put_some("command", database.is_none().then(|| command.write()));
+    }),
+        key("command", Either(&[String, NonEmpty(&String)]), Words("none"),
             "a command line for `sh -c`, or a list of the executable and its arguments");
     zone: Option<String>,
         key("zone", String, Words("none: outside all zones"), "the one of the cluster's `zones` that they run in");
     restart: Option<Restart> => value(|value| Restart::read(value).map(Some), |restart| restart.map(Restart::write)),
         key("restart", Word(&["never", "on-failure", "always"]), Words("`never`, but `on-failure` under derived faults"),
             "whether an instance that exits by itself is started again, after 1 s and up to 16 s if it keeps exiting");
-    ready: Option<Ready> => value(|value| Ready::read(value).map(Some), |ready| ready.as_ref().map(Ready::write)),
-        key("ready", Either(&[String, NonEmpty(&String), Table(&READY)]), Words("nothing waits for it"),
+    ready: Option<Ready> => value(|value| Ready::read(value).map(Some), |ready| ready.as_ref().map(Ready::write))
+        .or(database.as_ref().map(|database| Ready::Output(database.kind.ready_line().to_owned()))),
+        key("ready", Either(&[String, NonEmpty(&String), Table(&READY)]), Words("nothing waits for it, unless it is a `database`"),
             "a command that succeeds once an instance is ready, or what the instance does then. Producers, faults, the \
              scenario's `command` and its `duration` begin when all are");
     env: Vec<(String, String)> => value(read_variables, |variables| write_variables(variables)),
@@ -46,6 +55,17 @@ section! {
     capture: bool => value(|value| value.boolean(), |capture| capture.then(|| true.to_string())),
         key("capture", Boolean, Value("false"),
             "in virtual time, keep the bytes that they exchange with other programs, passwords included, beside their logs");
+}
+
+fn read_command(table: &Table<'_>) -> Option<Command> {
+    if table.get("database").is_none() {
+        return Command::read(&table.required("command")?);
+    }
+    let hint = "remove one; a server's arguments go in `database = { kind = …, args = […] }`";
+    table
+        .get("command")?
+        .problem("`command` and `database` exclude each other", hint);
+    None
 }
 
 fn read_texts(value: &Value<'_>) -> Option<Vec<String>> {

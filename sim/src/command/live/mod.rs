@@ -18,7 +18,7 @@ use super::plan::{PlanError, RunPlan, plan_live, threads};
 use super::run::{Run, open};
 use super::virtual_time::{Rerun, VirtualTime};
 use super::voice::Voice;
-use super::{Host, programs};
+use super::{Host, databases, programs};
 use crate::load::files::{self, Loaded};
 use crate::runner::outcome::{Guests, Unenforced};
 use crate::scenario::{Security, Time};
@@ -97,8 +97,12 @@ pub fn exec(args: &ExecArgs, host: &Host) -> Exit {
             scenario if args.command.is_empty() && scenario.programs.is_empty() && scenario.command.is_none() => {
                 Err(PlanError::NothingToExec)
             }
-            // A trial in real time mostly waits.
-            _ => plan(4, loaded),
+            scenario => {
+                databases::prepare(scenario, &programs::base(&args.file)).map_err(PlanError::Host)?;
+                drop(databases::reserve_ports(scenario).map_err(PlanError::Host)?);
+                // A trial in real time mostly waits.
+                plan(4, loaded)
+            }
         });
     let mode = Mode::Exec {
         command: &args.command,

@@ -17,7 +17,7 @@ use super::serving;
 use crate::command::args::live::ServeArgs;
 use crate::command::recording::RECORDING;
 use crate::command::trial::timed;
-use crate::command::{identity, programs, wall};
+use crate::command::{databases, identity, programs, wall};
 use crate::runner::{self, Wanted, on_fresh_thread};
 use crate::scenario::Scenario;
 use crate::sweep::executor::{Executor, Finished, Scratch};
@@ -63,6 +63,10 @@ impl Executor for RealTime<'_> {
     }
 
     fn execute(&self, scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> io::Result<Finished> {
+        let _turn = match self.mode {
+            Mode::Exec { .. } => databases::reserve_ports(scenario)?,
+            Mode::Serve { .. } => None,
+        };
         let mut scratch = Scratch {
             folder: self.store.scratch(scenario, seed).map_err(io::Error::other)?,
             scenario: Box::new(scenario.case(seed).into_owned()),
@@ -79,7 +83,7 @@ impl Executor for RealTime<'_> {
         }
         let state = std::path::absolute(scratch.folder.join(STATE))?;
         std::fs::create_dir(&state)?;
-        let (mut reactor, paced) = Reactor::bind(self.options(scenario, seed, &scratch.folder, state))?;
+        let (mut reactor, paced) = Reactor::bind(self.options(scenario, seed, &scratch.folder, state)?)?;
         let credentials = Credentials::issue(scenario, &mut reactor)?;
         let site = Site {
             host: reactor.addresses().host.clone(),
@@ -149,7 +153,7 @@ impl<'a> RealTime<'a> {
         }
     }
 
-    fn options(&self, scenario: &Scenario, seed: u64, scratch: &Path, state: PathBuf) -> Options {
+    fn options(&self, scenario: &Scenario, seed: u64, scratch: &Path, state: PathBuf) -> io::Result<Options> {
         let (ports, on_interrupt, commands) = match &self.mode {
             Mode::Serve { args, control_port, .. } => {
                 let clients = 1 + scenario.instances().count() + scenario.queries().count();
@@ -159,7 +163,7 @@ impl<'a> RealTime<'a> {
                 ((args.port, *control_port, args.registry_port), stop, commands)
             }
             Mode::Exec { command, directory } => {
-                let mut commands = programs::commands(scenario, directory, scratch, self.echo);
+                let mut commands = programs::commands(scenario, directory, scratch, self.echo)?;
                 if !command.is_empty() {
                     commands[0] = Some(programs::main_command(command.to_vec(), None, scratch, self.echo));
                 }
@@ -176,7 +180,7 @@ impl<'a> RealTime<'a> {
         } else {
             bind.to_string()
         };
-        Options {
+        Ok(Options {
             bind,
             host: self.advertise.clone().unwrap_or(own),
             port: ports.0,
@@ -192,6 +196,6 @@ impl<'a> RealTime<'a> {
             state,
             interrupted: Arc::clone(&self.interrupted),
             on_interrupt,
-        }
+        })
     }
 }

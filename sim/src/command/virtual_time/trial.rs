@@ -12,7 +12,7 @@ use sim_gateway::{Echo, Entropy, Header, Realm, Recorder};
 use super::{Rerun, VirtualTime, fingerprint};
 use crate::command::recording::RECORDING;
 use crate::command::wall::Stopwatch;
-use crate::command::{identity, programs};
+use crate::command::{databases, identity, programs};
 use crate::panics;
 use crate::runner::{self, Outcome, Wanted, on_fresh_thread};
 use crate::scenario::Scenario;
@@ -70,7 +70,13 @@ pub(super) fn execute(
     let outcome = &mut finished.outcome;
     outcome.untested.extend_from_slice(&account.warnings);
     if outcome.judgement.signature.is_some() || scenario.failure.is_some() {
-        outcome.programs = Some(fingerprint::of(&account.inputs));
+        // A template differs each time that it is built, so its scripts stand for it.
+        let mut inputs = account.inputs.clone();
+        for (_, server) in databases::prepare(scenario, Path::new("."))? {
+            inputs.remove(&server.template);
+            inputs.extend(server.scripts);
+        }
+        outcome.programs = Some(fingerprint::of(&inputs));
     }
     if is_aborted || outcome.judgement.word == Word::Error || wanted.gauge.is_some_and(|gauge| gauge.reason().is_some())
     {
@@ -136,7 +142,7 @@ fn run(executor: &VirtualTime, scenario: &Scenario, seed: u64, wanted: Wanted<'_
         brokers: scenario.cluster.all_brokers(),
         spare_brokers: scenario.cluster.spare_brokers,
         registry: scenario.registry.clone(),
-        commands: programs::commands(scenario, Path::new("."), folder, echo),
+        commands: programs::commands(scenario, Path::new("."), folder, echo)?,
         seed,
         busy_limit: scenario.limits.busy.unwrap_or(BUSY_LIMIT),
         realm: Realm::of(scenario, HOST, Entropy::from_seed(seed), |name| std::env::var_os(name))?,

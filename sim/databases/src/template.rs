@@ -1,0 +1,57 @@
+//! The cache of templates.
+
+use std::fs::{self, DirBuilder};
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt};
+use std::path::PathBuf;
+use std::{env, io};
+
+use tempfile::NamedTempFile;
+
+use crate::Error;
+use crate::servers::Server;
+use crate::setup::{Recipe, Setup, argv};
+
+/// The path of the recipe's template, which is built if it is missing.
+pub(crate) fn get(recipe: &Recipe<'_>, server: &Server) -> Result<PathBuf, Error> {
+    let folder = folder().map_err(Error::Cache)?;
+    let path = folder.join(format!("{}-{:016x}.tar", recipe.database.kind.word(), key(recipe)?));
+    if path.exists() {
+        return Ok(path);
+    }
+    let archive = NamedTempFile::new_in(&folder).map_err(Error::Cache)?;
+    let setup = Setup::new()?;
+    (server.set_up)(recipe, &setup)?;
+    setup.run("tar", &argv!["tar", "-c", "-f", archive.path(), "."], b"")?;
+    // Two builds differ in their random numbers, so a template that another process has stored and used must stay.
+    match archive.persist_noclobber(&path) {
+        Err(failure) if failure.error.kind() != io::ErrorKind::AlreadyExists => Err(Error::Cache(failure.error)),
+        _ => Ok(path),
+    }
+}
+
+fn folder() -> io::Result<PathBuf> {
+    let chosen = env::var_os("XDG_CACHE_HOME")
+        .map(PathBuf::from)
+        .filter(|path| path.is_absolute());
+    let cache = chosen.or_else(|| Some(env::home_dir()?.join(".cache")));
+    let folder = cache
+        .ok_or_else(|| io::Error::other("there is no home folder"))?
+        .join("trial/databases");
+    DirBuilder::new().recursive(true).mode(0o700).create(&folder)?;
+    Ok(folder)
+}
+
+/// A hash of everything that a template depends on.
+fn key(recipe: &Recipe<'_>) -> io::Result<u64> {
+    let server = &recipe.installation.server;
+    let executable = fs::metadata(server)?;
+    let mut hasher = DefaultHasher::new();
+    (env!("CARGO_PKG_VERSION"), rustix::process::geteuid().as_raw()).hash(&mut hasher);
+    (server, executable.len(), executable.mtime()).hash(&mut hasher);
+    (recipe.variables, &recipe.database.args).hash(&mut hasher);
+    for script in &recipe.scripts {
+        script.contents.hash(&mut hasher);
+    }
+    Ok(hasher.finish())
+}

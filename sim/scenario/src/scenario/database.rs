@@ -1,0 +1,134 @@
+//! `database` of a program: an installed server that Trial starts on fresh state.
+
+use crate::toml_file::reader::Value;
+use crate::toml_file::section::{Binding, plain, section, value};
+use crate::toml_file::writer::{text, texts};
+
+section! {
+    /// A database server.
+    #[non_exhaustive]
+    pub struct Database is DATABASE {
+        name: "programs.database",
+        meaning: "an installed database server, which starts each trial on fresh state",
+        rules: &[],
+    }
+
+    kind: DatabaseKind => value(DatabaseKind::read, |kind| Some(text(kind.word()))),
+        key("kind", Word(&DatabaseKind::WORDS), Required, "which server; `mysql` is MySQL or MariaDB");
+    port: u16 => plain().or(kind.port()),
+        key("port", Whole(1, 65_535), Words("5432, 3306, 6379 or 27017"), "the port that it listens on");
+    init: Vec<String> => strings(),
+        key("init", List(&String), Value("[]"),
+            "scripts that set up the fresh state, or folders of them, relative to the programs' folder");
+    args: Vec<String> => strings(),
+        key("args", List(&String), Value("[]"), "more arguments for the server");
+}
+
+fn strings<'a>() -> Binding<'a, Vec<String>> {
+    value(
+        |value| {
+            value
+                .list()?
+                .iter()
+                .map(|item| item.text().map(str::to_owned))
+                .collect()
+        },
+        |items: &Vec<String>| (!items.is_empty()).then(|| texts(items)),
+    )
+}
+
+impl Database {
+    /// An empty server on its usual port.
+    #[must_use]
+    pub fn new(kind: DatabaseKind) -> Database {
+        Database {
+            kind,
+            port: kind.port(),
+            init: Vec::new(),
+            args: Vec::new(),
+        }
+    }
+
+    pub(super) fn from_value(value: &Value<'_>) -> Option<Database> {
+        if value.is_table() {
+            Some(Database::read(&value.table()?))
+        } else {
+            DatabaseKind::read(value).map(Database::new)
+        }
+    }
+
+    /// The value of the `database` key.
+    #[must_use]
+    pub fn to_toml(&self) -> String {
+        if *self == Database::new(self.kind) {
+            text(self.kind.word())
+        } else {
+            self.write().inline()
+        }
+    }
+}
+
+/// The servers that Trial can start.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
+pub enum DatabaseKind {
+    /// A server of `postgresql`.
+    #[default]
+    Postgresql,
+    /// A server of `mysql` or `mariadb`.
+    Mysql,
+    /// A server of `redis` or `valkey`.
+    Redis,
+    /// A server of `mongodb`.
+    Mongodb,
+}
+
+impl DatabaseKind {
+    /// Every kind, in the order of declaration.
+    pub const ALL: &[DatabaseKind] = &[Self::Postgresql, Self::Mysql, Self::Redis, Self::Mongodb];
+    pub(super) const WORDS: [&str; 4] = ["postgresql", "mysql", "redis", "mongodb"];
+
+    /// The kind's name in a scenario file.
+    #[must_use]
+    pub fn word(self) -> &'static str {
+        Self::WORDS[self as usize]
+    }
+
+    /// The server's usual port.
+    #[must_use]
+    pub fn port(self) -> u16 {
+        match self {
+            Self::Postgresql => 5432,
+            Self::Mysql => 3306,
+            Self::Redis => 6379,
+            Self::Mongodb => 27_017,
+        }
+    }
+
+    /// The kind that a product's name stands for, as in an image, a host name or the scheme of a URL.
+    #[must_use]
+    pub fn of_product(name: &str) -> Option<DatabaseKind> {
+        match name {
+            "postgres" | "postgresql" | "postgis" | "pgvector" | "timescaledb" => Some(Self::Postgresql),
+            "mysql" | "mysql-server" | "mariadb" => Some(Self::Mysql),
+            "redis" | "redis-stack" | "redis-stack-server" | "valkey" => Some(Self::Redis),
+            "mongo" | "mongodb" | "mongodb-community-server" => Some(Self::Mongodb),
+            _ => None,
+        }
+    }
+
+    /// What the server prints once it accepts connections.
+    #[must_use]
+    pub fn ready_line(self) -> &'static str {
+        match self {
+            Self::Postgresql => "ready to accept connections",
+            Self::Mysql => "ready for connections",
+            Self::Redis => "Ready to accept connections",
+            Self::Mongodb => "Waiting for connections",
+        }
+    }
+
+    fn read(value: &Value<'_>) -> Option<DatabaseKind> {
+        DatabaseKind::of_product(value.word()?)
+    }
+}

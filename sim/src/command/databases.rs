@@ -1,0 +1,55 @@
+//! The database servers among a scenario's programs.
+
+use std::io;
+use std::net::{Ipv4Addr, TcpListener};
+use std::path::Path;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use reports::escape::terminal;
+use sim_databases::Prepared;
+
+use crate::scenario::{ProgramGroup, Scenario};
+
+/// Each server with the name of its program. `base` is the folder of the scenario's file.
+///
+/// The first call builds the servers' templates, and later ones find them in the cache.
+pub fn prepare<'a>(scenario: &'a Scenario, base: &Path) -> io::Result<Vec<(&'a str, Prepared)>> {
+    let directory = base.join(scenario.directory.as_deref().unwrap_or("."));
+    let mut servers = Vec::new();
+    for group in &scenario.programs {
+        if let Some(database) = &group.database {
+            let variables = group.env.iter().cloned();
+            let prepared = sim_databases::prepare(database, &variables.collect(), &directory);
+            servers.push((
+                group.name.as_str(),
+                prepared.map_err(|cause| failure(group, &cause.to_string()))?,
+            ));
+        }
+    }
+    Ok(servers)
+}
+
+/// In real time the servers listen on the host's ports, so their trials take turns by holding the guard.
+///
+/// # Errors
+/// When a port is taken. The programs would otherwise write to whatever database listens there.
+pub fn reserve_ports(scenario: &Scenario) -> io::Result<Option<MutexGuard<'static, ()>>> {
+    static TURN: Mutex<()> = Mutex::new(());
+    let mut guard = None;
+    for group in &scenario.programs {
+        let Some(database) = &group.database else { continue };
+        guard.get_or_insert_with(|| TURN.lock().unwrap_or_else(PoisonError::into_inner));
+        TcpListener::bind((Ipv4Addr::LOCALHOST, database.port)).map_err(|cause| {
+            let hint = "give the database another `port`, or use virtual time, where a trial has all ports to itself";
+            failure(group, &format!("port {}: {cause}\n  hint: {hint}", database.port))
+        })?;
+    }
+    Ok(guard)
+}
+
+fn failure(group: &ProgramGroup, cause: &str) -> io::Error {
+    io::Error::other(format!(
+        "cannot start the database `{}`: {cause}",
+        terminal(&group.name)
+    ))
+}
