@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::source_file::{read, show};
 use crate::scenario::parse::Parsed;
-use crate::scenario::samples::templates;
+use crate::scenario::samples::shaped_templates;
 use crate::toml_file::error::{Problem, ScenarioError};
 use crate::toml_file::sources::Sources;
 
@@ -14,7 +14,8 @@ pub(super) fn with_samples(file: &Path, sources: &Sources, mut parsed: Parsed) -
         let Some(name) = &group.values_file else { continue };
         let path = file.parent().unwrap_or(Path::new("")).join(name);
         let values = read(&path).map_err(|error| error.to_string()).and_then(|text| {
-            templates(&text, group.id_field.as_deref()).map_err(|why| format!("cannot use {}: {why}", show(&path)))
+            shaped_templates(&text, group.id_field.as_deref(), group.id_template.as_ref())
+                .map_err(|why| format!("cannot use {}: {why}", show(&path)))
         });
         group.take_samples(values.map_err(|message| {
             let span = parsed

@@ -443,6 +443,7 @@ pub fn scenario(contract: Contract) -> Scenario {
             key_template: None,
             key_serializer: None,
             id_field: None,
+            id_template: None,
             odd: None,
             header_values: Vec::new(),
             name: "p".to_owned(),

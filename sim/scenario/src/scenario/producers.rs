@@ -57,7 +57,8 @@ section! {
     value: Option<Template>,
         key("value", String, Words("`record_size` bytes that start with a binary marker"),
             "a template for values that real programs can parse, instead of `record_size`: `${id}` is the record's \
-             unique number, `${key}` its key, `${time}` the time in epoch milliseconds, `${random}` a number from 0 to \
+             unique number, `${id:6}` the same with at least six digits, `${uuid}` the same as a UUID, \
+             `${key}` its key, `${time}` the time in epoch milliseconds, `${random}` a number from 0 to \
              9999, and `$$` a dollar sign. Clients are then judged from the wire");
     values: Vec<Template> => together(read_values, |values: &Vec<Template>, written| {
         let quoted = values.iter().map(|value| quoted(&value.to_string()));
@@ -71,6 +72,8 @@ section! {
     id_field: Option<String>,
         key("id_field", String, Words("none: the lines are sent as they are"),
             "the field of those lines that is replaced with the record's unique number: `order.id`");
+    id_template: Option<Template>,
+        key("id_template", String, Words("`${id}`"), "the shape of that field where it is a string: `${uuid}`, `ORD-${id:6}`");
     value_schema: Option<String>,
         key("value_schema", String, Words("none: values are sent as text"),
             "the one of `schemas` in whose format the values, given as JSON, are sent, in the Schema Registry's framing");
@@ -170,6 +173,7 @@ impl ProducerGroup {
     /// Replaces `values_file` with its content.
     pub fn take_samples(&mut self, values: Vec<Template>) {
         (self.values, self.values_file, self.id_field) = (values, None, None);
+        self.id_template = None;
     }
 
     /// How long before its send the timestamp of a record may be.
@@ -260,6 +264,9 @@ fn read_values(table: &Table<'_>) -> Option<Vec<Template>> {
             "`id_field` is a field of `values_file`, which is missing",
             "in a template, write `${id}`",
         );
+    }
+    if let Some(template) = table.get("id_template").filter(|_| table.get("id_field").is_none()) {
+        template.problem("`id_template` needs `id_field`", "name the field that it replaces");
     }
     if let Some(odd) = table.get("odd").filter(|_| given.is_empty()) {
         odd.problem(

@@ -15,6 +15,19 @@ const MARKER: &str = "\0id\0";
 /// # Errors
 /// What is wrong, with the line.
 pub fn templates(text: &str, id_field: Option<&str>) -> Result<Vec<Template>, String> {
+    shaped_templates(text, id_field, None)
+}
+
+/// Like [`templates`], but an id that is a string becomes `id_template`.
+///
+/// # Errors
+/// What is wrong, with the line.
+pub fn shaped_templates(
+    text: &str,
+    id_field: Option<&str>,
+    id_template: Option<&Template>,
+) -> Result<Vec<Template>, String> {
+    let quoted_id = Value::from(id_template.map_or("${id}".to_owned(), Template::to_string)).to_string();
     if text.len() > MOST_BYTES {
         return Err(format!("it is larger than {} KiB", MOST_BYTES >> 10));
     }
@@ -26,7 +39,7 @@ pub fn templates(text: &str, id_field: Option<&str>) -> Result<Vec<Template>, St
             Some(path) => {
                 let field = path.split('.').try_fold(&mut json, |value, step| value.get_mut(step));
                 let field = field.ok_or_else(|| format!("line {number} has no field `{path}`"))?;
-                let id = if field.is_string() { "\"${id}\"" } else { "${id}" };
+                let id = if field.is_string() { &quoted_id } else { "${id}" };
                 *field = MARKER.into();
                 json.to_string()
                     .replace('$', "$$")

@@ -104,7 +104,8 @@ fn equip(group: &mut ProducerGroup, registry: &Registry, registered: &Registered
                 serializer
                     .serialize(&template.render(id, b"key-1", SAMPLE_TIME, random))
                     .map_err(|why| {
-                        let hint = "write it as JSON with the schema's fields; a placeholder for a string needs quotes";
+                        let hint = "write it as JSON with the schema's fields; a placeholder for a string needs quotes, \
+                                    and `${uuid}` gives a UUID";
                         (key, format!("template {number} does not fit `{name}`: {why}"), hint)
                     })?;
             }

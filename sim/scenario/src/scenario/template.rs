@@ -7,7 +7,7 @@ use crate::toml_file::reader::Value;
 use crate::toml_file::section::Field;
 use crate::toml_file::{keys::Type, writer};
 
-/// Text with placeholders: `${id}`, `${key}`, `${time}` and `${random}`. `$$` is a dollar sign.
+/// Text with placeholders: `${id}`, `${id:WIDTH}`, `${uuid}`, `${key}`, `${time}` and `${random}`. `$$` is a dollar sign.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Template(Vec<Part>);
 
@@ -18,6 +18,8 @@ enum Part {
     Key,
     Time,
     Random,
+    PaddedId(u8),
+    Uuid,
 }
 
 /// Why a text is not a template.
@@ -44,6 +46,8 @@ impl Template {
             match part {
                 Part::Text(text) => out.extend(text.as_bytes()),
                 Part::Id => out.extend(id.to_string().as_bytes()),
+                Part::PaddedId(width) => out.extend(format!("{id:0width$}", width = usize::from(*width)).as_bytes()),
+                Part::Uuid => out.extend(uuid(id).as_bytes()),
                 Part::Time => out.extend(time_ms.to_string().as_bytes()),
                 Part::Random => out.extend((random % 10_000).to_string().as_bytes()),
                 Part::Key => {
@@ -59,11 +63,19 @@ impl Template {
         out
     }
 
-    /// Whether it contains `${id}`, so that no two records have the same text.
+    /// Whether it contains the record's number in some form, so that no two records have the same text.
     #[must_use]
     pub fn has_id(&self) -> bool {
-        self.0.contains(&Part::Id)
+        self.0
+            .iter()
+            .any(|part| matches!(part, Part::Id | Part::PaddedId(_) | Part::Uuid))
     }
+}
+
+/// A version 4 UUID that ends in the record's number, so that a reader can tell which record it is.
+fn uuid(id: u64) -> String {
+    const LAST_GROUP: u64 = 1_000_000_000_000;
+    format!("{:08}-0000-4000-8000-{:012}", id / LAST_GROUP, id % LAST_GROUP)
 }
 
 impl FromStr for Template {
@@ -85,7 +97,11 @@ impl FromStr for Template {
                 "key" => Part::Key,
                 "time" => Part::Time,
                 "random" => Part::Random,
-                _ => return Err(TemplateError::Unknown(name.to_owned())),
+                "uuid" => Part::Uuid,
+                _ => {
+                    let width = name.strip_prefix("id:").and_then(|width| width.parse().ok());
+                    Part::PaddedId(width.ok_or_else(|| TemplateError::Unknown(name.to_owned()))?)
+                }
             };
             parts.extend([Part::Text(core::mem::take(&mut text)), placeholder]);
             rest = after;
@@ -102,6 +118,8 @@ impl fmt::Display for Template {
         self.0.iter().try_for_each(|part| match part {
             Part::Text(text) => f.write_str(&text.replace('$', "$$")),
             Part::Id => f.write_str("${id}"),
+            Part::PaddedId(width) => write!(f, "${{id:{width}}}"),
+            Part::Uuid => f.write_str("${uuid}"),
             Part::Key => f.write_str("${key}"),
             Part::Time => f.write_str("${time}"),
             Part::Random => f.write_str("${random}"),
@@ -111,7 +129,7 @@ impl fmt::Display for Template {
 
 impl Field for Template {
     fn read(value: &Value<'_>) -> Option<Template> {
-        const HINT: &str = "write `${id}`, `${key}`, `${time}` or `${random}`, and `$$` for a dollar sign";
+        const HINT: &str = "write `${id}`, `${uuid}`, `${key}`, `${time}` or `${random}`, and `$$` for a dollar sign";
         let parsed = value.text()?.parse::<Template>();
         parsed.map_err(|error| value.problem(error.to_string(), HINT)).ok()
     }
@@ -152,6 +170,8 @@ mod tests {
             ("${id}${key}", Ok("7key-1#2")),
             (r#"{"at":${time},"cents":${random}}"#, Ok(r#"{"at":-5,"cents":3456}"#)),
             ("$$${id} $${id} $$", Ok("$7 ${id} $")),
+            ("${id:3} ${uuid}", Ok("007 00000000-0000-4000-8000-000000000007")),
+            ("${id:999}", Err(TemplateError::Unknown("id:999".to_owned()))),
             ("${ID}", Err(TemplateError::Unknown("ID".to_owned()))),
             ("${id", Err(TemplateError::Unclosed)),
             ("5 $", Err(TemplateError::LoneDollar)),
@@ -172,7 +192,7 @@ mod tests {
         }
 
         #[test]
-        fn a_template_is_displayed_as_it_was_written(text in r"(\$\$|\$\{(id|key|time|random)\}|[^$]){0,8}") {
+        fn a_template_is_displayed_as_it_was_written(text in r"(\$\$|\$\{(id|id:6|uuid|key|time|random)\}|[^$]){0,8}") {
             prop_assert_eq!(text.parse::<Template>().unwrap().to_string(), text);
         }
     }

@@ -100,7 +100,10 @@ impl<'a> Writer<'a> {
         if depth >= MAX_DEPTH {
             return Err(format!("it nests more than {MAX_DEPTH} deep"));
         }
-        let mismatch = || format!("{value} is not of type {}", type_name(schema));
+        let mismatch = || match schema {
+            Schema::Uuid(_) => format!("{value} is not a UUID"),
+            _ => format!("{value} is not of type {}", type_name(schema)),
+        };
         match (schema, value) {
             (Schema::Ref { name }, _) => {
                 let named = *self.names.get_names().get(name).ok_or_else(mismatch)?;

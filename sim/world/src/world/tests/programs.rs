@@ -24,6 +24,7 @@ pub(super) fn add_load(stage: &mut Stage, rate: f64) {
         key_template: None,
         key_serializer: None,
         id_field: None,
+        id_template: None,
         odd: None,
         header_values: Vec::new(),
         name: "load".to_owned(),
