@@ -26,4 +26,4 @@ mod timers;
 pub use clock::{Clock, Clocks, Nanos};
 pub use journal::{Difference, Journal};
 pub use kernel::launcher::Launch;
-pub use supervisor::{Account, Event, Options, ProgramId, Supervisor};
+pub use supervisor::{Account, Event, FileUse, Options, ProgramId, Supervisor};

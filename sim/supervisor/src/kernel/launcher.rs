@@ -51,6 +51,8 @@ pub struct Launcher {
     pub folder: PathBuf,
     /// Whether programs see only each other, under ids that are the same in every run.
     pub has_namespaces: bool,
+    /// In a user namespace, the only user and group that are mapped.
+    mapped_owner: Option<(u32, u32)>,
 }
 
 /// An error that says what the host forbids, and the way out.
@@ -123,6 +125,7 @@ impl Launcher {
             scratch: 0,
             folder: folder.to_owned(),
             has_namespaces: false,
+            mapped_owner: None,
         };
         let mut prepare = || {
             let creations = libc::PTRACE_O_TRACECLONE | libc::PTRACE_O_TRACEFORK | libc::PTRACE_O_TRACEVFORK;
@@ -141,6 +144,12 @@ impl Launcher {
         Ok(launcher)
     }
 
+    /// Whether programs see the same owner of a file as the supervisor.
+    pub fn sees_owner(&self, file: &rustix::fs::Stat) -> bool {
+        self.mapped_owner
+            .is_none_or(|owner| owner == (file.st_uid, file.st_gid))
+    }
+
     fn parent(&self) -> Tracee {
         self.helpers[self.helpers.len() - 1]
     }
@@ -155,6 +164,7 @@ impl Launcher {
             fs::write(format!("/proc/{}/uid_map", outer.0), format!("{user} {user} 1"))?;
             fs::write(format!("/proc/{}/setgroups", outer.0), "deny")?;
             fs::write(format!("/proc/{}/gid_map", outer.0), format!("{group} {group} 1"))?;
+            self.mapped_owner = Some((user, group));
         }
         let init = injector.fork()?;
         self.helpers.push(init);

@@ -45,12 +45,26 @@ pub fn cpu_ticks(tracee: Tracee) -> Option<u64> {
 
 /// The absolute form of a path that a thread gives relative to a directory descriptor, or to `AT_FDCWD`.
 pub fn absolute(tracee: Tracee, directory: i32, path: &Path) -> Option<PathBuf> {
-    let link = match directory {
-        _ if path.is_absolute() => return Some(path.to_owned()),
-        libc::AT_FDCWD => format!("/proc/{}/cwd", tracee.0),
-        _ => format!("/proc/{}/fd/{directory}", tracee.0),
-    };
-    Some(fs::read_link(link).ok()?.join(path))
+    if path.is_absolute() {
+        return Some(path.to_owned());
+    }
+    Some(fs::read_link(directory_link(tracee, directory)).ok()?.join(path))
+}
+
+/// How the supervisor reaches such a path.
+pub fn locate(tracee: Tracee, directory: i32, path: &Path) -> PathBuf {
+    if path.is_absolute() {
+        from_outside(tracee, path)
+    } else {
+        directory_link(tracee, directory).join(path)
+    }
+}
+
+fn directory_link(tracee: Tracee, directory: i32) -> PathBuf {
+    match directory {
+        libc::AT_FDCWD => format!("/proc/{}/cwd", tracee.0).into(),
+        _ => format!("/proc/{}/fd/{directory}", tracee.0).into(),
+    }
 }
 
 /// How the supervisor reaches an absolute path of a thread, which may have other mounts.

@@ -109,7 +109,7 @@ macro_rules! plain {
 plain! {
     u8, u16, i32, u32, u64,
     libc::timespec, libc::timeval, libc::sigevent, libc::pollfd, libc::rusage, libc::tms, libc::sysinfo, libc::utsname,
-    libc::stat, rustix::fs::Statx, ChildInfo,
+    rustix::fs::Stat, rustix::fs::Statx, ChildInfo,
     libc::iovec, libc::msghdr, libc::mmsghdr, libc::sockaddr_in, libc::linger,
 }
 

@@ -3,6 +3,7 @@
 //! A death is complete, with every descriptor closed, before anything else runs.
 
 use std::os::fd::{OwnedFd, RawFd};
+use std::path::PathBuf;
 
 use rand_chacha::ChaCha8Rng;
 use rand_core::Rng;
@@ -29,6 +30,10 @@ pub(super) struct Program {
     /// The process whose end is the program's.
     pub root: Option<ThreadId>,
     pub is_paused: bool,
+    /// It has been sent SIGTERM.
+    pub is_stopping: bool,
+    /// Its `TMPDIR`.
+    pub temporary: Option<PathBuf>,
 }
 
 pub(super) struct Process {
@@ -63,6 +68,7 @@ pub(super) struct Thread {
 impl Supervisor {
     /// Sends SIGTERM to every process of a program.
     pub fn terminate(&mut self, program: ProgramId) {
+        self.programs[program.0].is_stopping = true;
         for process in self.processes_where(|process| process.program == program) {
             let _ = sys::kill(self.processes[&process].leader.0, libc::SIGTERM);
             self.notice_signals(process);

@@ -9,6 +9,7 @@ mod waits;
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ffi::OsStr;
 use std::fs;
 use std::io;
 use std::os::fd::{BorrowedFd, OwnedFd};
@@ -30,6 +31,7 @@ use crate::kernel::vdso::Page;
 use crate::kernel::watchdog::Watchdog;
 use crate::scheduler::{Scheduler, ThreadId};
 use crate::timers::Timers;
+pub use calls::FileUse;
 use calls::{Files, Network};
 use lifecycle::{Process, Program, Thread};
 
@@ -74,6 +76,8 @@ pub struct Account {
     pub journal: Journal,
     /// The files that they executed, or opened only for reading. Some may not exist.
     pub inputs: BTreeSet<PathBuf>,
+    /// What each did with lasting files, by its name. One that wrote none may be missing.
+    pub file_use: BTreeMap<String, FileUse>,
     /// What they were refused, a sentence each.
     pub warnings: Vec<String>,
 }
@@ -198,6 +202,8 @@ impl Supervisor {
             entropy: ChaCha8Rng::seed_from_u64(seed),
             root: None,
             is_paused: false,
+            is_stopping: false,
+            temporary: launch.environment.get(OsStr::new("TMPDIR")).map(PathBuf::from),
         });
         let root = self.adopt(tracee, program, None);
         self.programs[program.0].root = Some(root);
@@ -271,6 +277,7 @@ impl Supervisor {
         }
         Account {
             journal: std::mem::take(&mut self.journal),
+            file_use: self.files.take_use(),
             inputs: self.files.take_inputs(&self.launcher.folder),
             warnings: std::mem::take(&mut self.warnings),
         }

@@ -7,7 +7,7 @@ use std::os::unix::net::{UnixDatagram, UnixListener};
 use std::os::unix::process::ExitStatusExt;
 
 use libtest_mimic::Trial;
-use sim_supervisor::Event;
+use sim_supervisor::{Event, FileUse};
 
 use crate::harness::{CLOCKS, SECOND, Setup, program};
 
@@ -44,6 +44,8 @@ const EXPECTED: &[(&str, &str)] = &[
         "exec_from_thread",
         "slept until 3600, wall 1700003601, raw 3600, counter 3600",
     ),
+    ("file_changes", "1/1 1/2 3/3 400000000/4 5/5 5/6 5/6"),
+    ("folder_changes", "1/1 2/2 2/2 4/4 4/4 6/6 7/7"),
     ("main_exits_first", "the last thread ended at 2"),
     ("file_times", "modified at 1700000005"),
     ("host", "1 core, load 0.00, host localhost, rdrand false"),
@@ -72,6 +74,7 @@ pub fn all() -> Vec<Trial> {
         a_paused_program_misses_its_deadline,
         clock_faults_move_deadlines,
         sigterm_reaches_the_main_thread,
+        a_store_is_told_from_a_cache,
         a_crash_is_an_exit,
         a_busy_loop_is_named,
         an_unsupported_call_fails_and_is_reported,
@@ -175,6 +178,28 @@ fn sigterm_reaches_the_main_thread() {
         session.supervisor.terminate(session.program);
     });
     assert_eq!(ran.status().signal(), Some(libc::SIGTERM));
+}
+
+fn a_store_is_told_from_a_cache() {
+    let store = FileUse {
+        wrote: true,
+        synced: true,
+        read_back: true,
+        seconds: [2, 3].into(),
+    };
+    assert_eq!(program(&["stores"]).run().account.file_use["job/1"], store);
+
+    let ran = program(&["caches"]).run_with(|session| {
+        session.run_until(5 * SECOND);
+        session.supervisor.terminate(session.program);
+    });
+    let cache = FileUse {
+        wrote: true,
+        seconds: [0].into(),
+        ..FileUse::default()
+    };
+    assert!(ran.status().success());
+    assert_eq!(ran.account.file_use["job/1"], cache);
 }
 
 fn a_crash_is_an_exit() {

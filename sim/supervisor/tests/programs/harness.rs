@@ -66,7 +66,11 @@ impl Setup<'_> {
                     .collect(),
                 input: None,
                 directory: Some(supervisor.inner_folder().to_owned()),
-                environment: [("PATH".into(), std::env::var_os("PATH").unwrap())].into(),
+                environment: [
+                    ("PATH".into(), std::env::var_os("PATH").unwrap()),
+                    ("TMPDIR".into(), supervisor.inner_folder().join("tmp").into()),
+                ]
+                .into(),
             };
             let (program, pipes) = supervisor.spawn(&launch, self.seed, CLOCKS).unwrap();
             pipes

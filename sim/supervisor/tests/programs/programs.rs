@@ -5,6 +5,7 @@ use std::io::{self, Read, Write};
 use std::mem::zeroed;
 use std::net::{Shutdown, TcpListener, TcpStream, UdpSocket};
 use std::os::fd::{AsRawFd, FromRawFd};
+use std::os::unix::fs::{FileExt, MetadataExt, PermissionsExt};
 use std::os::unix::net::{UnixDatagram, UnixStream};
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{Command, ExitStatus};
@@ -102,6 +103,7 @@ pub fn run(name: &str, arguments: &[String]) {
     programs!(
         sleeps spins ticks condvar race pipe polls spins_on_poll tcp receive_all fifo alarm timerfd posix_timer signalfd restart
         handles_sigterm locks shared_futex children stopped_child exec_from_thread main_exits_first file_times host random
+        file_changes folder_changes stores caches
         crashes busy unsupported
     );
 }
@@ -518,6 +520,81 @@ fn random() {
     let at_start = unsafe { *(libc::getauxval(libc::AT_RANDOM) as *const [u8; 8]) };
     let [first, second, third] = [from_call, from_device, at_start].map(u64::from_le_bytes);
     println!("{first} {second} {third} {:p}", Box::new(0));
+}
+
+/// Makes one change each second, and prints the times of modification and of change after it.
+fn print_times(path: &str, changes: &[&dyn Fn()]) {
+    for change in changes {
+        sleep(1);
+        change();
+        let file = fs::metadata(path).unwrap();
+        let by_descriptor = rustix::fs::fstat(File::open(path).unwrap()).unwrap();
+        for other in [by_descriptor, rustix::fs::stat(path).unwrap()] {
+            assert_eq!((other.st_mtime, other.st_ctime), (file.mtime(), file.ctime()));
+        }
+        print!("{}/{} ", file.mtime() - 1_700_000_000, file.ctime() - 1_700_000_000);
+    }
+}
+
+fn file_changes() {
+    let file = File::create("file").unwrap();
+    let future = SystemTime::UNIX_EPOCH + Duration::from_secs(2_100_000_000);
+    print_times(
+        "file",
+        &[
+            &|| file.write_all_at(b"x", 0).unwrap(),
+            &|| file.set_permissions(PermissionsExt::from_mode(0o600)).unwrap(),
+            &|| file.set_len(0).unwrap(),
+            &|| file.set_modified(future).unwrap(),
+            &|| assert_eq!(unsafe { libc::utimes(c"file".as_ptr(), null()) }, 0),
+            &|| fs::hard_link("file", "link").unwrap(),
+            &|| drop(fs::read("file").unwrap()),
+        ],
+    );
+    assert_eq!(
+        file.metadata().unwrap().created().map_or(1_700_000_000, unix_seconds),
+        1_700_000_000
+    );
+}
+
+fn folder_changes() {
+    print_times(
+        "folder",
+        &[
+            &|| fs::create_dir("folder").unwrap(),
+            &|| fs::write("folder/file", "new").unwrap(),
+            &|| fs::write("folder/file", "again").unwrap(),
+            &|| fs::rename("folder/file", "file").unwrap(),
+            &|| assert!(fs::remove_file("folder/file").is_err()),
+            &|| std::os::unix::fs::symlink("nowhere", "folder/link").unwrap(),
+            &|| fs::remove_file("folder/link").unwrap(),
+        ],
+    );
+}
+
+fn store_in(folder: &str) {
+    fs::create_dir(folder).unwrap();
+    let path = format!("{folder}/rows");
+    let file = File::create(&path).unwrap();
+    sleep(2);
+    file.write_all_at(b"row", 0).unwrap();
+    sleep(1);
+    file.sync_data().unwrap();
+    fs::read(path).unwrap();
+}
+
+fn stores() {
+    store_in("data");
+}
+
+/// Writes a log and a temporary file, and saves its data only after SIGTERM.
+fn caches() {
+    count_signals(libc::SIGTERM, 0);
+    fs::create_dir("logs").unwrap();
+    fs::write("logs/log", "started").unwrap();
+    store_in("tmp");
+    unsafe { libc::pause() };
+    store_in("data");
 }
 
 fn crashes() {

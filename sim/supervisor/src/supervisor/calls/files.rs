@@ -3,15 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::fd::RawFd;
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use rustix::fs::{FileType, OFlags, Stat, Statx, fcntl_getfl, fcntl_setfl, fstat, makedev};
+use rustix::fs::{FileType, OFlags, fcntl_getfl, fcntl_setfl, fstat};
 use rustix::io::{Errno, Result};
 
+use super::file_times::{Change, FileTimes};
+use super::file_use::{FileUse, Writer};
 use super::{host, transfers};
-use crate::clock::{ClockKind, Nanos, SECOND};
 use crate::kernel::pointer::Ptr;
 use crate::kernel::procfs;
 use crate::kernel::vdso::SCRATCH_ADDRESS;
@@ -23,10 +23,9 @@ use crate::supervisor::call::{Call, Step};
 const SUBSTITUTE: &str = ".substitute";
 
 pub(in crate::supervisor) struct Files {
-    /// The real time at which the trial began, by the file system's clock.
-    started: Nanos,
-    /// The virtual wall time of the last change of each file, by device and inode.
-    changed: BTreeMap<(u64, u64), Nanos>,
+    pub(super) times: FileTimes,
+    /// By the name of the program.
+    pub(super) writers: BTreeMap<String, Writer>,
     inputs: BTreeSet<PathBuf>,
     outputs: BTreeSet<PathBuf>,
 }
@@ -34,10 +33,9 @@ pub(in crate::supervisor) struct Files {
 impl Files {
     /// `folder` has just been changed.
     pub fn new(folder: &Path) -> io::Result<Files> {
-        let metadata = fs::metadata(folder)?;
         Ok(Files {
-            started: metadata.mtime() as u64 * SECOND + metadata.mtime_nsec() as u64,
-            changed: BTreeMap::new(),
+            times: FileTimes::new(folder)?,
+            writers: BTreeMap::new(),
             inputs: BTreeSet::new(),
             outputs: BTreeSet::new(),
         })
@@ -47,19 +45,20 @@ impl Files {
         self.inputs.insert(path);
     }
 
+    pub fn take_use(&mut self) -> BTreeMap<String, FileUse> {
+        let writers = std::mem::take(&mut self.writers);
+        writers
+            .into_iter()
+            .map(|(name, writer)| (name, writer.summary))
+            .collect()
+    }
+
     /// The files that were only read, outside of the trial's folder and the kernel's.
     pub fn take_inputs(&mut self, folder: &Path) -> BTreeSet<PathBuf> {
         let excluded = [folder, Path::new("/proc"), Path::new("/sys"), Path::new("/dev")];
         let mut inputs = std::mem::take(&mut self.inputs);
         inputs.retain(|path| !self.outputs.contains(path) && !excluded.iter().any(|folder| path.starts_with(folder)));
         inputs
-    }
-}
-
-impl Supervisor {
-    pub(super) fn note_change(&mut self, call: &Call, file: &Stat) {
-        let time = self.clocks(call).read(ClockKind::Wall, self.now);
-        self.files.changed.insert((file.st_dev, file.st_ino), time);
     }
 }
 
@@ -80,10 +79,18 @@ pub(super) fn open(
     if let Some(contents) = host::substitute(supervisor, call, &path) {
         return open_substitute(supervisor, call, path_slot, &contents.ok_or(Errno::NOENT)?);
     }
-    if flags & (libc::O_DIRECTORY | libc::O_PATH) != 0 {
+    let is_unnamed = flags & libc::O_TMPFILE == libc::O_TMPFILE;
+    if flags & (libc::O_DIRECTORY | libc::O_PATH) != 0 && !is_unnamed {
         return Ok(Step::Pass);
     }
-    let kind = rustix::fs::stat(procfs::from_outside(tracee, &path)).map(|file| FileType::from_raw_mode(file.st_mode));
+    let outside = procfs::from_outside(tracee, &path);
+    let existing = rustix::fs::stat(&outside);
+    let kind = existing.map(|file| FileType::from_raw_mode(file.st_mode));
+    if let Ok(file) = &existing
+        && flags & (libc::O_WRONLY | libc::O_TRUNC) == 0
+    {
+        supervisor.note_open_for_reading(call, file);
+    }
     if kind == Ok(FileType::Fifo)
         && flags & libc::O_NONBLOCK == 0
         && let Some(flags) = flags_slot
@@ -96,17 +103,26 @@ pub(super) fn open(
         }
         return Ok(Step::Pass);
     }
-    supervisor.files.outputs.insert(path);
+    supervisor.files.outputs.insert(path.clone());
     let fd = supervisor.make(call, call.args)?;
-    if kind.is_err() || flags & libc::O_TRUNC != 0 {
-        supervisor.note_change(call, &fstat(supervisor.borrow(call.caller.process, fd)?)?);
+    let file = fstat(supervisor.descriptor(call, fd as RawFd)?)?;
+    supervisor.note_open_for_writing(call, &path, &file, flags);
+    if is_unnamed {
+        supervisor.stamp(call, &file, Change::Created);
+    } else if existing.is_err() && flags & libc::O_CREAT != 0 {
+        supervisor.stamp(call, &file, Change::Created);
+        supervisor.stamp_parent(call, &outside);
+    } else if flags & libc::O_TRUNC != 0 {
+        supervisor.stamp(call, &file, Change::Contents);
     }
-    Ok(Step::Return(fd))
+    Ok(Step::Made)
 }
 
 fn open_substitute(supervisor: &mut Supervisor, call: &Call, path_slot: Slot<Ptr<u8>>, contents: &str) -> Result<Step> {
     let file = supervisor.folder.join(SUBSTITUTE);
     fs::write(&file, contents).map_err(|_| Errno::IO)?;
+    // The inode may have been that of a file whose times were noted.
+    supervisor.stamp(call, &rustix::fs::stat(&file)?, Change::Created);
     let path = supervisor.launcher.folder.join(SUBSTITUTE);
     call.tracee()
         .write(SCRATCH_ADDRESS, &[path.as_os_str().as_bytes(), &[0]].concat())?;
@@ -129,54 +145,6 @@ fn open_fifo(supervisor: &mut Supervisor, call: &mut Call, flags: Slot<i32>) -> 
             opened.map(Step::Return)
         }
     }
-}
-
-/// Replaces the times that lie within the trial. The time of access, which earlier runs change, is that of
-/// modification.
-pub(super) fn stat(supervisor: &mut Supervisor, call: &mut Call, result: Ptr<libc::stat>) -> Result<Step> {
-    call.is_local = true;
-    supervisor.make(call, call.args)?;
-    let mut file = result.read(call.tracee())?;
-    let shown = |time| shown_time(supervisor, call, (file.st_dev, file.st_ino), file.st_mode, time);
-    (file.st_mtime, file.st_mtime_nsec) = shown((file.st_mtime, file.st_mtime_nsec));
-    (file.st_ctime, file.st_ctime_nsec) = shown((file.st_ctime, file.st_ctime_nsec));
-    file.st_atime = file.st_mtime;
-    file.st_atime_nsec = file.st_mtime_nsec;
-    result.write(call.tracee(), &file).map(|()| Step::Made)
-}
-
-pub(super) fn statx(supervisor: &mut Supervisor, call: &mut Call, result: Ptr<Statx>) -> Result<Step> {
-    call.is_local = true;
-    supervisor.make(call, call.args)?;
-    let mut file = result.read(call.tracee())?;
-    let id = (makedev(file.stx_dev_major, file.stx_dev_minor), file.stx_ino);
-    for time in [&mut file.stx_btime, &mut file.stx_ctime, &mut file.stx_mtime] {
-        let (seconds, nanoseconds) = shown_time(
-            supervisor,
-            call,
-            id,
-            file.stx_mode.into(),
-            (time.tv_sec, time.tv_nsec.into()),
-        );
-        time.tv_sec = seconds;
-        time.tv_nsec = nanoseconds as u32;
-    }
-    file.stx_atime = file.stx_mtime;
-    result.write(call.tracee(), &file).map(|()| Step::Made)
-}
-
-fn shown_time(supervisor: &Supervisor, call: &Call, file: (u64, u64), mode: u32, real: (i64, i64)) -> (i64, i64) {
-    let split = |time: Nanos| ((time / SECOND) as i64, (time % SECOND) as i64);
-    if real < split(supervisor.files.started) {
-        return real;
-    }
-    // A folder may have the inode of a file that was removed.
-    let changed = supervisor
-        .files
-        .changed
-        .get(&file)
-        .filter(|_| mode & libc::S_IFMT == libc::S_IFREG);
-    split(*changed.unwrap_or(&supervisor.programs[call.caller.program.0].started))
 }
 
 pub(super) fn lock_file(supervisor: &mut Supervisor, call: &mut Call, operation: Slot<i32>) -> Result<Step> {
@@ -202,10 +170,4 @@ fn try_lock(supervisor: &mut Supervisor, call: &mut Call, args: [u64; 6]) -> Res
         Err(Errno::AGAIN | Errno::ACCESS) => transfers::retry(supervisor, call),
         result => result.map(Step::Return),
     }
-}
-
-/// No fault takes a program's page cache, so syncing would only cost real time.
-pub(super) fn sync(_: &mut Supervisor, call: &mut Call) -> Result<Step> {
-    call.is_local = true;
-    Ok(Step::Return(0))
 }

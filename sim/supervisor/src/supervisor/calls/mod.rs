@@ -1,5 +1,7 @@
 //! What becomes of each trapped system call. A call that is neither here nor harmless fails, and is reported.
 
+mod file_times;
+mod file_use;
 mod files;
 mod futex;
 mod host;
@@ -17,6 +19,8 @@ use super::Supervisor;
 use super::arguments::Argument;
 use super::call::{Call, Step};
 use crate::kernel::pointer::Ptr;
+use file_times::At;
+pub use file_use::FileUse;
 pub(super) use files::Files;
 pub(super) use network::Network;
 
@@ -84,12 +88,35 @@ table! {
     SYS_open (path, flags) => files::open(AT_FDCWD, path, Some(flags)),
     SYS_openat (directory, path, flags) => files::open(directory, path, Some(flags)),
     SYS_creat (path) => files::open(AT_FDCWD, path, None),
-    SYS_stat | SYS_lstat | SYS_fstat (_, result) => files::stat(result),
-    SYS_newfstatat (_, _, result) => files::stat(result),
-    SYS_statx (_, _, _, _, result) => files::statx(result),
     SYS_flock (_, operation) => files::lock_file(operation),
     SYS_fcntl (_, command) => files::lock_range(command),
-    SYS_fsync | SYS_fdatasync | SYS_sync | SYS_syncfs | SYS_sync_file_range () => files::sync(),
+    SYS_fsync | SYS_fdatasync | SYS_sync_file_range (fd) => file_use::sync(Some(fd)),
+    SYS_sync | SYS_syncfs () => file_use::sync(None),
+
+    SYS_stat | SYS_lstat (_, result) => file_times::stat(result),
+    SYS_fstat (fd, result) => file_times::stat_descriptor(fd, result),
+    SYS_newfstatat (directory, path, result, flags) => file_times::stat_at(At(directory, path), result, flags),
+    SYS_statx (_, _, _, _, result) => file_times::statx(result),
+    SYS_pwrite64 | SYS_pwritev | SYS_ftruncate | SYS_fallocate (fd) => file_times::write(At::descriptor(fd)),
+    SYS_copy_file_range (_, _, fd) => file_times::write(At::descriptor(fd)),
+    SYS_truncate (path) => file_times::write(At::path(path)),
+    SYS_chmod (path) => file_times::change_mode(At::path(path)),
+    SYS_fchmod (fd) => file_times::change_mode(At::descriptor(fd)),
+    SYS_fchmodat | SYS_fchmodat2 (directory, path) => file_times::change_mode(At(directory, path)),
+    SYS_utime | SYS_utimes (path, times) => file_times::set_times(At::path(path), times),
+    SYS_futimesat (directory, path, times) => file_times::set_times(At(directory, path), times),
+    SYS_utimensat (directory, path, times, flags) => file_times::utimensat(At(directory, path), times, flags),
+    SYS_mkdir | SYS_mknod (path) => file_times::create(At::path(path)),
+    SYS_mkdirat | SYS_mknodat (directory, path) => file_times::create(At(directory, path)),
+    SYS_symlink (_, path) => file_times::create(At::path(path)),
+    SYS_symlinkat (_, directory, path) => file_times::create(At(directory, path)),
+    SYS_link (_, path) => file_times::relink(&[At::path(path)]),
+    SYS_linkat (_, _, directory, path) => file_times::relink(&[At(directory, path)]),
+    SYS_unlink | SYS_rmdir (path) => file_times::relink(&[At::path(path)]),
+    SYS_unlinkat (directory, path) => file_times::relink(&[At(directory, path)]),
+    SYS_rename (old, new) => file_times::relink(&[At::path(old), At::path(new)]),
+    SYS_renameat | SYS_renameat2 (old_directory, old, new_directory, new)
+        => file_times::relink(&[At(old_directory, old), At(new_directory, new)]),
 
     SYS_clock_gettime (clock, result) => time::clock_gettime(clock, result),
     SYS_gettimeofday (result, zone) => time::gettimeofday(result, zone),
