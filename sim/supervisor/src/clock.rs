@@ -49,7 +49,7 @@ impl Clock {
 /// The clocks of one program.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Clocks {
-    /// `CLOCK_MONOTONIC`. It also stands in for the boot time and CPU time clocks.
+    /// `CLOCK_MONOTONIC`. It also stands in for the boot time clock.
     pub monotonic: Clock,
     /// `CLOCK_REALTIME`, since the Unix epoch.
     pub wall: Clock,
@@ -64,6 +64,15 @@ pub(crate) enum ClockKind {
 impl ClockKind {
     /// A bit for each id of a wall clock: `CLOCK_REALTIME`, its coarse and alarm forms, and `CLOCK_TAI`.
     pub const WALL_IDS: u32 = 1 | 1 << 5 | 1 << 8 | 1 << 11;
+
+    /// The CPU time clocks of the calling process and thread. Those of others have negative ids.
+    pub const CPU_IDS: u32 = 1 << 2 | 1 << 3;
+
+    pub fn is_cpu_time(id: i32) -> bool {
+        ClockKind::CPU_IDS
+            .checked_shr(id as u32)
+            .is_none_or(|bits| bits & 1 == 1)
+    }
 
     pub fn from_id(id: i32) -> ClockKind {
         match ClockKind::WALL_IDS.checked_shr(id as u32) {

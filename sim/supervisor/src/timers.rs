@@ -13,7 +13,8 @@ pub(crate) enum TimerId {
     /// That of `alarm` and `setitimer`.
     Alarm,
     Posix(i32),
-    Descriptor(i32),
+    /// A timer descriptor, by its tag. Processes can share one, so it belongs to its program's first process.
+    Descriptor(u32),
 }
 
 /// The signal that a timer sends.
@@ -71,6 +72,12 @@ impl Timers {
 
     pub fn remove_where(&mut self, matches: impl Fn(Key) -> bool) {
         self.0.retain(|key, _| !matches(*key));
+    }
+
+    /// Nothing tells when a descriptor is closed, so this keeps the table from growing.
+    pub fn forget_idle_descriptors(&mut self) {
+        self.0
+            .retain(|(_, id), timer| timer.expiry.is_some() || !matches!(id, TimerId::Descriptor(_)));
     }
 
     pub fn next_due(&self) -> Nanos {

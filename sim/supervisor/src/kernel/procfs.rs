@@ -72,6 +72,12 @@ pub fn from_outside(tracee: Tracee, path: &Path) -> PathBuf {
     Path::new(&format!("/proc/{}/root", tracee.0)).join(path.strip_prefix("/").unwrap_or(path))
 }
 
+/// The numbers of a thread's open descriptors.
+pub fn descriptors(tracee: Tracee) -> impl Iterator<Item = i32> {
+    let entries = fs::read_dir(format!("/proc/{}/fd", tracee.0)).into_iter().flatten();
+    entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok())
+}
+
 pub fn executable(tracee: Tracee) -> Option<PathBuf> {
     fs::read_link(format!("/proc/{}/exe", tracee.0)).ok()
 }

@@ -109,7 +109,7 @@ macro_rules! plain {
 plain! {
     u8, u16, i32, u32, u64,
     libc::timespec, libc::timeval, libc::sigevent, libc::pollfd, libc::rusage, libc::tms, libc::sysinfo, libc::utsname,
-    rustix::fs::Stat, rustix::fs::Statx, ChildInfo,
+    rustix::fs::Stat, rustix::fs::Statx, libc::itimerspec, ChildInfo,
     libc::iovec, libc::msghdr, libc::mmsghdr, libc::sockaddr_in, libc::linger,
 }
 
@@ -194,6 +194,23 @@ pub fn set_timer_ticks(timer: impl AsFd, ticks: u64) -> Result<()> {
     check(result.into()).map(drop)
 }
 
+/// Disarms a timer descriptor, and stores a number as its interval. Every copy of the descriptor has that number.
+pub fn set_timer_tag(timer: impl AsFd, tag: u32) -> Result<()> {
+    let mut setting = libc::itimerspec::zeroed();
+    setting.it_interval.tv_sec = tag.into();
+    // SAFETY: the call only reads the struct.
+    check(unsafe { libc::timerfd_settime(timer.as_fd().as_raw_fd(), 0, &raw const setting, null_mut()) }.into())
+        .map(drop)
+}
+
+/// Fails for any other kind of descriptor.
+pub fn timer_tag(timer: impl AsFd) -> Result<u32> {
+    let mut setting = libc::itimerspec::zeroed();
+    // SAFETY: the call fills the struct.
+    check(unsafe { libc::timerfd_gettime(timer.as_fd().as_raw_fd(), &raw mut setting) }.into())?;
+    Ok(setting.it_interval.tv_sec as u32)
+}
+
 /// Gives the calling thread a descriptor table of its own, which has only the standard streams. The thread must own no
 /// descriptor, and exchange none with other threads afterwards.
 pub fn isolate_descriptors() -> Result<()> {
@@ -252,6 +269,7 @@ core::arch::global_asm!(
     size = const VDSO_CODE_SIZE,
     rate_bits = const Clock::RATE_BITS,
     wall_ids = const ClockKind::WALL_IDS,
+    cpu_ids = const ClockKind::CPU_IDS,
     sched_yield = const libc::SYS_sched_yield,
 );
 

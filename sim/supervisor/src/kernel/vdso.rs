@@ -13,7 +13,7 @@ use rustix::io::Result;
 
 use super::sys::{CLOCK_READ_COST, PAGE_ADDRESS, SharedWords, VDSO_CODE};
 use super::tracee::{Injector, Tracee, Tracer};
-use crate::clock::{Clocks, Nanos};
+use crate::clock::{Clock, Clocks, Nanos};
 
 const IMAGE_ADDRESS: u64 = 0x6f00_0000_0000;
 /// The functions of `vdso.s`, which are this many bytes apart.
@@ -25,12 +25,12 @@ const FUNCTIONS: [&str; 4] = [
 ];
 const FUNCTION_SIZE: u64 = 64;
 
-/// The words of the page: the time, how many clock reads are left before the reader yields, and the two clocks.
+/// The words of the page: the time, how many clock reads are left before the reader yields, and three clocks.
 const NOW: usize = 0;
 const READS_LEFT: usize = 1;
 const CLOCKS: usize = 2;
 /// The rest of the page is free for arguments that the supervisor substitutes.
-pub const SCRATCH_ADDRESS: u64 = PAGE_ADDRESS + 64;
+pub const SCRATCH_ADDRESS: u64 = PAGE_ADDRESS + 128;
 
 /// The page that all programs share. Only one of their threads runs at a time.
 pub struct Page(SharedWords);
@@ -44,8 +44,8 @@ impl Page {
         Ok(Page(SharedWords::map(&file)?))
     }
 
-    pub fn set_clocks(&self, clocks: &Clocks) {
-        let values = [clocks.monotonic, clocks.wall].map(|clock| [clock.since, clock.reading, clock.rate]);
+    pub fn set_clocks(&self, clocks: &Clocks, cpu: Clock) {
+        let values = [clocks.monotonic, clocks.wall, cpu].map(|clock| [clock.since, clock.reading, clock.rate]);
         for (word, value) in self.0.words()[CLOCKS..].iter().zip(values.as_flattened()) {
             word.store(*value, Relaxed);
         }

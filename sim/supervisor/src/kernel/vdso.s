@@ -64,11 +64,16 @@ trial_vdso_code:
     mov [r8], rax
     add r8, 16
     cmp edi, 31
-    ja 3f
+    ja 4f
+    mov ecx, {cpu_ids}
+    bt ecx, edi
+    jc 4f
     mov ecx, {wall_ids}
     bt ecx, edi
     jnc 3f
     add r8, 24
+    jmp 3f
+4:  add r8, 48
 3:  sub rax, [r8]
     mul qword ptr [r8 + 16]
     shrd rax, rdx, {rate_bits}

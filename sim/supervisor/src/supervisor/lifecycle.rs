@@ -12,7 +12,7 @@ use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open}
 
 use super::call::{Call, Caller};
 use super::{Event, PAGE, ProgramId, Supervisor};
-use crate::clock::{Clocks, NEVER, Nanos};
+use crate::clock::{Clock, Clocks, NEVER, Nanos};
 use crate::futexes::Key;
 use crate::kernel::procfs::{self, Status};
 use crate::kernel::tracee::Tracee;
@@ -46,6 +46,10 @@ pub(super) struct Process {
     /// Another process has sent it SIGSTOP.
     pub is_stopped: bool,
     pub next_timer: i32,
+    /// The virtual time during which a thread of it did not wait. It is current only while one runs.
+    pub cpu: Clock,
+    /// When its latest slice ended.
+    pub last_ran: Nanos,
 }
 
 /// Every thread is in a ptrace stop, except while [`Supervisor::run_slice`] has resumed it.
@@ -144,6 +148,11 @@ impl Supervisor {
             pidfd: Pid::from_raw(tracee.0).and_then(|pid| pidfd_open(pid, PidfdFlags::empty()).ok()),
             is_stopped: false,
             next_timer: 0,
+            cpu: Clock {
+                since: self.now,
+                ..Clock::starting_at(0)
+            },
+            last_ran: self.now,
         });
         let thread = Thread {
             caller: Caller {

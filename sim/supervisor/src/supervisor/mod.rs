@@ -92,6 +92,8 @@ pub struct Supervisor {
     scheduler: Scheduler,
     futexes: Futexes,
     timers: Timers,
+    /// By their tags.
+    timer_descriptors: Vec<calls::TimerDescriptor>,
     journal: Journal,
     programs: Vec<Program>,
     /// By the id of their main thread.
@@ -139,6 +141,7 @@ impl Supervisor {
             scheduler: Scheduler::new(options.seed),
             futexes: Futexes::default(),
             timers: Timers::default(),
+            timer_descriptors: Vec::new(),
             journal: Journal::default(),
             programs: Vec::new(),
             processes: BTreeMap::new(),

@@ -4,7 +4,7 @@ use rustix::io::Result;
 
 use super::call::{Call, Caller, Step};
 use super::{Event, Supervisor, calls};
-use crate::clock::{MICROSECOND, NEVER, Nanos};
+use crate::clock::{Clock, MICROSECOND, NEVER, Nanos};
 use crate::kernel::sys::{self, CLOCK_READ_COST, Request};
 use crate::kernel::tracee::{Stop, with_arguments};
 use crate::scheduler::ThreadId;
@@ -16,12 +16,19 @@ impl Supervisor {
     pub(super) fn run_slice(&mut self, id: ThreadId) {
         let thread = self.thread(id);
         let (caller, pending) = (thread.caller, thread.call.take());
-        self.page.set_clocks(&self.programs[caller.program.0].clocks);
+        let has_waited = pending
+            .as_ref()
+            .is_some_and(|call| call.wait.is_some() && call.number != libc::SYS_sched_yield);
+        let cpu = self.start_cpu_clock(caller.process, has_waited);
+        self.page.set_clocks(&self.programs[caller.program.0].clocks, cpu);
         self.watchdog.watch(Some(caller.tracee));
         if pending.is_none_or(|call| self.advance(call)) {
             self.resume(caller);
         }
         self.watchdog.watch(None);
+        if let Some(process) = self.processes.get_mut(&caller.process) {
+            process.last_ran = self.now;
+        }
         if let Some(stuck) = self.watchdog.stuck().filter(|_| !self.threads.contains_key(&id)) {
             let (thread, name, seconds) = (self.journal.name(id), &stuck.name, self.now as f64 / 1e9);
             self.events.clear();
@@ -33,6 +40,16 @@ impl Supervisor {
                 false => format!("{thread} ({name}) is blocked at {seconds:.3} s on something outside the trial"),
             }));
         }
+    }
+
+    /// Skips the time since the process last ran, unless its thread was only held back and would have been computing.
+    fn start_cpu_clock(&mut self, process: ThreadId, has_waited: bool) -> Clock {
+        let now = self.now;
+        let process = self.process(process);
+        if has_waited {
+            process.cpu.since += now - process.last_ran;
+        }
+        process.cpu
     }
 
     fn resume(&mut self, mut caller: Caller) {

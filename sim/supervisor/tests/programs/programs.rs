@@ -104,6 +104,7 @@ pub fn run(name: &str, arguments: &[String]) {
         sleeps spins ticks condvar race pipe polls spins_on_poll tcp receive_all fifo alarm timerfd posix_timer signalfd restart
         handles_sigterm locks shared_futex children stopped_child exec_from_thread main_exits_first file_times host random
         file_changes folder_changes stores caches
+        copied_timerfd cpu_time status
         crashes busy unsupported
     );
 }
@@ -595,6 +596,58 @@ fn caches() {
     store_in("tmp");
     unsafe { libc::pause() };
     store_in("data");
+}
+
+fn copied_timerfd() {
+    let create = || unsafe { File::from_raw_fd(libc::timerfd_create(libc::CLOCK_MONOTONIC, 0)) };
+    let arm = |timer: &File| {
+        let setting = libc::itimerspec {
+            it_interval: timespec(0),
+            it_value: timespec(2),
+        };
+        unsafe { libc::timerfd_settime(timer.as_raw_fd(), 0, &raw const setting, null_mut()) }
+    };
+    let original = create();
+    arm(&original);
+    let mut copy = original.try_clone().unwrap();
+    drop(original);
+    let same_number = create();
+    copy.read_exact(&mut [0; 8]).unwrap();
+    print!("the copy at {}", now());
+    assert!(wait(fork(|| arm(&copy))).success());
+    copy.read_exact(&mut [0; 8]).unwrap();
+    println!(
+        ", armed by a child at {}, another {}",
+        now(),
+        epoll(same_number.as_raw_fd(), 0)
+    );
+}
+
+fn cpu_time() {
+    let mut time = timespec(0);
+    sleep(5);
+    unsafe { libc::clock_gettime(libc::CLOCK_THREAD_CPUTIME_ID, &raw mut time) };
+    print!("{} s at {}", time.tv_sec, now());
+    while time.tv_sec < 2 {
+        unsafe { libc::clock_gettime(libc::CLOCK_PROCESS_CPUTIME_ID, &raw mut time) };
+    }
+    thread::sleep(Duration::from_millis(1_500));
+    unsafe { libc::syscall(libc::SYS_clock_gettime, libc::CLOCK_PROCESS_CPUTIME_ID, &raw mut time) };
+    println!(", {} s at {}", time.tv_sec, now());
+}
+
+fn status() {
+    after(1, || ());
+    let status = fs::read_to_string("/proc/self/status").unwrap();
+    let field = |name| {
+        status
+            .split_whitespace()
+            .skip_while(|word| *word != name)
+            .nth(1)
+            .unwrap()
+    };
+    assert_eq!(field("Uid:"), unsafe { libc::getuid() }.to_string());
+    println!("{} threads, tracer {}", field("Threads:"), field("TracerPid:"));
 }
 
 fn crashes() {

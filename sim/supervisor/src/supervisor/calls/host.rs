@@ -7,6 +7,7 @@ use rustix::io::{Errno, Result};
 
 use crate::clock::{ClockKind, SECOND};
 use crate::kernel::pointer::Ptr;
+use crate::kernel::procfs::Status;
 use crate::kernel::sys::Plain;
 use crate::supervisor::Supervisor;
 use crate::supervisor::call::{Call, Step};
@@ -54,10 +55,7 @@ pub(super) fn substitute(supervisor: &mut Supervisor, call: &Call, path: &Path) 
             " 0".repeat(28)
         ),
         (_, Some("statm")) => "65536 16384 0 0 0 0 0\n".to_owned(),
-        (_, Some("status")) => format!(
-            "Name:\tprogram\nState:\tR (running)\nTgid:\t{pid}\nPid:\t{pid}\nTracerPid:\t0\nVmSize:\t262144 kB\n\
-             VmHWM:\t65536 kB\nVmRSS:\t65536 kB\nThreads:\t1\n"
-        ),
+        (_, Some("status")) => status(call, pid),
         ("cpuinfo", _) => "processor\t: 0\nmodel name\t: Trial\ncpu MHz\t\t: 1000.000\ncpu cores\t: 1\n\n".to_owned(),
         ("loadavg", _) => "0.00 0.00 0.00 1/1 1\n".to_owned(),
         ("uptime", _) => format!("{uptime}.00 0.00\n"),
@@ -80,6 +78,21 @@ pub(super) fn substitute(supervisor: &mut Supervisor, call: &Call, path: &Path) 
         }
         _ => return None,
     }))
+}
+
+/// `/proc/self/status`, with those of the real fields that are the same in every run.
+fn status(call: &Call, pid: i32) -> String {
+    const REAL_FIELDS: &str = "Name Umask Uid Gid Groups Threads SigBlk SigIgn SigCgt CapInh CapPrm CapEff CapBnd";
+    let real = Status::of(call.tracee());
+    let real: Vec<String> = REAL_FIELDS
+        .split(' ')
+        .map(|name| format!("{name}:\t{}", real.field(name)))
+        .collect();
+    format!(
+        "{}\nState:\tR (running)\nTgid:\t{pid}\nPid:\t{pid}\nTracerPid:\t0\nVmSize:\t262144 kB\nVmHWM:\t65536 kB\n\
+         VmRSS:\t65536 kB\nCpus_allowed_list:\t0\nvoluntary_ctxt_switches:\t0\nnonvoluntary_ctxt_switches:\t0\n",
+        real.join("\n")
+    )
 }
 
 pub(super) fn fill(supervisor: &mut Supervisor, call: &Call, address: u64, length: usize) -> Result<Step> {

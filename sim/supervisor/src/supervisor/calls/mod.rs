@@ -23,6 +23,7 @@ use file_times::At;
 pub use file_use::FileUse;
 pub(super) use files::Files;
 pub(super) use network::Network;
+pub(super) use timers::TimerDescriptor;
 
 /// Each row decodes a call: it names the arguments in their order, with `_` for one that is not needed. The handler's
 /// signature gives their types, after the supervisor and the call.

@@ -16,7 +16,11 @@ pub(super) fn clock_gettime(
     clock: clockid_t,
     result: Ptr<timespec>,
 ) -> Result<Step> {
-    let reading = supervisor.clocks(call).read(ClockKind::from_id(clock), supervisor.now);
+    let reading = if ClockKind::is_cpu_time(clock) {
+        supervisor.processes[&call.caller.process].cpu.at(supervisor.now)
+    } else {
+        supervisor.clocks(call).read(ClockKind::from_id(clock), supervisor.now)
+    };
     result.write(call.tracee(), &Time::from_nanos(reading))?;
     Ok(Step::Return(0))
 }

@@ -8,13 +8,23 @@ use rustix::io::{Errno, Result};
 
 use crate::clock::{ClockKind, SECOND};
 use crate::kernel::pointer::Ptr;
+use crate::kernel::procfs;
 use crate::kernel::sys::{self, TimerSetting};
+use crate::scheduler::ThreadId;
 use crate::supervisor::Supervisor;
 use crate::supervisor::arguments::Time;
 use crate::supervisor::call::{Call, Step};
 use crate::timers::{Expired, Key, Notification, Setting, TimerId};
 
 type SettingPtr<T> = Ptr<TimerSetting<T>>;
+
+/// A timer descriptor. The supervisor keeps no copy of it, which would keep it in epoll sets after it is closed.
+#[derive(Clone, Copy)]
+pub(in crate::supervisor) struct TimerDescriptor {
+    clock: ClockKind,
+    /// The process and the number under which it was last seen.
+    holder: (ThreadId, RawFd),
+}
 
 const ALARM: Notification = Notification {
     signal: libc::SIGALRM,
@@ -66,12 +76,8 @@ pub(super) fn create(
     let process = supervisor.process(call.caller.process);
     let id = process.next_timer;
     process.next_timer += 1;
-    let is_cpu_time = matches!(
-        clock,
-        ..0 | libc::CLOCK_PROCESS_CPUTIME_ID | libc::CLOCK_THREAD_CPUTIME_ID
-    );
     let notification = match event.read_optional(call.tracee())? {
-        _ if is_cpu_time => None,
+        _ if ClockKind::is_cpu_time(clock) => None,
         None => Some(Notification {
             value: id as u64,
             ..ALARM
@@ -116,8 +122,14 @@ pub(super) fn posix_timer(
 /// The descriptor is real, but never armed. The supervisor sets its count of expirations.
 pub(super) fn create_descriptor(supervisor: &mut Supervisor, call: &mut Call, clock: clockid_t) -> Result<Step> {
     let fd = supervisor.make(call, call.args)?;
-    let key = (call.caller.process, TimerId::Descriptor(fd as i32));
-    supervisor.timers.create(key, ClockKind::from_id(clock), None);
+    sys::set_timer_tag(
+        supervisor.descriptor(call, fd as RawFd)?,
+        supervisor.timer_descriptors.len() as u32,
+    )?;
+    supervisor.timer_descriptors.push(TimerDescriptor {
+        clock: ClockKind::from_id(clock),
+        holder: (call.caller.process, fd as RawFd),
+    });
     Ok(Step::Return(fd))
 }
 
@@ -132,13 +144,17 @@ pub(super) fn descriptor(
 ) -> Result<Step> {
     let new = read_setting(call, new)?;
     let timer = supervisor.descriptor(call, fd)?;
-    let key = (call.caller.process, TimerId::Descriptor(fd));
+    let tag = sys::timer_tag(&timer)?;
+    let root = supervisor.programs[call.caller.program.0].root.ok_or(Errno::SRCH)?;
+    let key = (root, TimerId::Descriptor(tag));
     if supervisor.timers.get_mut(key).is_none() {
-        return super::refuse(
-            supervisor,
-            call,
-            "a timerfd under another descriptor than it was created with",
-        );
+        let clock = supervisor
+            .timer_descriptors
+            .get(tag as usize)
+            .ok_or(Errno::INVAL)?
+            .clock;
+        supervisor.timers.forget_idle_descriptors();
+        supervisor.timers.create(key, clock, None);
     }
     if new.is_some() {
         // Setting a count of 0 is not allowed, and setting any shows that the kernel can.
@@ -207,17 +223,26 @@ impl Supervisor {
         }
     }
 
+    /// Looks where the descriptor was last seen, and then for a copy in any process of the program.
+    fn find_timer_descriptor(&mut self, root: ThreadId, tag: u32) -> Option<OwnedFd> {
+        let program = self.processes[&root].program;
+        let processes = self.processes.iter().filter(|(_, process)| process.program == program);
+        let others = processes.flat_map(|(id, process)| procfs::descriptors(process.leader).map(|fd| (*id, fd)));
+        let last_seen = self.timer_descriptors[tag as usize].holder;
+        let (holder, timer) = [last_seen].into_iter().chain(others).find_map(|(process, fd)| {
+            let copy = self.borrow(process, fd as u64).ok()?;
+            (sys::timer_tag(&copy) == Ok(tag)).then_some(((process, fd), copy))
+        })?;
+        self.timer_descriptors[tag as usize].holder = holder;
+        Some(timer)
+    }
+
     fn fire(&mut self, expired: &Expired) -> Result<()> {
         let (process, id) = expired.key;
         let pid = self.process(process).leader.0;
         match (id, expired.notification) {
-            (TimerId::Descriptor(fd), _) => {
-                let timer = self.borrow(process, fd as u64)?;
-                // The number may be that of another kind of descriptor by now, which must not be read.
-                let link = std::fs::read_link(format!("/proc/{pid}/fd/{fd}")).unwrap_or_default();
-                if link.as_os_str() != "anon_inode:[timerfd]" {
-                    return Err(Errno::BADF);
-                }
+            (TimerId::Descriptor(tag), _) => {
+                let timer = self.find_timer_descriptor(process, tag).ok_or(Errno::BADF)?;
                 return sys::set_timer_ticks(&timer, take_ticks(&timer)? + expired.count);
             }
             (_, None) => {}
