@@ -211,6 +211,12 @@ pub fn timer_tag(timer: impl AsFd) -> Result<u32> {
     Ok(setting.it_interval.tv_sec as u32)
 }
 
+/// Removes a segment of System V shared memory.
+pub fn remove_segment(id: c_int) -> Result<()> {
+    // SAFETY: this command uses no buffer.
+    check(unsafe { libc::shmctl(id, libc::IPC_RMID, null_mut()) }.into()).map(drop)
+}
+
 /// Gives the calling thread a descriptor table of its own, which has only the standard streams. The thread must own no
 /// descriptor, and exchange none with other threads afterwards.
 pub fn isolate_descriptors() -> Result<()> {

@@ -101,6 +101,7 @@ pub struct Supervisor {
     threads: BTreeMap<ThreadId, Thread>,
     network: Network,
     files: Files,
+    segments: calls::Segments,
     events: VecDeque<Event>,
     warnings: Vec<String>,
     /// How many slices have run since descriptors were looked at. Whatever else may make one ready counts too.
@@ -148,6 +149,7 @@ impl Supervisor {
             threads: BTreeMap::new(),
             network: Network::new(temporary.path().file_name().unwrap_or_default()),
             files,
+            segments: calls::Segments::default(),
             events: VecDeque::new(),
             warnings: Vec::new(),
             unpolled: 0,

@@ -78,6 +78,7 @@ pub fn all() -> Vec<Trial> {
         clock_faults_move_deadlines,
         sigterm_reaches_the_main_thread,
         a_store_is_told_from_a_cache,
+        shared_memory_neither_collides_nor_outlasts_a_run,
         a_crash_is_an_exit,
         a_busy_loop_is_named,
         an_unsupported_call_fails_and_is_reported,
@@ -203,6 +204,25 @@ fn a_store_is_told_from_a_cache() {
     };
     assert!(ran.status().success());
     assert_eq!(ran.account.file_use["job/1"], cache);
+}
+
+fn shared_memory_neither_collides_nor_outlasts_a_run() {
+    let tag = (1_000_000 + std::process::id()).to_string();
+    let arguments = ["shares-memory", &tag];
+    for namespaces in [true, false] {
+        let setup = Setup {
+            namespaces,
+            ..program(&arguments)
+        };
+        let ran = setup.run_with(|session| {
+            session.run_until(SECOND);
+            assert_eq!(setup.run().printed(), "[true, true]");
+        });
+        assert_eq!(ran.printed(), "[true, true]");
+        let segments = std::fs::read_to_string("/proc/sysvipc/shm").unwrap();
+        assert!(!segments.split_whitespace().any(|field| field == tag), "{segments}");
+        assert!(!std::fs::exists(format!("/dev/shm/trial-test-{tag}")).unwrap());
+    }
 }
 
 fn a_crash_is_an_exit() {

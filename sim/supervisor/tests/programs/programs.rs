@@ -95,6 +95,7 @@ pub fn run(name: &str, arguments: &[String]) {
                 "connects" => connects(arguments),
                 "sends-datagrams" => sends_datagrams(&arguments[0]),
                 "probes" => probes(arguments[0].parse().unwrap()),
+                "shares-memory" => shares_memory(arguments[0].parse().unwrap()),
                 "copies" => print!("{}", fs::read_to_string(&arguments[0]).unwrap()),
                 _ => panic!("there is no program {name}"),
             }
@@ -648,6 +649,29 @@ fn status() {
     };
     assert_eq!(field("Uid:"), unsafe { libc::getuid() }.to_string());
     println!("{} threads, tracer {}", field("Threads:"), field("TracerPid:"));
+}
+
+/// A server is killed, and its successor replaces the memory that it left, as PostgreSQL does. `tag` is the key and the
+/// size of the segment, and part of the object's name.
+fn shares_memory(tag: i32) {
+    let name = std::ffi::CString::new(format!("/trial-test-{tag}")).unwrap();
+    let segment = |flags| unsafe { libc::shmget(tag, tag as usize, flags) };
+    let create = || {
+        let object = unsafe { libc::shm_open(name.as_ptr(), libc::O_CREAT | libc::O_EXCL | libc::O_RDWR, 0o600) };
+        [segment(libc::IPC_CREAT | libc::IPC_EXCL | 0o600), object].map(|result| result >= 0)
+    };
+    let server = fork(|| unsafe {
+        assert_eq!(create(), [true; 2]);
+        libc::shmat(segment(0), null(), 0);
+        libc::pause()
+    });
+    sleep(2);
+    unsafe { libc::kill(server, libc::SIGKILL) };
+    assert_eq!(wait(server).signal(), Some(libc::SIGKILL));
+    assert_eq!(create(), [false; 2]);
+    assert_eq!(unsafe { libc::shmctl(segment(0), libc::IPC_RMID, null_mut()) }, 0);
+    assert_eq!(unsafe { libc::shm_unlink(name.as_ptr()) }, 0);
+    println!("{:?}", create());
 }
 
 fn crashes() {

@@ -11,7 +11,7 @@ use rustix::io::{Errno, Result};
 
 use super::file_times::{Change, FileTimes};
 use super::file_use::{FileUse, Writer};
-use super::{host, transfers};
+use super::{host, shared_memory, transfers};
 use crate::kernel::pointer::Ptr;
 use crate::kernel::procfs;
 use crate::kernel::vdso::SCRATCH_ADDRESS;
@@ -79,6 +79,12 @@ pub(super) fn open(
     if let Some(contents) = host::substitute(supervisor, call, &path) {
         return open_substitute(supervisor, call, path_slot, &contents.ok_or(Errno::NOENT)?);
     }
+    // This flag tells `shm_open` from other uses of its folder.
+    if flags & libc::O_NOFOLLOW != 0
+        && let Some(private) = shared_memory::private_path(supervisor, &path)
+    {
+        return make_with_path(supervisor, call, path_slot, &private);
+    }
     let is_unnamed = flags & libc::O_TMPFILE == libc::O_TMPFILE;
     if flags & (libc::O_DIRECTORY | libc::O_PATH) != 0 && !is_unnamed {
         return Ok(Step::Pass);
@@ -124,11 +130,23 @@ fn open_substitute(supervisor: &mut Supervisor, call: &Call, path_slot: Slot<Ptr
     // The inode may have been that of a file whose times were noted.
     supervisor.stamp(call, &rustix::fs::stat(&file)?, Change::Created);
     let path = supervisor.launcher.folder.join(SUBSTITUTE);
-    call.tracee()
-        .write(SCRATCH_ADDRESS, &[path.as_os_str().as_bytes(), &[0]].concat())?;
-    let opened = supervisor.make(call, path_slot.replace(call.args, Ptr::new(SCRATCH_ADDRESS)));
+    let opened = make_with_path(supervisor, call, path_slot, &path);
     let _ = fs::remove_file(file);
-    opened.map(Step::Return)
+    opened
+}
+
+/// Has the kernel make a call on another file than the program named.
+pub(super) fn make_with_path(
+    supervisor: &mut Supervisor,
+    call: &Call,
+    slot: Slot<Ptr<u8>>,
+    path: &Path,
+) -> Result<Step> {
+    let scratch = Ptr::new(SCRATCH_ADDRESS);
+    scratch.write_many(call.tracee(), &[path.as_os_str().as_bytes(), &[0]].concat())?;
+    supervisor
+        .make(call, slot.replace(call.args, scratch))
+        .map(Step::Return)
 }
 
 /// A reader does not wait here for a writer, but in its first read.

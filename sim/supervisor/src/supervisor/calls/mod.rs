@@ -8,6 +8,7 @@ mod host;
 mod network;
 mod polls;
 mod processes;
+mod shared_memory;
 mod time;
 mod timers;
 mod transfers;
@@ -23,6 +24,7 @@ use file_times::At;
 pub use file_use::FileUse;
 pub(super) use files::Files;
 pub(super) use network::Network;
+pub(super) use shared_memory::Segments;
 pub(super) use timers::TimerDescriptor;
 
 /// Each row decodes a call: it names the arguments in their order, with `_` for one that is not needed. The handler's
@@ -113,11 +115,15 @@ table! {
     SYS_symlinkat (_, directory, path) => file_times::create(At(directory, path)),
     SYS_link (_, path) => file_times::relink(&[At::path(path)]),
     SYS_linkat (_, _, directory, path) => file_times::relink(&[At(directory, path)]),
-    SYS_unlink | SYS_rmdir (path) => file_times::relink(&[At::path(path)]),
+    SYS_rmdir (path) => file_times::relink(&[At::path(path)]),
     SYS_unlinkat (directory, path) => file_times::relink(&[At(directory, path)]),
     SYS_rename (old, new) => file_times::relink(&[At::path(old), At::path(new)]),
     SYS_renameat | SYS_renameat2 (old_directory, old, new_directory, new)
         => file_times::relink(&[At(old_directory, old), At(new_directory, new)]),
+
+    SYS_shmget (key, size, flags) => shared_memory::get(key, size, flags),
+    SYS_shmctl (id, command) => shared_memory::control(id, command),
+    SYS_unlink (path) => shared_memory::unlink(path),
 
     SYS_clock_gettime (clock, result) => time::clock_gettime(clock, result),
     SYS_gettimeofday (result, zone) => time::gettimeofday(result, zone),
