@@ -11,7 +11,7 @@ use seccompiler::{
 #[rustfmt::skip]
 const HARMLESS: &[c_long] = &[
     // Memory.
-    SYS_brk, SYS_mmap, SYS_munmap, SYS_mremap, SYS_mprotect, SYS_madvise, SYS_msync, SYS_mincore, SYS_mlock, SYS_mlock2,
+    SYS_brk, SYS_munmap, SYS_mremap, SYS_mprotect, SYS_madvise, SYS_msync, SYS_mincore, SYS_mlock, SYS_mlock2,
     SYS_munlock, SYS_mlockall, SYS_munlockall, SYS_membarrier, SYS_mbind, SYS_get_mempolicy, SYS_set_mempolicy,
     SYS_pkey_alloc, SYS_pkey_free, SYS_pkey_mprotect, SYS_mseal, SYS_memfd_create, SYS_shmat, SYS_shmdt,
     // Files.
@@ -42,7 +42,7 @@ const HARMLESS: &[c_long] = &[
 pub fn program() -> Vec<u8> {
     use SeccompCmpOp::{Eq, MaskedEq, Ne};
     let flag = |argument: u8, flag: c_int| (argument, MaskedEq(flag as u64), flag);
-    // A call is harmless if all of its conditions hold: an argument, a comparison and a value each.
+    // A call is harmless if all conditions of one of its rows hold: an argument, a comparison and a value each.
     let conditional = [
         (SYS_epoll_wait, vec![(3, Eq, 0)]),
         (SYS_epoll_pwait, vec![(3, Eq, 0)]),
@@ -51,6 +51,8 @@ pub fn program() -> Vec<u8> {
         (SYS_sendto, vec![flag(3, MSG_DONTWAIT), (5, Eq, 0)]),
         (SYS_flock, vec![flag(1, LOCK_NB)]),
         (SYS_fcntl, vec![(1, Ne, F_SETLKW), (1, Ne, F_OFD_SETLKW)]),
+        (SYS_mmap, vec![(2, MaskedEq(PROT_EXEC as u64), 0)]),
+        (SYS_mmap, vec![(3, MaskedEq(MAP_DENYWRITE as u64), 0)]),
         (SYS_prctl, vec![(0, Ne, PR_SET_DUMPABLE), (0, Ne, PR_SET_TSC)]),
     ];
     let rule = |conditions: Vec<(u8, SeccompCmpOp, c_int)>| {
@@ -62,7 +64,7 @@ pub fn program() -> Vec<u8> {
     let compile = || {
         let mut rules: BTreeMap<_, _> = HARMLESS.iter().map(|number| (*number, Vec::new())).collect();
         for (number, conditions) in conditional {
-            rules.insert(number, vec![rule(conditions)?]);
+            rules.entry(number).or_default().push(rule(conditions)?);
         }
         let filter = SeccompFilter::new(rules, SeccompAction::Trace(0), SeccompAction::Allow, TargetArch::x86_64);
         BpfProgram::try_from(filter?)

@@ -1,6 +1,7 @@
 //! The mechanisms of Linux that the supervisor is built on. Nothing here decides what a system call does.
 
 pub mod cpu;
+pub mod elf;
 pub mod filter;
 pub mod launcher;
 pub mod pointer;

@@ -48,7 +48,7 @@ pub fn absolute(tracee: Tracee, directory: i32, path: &Path) -> Option<PathBuf> 
     if path.is_absolute() {
         return Some(path.to_owned());
     }
-    Some(fs::read_link(directory_link(tracee, directory)).ok()?.join(path))
+    Some(descriptor_path(tracee, directory)?.join(path))
 }
 
 /// How the supervisor reaches such a path.
@@ -56,11 +56,15 @@ pub fn locate(tracee: Tracee, directory: i32, path: &Path) -> PathBuf {
     if path.is_absolute() {
         from_outside(tracee, path)
     } else {
-        directory_link(tracee, directory).join(path)
+        descriptor_link(tracee, directory).join(path)
     }
 }
 
-fn directory_link(tracee: Tracee, directory: i32) -> PathBuf {
+pub fn descriptor_path(tracee: Tracee, fd: i32) -> Option<PathBuf> {
+    fs::read_link(descriptor_link(tracee, fd)).ok()
+}
+
+fn descriptor_link(tracee: Tracee, directory: i32) -> PathBuf {
     match directory {
         libc::AT_FDCWD => format!("/proc/{}/cwd", tracee.0).into(),
         _ => format!("/proc/{}/fd/{directory}", tracee.0).into(),

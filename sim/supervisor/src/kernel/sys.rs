@@ -110,6 +110,7 @@ plain! {
     u8, u16, i32, u32, u64,
     libc::timespec, libc::timeval, libc::sigevent, libc::pollfd, libc::rusage, libc::tms, libc::sysinfo, libc::utsname,
     rustix::fs::Stat, rustix::fs::Statx, libc::itimerspec, ChildInfo,
+    libc::Elf64_Ehdr, libc::Elf64_Shdr, libc::Elf64_Sym,
     libc::iovec, libc::msghdr, libc::mmsghdr, libc::sockaddr_in, libc::linger,
 }
 
@@ -147,6 +148,21 @@ pub fn write_memory<T: Plain>(tid: pid_t, address: u64, values: &[T]) -> Result<
     let (local, remote) = vectors(values.as_ptr().cast_mut().cast(), address, size_of_val(values));
     // SAFETY: `local` is the values, which are only read.
     let count = unsafe { libc::process_vm_writev(tid, &raw const local, 1, &raw const remote, 1, 0) };
+    check(count as c_long).map(|count| count as usize)
+}
+
+/// Returns how many bytes were read.
+pub fn read_file<T: Plain>(file: impl AsFd, offset: u64, buffer: &mut [T]) -> Result<usize> {
+    let size = size_of_val(buffer);
+    // SAFETY: the call writes at most `size` bytes to the buffer, in which any bytes are valid.
+    let count = unsafe {
+        libc::pread(
+            file.as_fd().as_raw_fd(),
+            buffer.as_mut_ptr().cast(),
+            size,
+            offset as i64,
+        )
+    };
     check(count as c_long).map(|count| count as usize)
 }
 

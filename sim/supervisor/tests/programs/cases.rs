@@ -79,6 +79,7 @@ pub fn all() -> Vec<Trial> {
         sigterm_reaches_the_main_thread,
         a_store_is_told_from_a_cache,
         shared_memory_neither_collides_nor_outlasts_a_run,
+        the_seed_decides_the_random_device_of_cpp,
         a_crash_is_an_exit,
         a_busy_loop_is_named,
         an_unsupported_call_fails_and_is_reported,
@@ -223,6 +224,10 @@ fn shared_memory_neither_collides_nor_outlasts_a_run() {
         assert!(!segments.split_whitespace().any(|field| field == tag), "{segments}");
         assert!(!std::fs::exists(format!("/dev/shm/trial-test-{tag}")).unwrap());
     }
+}
+
+fn the_seed_decides_the_random_device_of_cpp() {
+    assert_eq!(outputs("random_device").len(), 6);
 }
 
 fn a_crash_is_an_exit() {

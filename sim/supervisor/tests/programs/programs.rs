@@ -106,6 +106,7 @@ pub fn run(name: &str, arguments: &[String]) {
         handles_sigterm locks shared_futex children stopped_child exec_from_thread main_exits_first file_times host random
         file_changes folder_changes stores caches
         copied_timerfd cpu_time status
+        random_device
         crashes busy unsupported
     );
 }
@@ -672,6 +673,24 @@ fn shares_memory(tag: i32) {
     assert_eq!(unsafe { libc::shmctl(segment(0), libc::IPC_RMID, null_mut()) }, 0);
     assert_eq!(unsafe { libc::shm_unlink(name.as_ptr()) }, 0);
     println!("{:?}", create());
+}
+
+/// Calls the constructor and `operator()` of C++'s `std::random_device`.
+fn random_device() {
+    type Method = unsafe extern "C" fn(*mut u64, *const usize) -> u32;
+    let mut device = [0_u64; 1_024];
+    // A `std::string` has its address, its length and its capacity.
+    let token = [c"default".as_ptr() as usize, 7, 7, 0];
+    let mut call = |name: &std::ffi::CStr| unsafe {
+        let method = libc::dlsym(libc::dlopen(c"libstdc++.so.6".as_ptr(), libc::RTLD_NOW), name.as_ptr());
+        assert!(
+            !method.is_null(),
+            "libstdc++, which comes with the C compiler, is missing"
+        );
+        std::mem::transmute::<*mut libc::c_void, Method>(method)(device.as_mut_ptr(), token.as_ptr())
+    };
+    call(c"_ZNSt13random_device7_M_initERKNSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEE");
+    println!("{}", call(c"_ZNSt13random_device9_M_getvalEv"));
 }
 
 fn crashes() {

@@ -5,6 +5,7 @@ mod file_use;
 mod files;
 mod futex;
 mod host;
+mod libraries;
 mod network;
 mod polls;
 mod processes;
@@ -121,6 +122,7 @@ table! {
     SYS_renameat | SYS_renameat2 (old_directory, old, new_directory, new)
         => file_times::relink(&[At(old_directory, old), At(new_directory, new)]),
 
+    SYS_mmap (_, length, _, _, fd, offset) => libraries::map_code(length, fd, offset),
     SYS_shmget (key, size, flags) => shared_memory::get(key, size, flags),
     SYS_shmctl (id, command) => shared_memory::control(id, command),
     SYS_unlink (path) => shared_memory::unlink(path),
