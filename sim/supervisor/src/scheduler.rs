@@ -14,6 +14,11 @@ const REST: Nanos = 200 * MICROSECOND;
 /// A thread that has used its share is held back, twice as long each time, up to this. A polling loop would otherwise
 /// run no faster than real time.
 const LONGEST_BACKOFF: Nanos = 10 * MILLISECOND;
+/// About the CPU time that finding a spin takes. It counts as spinning, which bounds the cost of an endless loop that
+/// signals keep interrupting.
+const SPIN_COST: Nanos = 50 * MILLISECOND;
+/// The longest time between two turns of a spinning thread.
+const LONGEST_SPIN: Nanos = 100 * MILLISECOND;
 /// A thread gives way to another that is due at one call in this many.
 const PREEMPT_ONE_IN: u32 = 8;
 
@@ -38,6 +43,10 @@ struct Entry {
     /// The part of its share that it has used.
     used: Nanos,
     backoff: Nanos,
+    /// When its latest spin began.
+    spinning_since: Nanos,
+    /// How long it has spun since it last rested.
+    spun: Nanos,
 }
 
 impl Scheduler {
@@ -62,6 +71,8 @@ impl Scheduler {
             waiting_since: None,
             used: 0,
             backoff: 0,
+            spinning_since: 0,
+            spun: 0,
         });
     }
 
@@ -75,6 +86,29 @@ impl Scheduler {
         let entry = self.entry(id);
         entry.due = deadline.checked_next_multiple_of(SLACK).unwrap_or(NEVER);
         entry.waiting_since.get_or_insert(now);
+    }
+
+    pub fn begin_spin(&mut self, id: ThreadId, now: Nanos) {
+        let entry = self.entry(id);
+        entry.spinning_since = now;
+        entry.spun += SPIN_COST;
+        self.spin(id, now);
+    }
+
+    /// Holds a spinning thread back until its next turn, for an eighth of the time that its spin has lasted.
+    pub fn spin(&mut self, id: ThreadId, now: Nanos) {
+        let entry = self.entry(id);
+        let delay = ((now - entry.spinning_since) / 8).clamp(SLACK, LONGEST_SPIN);
+        entry.due = now + delay;
+        entry.spun += delay;
+    }
+
+    pub fn spinning_since(&mut self, id: ThreadId) -> Nanos {
+        self.entry(id).spinning_since
+    }
+
+    pub fn time_spun(&mut self, id: ThreadId) -> Nanos {
+        self.entry(id).spun
     }
 
     pub fn wake(&mut self, id: ThreadId) {
@@ -109,7 +143,9 @@ impl Scheduler {
         };
         let entry = self.entry(id);
         if entry.waiting_since.take().is_some_and(|since| now - since >= REST) {
-            (entry.used, entry.backoff) = (0, 0);
+            entry.used = 0;
+            entry.backoff = 0;
+            entry.spun = 0;
         }
         Some(id)
     }

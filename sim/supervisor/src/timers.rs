@@ -80,6 +80,12 @@ impl Timers {
             .retain(|(_, id), timer| timer.expiry.is_some() || !matches!(id, TimerId::Descriptor(_)));
     }
 
+    pub fn is_armed(&self, process: ThreadId) -> bool {
+        self.0
+            .iter()
+            .any(|((owner, _), timer)| *owner == process && timer.expiry.is_some())
+    }
+
     pub fn next_due(&self) -> Nanos {
         self.0.values().map(|timer| timer.due).min().unwrap_or(NEVER)
     }

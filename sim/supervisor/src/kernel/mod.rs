@@ -6,6 +6,7 @@ pub mod filter;
 pub mod launcher;
 pub mod pointer;
 pub mod procfs;
+pub mod stepper;
 pub mod sys;
 pub mod tracee;
 pub mod vdso;

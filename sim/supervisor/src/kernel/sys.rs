@@ -32,6 +32,8 @@ pub enum Request {
     Continue(c_int),
     /// Continue up to the next entry or exit of a system call.
     Step,
+    /// Execute one instruction, and stop with SIGTRAP.
+    Instruction,
     SetOptions(c_int),
     /// Write a word, also to read-only memory.
     Poke {
@@ -44,6 +46,7 @@ pub fn ptrace(tid: pid_t, request: Request) -> Result<()> {
     let (request, address, data) = match request {
         Request::Continue(signal) => (libc::PTRACE_CONT, 0, signal as u64),
         Request::Step => (libc::PTRACE_SYSCALL, 0, 0),
+        Request::Instruction => (libc::PTRACE_SINGLESTEP, 0, 0),
         Request::SetOptions(options) => (libc::PTRACE_SETOPTIONS, 0, options as u64),
         Request::Poke { address, word } => (libc::PTRACE_POKETEXT, address, word),
     };
@@ -63,6 +66,34 @@ pub fn registers(tid: pid_t) -> Result<Registers> {
 pub fn set_registers(tid: pid_t, registers: &Registers) -> Result<()> {
     // SAFETY: the request only reads the struct.
     check(unsafe { libc::ptrace(libc::PTRACE_SETREGS, tid, 0_u64, &raw const *registers) }).map(drop)
+}
+
+/// The x87 and SSE registers.
+pub fn float_registers(tid: pid_t) -> Result<[u64; 64]> {
+    const _: () = assert!(size_of::<libc::user_fpregs_struct>() == size_of::<[u64; 64]>());
+    let mut registers = [0; 64];
+    // SAFETY: the request writes a `user_fpregs_struct`.
+    check(unsafe { libc::ptrace(libc::PTRACE_GETFPREGS, tid, 0_u64, &raw mut registers) })?;
+    Ok(registers)
+}
+
+/// The signals that a thread blocks.
+pub fn signal_mask(tid: pid_t) -> Result<u64> {
+    let mut mask = 0_u64;
+    // SAFETY: the request writes one word.
+    check(unsafe { libc::ptrace(libc::PTRACE_GETSIGMASK, tid, size_of::<u64>(), &raw mut mask) })?;
+    Ok(mask)
+}
+
+pub fn set_signal_mask(tid: pid_t, mask: u64) -> Result<()> {
+    // SAFETY: the request reads one word.
+    check(unsafe { libc::ptrace(libc::PTRACE_SETSIGMASK, tid, size_of::<u64>(), &raw const mask) }).map(drop)
+}
+
+/// Stops a running tracee with SIGSTOP, which it cannot block.
+pub fn interrupt(tid: pid_t) -> Result<()> {
+    // SAFETY: it takes no pointer.
+    check(unsafe { libc::syscall(libc::SYS_tkill, c_long::from(tid), c_long::from(libc::SIGSTOP)) }).map(drop)
 }
 
 pub fn event_message(tid: pid_t) -> Result<u64> {

@@ -75,6 +75,11 @@ impl Tracer {
         self.wait(tracee)
     }
 
+    /// Has the next [`Tracer::resume`] of a thread return this stop, instead of resuming it.
+    pub fn put_back(&mut self, tracee: Tracee, stop: Stop) {
+        self.reported.insert(tracee, stop);
+    }
+
     /// Waits for a thread that is ending, and forgets it.
     pub fn reap(&mut self, tracee: Tracee) -> ExitStatus {
         let mut stop = self.wait(tracee);

@@ -1,18 +1,24 @@
-//! Ends a thread that never gives control back. Virtual time cannot pass while it runs.
+//! Interrupts a thread that computes for long, and ends one that never gives control back. Virtual time cannot pass
+//! while it runs.
 
 use core::sync::atomic::Ordering::Relaxed;
 use core::sync::atomic::{AtomicI32, AtomicU64};
 use core::time::Duration;
 use std::io;
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::thread;
 
 use super::procfs::{self, Status};
 use super::sys;
 use super::tracee::Tracee;
 
-const INTERVAL: Duration = Duration::from_millis(250);
+const INTERVAL: Duration = Duration::from_millis(20);
+/// A thread is interrupted only after this much CPU time without a stop. It has then left the call that it was
+/// resumed in, which a signal could disturb.
+const UNDISTURBED: Duration = Duration::from_millis(20);
+/// The CPU time beyond its limit in which a thread is interrupted a last time.
+const GRACE: Duration = Duration::from_millis(250);
 /// A thread may sleep in the kernel, such as on a slow disk, this many times as long as it may compute.
 const BLOCKED_FACTOR: u32 = 6;
 
@@ -23,6 +29,14 @@ pub struct Stuck {
     pub name: String,
     /// Whether it was computing, rather than blocked.
     pub was_busy: bool,
+}
+
+/// Why a thread was sent SIGSTOP. That happens each time its CPU time without progress has doubled.
+#[derive(Clone, Copy)]
+pub struct Sample {
+    pub computed: Duration,
+    /// It has reached the limit, and is about to be killed.
+    pub is_overdue: bool,
 }
 
 /// Watches until it is dropped.
@@ -37,6 +51,25 @@ struct Shared {
     running: AtomicI32,
     progress: AtomicU64,
     stuck: OnceLock<Stuck>,
+    stretch: Mutex<Stretch>,
+}
+
+/// The time from resuming a thread to its next stop.
+#[derive(Default)]
+struct Stretch {
+    is_running: bool,
+    /// The thread's CPU time when the watchdog first saw this stretch.
+    first_seen: Option<Duration>,
+    sample: Option<Sample>,
+}
+
+/// The time since the last progress.
+#[derive(Default)]
+struct Stall {
+    progress: u64,
+    first_seen: Option<Duration>,
+    next_sample: Duration,
+    blocked: Duration,
 }
 
 impl Watchdog {
@@ -58,30 +91,60 @@ impl Watchdog {
             .store(self.shared.progress.load(Relaxed) + 1, Relaxed);
     }
 
+    /// Lets the watched thread be interrupted during `resume`. If it was, its signal may still be pending.
+    pub fn interruptible<T>(&self, resume: impl FnOnce() -> T) -> (T, Option<Sample>) {
+        self.shared.stretch().is_running = true;
+        let stop = resume();
+        (stop, std::mem::take(&mut *self.shared.stretch()).sample)
+    }
+
     pub fn stuck(&self) -> Option<&Stuck> {
         self.shared.stuck.get()
     }
 }
 
 impl Shared {
+    fn stretch(&self) -> MutexGuard<'_, Stretch> {
+        self.stretch.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn patrol(&self, limit: Duration, waits: impl Fn() -> bool) {
-        let (mut progress, mut first_ticks, mut blocked) = (0, None, Duration::ZERO);
+        let mut stall = Stall::default();
         while waits() {
+            // While this is locked, no other thread can begin a stretch.
+            let mut stretch = self.stretch();
             let tracee = Tracee(self.running.load(Relaxed));
-            if tracee.0 == 0 || progress != self.progress.load(Relaxed) {
-                (progress, first_ticks, blocked) = (self.progress.load(Relaxed), None, Duration::ZERO);
+            let progress = self.progress.load(Relaxed);
+            if tracee.0 == 0 || progress != stall.progress {
+                stall = Stall {
+                    progress,
+                    ..Stall::default()
+                };
                 continue;
             }
-            let Some(ticks) = procfs::cpu_ticks(tracee) else {
+            let Some(cpu_time) = procfs::cpu_ticks(tracee).map(|ticks| Duration::from_millis(10 * ticks)) else {
                 continue;
             };
-            let status = Status::of(tracee);
-            // Time on a loaded machine's run queue counts as neither.
-            let was_busy = Duration::from_millis(10 * ticks.saturating_sub(*first_ticks.get_or_insert(ticks))) >= limit;
-            if status.field("State").starts_with(['S', 'D']) {
-                blocked += INTERVAL;
+            let computed = cpu_time.saturating_sub(*stall.first_seen.get_or_insert(cpu_time));
+            if stretch.is_running
+                && cpu_time >= *stretch.first_seen.get_or_insert(cpu_time) + UNDISTURBED
+                && computed >= stall.next_sample
+            {
+                stretch.sample = Some(Sample {
+                    computed,
+                    is_overdue: computed >= limit,
+                });
+                stall.next_sample = limit.min(2 * computed);
+                let _ = sys::interrupt(tracee.0);
             }
-            if (was_busy || blocked >= limit * BLOCKED_FACTOR) && progress == self.progress.load(Relaxed) {
+            drop(stretch);
+            // Time on a loaded machine's run queue counts as neither busy nor blocked.
+            let status = Status::of(tracee);
+            if status.field("State").starts_with(['S', 'D']) {
+                stall.blocked += INTERVAL;
+            }
+            let was_busy = computed >= limit + GRACE;
+            if (was_busy || stall.blocked >= limit * BLOCKED_FACTOR) && progress == self.progress.load(Relaxed) {
                 let name = status.field("Name").to_owned();
                 self.stuck.get_or_init(|| Stuck { name, was_busy });
                 let _ = sys::kill(tracee.0, libc::SIGKILL);

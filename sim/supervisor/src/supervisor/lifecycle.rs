@@ -11,6 +11,7 @@ use rustix::io::{Errno, Result};
 use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
 
 use super::call::{Call, Caller};
+use super::spins::Spinning;
 use super::{Event, PAGE, ProgramId, Supervisor};
 use crate::clock::{Clock, Clocks, NEVER, Nanos};
 use crate::futexes::Key;
@@ -67,6 +68,7 @@ pub(super) struct Thread {
     pub may_have_signal: bool,
     /// How many of its latest trapped calls were polls with a zero timeout that found nothing.
     pub empty_polls: u32,
+    pub spinning: Spinning,
 }
 
 impl Supervisor {
@@ -167,6 +169,7 @@ impl Supervisor {
             vfork_child: None,
             may_have_signal: false,
             empty_polls: 0,
+            spinning: Spinning::default(),
         };
         self.threads.insert(id, thread);
         self.scheduler.add(id);
@@ -265,6 +268,7 @@ impl Supervisor {
     pub(super) fn reap(&mut self, id: ThreadId) {
         let Process { program, leader, .. } = *self.process(id);
         for caller in self.threads_of(id) {
+            self.report_if_still_spinning(caller.thread);
             if caller.tracee != leader {
                 self.tracer.reap(caller.tracee);
             }

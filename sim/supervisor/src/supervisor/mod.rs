@@ -5,6 +5,7 @@ mod call;
 mod calls;
 mod lifecycle;
 mod slice;
+mod spins;
 mod waits;
 
 use core::time::Duration;
@@ -47,7 +48,7 @@ const PAGE: &str = ".clock";
 pub struct Options {
     /// Decides the order of threads.
     pub seed: u64,
-    /// The CPU time that a thread may use without a call that lets time pass.
+    /// The CPU time that a thread may use without a call that lets time pass, and the virtual time that it may spin.
     pub busy_limit: Duration,
     /// Whether to use namespaces if the host allows them. Without them, process ids differ between runs.
     pub namespaces: bool,
@@ -111,6 +112,7 @@ pub struct Supervisor {
     page: Page,
     cpuid: Cpuid,
     watchdog: Watchdog,
+    busy_limit: Nanos,
     _pinned: Option<Pinned>,
     folder: PathBuf,
     _temporary: TempDir,
@@ -158,6 +160,7 @@ impl Supervisor {
             page,
             cpuid: Cpuid::default(),
             watchdog,
+            busy_limit: options.busy_limit.as_nanos().try_into().unwrap_or(Nanos::MAX),
             _pinned: pinned,
             folder,
             _temporary: temporary,

@@ -22,7 +22,7 @@ impl Supervisor {
         let cpu = self.start_cpu_clock(caller.process, has_waited);
         self.page.set_clocks(&self.programs[caller.program.0].clocks, cpu);
         self.watchdog.watch(Some(caller.tracee));
-        if pending.is_none_or(|call| self.advance(call)) {
+        if !self.keeps_spinning(caller) && pending.is_none_or(|call| self.advance(call)) {
             self.resume(caller);
         }
         self.watchdog.watch(None);
@@ -30,15 +30,18 @@ impl Supervisor {
             process.last_ran = self.now;
         }
         if let Some(stuck) = self.watchdog.stuck().filter(|_| !self.threads.contains_key(&id)) {
-            let (thread, name, seconds) = (self.journal.name(id), &stuck.name, self.now as f64 / 1e9);
+            let event = if stuck.was_busy {
+                self.busy_loop(id, &stuck.name, self.now)
+            } else {
+                Event::Stuck(format!(
+                    "{} ({}) is blocked at {:.3} s on something outside the trial",
+                    self.journal.name(id),
+                    stuck.name,
+                    self.now as f64 / 1e9
+                ))
+            };
             self.events.clear();
-            self.events.push_back(Event::Stuck(match stuck.was_busy {
-                true => format!(
-                    "{thread} ({name}) is in a busy loop at {seconds:.3} s: virtual time passes only when it waits, \
-                     sleeps or reads the clock"
-                ),
-                false => format!("{thread} ({name}) is blocked at {seconds:.3} s on something outside the trial"),
-            }));
+            self.events.push_back(event);
         }
     }
 
@@ -59,10 +62,11 @@ impl Supervisor {
             // From here on, the last poll says nothing about descriptors.
             self.unpolled = self.unpolled.max(1);
             self.page.set_time(self.now, allowance);
-            let stop = self
-                .tracer
-                .resume(caller.tracee, Request::Continue(std::mem::take(&mut signal)));
+            let stop = self.run_to_stop(caller, std::mem::take(&mut signal));
             self.spend(caller.thread, self.page.time().saturating_sub(self.now));
+            let Some(stop) = stop else {
+                return;
+            };
             match stop {
                 Stop::Trapped => {
                     let call = sys::registers(caller.tracee.0).map(|registers| Call::new(caller, registers));
@@ -81,13 +85,37 @@ impl Supervisor {
                     caller.tracee = tracee;
                     self.watchdog.watch(Some(tracee));
                 }
-                Stop::Signal(libc::SIGSEGV) if self.emulate_instruction(caller) == Ok(true) => {}
-                // There is no terminal, and so no job control.
-                Stop::Signal(libc::SIGSTOP) | Stop::Stepped => {}
+                Stop::Signal(libc::SIGSEGV) if self.emulate_instruction(caller) == Ok(true) => {
+                    // A loop that only reads the time stamp counter has to give way too.
+                    if allowance == 0 && self.scheduler.preempts(caller.thread, self.now) {
+                        return;
+                    }
+                }
+                Stop::Stepped => {}
                 Stop::Signal(other) => signal = other,
                 Stop::Ended(_) => return self.reap(caller.process),
             }
             allowance = self.scheduler.charge(caller.thread, 0);
+        }
+    }
+
+    /// Resumes a thread, and hides the watchdog's interruptions, whose times differ between runs. Returns `None` if the
+    /// thread spins and has been parked.
+    fn run_to_stop(&mut self, caller: Caller, mut signal: i32) -> Option<Stop> {
+        let tracee = caller.tracee;
+        loop {
+            let request = Request::Continue(std::mem::take(&mut signal));
+            match self.watchdog.interruptible(|| self.tracer.resume(tracee, request)) {
+                (Stop::Signal(libc::SIGSTOP), Some(sample)) if self.park_if_spinning(caller, sample) => return None,
+                // There is no terminal, and so no job control.
+                (Stop::Signal(libc::SIGSTOP), _) => {}
+                (Stop::Trapped, Some(_)) => {
+                    // The signal is still pending and would interrupt the call, so the thread takes it first.
+                    let _ = sys::registers(tracee.0).and_then(|registers| self.tracer.rewind(tracee, &registers));
+                    return Some(Stop::Trapped);
+                }
+                (stop, _) => return Some(stop),
+            }
         }
     }
 

@@ -49,6 +49,8 @@ const EXPECTED: &[(&str, &str)] = &[
     ("copied_timerfd", "the copy at 2, armed by a child at 4, another 0"),
     ("cpu_time", "0 s at 5, 2 s at 8"),
     ("status", "2 threads, tracer 0"),
+    ("spin_waits", "10 10 ms, signal at 1"),
+    ("counting_spin_wait", "10"),
     ("main_exits_first", "the last thread ended at 2"),
     ("file_times", "modified at 1700000005"),
     ("host", "1 core, load 0.00, host localhost, rdrand false"),
@@ -80,6 +82,9 @@ pub fn all() -> Vec<Trial> {
         a_store_is_told_from_a_cache,
         shared_memory_neither_collides_nor_outlasts_a_run,
         the_seed_decides_the_random_device_of_cpp,
+        others_run_once_before_a_loop_is_given_up,
+        a_computation_is_not_taken_for_a_spin,
+        a_loop_that_lasts_until_the_exit_is_named,
         a_crash_is_an_exit,
         a_busy_loop_is_named,
         an_unsupported_call_fails_and_is_reported,
@@ -228,6 +233,23 @@ fn shared_memory_neither_collides_nor_outlasts_a_run() {
 
 fn the_seed_decides_the_random_device_of_cpp() {
     assert_eq!(outputs("random_device").len(), 6);
+}
+
+fn others_run_once_before_a_loop_is_given_up() {
+    assert_eq!(program(&["long_spin_wait"]).run().printed(), "10");
+}
+
+fn a_computation_is_not_taken_for_a_spin() {
+    // That is the cost of reading the clock.
+    assert_eq!(program(&["computes"]).run().printed(), "1µs");
+}
+
+fn a_loop_that_lasts_until_the_exit_is_named() {
+    let end = program(&["abandons_a_loop"]).run().end;
+    assert!(
+        matches!(&end, Event::Stuck(reason) if reason.contains("(spinner) is in a busy loop at 3.00")),
+        "{end:?}"
+    );
 }
 
 fn a_crash_is_an_exit() {

@@ -107,6 +107,7 @@ pub fn run(name: &str, arguments: &[String]) {
         file_changes folder_changes stores caches
         copied_timerfd cpu_time status
         random_device
+        spin_waits counting_spin_wait long_spin_wait computes abandons_a_loop
         crashes busy unsupported
     );
 }
@@ -691,6 +692,67 @@ fn random_device() {
     };
     call(c"_ZNSt13random_device7_M_initERKNSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEE");
     println!("{}", call(c"_ZNSt13random_device9_M_getvalEv"));
+}
+
+/// Repeats `turn` until another thread, which sleeps first, has run.
+fn spin_until_set(mut turn: impl FnMut()) {
+    let is_set = AtomicBool::new(false);
+    let before = Instant::now();
+    thread::scope(|scope| {
+        scope.spawn(|| {
+            thread::sleep(Duration::from_millis(10));
+            is_set.store(true, Ordering::Relaxed);
+        });
+        while !is_set.load(Ordering::Relaxed) {
+            turn();
+        }
+    });
+    print!("{} ", before.elapsed().as_millis() / 5 * 5);
+}
+
+fn spin_waits() {
+    spin_until_set(|| ());
+    spin_until_set(|| _ = unsafe { core::arch::x86_64::_rdtsc() });
+    count_signals(libc::SIGALRM, 0);
+    unsafe { libc::alarm(1) };
+    thread::sleep(Duration::from_millis(990));
+    while SIGNALS.load(Ordering::Relaxed) == 0 {}
+    println!("ms, signal at {}", now());
+}
+
+fn counting_spin_wait() {
+    let mut turns = 0_u64;
+    spin_until_set(|| {
+        turns = std::hint::black_box(turns + 1);
+        std::hint::spin_loop();
+    });
+}
+
+/// Nothing tells this loop from a computation.
+fn long_spin_wait() {
+    let mut turns = 0_u64;
+    spin_until_set(|| turns = std::hint::black_box(turns + 1));
+}
+
+/// Loops whose general registers never change, but which end by themselves.
+fn computes() {
+    after(100, || ());
+    sleep(1);
+    let mut counter = Box::new(100_000_000_u64);
+    let before = Instant::now();
+    unsafe { core::arch::asm!("2: dec qword ptr [{}]", "jnz 2b", in(reg) &raw mut *counter) };
+    unsafe {
+        core::arch::asm!(
+            "2: addsd {sum}, {step}", "ucomisd {sum}, {end}", "jb 2b",
+            sum = inout(xmm_reg) 0.0 => _, step = in(xmm_reg) 1.0, end = in(xmm_reg) 1e8,
+        );
+    }
+    println!("{:?}", before.elapsed());
+}
+
+fn abandons_a_loop() {
+    thread::spawn(busy);
+    thread::sleep(Duration::from_millis(3_700));
 }
 
 fn crashes() {
