@@ -93,6 +93,13 @@ os.kill(os.getpid(), 9)
 
 
 @WHEEL
+def test_the_released_api_remains(python: Project) -> None:
+    python.run("", sys.executable, "-m", "mypy", "--strict", "--python-executable=tools/bin/python", "released.py")
+    assert "trial_scenario" in python.run("pytest --help")
+    assert "@pytest.mark.trial(scenario=None, args=()" in python.run("pytest --markers")
+
+
+@WHEEL
 def test_the_second_name_runs_the_tour(python):
     lines = python.run("trial-kafka run shipped:tour --no-keep --verify-every 0 --json --out tour").splitlines()
     assert len({json.loads(line)["scenario"] for line in lines}) == len(list(ROOT.glob("scenarios/tour/*.toml")))
@@ -119,7 +126,7 @@ def test_npm(tmp_path):
     project = Project("node", tmp_path)
     project.run("npm install --save-dev --ignore-scripts --no-audit", package("*.tgz"))
     flags = "--allowJs --checkJs --noEmit --strict --skipLibCheck --module nodenext --types node"
-    project.run(f"tsc {flags} orders.test.mjs cluster.test.mjs")
+    project.run(f"tsc {flags} orders.test.mjs cluster.test.mjs released.mts")
     assert "# pass 5" in project.run("node --test --test-reporter tap")
     assert len(project.kept()) == 2
     command = "node_modules/.bin/trial-kafka exec cluster.toml --no-plots --json -- node orders.test.mjs"

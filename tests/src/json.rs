@@ -13,9 +13,16 @@ pub fn assert_keeps_values(old: &Value, new: &Value) {
 /// Panics unless `new` has every field of `old`, with a value of the same type.
 #[track_caller]
 pub fn assert_keeps_fields(old: &Value, new: &Value) {
+    let lost = lost_fields(old, new);
+    assert!(lost.is_empty(), "fields are missing or have another type: {lost:?}");
+}
+
+/// The paths of the fields of `old` that `new` lacks, or has with another type.
+#[must_use]
+pub fn lost_fields(old: &Value, new: &Value) -> Vec<String> {
     let mut lost = Vec::new();
     compare("", old, new, false, &mut lost);
-    assert!(lost.is_empty(), "fields are missing or have another type: {lost:?}");
+    lost
 }
 
 fn compare(path: &str, old: &Value, new: &Value, by_value: bool, lost: &mut Vec<String>) {

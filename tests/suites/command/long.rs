@@ -24,7 +24,7 @@ pub const NAMES: &[&str] = &[
     "designs_are_compared",
     "direct_runs_confirm_what_is_carried",
     "odd_inputs_are_sent_on_request",
-    "released_0_6_commands_write_the_same_files_and_fields",
+    "released_commands_write_the_same_files_and_fields",
     "the_profile_for_ci_shrinks_a_failure",
     "the_shards_of_a_run_are_the_whole",
     "the_tour_is_short_and_small",

@@ -26,7 +26,7 @@ mod operations;
 mod output;
 mod place;
 mod released;
-mod released_0_6;
+mod releases;
 mod replays;
 mod report;
 mod runs;
@@ -67,7 +67,9 @@ fn main() -> ExitCode {
         earlier::TESTS,
         judging::TESTS,
         released::TESTS,
-        released_0_6::TESTS,
+        releases::TESTS,
+        #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+        releases::SERVICE_TESTS,
         output::TESTS,
         names::TESTS,
         operations::TESTS,

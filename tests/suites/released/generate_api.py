@@ -21,6 +21,8 @@ Into IntoIterator Iterator Option Ord PartialEq PartialOrd Result Send Sized Str
 DEPENDENCIES = {"bytes": "bytes", "serde": "serde", "serde_core": "serde", "serde_json": "serde_json"}
 # Traits that nobody names, or that follow from how a type is laid out.
 IGNORED_TRAITS = {"Drop", "Freeze", "RefUnwindSafe", "StructuralPartialEq", "TrivialClone", "Unpin", "UnsafeUnpin", "UnwindSafe"}
+# Users get these from a parser, and they grow with their file formats.
+PARSED = {"RunRecord", "Scenario"}
 TYPES = {"struct", "enum", "trait", "type_alias"}
 
 
@@ -266,6 +268,30 @@ class Writer:
             clauses = [f"{type}: {' + '.join(sorted(names))}" for type, names in sorted(traits.items())]
             yield f"fn _traits() where {', '.join(clauses)} {{}}"
 
+    def literal(self, id: int) -> list[str]:
+        """A struct that has neither a constructor nor a default can only be built by a literal, so it cannot grow."""
+        item = self.crate.item(id)
+        struct = item["inner"].get("struct")
+        if not struct or item["name"] in PARSED or "non_exhaustive" in item["attrs"] or struct["generics"]["params"]:
+            return []
+        kind, shape = split(struct["kind"])
+        if kind != "plain" or shape["has_stripped_fields"]:
+            return []
+        for block in (self.crate.item(impl)["inner"]["impl"] for impl in struct["impls"]):
+            if block["trait"]:
+                if block["trait"]["path"] == "Default":
+                    return []
+            elif any(self.is_constructor(self.crate.item(member), item["name"]) for member in block["items"]):
+                return []
+        fields = ", ".join(f"{field}: value.{field}" for field, _ in self.fields(struct["kind"]))
+        return [f"fn _literal(value: {self.name(id)}) {{ {self.name(id)} {{ {fields} }}; }}"]
+
+    def is_constructor(self, member: dict, owner: str) -> bool:
+        signature = member["inner"].get("function", {}).get("sig")
+        if not signature or not signature["output"] or any(name == "self" for name, _ in signature["inputs"]):
+            return False
+        return owner in re.findall(r"\w+", self.or_any(signature["output"]))
+
     def members(self, block, seen):
         self.own = self.type(block["for"])
         owner = f"<{self.own}>" if "<" in self.own else self.own
@@ -324,7 +350,7 @@ class Writer:
         if kind in ("constant", "static"):
             return [self.constant(name, path, inner["type"])]
         if kind in ("struct", "enum"):
-            return list(self.data(self.name(id), kind, inner))
+            return list(self.data(self.name(id), kind, inner)) + self.literal(id)
         if kind == "trait":
             return list(self.trait(self.name(id), inner))
         if kind == "type_alias":

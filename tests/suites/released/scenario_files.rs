@@ -1,7 +1,7 @@
 //! The scenario files of the releases still load, and mean the same.
 //!
 //! An archive has the text of each file, and the scenario that the release made of it for its first seed,
-//! with includes, draws and defaults resolved.
+//! with includes, draws and defaults resolved. Since 0.7.0 it has only the files that differ from the release before.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -16,7 +16,8 @@ use tests::json::assert_keeps_values;
 
 use crate::data;
 
-const LATEST: &str = "scenario-files-0.6.0.json.gz";
+/// Each of these is unpacked over those before it.
+const ARCHIVES: [&str; 2] = ["scenario-files-0.6.0.json.gz", "scenario-files-0.7.0.json.gz"];
 /// A folder of scenarios to write the latest archive from.
 const FREEZE: &str = "TRIAL_FREEZE_SCENARIOS";
 
@@ -28,28 +29,39 @@ struct Frozen {
 
 #[test]
 fn every_scenario_file_of_0_2_means_the_same() {
-    assert_same_meaning("scenario-files.json.gz", 255);
+    assert_same_meaning(&["scenario-files.json.gz"], 255);
 }
 
 #[test]
 fn every_scenario_file_of_0_6_means_the_same() {
+    assert_same_meaning(&ARCHIVES[..1], 336);
+}
+
+#[test]
+fn every_scenario_file_of_0_7_means_the_same() {
     if let Some(folder) = std::env::var_os(FREEZE) {
         freeze(Path::new(&folder));
     }
-    assert_same_meaning(LATEST, 336);
+    assert_same_meaning(&ARCHIVES, 96);
 }
 
-fn assert_same_meaning(archive: &str, file_count: usize) {
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(archive);
+fn read(archive: &str) -> BTreeMap<String, Frozen> {
     let archive = GzDecoder::new(File::open(data(archive)).expect("a fixture"));
-    let frozen: BTreeMap<String, Frozen> = serde_json::from_reader(std::io::BufReader::new(archive)).expect("JSON");
+    serde_json::from_reader(std::io::BufReader::new(archive)).expect("JSON")
+}
+
+/// Checks the files of the last archive.
+fn assert_same_meaning(archives: &[&str], file_count: usize) {
+    let archive = archives.last().expect("an archive");
+    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(archive);
+    let frozen = read(archive);
     assert!(frozen.len() >= file_count, "only {} files", frozen.len());
 
     // Files include each other, so all are unpacked first.
     let path = |name: &str| folder.join(format!("{name}.toml"));
-    for (name, file) in &frozen {
-        fs::create_dir_all(path(name).parent().expect("a folder")).expect("a new folder");
-        fs::write(path(name), &file.text).expect("a new file");
+    for (name, file) in archives.iter().copied().flat_map(read) {
+        fs::create_dir_all(path(&name).parent().expect("a folder")).expect("a new folder");
+        fs::write(path(&name), &file.text).expect("a new file");
     }
     for (name, file) in &frozen {
         println!("{name}");
@@ -95,7 +107,10 @@ fn freeze(folder: &Path) {
         let (text, resolved) = (fs::read_to_string(&path).expect("text"), resolve(&path));
         frozen.insert(found.name, Frozen { text, resolved });
     }
-    let mut archive = GzEncoder::new(File::create(data(LATEST)).expect("a new file"), Compression::best());
+    let [earlier @ .., latest] = ARCHIVES;
+    let earlier: BTreeMap<String, Frozen> = earlier.into_iter().flat_map(read).collect();
+    frozen.retain(|name, file| earlier.get(name).is_none_or(|old| old.text != file.text));
+    let mut archive = GzEncoder::new(File::create(data(latest)).expect("a new file"), Compression::best());
     serde_json::to_writer(&mut archive, &frozen).expect("it is written");
     archive.finish().expect("it is written");
 }

@@ -16,3 +16,11 @@ mod v0_6 {
     mod reports;
     mod sim;
 }
+
+/// What 0.7.0 adds, and the literals of structs that users cannot build otherwise.
+#[rustfmt::skip]
+mod v0_7 {
+    mod broker_core;
+    mod reports;
+    mod sim;
+}

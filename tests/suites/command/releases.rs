@@ -1,0 +1,367 @@
+//! The flags, keys, names, JSON fields and files of the releases since 0.6.0 (see `../released/README.md`).
+//!
+//! An archive holds a release's [`names`] and what it wrote for the commands below, less what earlier archives cover.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::env;
+use std::fs::{self, File};
+use std::io::{BufReader, Write};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use flate2::Compression;
+use flate2::read::GzDecoder;
+use flate2::write::GzEncoder;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use tests::json::{assert_keeps_values, lost_fields};
+use tests::report::Report;
+
+use crate::Test;
+use crate::place::{Place, Said};
+
+pub const TESTS: &[(&str, Test)] = tests![
+    released_flags_keys_and_names_remain,
+    released_commands_write_the_same_files_and_fields,
+    released_0_6_files_open_whole,
+    released_recording_in_virtual_time_keeps_its_verdict,
+];
+
+/// These need virtual time.
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+pub const SERVICE_TESTS: &[(&str, Test)] = tests![
+    released_fields_of_a_service_trial_remain,
+    released_hunt_with_derived_faults_resumes,
+];
+
+const VERSIONS: [&str; 2] = ["0.6.0", "0.7.0"];
+/// The binary of the release, to write the latest archive with.
+const FREEZE: &str = "TRIAL_FREEZE_COMMAND";
+
+/// Stands for the folder in which the release ran.
+const PLACE: &str = "$PLACE";
+
+const DUPLICATES: &str = r#"
+duration = "4s"
+quirks = ["dedupe-window-missing"]
+cluster = { brokers = 1, controllers = 1 }
+topics = [{ name = "orders", partitions = 1 }]
+producers = [{ name = "app", topic = "orders", rate = 5, config = { "request.timeout.ms" = 500 } }]
+faults = [{ at = "2s", for = "1s", drop = { from = "broker 1", to = "client app/1", api = "Produce", response = true } }]
+"#;
+
+/// A verb, which also names the output folder, its arguments, and the exit code.
+const COMMANDS: [(&str, &str, i32); 6] = [
+    ("run", "scenarios/duplicates.toml --seed 0 --shard 1/1", 1),
+    ("shrink", "scenarios/duplicates.toml --seed 0", 1),
+    ("why", "scenarios/duplicates.toml --seed 0 --reruns 2", 1),
+    ("hunt", "scenarios/duplicates.toml --trials 1 --no-shrink", 1),
+    ("exec", "scenarios/empty.toml --seed 0 -- echo hello", 0),
+    ("replay", "exec/empty/0", 0),
+];
+
+/// `billing` is a link to this executable.
+const SERVICE: &str = r#"
+time = "virtual"
+duration = "2s"
+settle = "12s"
+cluster = { brokers = 1, config = { "offsets.topic.num.partitions" = 1, "offsets.topic.replication.factor" = 1 } }
+topics = [{ name = "orders", partitions = 1 }, { name = "invoices", partitions = 1 }]
+producers = [{ name = "shop", topic = "orders", rate = 5, value = '{"id": ${id}}' }]
+programs = [{ name = "billing", command = ["./billing", "--billing", "MODE"] }]
+pipelines = [{ input = "orders", outputs = ["invoices"], match = "json:id" }]
+"#;
+const SERVICE_TRIAL: &str = "virtual/drops/0";
+const SERVICE_HUNT: &str = "hunt commits-early.toml --exec --fail-fast --no-shrink --jobs 1 --out derived";
+
+/// By path. Only JSON and TOML files have their text.
+type Files = BTreeMap<String, Option<String>>;
+
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+struct Release {
+    names: BTreeSet<String>,
+    files: Files,
+    service_files: Files,
+    /// The `traffic.bin` of [`SERVICE_TRIAL`].
+    recording: Vec<u8>,
+    /// The `hunt.json` of [`SERVICE_HUNT`].
+    hunt: String,
+}
+
+fn archive(version: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("suites/released/data/command-{version}.json.gz"))
+}
+
+fn release(version: &str) -> Release {
+    serde_json::from_reader(BufReader::new(GzDecoder::new(File::open(archive(version)).unwrap()))).unwrap()
+}
+
+fn freeze(binary: &Path, place: &Place) {
+    let mut latest = Release {
+        names: names(binary, place),
+        files: files(binary, place),
+        service_files: service_files(binary, place),
+        recording: fs::read(place.0.join(SERVICE_TRIAL).join("traffic.bin")).unwrap(),
+        hunt: String::new(),
+    };
+    trial(binary, place, &format!("{SERVICE_HUNT} --trials 20")).ended(1);
+    latest.hunt = fs::read_to_string(place.0.join("derived/hunt.json")).unwrap();
+    let [earlier @ .., version] = VERSIONS;
+    for earlier in earlier.map(release) {
+        latest.names = &latest.names - &earlier.names;
+        latest
+            .files
+            .retain(|path, text| match (earlier.files.get(path), fields(path, text)) {
+                (Some(old), Some(new)) => fields(path, old).is_none_or(|old| !lost_fields(&new, &old).is_empty()),
+                (old, _) => old.is_none(),
+            });
+    }
+    let mut archive = GzEncoder::new(File::create(archive(version)).unwrap(), Compression::best());
+    let text = serde_json::to_string(&latest)
+        .unwrap()
+        .replace(place.0.to_str().unwrap(), PLACE);
+    archive.write_all(text.as_bytes()).unwrap();
+    archive.finish().unwrap();
+}
+
+fn trial(binary: &Path, place: &Place, arguments: &str) -> Said {
+    let mut command = Command::new(binary);
+    command.args(arguments.split_whitespace()).current_dir(&place.0);
+    Said::by(command.env("TRIAL_STAND_IN", "real").env_remove("TRIAL_SEED"))
+}
+
+/// Every flag of every verb, every key and fixed value of a scenario file, and everything that `trial list` names.
+fn names(binary: &Path, place: &Place) -> BTreeSet<String> {
+    let output = |arguments: &str| trial(binary, place, arguments).ended(0).out;
+    let mut names = BTreeSet::new();
+    for line in output("completions fish").lines() {
+        let flag = line
+            .split_once("using_subcommand ")
+            .and_then(|(_, rest)| rest.split_once(" -d '"));
+        if let Some((flag, help)) = flag {
+            let value = if help.contains("' -r") { " VALUE" } else { "" };
+            names.insert(format!("flag {}{value}", flag.replace('"', "")));
+        }
+    }
+    collect_keys("key ", &parse(&output("schema")), &mut names);
+    let mut heading = "";
+    for line in output("list --shipped").lines() {
+        match line.strip_prefix("  ").and_then(|row| row.split(' ').next()) {
+            Some(name) => _ = names.insert(format!("{heading} {name}")),
+            None => heading = line,
+        }
+    }
+    names
+}
+
+fn collect_keys(path: &str, schema: &Value, names: &mut BTreeSet<String>) {
+    for branch in schema.as_array().into_iter().flatten() {
+        collect_keys(path, branch, names);
+    }
+    for (keyword, value) in schema.as_object().into_iter().flatten() {
+        match (keyword.as_str(), value) {
+            ("properties", Value::Object(keys)) => {
+                for (key, schema) in keys
+                    .iter()
+                    .filter(|(key, schema)| *key != "choose" && schema.is_object())
+                {
+                    names.insert(format!("{path}/{key}"));
+                    collect_keys(&format!("{path}/{key}"), schema, names);
+                }
+            }
+            ("enum", Value::Array(values)) => names.extend(values.iter().map(|value| format!("{path} = {value}"))),
+            ("if" | "not", _) => {}
+            _ => collect_keys(path, value, names),
+        }
+    }
+}
+
+/// Runs the commands. The first JSON line that each prints is among the files, as `VERB.json`.
+fn files(binary: &Path, place: &Place) -> Files {
+    place.write("scenarios/duplicates.toml", DUPLICATES);
+    place.write("scenarios/empty.toml", "");
+    for (verb, arguments, exit) in COMMANDS {
+        let said = trial(binary, place, &format!("{verb} --out {verb} --json {arguments}")).ended(exit);
+        let line = said.out.lines().find(|line| line.starts_with('{')).expect(verb);
+        place.write(&format!("{verb}.json"), line);
+    }
+    read_files(place)
+}
+
+fn write_service(place: &Place) {
+    std::os::unix::fs::symlink(env::current_exe().unwrap(), place.0.join("billing")).unwrap();
+    for mode in ["drops", "commits-early"] {
+        place.write(&format!("{mode}.toml"), &SERVICE.replace("MODE", mode));
+    }
+}
+
+fn service_files(binary: &Path, place: &Place) -> Files {
+    write_service(place);
+    let said = trial(
+        binary,
+        place,
+        "exec drops.toml --seed 0 --no-plots --json --out virtual",
+    )
+    .ended(1);
+    place.write("virtual/line.json", &said.json()[0].to_string());
+    let mut files = read_files(place);
+    files.retain(|path, _| path.starts_with("virtual/"));
+    files
+}
+
+fn read_files(place: &Place) -> Files {
+    let with_text = |path: String| {
+        let is_text = path.ends_with(".json") || path.ends_with(".toml");
+        let text = is_text.then(|| fs::read_to_string(place.0.join(&path)).unwrap());
+        (path, text)
+    };
+    place.files().into_iter().map(with_text).collect()
+}
+
+fn parse(text: &str) -> Value {
+    serde_json::from_str(text).unwrap()
+}
+
+fn released_flags_keys_and_names_remain(place: &Place) {
+    if let Some(binary) = env::var_os(FREEZE) {
+        freeze(binary.as_ref(), place);
+    }
+    let released: BTreeSet<String> = VERSIONS
+        .into_iter()
+        .flat_map(|version| release(version).names)
+        .collect();
+    for name in [
+        "flag exec -l bind VALUE",
+        "flag exec -l virtual-time",
+        "key /pipelines/guarantee",
+        "checks missing-output",
+    ] {
+        assert!(released.contains(name), "the archive lacks {name}");
+    }
+    let lost = &released - &names(&env::current_exe().unwrap(), place);
+    assert!(lost.is_empty(), "{lost:#?}");
+}
+
+fn released_commands_write_the_same_files_and_fields(place: &Place) {
+    let current = files(&env::current_exe().unwrap(), place);
+    for version in VERSIONS {
+        assert_keeps_files(&release(version).files, &current);
+    }
+}
+
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+fn released_fields_of_a_service_trial_remain(place: &Place) {
+    let current = service_files(&env::current_exe().unwrap(), place);
+    for version in VERSIONS {
+        assert_keeps_files(&release(version).service_files, &current);
+    }
+}
+
+fn assert_keeps_files(released: &Files, current: &Files) {
+    for (path, released) in released {
+        let text = current.get(path).unwrap_or_else(|| panic!("{path} is not written"));
+        if let (Some(old), Some(new)) = (fields(path, released), fields(path, text)) {
+            assert_eq!(lost_fields(&old, &new), [""; 0], "{path}");
+        }
+    }
+}
+
+/// The part of a JSON file whose shape must stay.
+fn fields(path: &str, text: &Option<String>) -> Option<Value> {
+    let mut value = parse(text.as_ref().filter(|_| path.ends_with(".json"))?);
+    // The arrays of a timeline are sparse, so only its keys are independent of the trial.
+    if path.ends_with("timeline.json") {
+        empty_arrays(&mut value);
+    }
+    Some(value)
+}
+
+fn empty_arrays(value: &mut Value) {
+    match value {
+        Value::Array(items) => items.clear(),
+        Value::Object(fields) => fields.values_mut().for_each(empty_arrays),
+        _ => {}
+    }
+}
+
+fn unpack(place: &Place, files: &Files) {
+    for (path, text) in files {
+        if let Some(text) = text {
+            place.write(path, &text.replace(PLACE, place.0.to_str().unwrap()));
+        }
+    }
+}
+
+fn stored(place: &Place, path: &str) -> Value {
+    parse(&fs::read_to_string(place.0.join(path)).unwrap())
+}
+
+/// The record of a trial loads, and its report has the stored `parts`.
+fn assert_opens_whole(place: &Place, folder: &str, parts: &[&str]) {
+    let path = format!("{folder}/record.json");
+    let record = reports::record::load(&place.0.join(&path)).unwrap();
+    assert_keeps_values(&stored(place, &path), &parse(&reports::record::to_json(&record)));
+    place.real(&format!("report {folder}")).ended(0);
+    let report = Report::read(&place.0.join(folder));
+    for part in parts {
+        assert_keeps_values(&stored(place, &format!("{folder}/{part}.json")), &report.0[part]);
+    }
+}
+
+fn released_0_6_files_open_whole(place: &Place) {
+    unpack(place, &release("0.6.0").files);
+    for (folder, parts) in [
+        ("run/duplicates/0", &["timeline"][..]),
+        ("shrink/duplicates/0", &["timeline", "diagnosis"]),
+        ("why/duplicates/0", &["timeline", "diagnosis"]),
+        ("exec/empty/0", &["timeline"]),
+    ] {
+        assert_opens_whole(place, folder, parts);
+    }
+    place.real("merge run --out merged").ended(1);
+    let row = |folder: &str| stored(place, &format!("{folder}/summary.json"))["scenarios"][0]["row"].take();
+    assert_eq!(row("run")["verdict"], "violation");
+    assert_keeps_values(&row("run"), &row("merged"));
+}
+
+fn released_recording_in_virtual_time_keeps_its_verdict(place: &Place) {
+    let release = release("0.7.0");
+    unpack(place, &release.service_files);
+    fs::write(place.0.join(SERVICE_TRIAL).join("traffic.bin"), release.recording).unwrap();
+    assert_opens_whole(place, SERVICE_TRIAL, &["timeline"]);
+    let said = place.real(&format!("replay {SERVICE_TRIAL} --json"));
+    let line = &said.json()[0];
+    assert_eq!(line["verdict"], "violation");
+    assert_eq!(line["digest"], stored(place, "virtual/line.json")["digest"]);
+    // A build that simulates differently shows the stored verdict, and says so with its exit code.
+    said.ended(if line["repeated"] == false { 3 } else { 1 });
+}
+
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+fn released_hunt_with_derived_faults_resumes(place: &Place) {
+    write_service(place);
+    unpack(
+        place,
+        &[("derived/hunt.json".to_owned(), Some(release("0.7.0").hunt))].into(),
+    );
+    let load = || sim::hunt::Corpus::load(&place.0.join("derived")).unwrap();
+    let before = load();
+    let finding = before.scenarios["commits-early"].findings.values().next().unwrap();
+    assert!(finding.scenario.contains("[[faults]]"), "{}", finding.scenario);
+
+    place
+        .real(&format!("{SERVICE_HUNT} --trials 1"))
+        .ended(1)
+        .prints("missing-output");
+    let after = load();
+    let hunted = &after.scenarios["commits-early"];
+    let earlier = hunted.earlier.iter().map(|earlier| &earlier.finding);
+    assert!(
+        hunted
+            .findings
+            .values()
+            .chain(earlier)
+            .any(|kept| kept.seed == finding.seed)
+    );
+}
