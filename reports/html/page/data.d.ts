@@ -72,7 +72,17 @@ interface Finding {
   /** An index into `Timeline.logs`. */
   log: number | null;
   /** The events that show it, oldest first. */
-  witness: { time: number | null; step: number | null; text: string; event: EventIndex | null }[];
+  witness: { time: number | null; step: number | null; text: string; event: EventIndex | null; figure?: Figure }[];
+}
+
+/** How a line of a witness is drawn in a sequence diagram. Only findings about real programs have one. */
+interface Figure {
+  kind: "request" | "response" | "failure" | "output" | "fault" | "note";
+  /** Where its mark is, or where its arrow starts. */
+  node: NodeIndex | null;
+  /** Where its arrow ends. */
+  to: NodeIndex | null;
+  label: string | null;
 }
 
 interface Command {

@@ -53,7 +53,7 @@ function describeFinding(finding) {
   return [
     html("h1", {}, findingTitle(finding)),
     note(badge(finding.ruling), " ", html("code", { title: finding.meaning }, finding.check), ` · ${finding.count}`, finding.because && ` · ${finding.because}`),
-    witnessList(finding),
+    ...(finding.witness.some((line) => line.figure) ? [html("p", { class: "evidence" }, finding.evidence), sequenceDiagram(finding)] : [witnessList(finding)]),
   ];
 }
 

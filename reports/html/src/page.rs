@@ -19,6 +19,7 @@ const SCRIPTS: &str = files![
     "model.js",
     "state.js",
     "plot.js",
+    "sequence.js",
     "verdict.js",
     "scenario.js",
     "lanes.js",

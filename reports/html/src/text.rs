@@ -42,5 +42,6 @@ pub fn witness_line(line: &str) -> WitnessLine {
         step,
         text: text.to_owned(),
         event: None,
+        figure: None,
     }
 }

@@ -180,6 +180,40 @@ pub struct WitnessLine {
     pub text: String,
     /// The event of the timeline that corresponds to it.
     pub event: Option<usize>,
+    /// How it is drawn, if the witness is a sequence diagram.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub figure: Option<Figure>,
+}
+
+/// An arrow or a mark in a sequence diagram.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+pub struct Figure {
+    /// What it stands for.
+    pub kind: FigureKind,
+    /// Where the mark is, or where the arrow starts.
+    pub node: Option<usize>,
+    /// Where the arrow ends.
+    pub to: Option<usize>,
+    /// The words on the arrow.
+    pub label: Option<String>,
+}
+
+/// What a [`Figure`] stands for.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum FigureKind {
+    /// A program sent a request.
+    Request,
+    /// Records or a late response reached a program.
+    Response,
+    /// A call ended with an error, or without a response.
+    Failure,
+    /// A program printed a line.
+    Output,
+    /// A fault began or ended, or a process did.
+    Fault,
+    /// Anything else.
+    Note,
 }
 
 /// A time in which a node was not running.
@@ -380,7 +414,8 @@ pub enum Purpose {
 }
 
 impl Timeline {
-    /// Checks that the columns of events have one length, and that every index in them and in messages and outages exists.
+    /// Checks that the columns of events have one length, and that every index in them, in messages, in figures and in
+    /// outages exists.
     pub(crate) fn validate(&self) -> Result<(), String> {
         let (events, messages) = (&self.events, &self.messages);
         let column = |name: &str, length: usize, expected: usize| match length == expected {
@@ -412,6 +447,13 @@ impl Timeline {
             column(name, values.len(), messages.sent.len())?;
             indices(name, values.iter().max(), bound)?;
         }
+        let lines = self.findings.iter().flat_map(|site| &site.witness);
+        let figures = lines.filter_map(|line| line.figure.as_ref());
+        indices(
+            "findings.witness.figure",
+            figures.flat_map(|figure| figure.node.iter().chain(&figure.to)).max(),
+            nodes,
+        )?;
         indices("outages", self.outages.iter().map(|outage| &outage.node).max(), nodes)
     }
 }
