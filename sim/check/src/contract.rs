@@ -8,6 +8,7 @@ use broker_core::types::NodeId;
 use sim_schemas::Registry;
 
 use crate::scenario::{ConsumerGroup, Pipeline, ProducerGroup, Scenario, Time, WorkerGroup};
+use crate::verdict::Check;
 
 /// All that the checks know before a trial starts. Planned faults are not part of it: only their effects count.
 #[derive(Clone, Default, Debug)]
@@ -47,6 +48,8 @@ pub struct Contract {
     pub(crate) shows_exchanges: bool,
     /// What programs promise to do with their inputs.
     pub pipelines: Vec<Pipeline>,
+    /// The checks whose allowed findings fail the trial. No rule reads this: it only selects findings to explain.
+    pub(crate) forbidden: Vec<Check>,
     /// The schemas that are registered at the start.
     pub registry: Registry,
     /// What wall clocks show at time 0, in epoch milliseconds, unless it is the default.
@@ -111,6 +114,11 @@ impl Contract {
             },
             is_from_wire,
             pipelines: scenario.pipelines.clone(),
+            forbidden: scenario
+                .forbid
+                .iter()
+                .filter_map(|name| Check::from_name(name))
+                .collect(),
             registry: scenario.registry.clone(),
             real_clients: Vec::new(),
             restarting: Vec::new(),

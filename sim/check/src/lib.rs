@@ -17,6 +17,7 @@ macro_rules! scene {
             node: $node,
             nodes: &$checks.nodes,
             findings: &mut $checks.findings,
+            drafts: &mut $checks.drafts,
         }
     };
 }
@@ -37,6 +38,7 @@ mod replication;
 mod route;
 mod rule;
 mod rules;
+mod sequence;
 mod settings;
 #[cfg(test)]
 mod tests;
@@ -56,14 +58,14 @@ use reports::record::{GroupTotals, Totals};
 use sim_history::{clocks, history, mark, units, words};
 use sim_scenario::scenario;
 
-use crate::history::{At, Entry, Environment, Link, Neglect, Observer, Traffic};
+use crate::history::{At, Entry, Environment, Link, Neglect, Observer, Printed, Traffic};
 use crate::scenario::Scenario;
 use crate::verdict::Findings;
 use deadline::{Deadline, Excuses, Who, slack};
 use liveness::settling::Settling;
 use model::Model;
 use model::nodes::Nodes;
-use model::witness::Noted;
+use model::witness::{Draft, Noted};
 use rules::Rules;
 
 pub use contract::{Contract, TopicContract};
@@ -72,6 +74,8 @@ pub use model::external::Derived;
 pub use model::external::ids::id_of;
 pub use rule::Tier;
 pub use rules::{RULES, RuleInfo};
+#[doc(hidden)]
+pub use sequence::{Sequence, Step, StepKind};
 
 /// All checks of one trial.
 ///
@@ -82,6 +86,8 @@ pub struct Checks {
     nodes: Nodes,
     rules: Rules,
     findings: Findings,
+    drafts: Vec<Draft>,
+    output: Vec<Printed>,
     now: At,
     over_budget: Option<String>,
 }
@@ -116,6 +122,9 @@ pub struct Judged {
     pub unchecked: Vec<String>,
     /// Why what was checked does not amount to a pass.
     pub undecided: Option<String>,
+    /// The witnesses of findings about real programs, as values.
+    #[doc(hidden)]
+    pub sequences: Vec<Sequence>,
 }
 
 impl Checks {
@@ -140,6 +149,8 @@ impl Checks {
             nodes,
             rules,
             findings: Findings::default(),
+            drafts: Vec::new(),
+            output: Vec::new(),
             now: At::default(),
             over_budget: None,
         }
@@ -200,6 +211,7 @@ impl Checks {
         let outputs = self.rules.outputs.take().unwrap_or_default();
         let programs = self.rules.programs.take().unwrap_or_default();
         Judged {
+            sequences: sequence::explain(&self.model, &self.drafts, &self.output, &mut self.findings),
             unchecked: [outputs.unchecked, programs.unchecked].concat(),
             undecided: programs.undecided.or(outputs.undecided),
             groups: self.model.groups.totals(),

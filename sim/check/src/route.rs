@@ -47,6 +47,7 @@ impl Checks {
         self.apply_fact(at, node, event);
         if self.model.contract.is_from_wire {
             self.model.external.claims.apply(&scene!(self, at, node), event);
+            self.model.external.handling.apply(at, node, event);
         } else {
             self.route_client_fact(at, node, event);
         }
@@ -160,7 +161,10 @@ impl Checks {
                 rules.process_ended(scene, model, &model.groups.list()[group], ended);
                 model.process_ended(scene, group, ended);
             }
-            What::Exchange(exchange) => model.external.dependencies.observe(exchange),
+            What::Exchange(exchange) => {
+                model.external.dependencies.observe(exchange);
+                model.external.handling.calls.exchanged(at, node, exchange);
+            }
             What::Transformed(step) => model.transactions.outputs.push((at, step.clone())),
             _ => self.route_other_entry(entry),
         }

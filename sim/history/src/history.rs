@@ -537,6 +537,18 @@ pub enum Environment {
     Stopping,
 }
 
+/// A line of a real program's standard output or standard error. It is not part of the history.
+#[doc(hidden)]
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Printed {
+    /// When it was read.
+    pub time: SimTime,
+    /// The instance: `billing/1`.
+    pub program: String,
+    /// Without its line break.
+    pub text: String,
+}
+
 /// What the source or the sink of a pipeline printed.
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
 pub struct Listing {

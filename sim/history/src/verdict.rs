@@ -44,7 +44,7 @@ pub struct Finding {
     pub evidence: String,
     /// When it happened, even if it was judged only at the end of the trial.
     pub at: At,
-    /// At most eight events that show it, oldest first.
+    /// The events that show it, oldest first: at most eight, unless it is about real programs.
     pub witness: Vec<String>,
 }
 

@@ -193,10 +193,17 @@ pub(crate) fn run_real(
     plan.extend(injected);
     let observation = observers.observation.take().map(Box::new);
     let mut observers = observers.finish();
-    let output = gateway.take_output();
+    let output = Vec::from_iter(gateway.take_output().into_iter().filter_map(|line| {
+        Some(crate::history::Printed {
+            time: SimTime::after(crate::units::duration(&line.time).ok()?),
+            text: line.text.strip_prefix("prints: ")?.to_owned(),
+            program: line.node,
+        })
+    }));
     if let Some(timeline) = &mut observers.timeline {
-        timeline.add_logged(output);
+        timeline.add_printed(&output);
     }
+    observers.checks.set_output(output);
     let ran = (report, observers);
     Outcome {
         observation,
@@ -301,7 +308,9 @@ fn conclude(
     };
     if let Some(series) = series.filter(|_| wanted.record) {
         let record = record::record_of(scenario, &outcome, judged.totals, &report, series);
-        outcome.timeline = observers.timeline.map(|recorder| Box::new(recorder.finish(&record)));
+        outcome.timeline = observers
+            .timeline
+            .map(|recorder| Box::new(recorder.finish(&record, &judged.sequences)));
         outcome.record = Some(record);
     }
     outcome

@@ -81,9 +81,19 @@ fn findings(outcome: &Outcome) -> Vec<String> {
     lines
 }
 
-/// The evidence of a failed trial in a sentence, and the other checks that it violated.
+/// The evidence of a failed trial in a sentence, what its real programs did, and the other checks that it violated.
 pub fn evidence(outcome: &Outcome) -> String {
     let mut lines = vec![outcome.judgement.evidence.clone()];
+    if outcome.observation.is_some() {
+        let mut first = outcome.first_findings().into_iter();
+        let deciding = first.find(|(finding, _)| Some(finding.check) == headline(outcome));
+        lines.extend(
+            deciding
+                .iter()
+                .flat_map(|(finding, _)| &finding.witness)
+                .map(|event| format!("  {event}")),
+        );
+    }
     lines.extend(other_violations(outcome));
     one_per_line(&lines)
 }

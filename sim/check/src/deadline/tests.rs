@@ -87,6 +87,7 @@ fn ask_congested<T>(
         node: BROKER,
         nodes: &nodes,
         findings: &mut Findings::default(),
+        drafts: &mut Vec::new(),
     })
 }
 
@@ -143,6 +144,7 @@ fn a_new_leader_after_a_move_restarts_the_budget_of_the_cluster_once() {
                 node: BROKER,
                 nodes: &nodes,
                 findings: &mut Findings::default(),
+                drafts: &mut Vec::new(),
             };
             scene.is_overdue(Deadline::new(who, excuses, at(8).time, Duration::from_secs(6)))
         };

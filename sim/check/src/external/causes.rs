@@ -6,29 +6,30 @@ use broker_core::protocol::{ApiKey, CoordinatorType, ErrorCode, Request, Respons
 use broker_core::types::{NodeId, Offset};
 
 use crate::history::{At, Uid};
+use crate::model::external::{Call, Operation, first_error};
 use crate::model::names::error_text;
-use crate::model::witness::Line;
+use crate::model::witness::{Line, Subject};
 use crate::model::{Model, Partition, Scene};
+use crate::sequence::wording::Wording;
 use crate::verdict::Unit;
 
 #[derive(Default)]
 pub(super) struct Causes {
-    /// When each client last got each error, and how often it has.
-    errors: BTreeMap<(NodeId, ApiKey, ErrorCode), (At, u64)>,
+    /// The error in the last response of each API that a client got: when, and how often in a row.
+    errors: BTreeMap<(NodeId, ApiKey), (At, ErrorCode, u64)>,
     /// What each client was last told about the coordinator of a group or a transactional id.
     coordinators: BTreeMap<(NodeId, String), (At, NodeId)>,
 }
 
 impl Causes {
     pub fn answered(&mut self, scene: &Scene<'_>, request: Option<&Request>, response: &Response) {
-        // Every first JoinGroup gets MEMBER_ID_REQUIRED.
-        for error in response
-            .errors()
-            .into_iter()
-            .filter(|error| *error != ErrorCode::MemberIdRequired)
-        {
-            let (last, count) = self.errors.entry((scene.node, response.api_key(), error)).or_default();
-            (*last, *count) = (scene.at, *count + 1);
+        let key = (scene.node, response.api_key());
+        let previous = self.errors.remove(&key);
+        if let Some(error) = first_error(response) {
+            let earlier = previous
+                .filter(|previous| previous.1 == error)
+                .map_or(0, |previous| previous.2);
+            self.errors.insert(key, (scene.at, error, earlier + 1));
         }
         if let (Some(Request::FindCoordinator(asked)), Response::FindCoordinator(body)) = (request, response)
             && let Some((broker, _)) = &body.coordinator
@@ -41,7 +42,8 @@ impl Causes {
         }
     }
 
-    /// What may hold some clients up, the likeliest first: a coordinator that is gone, and their errors since `since`.
+    /// What is still wrong for some clients, the weightiest first: a coordinator that is gone, and errors since `since`
+    /// that no success has followed.
     pub fn of_stall(&self, scene: &Scene<'_>, is_meant: impl Fn(NodeId) -> bool, since: At) -> Vec<Line> {
         let nodes = scene.nodes;
         let gone = self
@@ -58,15 +60,78 @@ impl Causes {
         let errors = self
             .errors
             .iter()
-            .filter(|((node, ..), (last, _))| is_meant(*node) && *last >= since);
-        let errors = errors.map(|(&(node, api, error), &(at, count))| {
+            .filter(|((node, ..), (last, ..))| is_meant(*node) && *last >= since.max(nodes.started_at(*node)));
+        let errors = errors.map(|(&(node, api), &(at, error, count))| {
             let (name, error, times) = (nodes.named(node), error_text(error), Unit::Times.show(count));
-            let text = format!("{api:?} requests of {name} failed {times} with {error}");
+            let text = format!("{api:?} requests of {name} failed {times} with {error}, and none has succeeded since");
             Line { at, text }
         });
         let mut errors: Vec<Line> = errors.collect();
         errors.sort_unstable();
         gone.chain(errors.into_iter().rev().take(3)).collect()
+    }
+}
+
+/// The last request that the applications of some clients made before `until`. A client commits by itself, so a commit
+/// counts only if there is no other.
+pub(super) fn last_request(
+    scene: &Scene<'_>,
+    model: &Model,
+    is_meant: impl Fn(NodeId) -> bool,
+    until: At,
+) -> Option<String> {
+    let calls = model.external.handling.calls.all().iter().rev();
+    let mut calls =
+        calls.filter(|call| is_meant(call.client) && (scene.nodes.started_at(call.client)..until).contains(&call.sent));
+    let is_commit = |call: &&Call| call.operation == Operation::Kafka(ApiKey::OffsetCommit);
+    let call = calls
+        .clone()
+        .find(|call| call.is_of_producer() || call.is_to_dependency());
+    let call = call.or_else(|| calls.find(is_commit))?;
+    let name = scene.nodes.named(call.client);
+    let subject = if call.is_of_producer() {
+        format!("the last request of {name}'s producer")
+    } else if call.is_to_dependency() {
+        format!("{name}'s last call to another program")
+    } else {
+        format!("{name}'s last commit")
+    };
+    let awaited = match call.operation {
+        _ if call.has_failed() => "",
+        Operation::Kafka(ApiKey::AddOffsetsToTxn) => ", and no TxnOffsetCommit followed",
+        Operation::Kafka(ApiKey::TxnOffsetCommit) => ", and no EndTxn followed",
+        _ => "",
+    };
+    Some(format!("{subject} was {}{awaited}", Wording(model).call(call)))
+}
+
+/// The subject of a finding that the scene's process has failed, perhaps at the record `suspect`.
+pub(super) fn subject_of_failure(scene: &Scene<'_>, model: &Model, suspect: Option<Uid>, failure: &str) -> Subject {
+    let location = suspect.and_then(|uid| {
+        let claims = model.external.claims.all().filter(|claim| claim.node == scene.node);
+        claims
+            .filter_map(|claim| Some((model.find(claim.partition)?, claim.committed(model).unwrap_or_default())))
+            .find_map(|(partition, committed)| {
+                let mut offsets = (committed.0..partition.ledger.end().0).map(Offset);
+                let offset = offsets.find(|offset| {
+                    partition
+                        .ledger
+                        .at(*offset)
+                        .is_some_and(|record| record.uid == Some(uid))
+                })?;
+                Some((partition.id, offset))
+            })
+    });
+    let first_delivery = location.and_then(|(partition, offset)| {
+        let mut deliveries = model.external.handling.deliveries_of(partition, offset);
+        deliveries.find(|delivery| delivery.node == scene.node)
+    });
+    let since = first_delivery.map_or(scene.nodes.started_at(scene.node), |delivery| delivery.at);
+    Subject {
+        nodes: vec![scene.node],
+        records: location.into_iter().collect(),
+        last_lines: failure.lines().skip(1).map(str::to_owned).collect(),
+        ..Subject::during(since..scene.at)
     }
 }
 

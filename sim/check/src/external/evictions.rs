@@ -13,7 +13,7 @@ use broker_core::trace::{MemberRemoved, RemovalCause};
 use broker_core::types::{GroupEpoch, GroupId, MemberId, NodeId};
 
 use crate::deadline::slack;
-use crate::model::witness::Line;
+use crate::model::witness::{Line, Subject};
 use crate::model::{Evidence, Model, Scene};
 use crate::units::show_duration;
 
@@ -59,7 +59,7 @@ impl Evictions {
         consumer.session_timeout = session_timeout;
         consumer.rebalance_timeout = rebalance_timeout;
         consumer.evictions.push(consumer.pending.take()?);
-        (consumer.evictions.len() == EVICTIONS).then(|| evidence(&consumer.evictions, ""))
+        (consumer.evictions.len() == EVICTIONS).then(|| evidence(scene.node, &consumer.evictions, ""))
     }
 
     fn leaves(&mut self, scene: &Scene<'_>, model: &Model, group: &GroupId, id: &MemberId) {
@@ -125,7 +125,7 @@ impl Evictions {
     /// An instance that was evicted twice, and has committed nothing of a partition since the first time. With long
     /// batches, `settle` leaves no time for a third.
     pub fn unresolved(&self, model: &Model) -> Option<Evidence> {
-        self.0.iter().find_map(|((_, group), consumer)| {
+        self.0.iter().find_map(|((node, group), consumer)| {
             let evictions = Vec::from_iter(consumer.evictions.iter().chain(&consumer.pending).cloned());
             if evictions.len() < EVICTIONS - 1 || consumer.evictions.len() >= EVICTIONS {
                 return None;
@@ -139,7 +139,7 @@ impl Evictions {
                         == 0
             });
             let lag = stuck.find_map(|claim| claim.lag(model))?;
-            Some(evidence(&evictions, &format!(", and {lag}")))
+            Some(evidence(*node, &evictions, &format!(", and {lag}")))
         })
     }
 }
@@ -154,9 +154,13 @@ impl Consumer {
     }
 }
 
-fn evidence(evictions: &[Line], consequence: &str) -> Evidence {
+fn evidence(node: NodeId, evictions: &[Line], consequence: &str) -> Evidence {
     let count = evictions.len();
     let last = &evictions[count - 1].text;
     let text = format!("{last}; it lost its partitions {count} times while no fault was active{consequence}");
-    Evidence::from(text).and(evictions.iter().cloned())
+    let subject = Subject {
+        nodes: vec![node],
+        ..Subject::during(evictions[0].at..evictions[count - 1].at)
+    };
+    Evidence::from(text).and(evictions.iter().cloned()).about(subject)
 }

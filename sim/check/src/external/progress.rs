@@ -15,7 +15,7 @@ use super::stalls::{self, Stalls, last_progress};
 use crate::Finish;
 use crate::history::{At, Entry, Environment, What};
 use crate::model::external::Claim;
-use crate::model::witness::Line;
+use crate::model::witness::{Line, Subject};
 use crate::model::{Evidence, Model, Notes, Scene};
 use crate::rule::{Rule, Tier};
 use crate::units::show_seconds;
@@ -145,11 +145,25 @@ impl Programs {
                 .get(&(claim.group.clone(), claim.partition));
             commit.map_or(claim.since, |(_, at)| *at)
         };
-        let since = claims.map(last_commit).min().unwrap_or_default();
+        let oldest = claims.min_by_key(|claim| last_commit(claim));
+        let since = oldest
+            .map(last_commit)
+            .or_else(|| last_progress(model))
+            .unwrap_or_default();
+        let until = model.external.handling.stopping.unwrap_or(scene.at);
         let failure = self.last_failure.clone().filter(|failure| failure.at >= since);
         let causes = Vec::from_iter(failure.into_iter().chain(self.causes.of_stall(scene, is_meant, since)));
-        let cause = causes.first().map(|cause| format!("; {}", cause.text));
-        Evidence::from(task.text.clone() + &cause.unwrap_or_default()).and(causes)
+        let mut clauses = vec![task.text.clone()];
+        clauses.extend(causes::last_request(scene, model, is_meant, until));
+        clauses.extend(causes.first().map(|cause| cause.text.clone()));
+        let record = oldest.map(|claim| (claim.partition, claim.committed(model).unwrap_or_default()));
+        let subject = Subject {
+            nodes: task.node.into_iter().collect(),
+            records: record.into_iter().collect(),
+            is_stall: true,
+            ..Subject::during(since.min(until)..until)
+        };
+        Evidence::from(clauses.join("; ")).and(causes).about(subject)
     }
 
     fn report_stall(&mut self, scene: &mut Scene<'_>, model: &Model, shape: &str, task: &Task) {
@@ -177,7 +191,8 @@ impl Programs {
             at,
             text: format!("{name} printed: {line}"),
         });
-        let evidence = Evidence::from(text).and(records).and(printed);
+        let subject = causes::subject_of_failure(scene, model, suspect, failure);
+        let evidence = Evidence::from(text).and(records).and(printed).about(subject);
         if !model.contract.restarting.contains(&scene.node) {
             return self.blame(scene, Check::CommandFailed, "a command failed", evidence);
         }

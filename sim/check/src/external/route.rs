@@ -3,7 +3,8 @@
 use broker_core::trace::Event;
 use broker_core::types::NodeId;
 
-use crate::history::{At, Link, Traffic};
+use crate::history::{At, Link, Printed, Traffic};
+use crate::model::external::Ending;
 use crate::{Checks, Derived};
 
 /// In such a trial, call these in place of `Observer::traffic` for the connections of clients, and before `Observer::fact`
@@ -28,7 +29,15 @@ impl Checks {
                 model.wire_answered(link, id, response);
             }
             Traffic::Returned(id, response) => model.wire_returned(scene, link, id, response),
-            Traffic::Closed | Traffic::Lost => model.wire_closed(scene, link),
+            Traffic::Closed | Traffic::Lost => {
+                let ending = if matches!(traffic, Traffic::Closed) {
+                    Ending::Abandoned
+                } else {
+                    Ending::Broken
+                };
+                model.external.handling.calls.closed(at, link, ending);
+                model.wire_closed(scene, link);
+            }
             Traffic::HungUp | Traffic::Abandoned => model.wire_abandoned(link),
         }
     }
@@ -36,6 +45,11 @@ impl Checks {
     /// Takes a fact of a server ahead of `Observer::fact`.
     pub fn server_fact(&mut self, at: At, node: NodeId, event: &Event) {
         self.model.wire_fact(&scene!(self, at, node), event);
+    }
+
+    /// Takes what the programs have printed, for the witnesses of findings. Call it before [`Checks::finish`].
+    pub fn set_output(&mut self, output: Vec<Printed>) {
+        self.output = output;
     }
 
     /// Ends the sends that are still open. Call it before [`Checks::finish`].

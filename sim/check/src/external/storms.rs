@@ -6,7 +6,7 @@ use broker_core::trace::Event;
 use broker_core::types::{GroupId, MemberId};
 
 use crate::history::{At, Entry, What};
-use crate::model::witness::Line;
+use crate::model::witness::{Line, Subject};
 use crate::model::{Evidence, Model, Notes, Scene};
 use crate::rule::{Rule, Tier};
 use crate::verdict::Check;
@@ -75,6 +75,10 @@ fn report(scene: &mut Scene<'_>, model: &Model, group: &GroupId, rounds: &[Line]
     let (since, last): (At, _) = (rounds[0].at, &rounds[ROUNDS - 1].text);
     let mut users = model.external.claims.users(group);
     if users.any(|node| model.contract.is_service(node) && !scene.is_program_excused(model, node, since.time)) {
+        let subject = Subject {
+            nodes: model.external.claims.users(group).collect(),
+            ..Subject::during(since..scene.at)
+        };
         scene.violation(
             Check::RebalanceStorm,
             "a group keeps rebalancing without a fault",
@@ -84,7 +88,7 @@ fn report(scene: &mut Scene<'_>, model: &Model, group: &GroupId, rounds: &[Line]
                     "group {group} lost a member and rebalanced {ROUNDS} times since {}; last, {last}",
                     since.time
                 );
-                Evidence::from(text).and(rounds.iter().cloned())
+                Evidence::from(text).and(rounds.iter().cloned()).about(subject)
             },
         );
     }

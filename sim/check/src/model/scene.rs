@@ -4,6 +4,7 @@ use core::time::Duration;
 
 use broker_core::types::NodeId;
 
+use super::witness::Draft;
 use super::{Evidence, Named, Nodes, Noted, Notes};
 use crate::history::{At, SimTime};
 use crate::verdict::{Check, Count, Finding, Findings, Ruling};
@@ -21,6 +22,8 @@ pub(crate) struct Scene<'a> {
     pub nodes: &'a Nodes,
     /// Where findings go.
     pub findings: &'a mut Findings,
+    /// Where the subjects of findings go.
+    pub drafts: &'a mut Vec<Draft>,
 }
 
 impl Named<'_> {
@@ -98,6 +101,7 @@ impl<'a> Scene<'a> {
             node: self.node,
             nodes: self.nodes,
             findings: self.findings,
+            drafts: self.drafts,
         }
     }
 
@@ -117,7 +121,8 @@ impl<'a> Scene<'a> {
         let clause = ruling.clause();
         self.findings
             .report(check, ruling.worded(), at, count, |check, ruling| {
-                let mut evidence = evidence().into();
+                let mut evidence: Evidence = evidence().into();
+                self.drafts.extend(evidence.take_draft(check, at));
                 Finding {
                     check,
                     ruling,

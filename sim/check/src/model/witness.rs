@@ -5,14 +5,15 @@
 //! ([`Evidence::because`]); the rest is chosen from the notes by what each check asks about ([`bears_on`]).
 
 use core::mem::{Discriminant, discriminant};
+use core::ops::Range;
 use std::collections::VecDeque;
 
 use broker_core::trace::{ReplicaRole, TruncationCause};
 use broker_core::types::{LeaderEpoch, NodeId, Offset, TopicPartition};
 
-use crate::history::At;
+use crate::history::{At, Uid};
 use crate::model::nodes::{DiskLoss, Nodes};
-use crate::verdict::Check;
+use crate::verdict::{Check, Finding};
 use crate::words;
 
 /// How many events a witness shows.
@@ -358,6 +359,51 @@ pub(crate) struct Evidence {
     partition: Option<TopicPartition>,
     /// Nothing else brought it about.
     is_complete: bool,
+    subject: Option<Box<Subject>>,
+}
+
+/// What a finding about real programs concerns. With one, its witness is a [sequence](crate::sequence).
+#[derive(Default, Debug)]
+pub(crate) struct Subject {
+    pub period: Range<At>,
+    /// The instances, or none for all programs.
+    pub nodes: Vec<NodeId>,
+    /// The inputs.
+    pub records: Vec<(TopicPartition, Offset)>,
+    /// How a program may name them in its output.
+    pub ids: Vec<String>,
+    pub outputs: Vec<Uid>,
+    /// What an instance printed before it failed. These take the place of other lines.
+    pub last_lines: Vec<String>,
+    /// An output is missing, so what happened just after the period matters too.
+    pub is_loss: bool,
+    /// Something did not happen, so what the instances did last matters.
+    pub is_stall: bool,
+}
+
+impl Subject {
+    /// All programs in a period.
+    pub fn during(period: Range<At>) -> Subject {
+        Subject {
+            period,
+            ..Subject::default()
+        }
+    }
+}
+
+/// The subject of a finding, and the events that its rule named.
+pub(crate) struct Draft {
+    check: Check,
+    at: At,
+    text: String,
+    pub subject: Subject,
+    pub causes: Vec<Line>,
+}
+
+impl Draft {
+    pub fn is_of(&self, finding: &Finding) -> bool {
+        self.check == finding.check && self.at == finding.at && self.text == finding.evidence
+    }
 }
 
 impl From<String> for Evidence {
@@ -381,6 +427,25 @@ impl Evidence {
     pub fn and(mut self, lines: impl IntoIterator<Item = Line>) -> Evidence {
         self.causes.extend(lines);
         self
+    }
+
+    /// Names what the finding concerns.
+    pub fn about(mut self, subject: Subject) -> Evidence {
+        self.subject = Some(Box::new(subject));
+        self
+    }
+
+    /// What the sequence of its finding is made from, if it has a subject.
+    pub fn take_draft(&mut self, check: Check, at: At) -> Option<Draft> {
+        let subject = *self.subject.take()?;
+        let causes = self.causes.iter().take(SHOWN).cloned().collect();
+        Some(Draft {
+            check,
+            at,
+            text: self.text.clone(),
+            subject,
+            causes,
+        })
     }
 
     /// When the last of its causes was.

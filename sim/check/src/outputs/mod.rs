@@ -14,7 +14,7 @@ use crate::Finish;
 use crate::durability::loss::ruling_of_lost;
 use crate::history::{At, Uid};
 use crate::model::transactions::Status;
-use crate::model::witness::Line;
+use crate::model::witness::{Line, Subject};
 use crate::model::{Evidence, Model, Notes, Scene};
 use crate::rule::{Rule, Tier};
 use crate::scenario::Guarantee;
@@ -59,6 +59,11 @@ trait Service: Sized {
 
     /// How it came about that an input has too few or too many outputs, in whole sentences.
     fn explain(&self, _input: &Self::Input, _matched: &Matched<Self>) -> Option<String> {
+        None
+    }
+
+    /// What the witness of a finding about an input shows, if the service is a real program.
+    fn subject(&self, _input: &Self::Input, _matched: &Matched<Self>) -> Option<Subject> {
         None
     }
 
@@ -231,6 +236,9 @@ fn evidence<S: Service>(service: &S, input: &S::Input, matched: &Matched<S>) -> 
             .explain(input, matched)
             .map(|explanation| format!(". {explanation}")),
     );
+    if let Some(subject) = service.subject(input, matched) {
+        evidence = evidence.about(subject);
+    }
     evidence.and(matched.outputs.iter().rev().take(4).map(|(output, fate)| {
         let mut line = service.describe_output(output);
         line.text += fate.words();

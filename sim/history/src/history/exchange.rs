@@ -34,6 +34,15 @@ impl Exchange {
             step,
         }
     }
+
+    /// Whether the status reports a failure. A 404 does not: it is the usual answer to a look-up.
+    #[must_use]
+    pub fn is_error(&self) -> bool {
+        let status = self.status.as_deref().unwrap_or_default();
+        status
+            .parse::<u16>()
+            .map_or(status == "error", |code| code >= 400 && code != 404)
+    }
 }
 
 /// What happens on a connection between two programs. The entry's process is the subject of each sentence.

@@ -140,6 +140,16 @@ impl Findings {
         }
     }
 
+    /// Gives each kept finding the witness that `rewrite` returns for it, if any.
+    #[doc(hidden)]
+    pub fn rewrite_witnesses(&mut self, mut rewrite: impl FnMut(&Finding) -> Option<Vec<String>>) {
+        for finding in &mut self.kept {
+            if let Some(witness) = rewrite(finding) {
+                finding.witness = witness;
+            }
+        }
+    }
+
     fn total(&self, check: Check, kind: Kind) -> u64 {
         self.tallies.get(&(check, kind)).map_or(0, |tally| tally.count)
     }

@@ -14,7 +14,8 @@ impl Check {
                  the faults last"
             }
             Check::MissingOutput => {
-                "commit an input only after its output has been acknowledged, and produce with acks=all"
+                "a commit covers every earlier offset, so each of those needs its output stored, or acknowledged with \
+                 acks=all"
             }
             Check::OutputOrder => "process the records of a key one at a time, and produce with idempotence",
             Check::WrongAggregate => {

@@ -6,15 +6,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use broker_core::types::{NodeId, TopicPartition};
 use reports::record::RunRecord;
 use reports_html::timeline::{FORMAT, Kind, Site, Timeline, WitnessLine};
+use sim_check::Sequence;
 
 use super::focus::{Focus, Observed, seconds, time_of};
 use super::item::{Body, Item};
 use super::names::Directory;
 use super::select::{self, Budget};
 use super::{Recorder, causality, cluster, logs};
-use crate::history::{At, Environment, SimTime, What};
-use crate::traced::Line;
-use crate::units::duration;
+use crate::history::{At, Environment, Printed, SimTime, What};
 
 /// How many findings get their messages, their logs, and the routine events around them.
 const EXPLAINED: usize = 3;
@@ -27,7 +26,7 @@ const SIMULATOR: NodeId = NodeId(0);
 
 impl Recorder {
     /// The timeline of the trial that has this record.
-    pub(crate) fn finish(mut self, record: &RunRecord) -> Timeline {
+    pub(crate) fn finish(mut self, record: &RunRecord, sequences: &[Sequence]) -> Timeline {
         let end = At {
             step: record.events,
             time: SimTime((record.sim_seconds * 1e9) as u64),
@@ -50,7 +49,11 @@ impl Recorder {
             timeline: &timeline,
             started: self.started.unwrap_or_default(),
         };
-        let all: Vec<Focus> = record.findings.iter().map(|one| Focus::of(one, observed)).collect();
+        let all: Vec<Focus> = record
+            .findings
+            .iter()
+            .map(|one| Focus::of(one, sequences, observed))
+            .collect();
         let explained = explained(record);
         let focused: Vec<&Focus> = explained.iter().map(|index| &all[*index]).collect();
         let (mut witness, mut causes) = (BTreeSet::new(), BTreeSet::new());
@@ -134,8 +137,8 @@ impl Recorder {
     }
 
     /// A logged line has only its microsecond. It gets the step of the last item up to then.
-    fn logged_item(&self, line: &Line) -> Option<Item> {
-        let time = SimTime::after(duration(&line.time).ok()?);
+    fn logged_item(&self, line: &Printed) -> Option<Item> {
+        let time = line.time;
         let earlier = self
             .items
             .partition_point(|item| item.at.time.0 / 1_000 <= time.0 / 1_000);
@@ -145,7 +148,7 @@ impl Recorder {
                 time: time.max(last.time),
                 ..last
             },
-            node: self.names.node_named(&line.node)?,
+            node: self.names.node_named(&line.program)?,
             kind: Kind::Program,
             body: Body::Text(line.text.clone()),
         })

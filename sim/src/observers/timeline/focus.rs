@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use broker_core::types::{NodeId, Offset, TopicPartition};
 use reports::record::FindingLine;
 use reports_html::text::{nodes_in, number_after, position, witness_line};
-use reports_html::timeline::{Kind, Timeline, WitnessLine};
+use reports_html::timeline::{Figure, FigureKind, Kind, Timeline, WitnessLine};
+use sim_check::{Sequence, Step, StepKind};
 
 use super::item::{Body, Item};
 use super::names::Directory;
@@ -50,7 +51,7 @@ pub(super) fn time_of(finding: &FindingLine) -> At {
 }
 
 impl Focus {
-    pub fn of(finding: &FindingLine, observed: Observed<'_>) -> Focus {
+    pub fn of(finding: &FindingLine, sequences: &[Sequence], observed: Observed<'_>) -> Focus {
         let (at, evidence) = (time_of(finding), &finding.evidence);
         let before = observed.until(at);
         let mut nodes = observed.nodes_in(evidence);
@@ -81,7 +82,11 @@ impl Focus {
             nodes,
             witness: Vec::new(),
         };
-        focus.witness = focus.witness(finding, observed);
+        let is_own = |sequence: &&Sequence| sequence.at == at && sequence.check.id() == finding.check;
+        focus.witness = match sequences.iter().find(is_own) {
+            Some(sequence) => sequence.steps.iter().map(|step| observed.locate_step(step)).collect(),
+            None => focus.witness(finding, observed),
+        };
         focus
     }
 
@@ -214,8 +219,60 @@ impl<'a> Observed<'a> {
             .find_map(|item| item.find_partition(&is_meant))
     }
 
-    /// Of the items of the line's step, finds the one whose sentence shares the most words with it.
-    fn locate(self, mut line: WitnessLine) -> (WitnessLine, Option<usize>) {
+    /// Finds the item of a step of a sequence.
+    fn locate_step(self, step: &Step) -> (WitnessLine, Option<usize>) {
+        let (to, label) = step.arrow.clone().unzip();
+        let figure = Figure {
+            kind: match step.kind {
+                StepKind::Request => FigureKind::Request,
+                StepKind::Response => FigureKind::Response,
+                StepKind::Failure => FigureKind::Failure,
+                StepKind::Output => FigureKind::Output,
+                StepKind::Fault => FigureKind::Fault,
+                StepKind::Note => FigureKind::Note,
+            },
+            node: step.node.and_then(|node| self.names.node_index(node)),
+            to: to.and_then(|node| self.names.node_index(node)),
+            label,
+        };
+        let time = seconds(step.at);
+        let is_output = step.kind == StepKind::Output;
+        let line = WitnessLine {
+            time: Some(time),
+            step: (!is_output).then_some(step.at.step),
+            text: step.text.clone(),
+            event: None,
+            figure: Some(figure),
+        };
+        let first = self.items.partition_point(|item| seconds(item.at) < time);
+        let end = self.items.partition_point(|item| seconds(item.at) <= time);
+        // The item of a request is its arrival.
+        let is_sent = |item: &Item| {
+            item.message()
+                .is_some_and(|message| message.sent == step.at && Some(message.to()) == to)
+        };
+        if let Some(arrival) = to.and_then(|_| self.items[first..].iter().position(is_sent)) {
+            return (line, Some(first + arrival));
+        }
+        let candidates = (first..end).filter(|index| {
+            let item = &self.items[*index];
+            (item.kind == Kind::Program) == is_output
+                && (step.node.is_none() || [step.node, to].contains(&Some(item.node)))
+        });
+        self.locate_among(line, candidates)
+    }
+
+    fn locate(self, line: WitnessLine) -> (WitnessLine, Option<usize>) {
+        let candidates = line.step.map_or(0..0, |step| self.of_step(step));
+        self.locate_among(line, candidates)
+    }
+
+    /// Finds the item whose sentence shares the most words with the line.
+    fn locate_among(
+        self,
+        mut line: WitnessLine,
+        candidates: impl Iterator<Item = usize>,
+    ) -> (WitnessLine, Option<usize>) {
         let shared = |index: &usize| {
             let item = &self.items[*index];
             let sentence = format!("{} {}", self.names.node(item.node), item.sentence(self.names));
@@ -224,7 +281,6 @@ impl<'a> Observed<'a> {
                 .filter(|word| sentence.split(' ').any(|other| other == *word))
                 .count()
         };
-        let candidates = line.step.map_or(0..0, |step| self.of_step(step));
         let candidates = candidates.filter(|index| self.items[*index].kind != Kind::Finding);
         let index = candidates.max_by_key(shared);
         line.time = index.map(|index| seconds(self.items[index].at)).or(line.time);
@@ -242,6 +298,7 @@ impl<'a> Observed<'a> {
             step: Some(item.at.step),
             text: subject.unwrap_or_default() + &item.sentence(self.names),
             event: None,
+            figure: None,
         };
         (line, Some(index))
     }

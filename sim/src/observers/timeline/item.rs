@@ -1,12 +1,12 @@
 //! One observed event: its kind, what it is about, and its sentence.
 
 use broker_core::machine::{ConnectionId, Input, RequestId};
-use broker_core::protocol::{ApiKey, RecordBatch, Request, Response};
+use broker_core::protocol::{RecordBatch, Request, Response};
 use broker_core::trace::{Event, TransactionCause, TransactionPhase};
 use broker_core::types::{NodeId, Offset, TopicPartition};
 use reports_html::timeline::Kind;
 
-use crate::history::{At, Environment, Link, ProcessOutcome, TransactionStep, Uid, What};
+use crate::history::{At, Environment, Exchange, ExchangeStep, Link, ProcessOutcome, TransactionStep, Uid, What};
 use crate::words::{Names, Words};
 
 pub(super) struct Item {
@@ -41,6 +41,8 @@ pub(super) struct Message {
 pub(super) enum Content {
     Request(Request),
     Response(Response),
+    /// A request or a response between programs, as it was sent.
+    Exchange(Exchange),
 }
 
 /// None for a fact that only repeats what a message says.
@@ -219,7 +221,7 @@ impl Item {
                 Content::Response(Response::AlterPartition(body)) => among!(body.partitions, partition),
                 Content::Response(Response::OffsetCommit(body)) => among!(body.partitions, 0),
                 Content::Response(Response::OffsetFetch(body)) => among!(body.partitions, 0),
-                Content::Request(_) | Content::Response(_) => None,
+                Content::Request(_) | Content::Response(_) | Content::Exchange(_) => None,
             },
             Body::Disconnected(_) | Body::Closed(_) | Body::Text(_) => None,
         }
@@ -269,10 +271,8 @@ impl Item {
     }
 
     /// Equal for events that differ only in their details.
-    pub fn sort(&self) -> (NodeId, Kind, Option<(NodeId, ApiKey, bool)>) {
-        let message = self
-            .message()
-            .map(|message| (message.from(), message.api(), message.is_response()));
+    pub fn sort(&self) -> (NodeId, Kind, Option<(NodeId, String)>) {
+        let message = self.message().map(|message| (message.from(), message.label()));
         (self.node, self.kind, message)
     }
 
@@ -327,7 +327,11 @@ fn partition_of_entry(what: &What) -> Option<TopicPartition> {
 
 impl Message {
     pub fn is_response(&self) -> bool {
-        matches!(self.content, Content::Response(_))
+        match &self.content {
+            Content::Request(_) => false,
+            Content::Response(_) => true,
+            Content::Exchange(exchange) => exchange.step == ExchangeStep::Responded,
+        }
     }
 
     pub fn from(&self) -> NodeId {
@@ -349,13 +353,10 @@ impl Message {
     /// `Fetch request`.
     pub fn label(&self) -> String {
         let direction = if self.is_response() { "response" } else { "request" };
-        format!("{:?} {direction}", self.api())
-    }
-
-    fn api(&self) -> ApiKey {
         match &self.content {
-            Content::Request(request) => request.api_key(),
-            Content::Response(response) => response.api_key(),
+            Content::Request(request) => format!("{:?} {direction}", request.api_key()),
+            Content::Response(response) => format!("{:?} {direction}", response.api_key()),
+            Content::Exchange(exchange) => format!("{} {direction}", exchange.label.as_deref().unwrap_or("a")),
         }
     }
 
@@ -368,15 +369,20 @@ impl Message {
                 let body = response.clone();
                 Words(names).input(self.to(), &Input::Response { connection, id, body })
             }
+            Content::Exchange(exchange) => {
+                let status = exchange.status.as_ref().map(|status| format!(": {status}"));
+                return self.sentence_with(names, &self.label(), &status.unwrap_or_default());
+            }
         };
-        let (label, fields) = (self.label(), traced.find(": ").map_or("", |colon| &traced[colon..]));
-        match self.has_arrived {
-            true => format!("received {label} {} from {}{fields}", id.0, names.node(self.from())),
-            false => format!(
-                "sent {label} {} to {}, which never arrived{fields}",
-                id.0,
-                names.node(self.to())
-            ),
+        let fields = traced.find(": ").map_or("", |colon| &traced[colon..]);
+        self.sentence_with(names, &format!("{} {}", self.label(), id.0), fields)
+    }
+
+    fn sentence_with(&self, names: &dyn Names, label: &str, fields: &str) -> String {
+        if self.has_arrived {
+            format!("received {label} from {}{fields}", names.node(self.from()))
+        } else {
+            format!("sent {label} to {}, which never arrived{fields}", names.node(self.to()))
         }
     }
 }

@@ -22,8 +22,9 @@ use broker_core::trace::{Event, LogRecovered, ReplicaRole};
 use broker_core::types::{NodeId, Offset};
 use reports_html::timeline::Kind;
 
-use crate::history::{At, Entry, Link, Observer, SentRecord, SimTime, Traffic, What};
+use crate::history::{At, Entry, Exchange, ExchangeStep, Link, Observer, Printed, SentRecord, SimTime, Traffic, What};
 use crate::traced::Line;
+use crate::units::duration;
 use crate::verdict::Finding;
 use item::{Body, Content, Item, Message};
 use names::Directory;
@@ -35,6 +36,9 @@ const MEMORY: u64 = 96 << 20;
 
 /// A cluster has started by this time, even if no record has been sent and no fault has begun.
 const START_UP: Duration = Duration::from_secs(5);
+
+/// Exchanges have no ids. A connection has one at a time.
+const EXCHANGE: RequestId = RequestId(u64::MAX);
 
 /// Collects the timeline of a trial.
 pub(crate) struct Recorder {
@@ -50,8 +54,8 @@ pub(crate) struct Recorder {
     started: Option<At>,
     /// The clients and servers whose last connection broke. Further failures to connect are routine.
     disconnected: BTreeSet<(NodeId, NodeId)>,
-    /// What users' programs logged.
-    logged: Vec<Line>,
+    /// What users' programs logged or printed.
+    logged: Vec<Printed>,
     omitted: Omitted,
     transactions: Transactions,
     /// Whether the values of records begin with their uids.
@@ -80,7 +84,22 @@ impl Recorder {
 
     /// Adds the lines that users' programs logged, in order.
     pub(crate) fn add_logged(&mut self, lines: Vec<Line>) {
-        self.logged.extend(lines);
+        self.logged.extend(lines.into_iter().filter_map(|line| {
+            Some(Printed {
+                time: SimTime::after(duration(&line.time).ok()?),
+                program: line.node,
+                text: line.text,
+            })
+        }));
+    }
+
+    /// Adds the lines that real programs printed, in order.
+    pub(crate) fn add_printed(&mut self, lines: &[Printed]) {
+        self.logged.extend(lines.iter().map(|line| Printed {
+            time: line.time,
+            program: line.program.clone(),
+            text: format!("prints: {}", line.text),
+        }));
     }
 
     fn add(&mut self, at: At, node: NodeId, mut kind: Kind, body: Body) {
@@ -131,7 +150,6 @@ impl Recorder {
     }
 
     fn depart(&mut self, sent: At, link: Link, id: RequestId, content: Content, is_error: bool) {
-        let key = (link.number, link.client, id, matches!(content, Content::Response(_)));
         let message = Message {
             link,
             id,
@@ -140,7 +158,25 @@ impl Recorder {
             is_error,
             content,
         };
+        let key = (link.number, link.client, id, message.is_response());
         self.in_flight.insert(key, Box::new(message));
+    }
+
+    /// Requests and responses between programs are messages like Kafka's.
+    fn exchange(&mut self, entry: &Entry, exchange: &Exchange) {
+        let link = exchange.link;
+        let content = || Content::Exchange(exchange.clone());
+        let kind = match exchange.step {
+            ExchangeStep::Requested => return self.depart(entry.at, link, EXCHANGE, content(), false),
+            ExchangeStep::Responded => return self.depart(entry.at, link, EXCHANGE, content(), exchange.is_error()),
+            ExchangeStep::Received => return self.arrive(entry.at, (link.number, link.client, EXCHANGE, false)),
+            ExchangeStep::Returned => return self.arrive(entry.at, (link.number, link.client, EXCHANGE, true)),
+            ExchangeStep::Refused | ExchangeStep::Reset if self.disconnected.insert((link.client, link.server)) => {
+                Kind::Error
+            }
+            _ => Kind::Message,
+        };
+        self.add(entry.at, entry.process, kind, Body::Entry(entry.what.clone()));
     }
 
     fn arrive(&mut self, at: At, key: MessageKey) {
@@ -177,6 +213,9 @@ impl Observer for Recorder {
     }
 
     fn entry(&mut self, entry: &Entry) {
+        if let What::Exchange(exchange) = &entry.what {
+            return self.exchange(entry, exchange);
+        }
         let Some(kind) = item::kind_of_entry(&entry.what) else {
             return;
         };

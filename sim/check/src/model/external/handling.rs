@@ -1,73 +1,169 @@
-//! Which process received and committed which records, and how each process ended. It explains the findings of
-//! pipelines.
+//! Which process owned, received and committed which records, and what disturbed it.
 
 use core::ops::Range;
 use std::collections::BTreeMap;
 
+use broker_core::machine::RequestId;
 use broker_core::protocol::Request;
+use broker_core::trace::Event;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 
-use crate::history::{At, Environment};
+use super::calls::{Call, Calls};
+use crate::history::{At, Environment, Link};
 
+/// Every list is in the order of time.
 #[derive(Default)]
 pub(crate) struct Handling {
-    deliveries: BTreeMap<TopicPartition, Vec<(At, NodeId, Range<Offset>)>>,
-    /// Who first asked to commit each offset, and when.
-    commits: BTreeMap<(TopicPartition, Offset), (At, NodeId)>,
-    interruptions: Vec<Interruption>,
+    pub calls: Calls,
+    pub deliveries: BTreeMap<TopicPartition, Vec<Delivery>>,
+    /// The offsets that programs asked to commit, each with the index of its call.
+    commits: BTreeMap<TopicPartition, Vec<(Offset, usize)>>,
+    pub assignments: Vec<Assignment>,
+    pub incidents: Vec<Incident>,
+    /// When Trial began to stop the programs for good.
+    pub stopping: Option<At>,
 }
 
-/// A process ended or was paused.
-#[derive(Clone, Copy)]
-pub(crate) struct Interruption {
+/// The records of one partition in a Fetch response.
+pub(crate) struct Delivery {
     pub at: At,
     pub node: NodeId,
-    /// As in "billing/1 was killed".
-    pub how: &'static str,
+    pub broker: NodeId,
+    pub offsets: Range<Offset>,
+    pub high_watermark: Offset,
+}
+
+/// A member of a group gained or lost partitions.
+pub(crate) struct Assignment {
+    pub at: At,
+    pub node: NodeId,
+    pub partitions: Vec<TopicPartition>,
+    pub is_gain: bool,
+}
+
+/// A fault, or a time in which a process did not run.
+pub(crate) struct Incident {
+    pub node: NodeId,
+    pub began: (At, Environment),
+    pub ended: Option<(At, Environment)>,
+}
+
+impl Delivery {
+    /// How many records were waiting for the consumer, if that is more than one that keeps up would find.
+    pub fn backlog(&self) -> Option<u64> {
+        const USUAL: i64 = 200;
+        let waiting = self.high_watermark.0 - self.offsets.start.0;
+        (waiting > USUAL).then_some(waiting as u64)
+    }
 }
 
 impl Handling {
-    /// Who received a record, and when, the earliest first.
-    pub fn deliveries(&self, partition: TopicPartition, offset: Offset) -> impl Iterator<Item = (At, NodeId)> {
+    /// The deliveries of a record.
+    pub fn deliveries_of(&self, partition: TopicPartition, offset: Offset) -> impl Iterator<Item = &Delivery> {
         let all = self.deliveries.get(&partition).into_iter().flatten();
-        all.filter(move |(.., offsets)| offsets.contains(&offset))
-            .map(|(at, node, _)| (*at, *node))
+        all.filter(move |delivery| delivery.offsets.contains(&offset))
     }
 
-    pub fn committer(&self, partition: TopicPartition, offset: Offset) -> Option<(At, NodeId)> {
-        self.commits.get(&(partition, offset)).copied()
+    /// The requests to commit an offset of a partition, whether or not they succeeded.
+    pub fn commits(&self, partition: TopicPartition) -> impl DoubleEndedIterator<Item = (Offset, &Call)> + Clone {
+        let all = self.commits.get(&partition).into_iter().flatten();
+        all.map(|(offset, index)| (*offset, &self.calls.all()[*index]))
     }
 
-    /// The interruptions after a moment, the earliest first.
-    pub fn interruptions(&self, after: At) -> impl Iterator<Item = &Interruption> {
-        self.interruptions
-            .iter()
-            .filter(move |interruption| interruption.at > after)
+    /// When the receiver of a delivery can have worked on the record at `offset`, up to `limit`. Clients fetch ahead, so
+    /// that begins with its last commit short of the record. It ends with its first commit past it, or with its process.
+    pub fn work_on(&self, partition: TopicPartition, offset: Offset, delivery: &Delivery, limit: At) -> Range<At> {
+        let mut incidents = self.incidents_of(delivery.node, delivery.at);
+        let exit = incidents.find(|incident| incident.began.1 != Environment::Paused);
+        let mut work = delivery.at..exit.map_or(limit, |exit| limit.min(exit.began.0));
+        let mut reached = delivery.offsets.start;
+        for (committed, call) in self.commits(partition) {
+            if call.client != delivery.node || !work.contains(&call.sent) {
+                continue;
+            }
+            if committed > offset {
+                work.end = call.sent;
+            } else if committed > reached {
+                reached = committed;
+                work.start = call.sent;
+            }
+        }
+        work
     }
 
-    pub(super) fn delivered(&mut self, at: At, node: NodeId, partition: TopicPartition, offsets: Range<Offset>) {
-        self.deliveries.entry(partition).or_default().push((at, node, offsets));
+    /// The exits and pauses of a node's process after a moment.
+    pub fn incidents_of(&self, node: NodeId, after: At) -> impl Iterator<Item = &Incident> {
+        let all = self.incidents.iter();
+        all.filter(move |incident| incident.node == node && incident.began.0 > after)
     }
 
-    pub(super) fn asked(&mut self, at: At, node: NodeId, request: &Request) {
+    pub(super) fn asked(&mut self, at: At, link: Link, id: RequestId, request: &Request) {
+        let Some(call) = self.calls.asked(at, link, id, request) else {
+            return;
+        };
         let offsets = match request {
             Request::OffsetCommit(body) => &body.partitions,
             Request::TxnOffsetCommit(body) => &body.partitions,
             _ => return,
         };
         for (partition, committed) in offsets {
-            self.commits.entry((*partition, committed.offset)).or_insert((at, node));
+            self.commits
+                .entry(*partition)
+                .or_default()
+                .push((committed.offset, call));
+        }
+    }
+
+    /// Applies a fact that was derived from the wire.
+    pub fn apply(&mut self, at: At, node: NodeId, event: &Event) {
+        let (partitions, is_gain) = match event {
+            Event::PartitionsAssigned(fact) => (fact.partitions.clone(), true),
+            Event::PartitionsRevoked(fact) => (fact.partitions.clone(), false),
+            _ => return,
+        };
+        if self.stopping.is_none() {
+            self.assignments.push(Assignment {
+                at,
+                node,
+                partitions,
+                is_gain,
+            });
         }
     }
 
     pub(super) fn environment_changed(&mut self, at: At, node: NodeId, event: &Environment) {
-        let how = match event {
-            Environment::Killed | Environment::PowerLost { .. } => "was killed",
-            Environment::Ended => "shut down",
-            Environment::Failed(_) => "exited with an error",
-            Environment::Paused => "was paused",
-            _ => return,
-        };
-        self.interruptions.push(Interruption { at, node, how });
+        use Environment as E;
+        match event {
+            E::Stopping => self.stopping = Some(at),
+            _ if self.stopping.is_some() => {}
+            E::Started | E::Resumed | E::FaultEnded(_) => {
+                let is_ended = |incident: &&mut Incident| match (&incident.began.1, event) {
+                    (E::FaultBegan(began, _), E::FaultEnded(ended)) => began == ended,
+                    _ => incident.node == node,
+                };
+                let mut open = self
+                    .incidents
+                    .iter_mut()
+                    .rev()
+                    .filter(|incident| incident.ended.is_none());
+                if let Some(incident) = open.find(is_ended) {
+                    incident.ended = Some((at, event.clone()));
+                }
+            }
+            E::FaultBegan(..)
+            | E::Killed
+            | E::PowerLost { .. }
+            | E::DiskReplaced { .. }
+            | E::DiskFailed { .. }
+            | E::DiskFull { .. }
+            | E::Ended
+            | E::Failed(_)
+            | E::Paused => self.incidents.push(Incident {
+                node,
+                began: (at, event.clone()),
+                ended: None,
+            }),
+            _ => {}
+        }
     }
 }

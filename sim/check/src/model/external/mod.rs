@@ -3,6 +3,7 @@
 //! It derives the history that Trial's own clients would write. A Produce request invokes sends, and only a response that
 //! reached the client acknowledges them. A fetched record is delivered, which is not to say processed.
 
+mod calls;
 mod claims;
 mod dependencies;
 mod handling;
@@ -27,9 +28,10 @@ use sim_schemas::Registry;
 use super::{Model, Scene};
 use crate::contract::Contract;
 use crate::history::{At, Entry, Environment, Link, What};
+pub(crate) use calls::{Call, Ending, Operation, Progress, first_error};
 pub(crate) use claims::{Claim, Claims};
 use dependencies::Dependencies;
-pub(crate) use handling::Handling;
+pub(crate) use handling::{Delivery, Handling, Incident};
 pub(crate) use members::Members;
 pub(crate) use pipelines::{Pipelined, Records, Traced};
 pub(crate) use reads::Reads;
@@ -121,7 +123,9 @@ impl External {
 /// In all of these but `wire_fact`, the scene's node is the client.
 impl Model {
     pub fn wire_asked(&mut self, scene: &Scene<'_>, link: Link, id: RequestId, request: &Request) {
-        self.external.handling.asked(scene.at, scene.node, request);
+        if self.contract.is_under_test(scene.node) {
+            self.external.handling.asked(scene.at, link, id, request);
+        }
         self.external.claims.asked(scene, &self.external.reads, request);
         if let Request::Produce(body) = request {
             return self.produce_sent(scene, link, id, body);
@@ -152,6 +156,7 @@ impl Model {
 
     pub fn wire_received(&mut self, link: Link, id: RequestId) {
         let external = &mut self.external;
+        external.handling.calls.advanced(link, id, Progress::Received);
         external.sends.received(link, id);
         let connection = external.connections.get(&link.number);
         if let Some((_, request)) = connection.and_then(|connection| connection.open.get(&id)) {
@@ -161,6 +166,7 @@ impl Model {
 
     pub fn wire_answered(&mut self, link: Link, id: RequestId, response: &Response) {
         let external = &mut self.external;
+        external.handling.calls.advanced(link, id, Progress::Responded);
         external.sends.answered(link, id);
         let connection = external.connections.get(&link.number);
         if let Some((_, request)) = connection.and_then(|connection| connection.open.get(&id)) {
@@ -170,6 +176,7 @@ impl Model {
 
     pub fn wire_returned(&mut self, scene: &Scene<'_>, link: Link, id: RequestId, response: &Response) {
         let external = &mut self.external;
+        external.handling.calls.returned(scene.at, link, id, response);
         if let Response::Produce(body) = response {
             return external.sends.returned(scene, link, id, body, &mut external.derived);
         }

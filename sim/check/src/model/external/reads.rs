@@ -10,6 +10,7 @@ use broker_core::protocol::{FetchPartitionResponse, RecordBatch, Request, Respon
 use broker_core::types::{GroupId, NodeId, Offset, TopicId, TopicPartition};
 use codecs::CODECS;
 
+use super::handling::Delivery;
 use crate::history::{At, Link, PolledRecord, SimTime, Uid, What};
 use crate::model::transactions::Status;
 use crate::model::{Model, Scene};
@@ -175,9 +176,14 @@ impl Model {
         cursor.reached = cursor.reached.max(Some(next));
         cursor.position = cursor.position.max(Some(next));
         if let Some(first) = records.first() {
-            self.external
-                .handling
-                .delivered(scene.at, scene.node, partition, first.offset..next);
+            let deliveries = self.external.handling.deliveries.entry(partition).or_default();
+            deliveries.push(Delivery {
+                at: scene.at,
+                node: scene.node,
+                broker: link.server,
+                offsets: first.offset..next,
+                high_watermark: read.high_watermark,
+            });
             self.reads.consumed += records.len() as u64;
             self.external.derived.write(scene, What::Polled(records));
         }

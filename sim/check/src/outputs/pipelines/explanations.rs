@@ -1,43 +1,98 @@
-//! What the programs did with an input that has too few or too many outputs.
+//! What the programs did with an input that has too few or too many outputs. These sentences claim only what the
+//! traffic shows: the wire does not tell when a row was stored, or which record a call was for.
 
-use broker_core::types::NodeId;
+use broker_core::protocol::ApiKey;
+use broker_core::types::{NodeId, Offset, TopicPartition};
+use reports::numbers::counted;
 
-use super::{Fate, Matched, Passed, Pipeline};
+use super::{Fate, Input, Matched, Passed, Pipeline};
 use crate::history::At;
-use crate::model::external::{Records, Traced};
+use crate::model::external::{Call, Delivery, Ending, Handling, Operation, Progress, Records, Traced};
+use crate::model::witness::Subject;
+use crate::sequence::AFTERMATH;
+use crate::sequence::wording::Wording;
+use crate::words::{self, Names};
 
 impl Pipeline<'_> {
-    /// Who received an input, without other groups of the trial's own clients.
-    pub(super) fn receivers(&self, input: Traced) -> impl Iterator<Item = (At, NodeId)> {
-        let (model, partition) = (self.model, self.model.partitions[input.partition].id);
-        let is_of_service = move |node: NodeId| match self.groups.first() {
-            Some(group) => model
-                .external
-                .claims
-                .users(group)
-                .any(|user| model.groups.workers.is_one_program(user, node)),
-            None => model.contract.is_under_test(node),
-        };
-        let deliveries = model.external.handling.deliveries(partition, input.offset);
-        deliveries.filter(move |(_, node)| is_of_service(*node))
+    fn handling(&self) -> &Handling {
+        &self.model.external.handling
     }
 
-    pub(super) fn name(&self, node: NodeId) -> &str {
-        self.model.contract.names.get(&node).map_or("a client", String::as_str)
+    fn partition(&self, record: Traced) -> TopicPartition {
+        self.model.partitions[record.partition].id
     }
 
-    /// What became of the last output that was sent, as the end of a sentence.
-    fn shortfall(&self, matched: &Matched<Self>) -> &'static str {
-        match matched.outputs.last() {
-            None if self.pipeline.spec.sink.is_some() => "before it had stored the row",
-            None => "before it had sent the output",
-            Some((_, Fate::Aborted)) => "although the output's transaction was aborted",
-            Some((_, Fate::Lost(_))) => "after the output was acknowledged, but the cluster does not have it",
-            Some(_) => "although the output that it sent was never acknowledged",
+    /// Other groups may read the input too.
+    fn is_of_service(&self, node: NodeId) -> bool {
+        let model = self.model;
+        let mut users = self.groups.iter().flat_map(|group| model.external.claims.users(group));
+        users.any(|user| model.groups.workers.is_one_program(user, node))
+            || self.groups.is_empty() && model.contract.is_under_test(node)
+    }
+
+    pub(super) fn deliveries(&self, input: Traced) -> impl Iterator<Item = &Delivery> {
+        let deliveries = self.handling().deliveries_of(self.partition(input), input.offset);
+        deliveries.filter(|delivery| self.is_of_service(delivery.node))
+    }
+
+    /// The subject of a finding about these inputs, each with its id, that was complete by `until`.
+    pub(super) fn subject_of(&self, inputs: &[(&[u8], Traced)], until: At) -> Subject {
+        let mut subject = Subject::during(inputs.iter().map(|(_, input)| input.at).min().unwrap_or_default()..until);
+        if !self.groups.is_empty() {
+            let nodes = self.model.contract.real_clients.iter().copied();
+            subject.nodes = nodes.filter(|node| self.is_of_service(*node)).collect();
         }
+        // A sink is read long after the service was done.
+        let mut done = None;
+        for &(id, input) in inputs {
+            let partition = self.partition(input);
+            let work = self
+                .deliveries(input)
+                .last()
+                .map(|last| self.handling().work_on(partition, input.offset, last, until));
+            done = done
+                .max(work.map(|work| work.end))
+                .max(self.passed(input).map(|(at, _)| at));
+            subject.records.push((partition, input.offset));
+            subject.ids.push(words::key(id));
+            subject.outputs.extend(
+                self.pipeline
+                    .by_id
+                    .get(id)
+                    .into_iter()
+                    .flat_map(|records| &records.sent),
+            );
+        }
+        if self.pipeline.spec.sink.is_some() {
+            subject.period.end = done.unwrap_or(until);
+        }
+        subject
     }
 
-    pub(super) fn explain_loss(&self, input: Traced, passed: Passed<'_>, matched: &Matched<Self>) -> Option<String> {
+    pub(super) fn subject_of_input(&self, input: &Input<'_>, matched: &Matched<Self>) -> Subject {
+        let mut subject = match input.record {
+            Some(record) => self.subject_of(&[(input.id, record)], matched.at),
+            None => {
+                let (before, after) = self.neighbours(input.id);
+                let last_output = self.pipeline.by_id[input.id].outputs.last().map(|output| output.at);
+                let since = before.unwrap_or_default();
+                Subject {
+                    ids: vec![words::key(input.id)],
+                    outputs: self.pipeline.by_id[input.id].sent.clone(),
+                    ..Subject::during(since..after.max(last_output).unwrap_or(matched.at).max(since))
+                }
+            }
+        };
+        subject.is_loss = matched.count(&Fate::Stored) < matched.inputs.len();
+        subject
+    }
+
+    pub(super) fn explain_loss(
+        &self,
+        input: Traced,
+        (at, passed): (At, Passed<'_>),
+        matched: &Matched<Self>,
+    ) -> Option<String> {
         let offset = match passed {
             Passed::Commit(_, offset) => offset,
             Passed::SkippedToEnd(end) => {
@@ -48,69 +103,237 @@ impl Pipeline<'_> {
             }
             Passed::LaterOutput | Passed::Reset(..) => return None,
         };
-        let (partition, handling) = (&self.model.partitions[input.partition], &self.model.external.handling);
-        let (committed, node) = handling.committer(partition.id, offset)?;
-        let (name, label) = (self.name(node), &partition.label);
-        let commit = format!("committed offset {offset} of {label} at {}", committed.time);
-        let Some((received, _)) = self
-            .receivers(input)
-            .filter(|(at, receiver)| *receiver == node && *at < committed)
+        let wording = Wording(self.model);
+        let partition = self.partition(input);
+        let (_, commit) = self
+            .handling()
+            .commits(partition)
+            .rfind(|(committed, call)| *committed == offset && call.sent <= at && self.is_of_service(call.client))?;
+        let name = wording.node(commit.client);
+        let committed = format!(
+            "committed offset {offset} of {} at {}",
+            wording.partition(partition),
+            commit.sent.time
+        );
+        let deliveries = self.deliveries(input);
+        let Some(delivery) = deliveries
+            .filter(|delivery| delivery.node == commit.client && delivery.at < commit.sent)
             .last()
         else {
-            return Some(format!("{name} {commit} without having received it"));
+            return Some(format!("{name} {committed} without having received it"));
         };
-        let mut text = format!(
-            "{name} received it at {}, and {commit} {}",
-            received.time,
-            self.shortfall(matched)
-        );
-        let overtook = |records: &&Records| {
-            let is_later = |later: &Traced| {
-                later.partition == input.partition && input.offset < later.offset && later.offset < offset
-            };
-            records.inputs.iter().any(is_later)
-                && (!records.rows.is_empty() || records.outputs.iter().any(|output| output.at < committed))
+        let early_commit = self.early_commit(input, commit.client);
+        let shortfall = match matched.outputs.last() {
+            None if self.pipeline.spec.sink.is_some() => self.uncalled_dependency(delivery, commit).unwrap_or_default(),
+            None if early_commit.is_some() => " before it had sent the output".to_owned(),
+            None => ", but never sent an output".to_owned(),
+            Some((_, Fate::Aborted)) => " although the output's transaction was aborted".to_owned(),
+            Some((_, Fate::Lost(_))) => ". The output was acknowledged, but the cluster does not have it".to_owned(),
+            Some(_) => " although the output that it sent was never acknowledged".to_owned(),
         };
-        if let Some(later) = self.pipeline.by_id.values().find(overtook) {
-            text += &format!(", but after the output of the later offset {}", later.inputs[0].offset);
+        let mut sentences = vec![format!(
+            "{name} received it at {}, and {committed}{shortfall}",
+            delivery.at.time
+        )];
+        sentences.extend(self.failed_calls(input, delivery, commit));
+        sentences.extend(self.backlog(delivery, commit));
+        sentences.extend(self.overtaken(input, offset, commit));
+        let incident = self.handling().incidents_of(commit.client, commit.sent).next();
+        if let Some((at, event)) = incident.map(|incident| &incident.began) {
+            let what = format!("It {} at {}", wording.event(event), at.time);
+            if early_commit.is_some() {
+                sentences.push(format!("{what}, and the output was never written"));
+            } else if at.time.since(commit.sent.time) < AFTERMATH {
+                sentences.push(what);
+            }
         }
-        let is_before_heal = |at: At| self.model.external.healed.is_none_or(|healed| at < healed);
-        let interruption = handling
-            .interruptions(committed)
-            .find(|interruption| interruption.node == node);
-        Some(
-            match interruption.filter(|interruption| is_before_heal(interruption.at)) {
-                Some(interruption) => format!(
-                    "{text}. It {} at {}, and the output was never written",
-                    interruption.how, interruption.at.time
-                ),
-                None => format!("{text}. It went on without that output"),
-            },
-        )
+        sentences.extend(early_commit);
+        Some(sentences.join(". "))
     }
 
-    pub(super) fn explain_repeat(&self, input: Traced) -> Option<String> {
-        let mut receivers = self.receivers(input);
-        let (first_at, first) = receivers.next()?;
-        let received = format!("{} received it at {}", self.name(first), first_at.time);
-        let Some((last_at, last)) = receivers.last() else {
-            return Some(format!(
-                "{received}, and only then, so it repeated the output itself, as a retry does"
-            ));
+    /// Proof that `node` commits early: an input of the same partition whose output was appended after its commit.
+    /// Within a transaction the order does not matter, and an output that passes through another topic may come later.
+    fn early_commit(&self, lost: Traced, node: NodeId) -> Option<String> {
+        let model = self.model;
+        let mut written = model
+            .external
+            .claims
+            .writers
+            .iter()
+            .filter(|(_, writers)| writers.contains(&node));
+        let is_read = |topic| {
+            self.handling().deliveries.keys().any(|partition| {
+                partition.topic == topic && model.external.reads.cursor(node, *partition).delivered.is_some()
+            })
         };
-        let mut interruptions = self.model.external.handling.interruptions(first_at);
-        let cause = match interruptions.find(|interruption| interruption.node == first && interruption.at < last_at) {
-            Some(interruption) => format!("{} at {}", interruption.how, interruption.at.time),
-            None => "lost the partition or went back".to_owned(),
-        };
+        if written.any(|(topic, _)| is_read(*topic)) {
+            return None;
+        }
+        let mut rises: Vec<(Offset, At)> = Vec::new();
+        for (offset, call) in self.handling().commits(self.partition(lost)) {
+            if call.client == node && !call.is_of_producer() && rises.last().is_none_or(|(last, _)| *last < offset) {
+                rises.push((offset, call.sent));
+            }
+        }
+        let early = self.pipeline.by_id.values().filter_map(|records| {
+            let ([input], [output]) = (&records.inputs[..], &records.outputs[..]) else {
+                return None;
+            };
+            let (_, committed) = rises.get(rises.partition_point(|(offset, _)| *offset <= input.offset))?;
+            let sender = model.sends.nodes[model.sends.find(output.uid)?.program as usize];
+            let is_early = input.partition == lost.partition && sender == node && *committed < output.at;
+            is_early.then_some((*input, *committed, output.at))
+        });
+        // After a failed commit, a redelivery explains a later output.
+        let (input, committed, appended) =
+            early.min_by_key(|(input, ..)| (input.offset > lost.offset, input.offset.0.abs_diff(lost.offset.0)))?;
+        let is_redelivered = self
+            .deliveries(input)
+            .any(|delivery| (committed..appended).contains(&delivery.at));
+        (!is_redelivered).then(|| {
+            format!(
+                "It commits early: it passed offset {} at {}, and that output was only appended at {}",
+                input.offset, committed.time, appended.time
+            )
+        })
+    }
+
+    /// Says so if the service calls a dependency at other times, but not between this delivery and this commit.
+    fn uncalled_dependency(&self, delivery: &Delivery, commit: &Call) -> Option<String> {
+        let calls = &self.handling().calls;
+        let is_own = |call: &&Call| call.client == commit.client && call.is_to_dependency();
+        let next = calls.since(delivery.at.time).iter().find(is_own);
+        if next.is_some_and(|next| next.sent < commit.sent) {
+            return None;
+        }
+        let server = next.or_else(|| calls.all().iter().rfind(is_own))?.server;
         Some(format!(
-            "{received}, and {cause} before the offset was committed. {} received it again at {}, and repeated its effect",
-            self.name(last),
-            last_at.time
+            " before it had sent anything more to {}",
+            Wording(self.model).node(server)
         ))
     }
 
-    /// A source does not say when it accepted an id, but the row before it tells roughly.
+    fn failed_calls(&self, input: Traced, delivery: &Delivery, commit: &Call) -> Option<String> {
+        let work = self
+            .handling()
+            .work_on(self.partition(input), input.offset, delivery, commit.sent);
+        let calls = self.handling().calls.between(work.start.time, work.end.time).iter();
+        let mut failed =
+            calls.filter(|call| call.client == commit.client && call.is_to_dependency() && call.has_failed());
+        let first = Wording(self.model).call(failed.next()?);
+        Some(match failed.count() {
+            0 => format!("In between, a call failed: {first}"),
+            more => format!("In between, {} failed, first {first}", counted(more as u64 + 1, "call")),
+        })
+    }
+
+    fn backlog(&self, delivery: &Delivery, commit: &Call) -> Option<String> {
+        delivery.backlog()?;
+        let calls = self.handling().calls.all().iter();
+        let previous = calls.rev().find(|call| call.sent < commit.sent && call.is_like(commit));
+        let period = previous.map(|call| call.sent).unwrap_or_default().min(delivery.at)..commit.sent;
+        let deliveries = self.handling().deliveries.values().flatten();
+        let received = deliveries.filter(|other| other.node == commit.client && period.contains(&other.at));
+        let count: i64 = received.map(|other| other.offsets.end.0 - other.offsets.start.0).sum();
+        Some(format!(
+            "It was working off a backlog, and had received {} of it",
+            counted(count as u64, "record")
+        ))
+    }
+
+    fn overtaken(&self, input: Traced, committed: Offset, commit: &Call) -> Option<String> {
+        let is_written = |records: &&Records| records.outputs.iter().any(|output| output.at < commit.sent);
+        let inputs = self
+            .pipeline
+            .by_id
+            .values()
+            .filter(is_written)
+            .flat_map(|records| &records.inputs);
+        let offsets = inputs
+            .filter(|later| later.partition == input.partition)
+            .map(|later| later.offset);
+        let later = offsets
+            .filter(|offset| input.offset < *offset && *offset < committed)
+            .min()?;
+        Some(format!("The later offset {later} had its output by then"))
+    }
+
+    pub(super) fn explain_repeat(&self, input: Traced, matched: &Matched<Self>) -> Option<String> {
+        let wording = Wording(self.model);
+        let mut deliveries = self.deliveries(input);
+        let first = deliveries.next()?;
+        let name = wording.node(first.node);
+        let resent = self.resent(input, first, matched.at).unwrap_or_default();
+        let Some(last) = deliveries.last() else {
+            return Some(format!("{name} received it only once, at {}{resent}", first.at.time));
+        };
+        let partition = self.partition(input);
+        let between = first.at..last.at;
+        let incident = self.handling().incidents_of(first.node, first.at).next();
+        let incident = incident
+            .map(|incident| &incident.began)
+            .filter(|(at, _)| between.contains(at));
+        let revoked = self.handling().assignments.iter().find(|change| {
+            change.node == first.node
+                && !change.is_gain
+                && between.contains(&change.at)
+                && change.partitions.contains(&partition)
+        });
+        let then = match (incident, revoked) {
+            (Some((at, event)), _) => format!(", and {} at {}", wording.event(event), at.time),
+            (None, Some(change)) => format!(", and lost the partition at {}", change.at.time),
+            (None, None) => String::new(),
+        };
+        let is_committed = self.passed(input).is_some_and(|(at, _)| at < last.at);
+        let state = if is_committed { "was past it" } else { "was not past it" };
+        let state = if self.groups.is_empty() {
+            String::new()
+        } else {
+            format!(", when the committed offset {state}")
+        };
+        Some(format!(
+            "{name} received it at {}{then}{resent}. {} received it again at {}{state}",
+            first.at.time,
+            wording.node(last.node),
+            last.at.time
+        ))
+    }
+
+    /// A write during the work on a delivery that reached its server and failed for the client, and the next one like it.
+    fn resent(&self, input: Traced, delivery: &Delivery, until: At) -> Option<String> {
+        let wording = Wording(self.model);
+        let calls = &self.handling().calls;
+        let work = self
+            .handling()
+            .work_on(self.partition(input), input.offset, delivery, until);
+        let failed = calls.between(work.start.time, work.end.time).iter().find(|call| {
+            let is_write = match self.pipeline.spec.sink {
+                Some(_) => call.is_to_dependency(),
+                None => call.operation == Operation::Kafka(ApiKey::Produce),
+            };
+            let may_have_applied = call.has_failed() && call.ending != Ending::Open && call.progress > Progress::Sent;
+            call.client == delivery.node && is_write && may_have_applied
+        })?;
+        let next = calls.next_like(failed).filter(|next| next.sent <= work.end)?;
+        Some(format!(
+            ". It sent {}, and {} again at {}",
+            wording.call(failed),
+            wording.operation(next),
+            next.sent.time
+        ))
+    }
+
+    /// When the nearest rows before and after an id of the source had their outputs. A source does not say when it
+    /// accepted an id, but these tell roughly.
+    fn neighbours(&self, id: &[u8]) -> (Option<At>, Option<At>) {
+        let row = self.pipeline.by_id[id].accepted[0];
+        let all = self.pipeline.by_id.values();
+        let written = all.filter_map(|records| Some((*records.accepted.first()?, records.outputs.first()?.at)));
+        let before = written.clone().filter(|(number, _)| *number < row).max();
+        let after = written.filter(|(number, _)| *number > row).min();
+        (before.map(|(_, at)| at), after.map(|(_, at)| at))
+    }
+
     pub(super) fn explain_unwritten(&self, id: &[u8], matched: &Matched<Self>) -> String {
         let text = match matched.outputs.last() {
             None if self.pipeline.spec.sink.is_some() => "The sink has no row for it",
@@ -119,28 +342,26 @@ impl Pipeline<'_> {
             Some((_, Fate::Aborted)) => "Its transaction was aborted",
             Some(_) => "The service sent it, but no broker acknowledged it",
         };
-        let row = self.pipeline.by_id[id].accepted[0];
-        let earlier = self
-            .pipeline
-            .by_id
-            .values()
-            .filter_map(|records| Some((*records.accepted.first()?, records.outputs.first()?.at)));
-        let Some((_, written)) = earlier.filter(|(number, _)| *number < row).max() else {
+        let (Some(before), after) = self.neighbours(id) else {
             return text.to_owned();
         };
-        let text = format!("{text}. The last id before it was written at {}", written.time);
-        let is_before_heal = |at: At| self.model.external.healed.is_none_or(|healed| at < healed);
-        let mut interruptions = self.model.external.handling.interruptions(written);
-        match interruptions
-            .find(|interruption| self.model.contract.is_service(interruption.node) && is_before_heal(interruption.at))
-        {
-            Some(interruption) => format!(
-                "{text}, and {} {} at {}",
-                self.name(interruption.node),
-                interruption.how,
-                interruption.at.time
-            ),
-            None => text,
+        let wording = Wording(self.model);
+        let mut text = format!("{text}. The last id before it was written at {}", before.time);
+        let incident = self.handling().incidents.iter().find(|incident| {
+            let began = incident.began.0;
+            self.model.contract.program_of(incident.node).is_some()
+                && began > before
+                && after.is_none_or(|after| began.time < after.time + AFTERMATH)
+        });
+        if let Some(incident) = incident {
+            let (at, event) = &incident.began;
+            text += &format!(
+                ", and {} {} at {}",
+                wording.node(incident.node),
+                wording.event(event),
+                at.time
+            );
         }
+        text
     }
 }

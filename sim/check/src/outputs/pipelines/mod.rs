@@ -17,7 +17,7 @@ use crate::history::{At, Uid};
 use crate::model::external::ids::is_text;
 use crate::model::external::{Pipelined, Records, Traced};
 use crate::model::transactions::Status;
-use crate::model::witness::Line;
+use crate::model::witness::{Line, Subject};
 use crate::model::{Evidence, Model, Scene};
 use crate::scenario::Match;
 use crate::verdict::{Clause, Ruling};
@@ -455,11 +455,15 @@ impl<'a> Service for Pipeline<'a> {
 
     fn explain(&self, input: &Input<'a>, matched: &Matched<Self>) -> Option<String> {
         match input.record {
-            Some(record) if matched.count(&Fate::Stored) > matched.inputs.len() => self.explain_repeat(record),
-            Some(record) if matched.count(&Fate::Stored) == 0 => self.explain_loss(record, input.passed?.1, matched),
+            Some(record) if matched.count(&Fate::Stored) > matched.inputs.len() => self.explain_repeat(record, matched),
+            Some(record) if matched.count(&Fate::Stored) == 0 => self.explain_loss(record, input.passed?, matched),
             None if matched.count(&Fate::Stored) == 0 => Some(self.explain_unwritten(input.id, matched)),
             _ => None,
         }
+    }
+
+    fn subject(&self, input: &Input<'a>, matched: &Matched<Self>) -> Option<Subject> {
+        Some(self.subject_of_input(input, matched))
     }
 
     fn describe_output(&self, output: &Output) -> Line {

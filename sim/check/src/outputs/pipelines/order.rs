@@ -108,6 +108,7 @@ fn report(
                 input(earlier)
             );
             Evidence::from(text)
+                .about(service.subject_of(&[(earlier.id, earlier.input), (later.id, later.input)], at))
                 .because(written, format!("the later input's output is {first}"))
                 .because(at, format!("the earlier input's output is {second}"))
         },

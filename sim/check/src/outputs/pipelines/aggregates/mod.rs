@@ -11,11 +11,14 @@ use reports::numbers::counted;
 
 use super::{Duty, Fate, Outputs, Pipeline, distinct, invented, read_at, unread};
 use crate::Finish;
-use crate::model::external::{Records, Traced};
+use crate::history::At;
+use crate::model::external::{Delivery, Records, Traced};
+use crate::model::witness::Subject;
 use crate::model::{Evidence, Notes, Scene};
 use crate::scenario::{Aggregate, Aggregation, Guarantee};
+use crate::sequence::wording::Wording;
 use crate::verdict::{Check, Clause, Ruling};
-use crate::words;
+use crate::words::{self, Names};
 use arithmetic::{Term, can_give, expected, number, show};
 
 /// The inputs of one key, and its results in either the topics or the sink.
@@ -72,7 +75,9 @@ impl Outputs {
                 let at = evidence.latest().unwrap_or(scene.at);
                 scene
                     .earlier(at)
-                    .rule(Check::WrongAggregate, ruling, shape, &Notes::default(), || evidence);
+                    .rule(Check::WrongAggregate, ruling, shape, &Notes::default(), || {
+                        evidence.about(aggregator.subject(key, at))
+                    });
             }
         }
         for (count, noun, why) in [
@@ -304,7 +309,11 @@ impl<'a> Aggregator<'a> {
     /// transactions can prevent that.
     fn overwritten_update<'k>(&self, scene: &Scene<'_>, key: &'k Key<'a>) -> Option<&'k Traced> {
         let model = self.service.model;
-        let (received, owner) = self.service.receivers(key.inputs.last()?.0).last()?;
+        let &Delivery {
+            at: received,
+            node: owner,
+            ..
+        } = self.service.deliveries(key.inputs.last()?.0).last()?;
         let ends = (0..).map_while(|run| scene.nodes.end_of_run(owner, run));
         let previous_end = ends.take_while(|end| *end < received.time).last();
         key.updates.iter().rfind(|update| {
@@ -351,7 +360,7 @@ impl<'a> Aggregator<'a> {
             let writer = service.model.external.sends.batch_of(update.uid).link.client;
             format!(
                 "{} wrote {} at {}",
-                service.name(writer),
+                Wording(service.model).node(writer),
                 show(self.value(update)),
                 service.location(*update)
             )
@@ -367,6 +376,39 @@ impl<'a> Aggregator<'a> {
         }
         let shown = decrease.iter().chain(key.updates.last());
         shown.fold(evidence, |evidence, update| evidence.because(update.at, write(update)))
+    }
+
+    /// Centres on the input at which a total first fell, or on a redelivered one if the result is too high.
+    fn subject(&self, key: &Key<'a>, until: At) -> Subject {
+        let service = self.service;
+        let mut inputs = key.inputs.iter().map(|(input, _)| *input);
+        let since = key.inputs.first().map(|(first, _)| first.at).unwrap_or_default();
+        if let Some([before, after]) = self.first_decrease(key) {
+            let is_next = |input: &Traced| {
+                service
+                    .deliveries(*input)
+                    .any(|delivery| (before.at..after.at).contains(&delivery.at))
+            };
+            let input = inputs.find(is_next).map(|input| (key.id, input));
+            return Subject {
+                period: since..after.at,
+                outputs: vec![after.uid],
+                ..service.subject_of(input.as_slice(), after.at)
+            };
+        }
+        let expected = expected(self.aggregate.function, &self.terms(key, |_| true));
+        let is_too_high = key.result.and_then(number) > number(expected.as_bytes());
+        match inputs.find(|input| is_too_high && service.deliveries(*input).nth(1).is_some()) {
+            Some(input) => Subject {
+                outputs: Vec::new(),
+                ..service.subject_of(&[(key.id, input)], until)
+            },
+            None => Subject {
+                period: since..until,
+                ids: vec![words::key(key.id)],
+                ..service.subject_of(&[], until)
+            },
+        }
     }
 
     /// The first two updates between which a total fell although no operand is negative.

@@ -1,0 +1,256 @@
+//! The requests that programs sent to brokers and to each other, and how each ended. Only explanations read them.
+
+use core::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use broker_core::machine::RequestId;
+use broker_core::protocol::{Acks, ApiKey, ErrorCode, Request, Response};
+use broker_core::types::NodeId;
+
+use crate::history::{At, Exchange, ExchangeStep, Link, SimTime};
+
+/// A client that closes its connection this soon after a request expects no response, as with PostgreSQL's Terminate.
+const GOODBYE: Duration = Duration::from_millis(10);
+
+/// Leaves out what a Kafka client sends regardless of its application: fetches, heartbeats and metadata requests.
+#[derive(Default)]
+pub(crate) struct Calls {
+    /// In the order in which they were sent.
+    list: Vec<Call>,
+    /// The unanswered Kafka requests, by connection.
+    open: BTreeMap<(usize, RequestId), usize>,
+    /// The last exchange of each connection between programs.
+    latest: BTreeMap<usize, usize>,
+    /// The connections that their server has closed.
+    hung_up: BTreeSet<usize>,
+    texts: Vec<Arc<str>>,
+    text_ids: BTreeMap<Arc<str>, TextId>,
+}
+
+/// A label or a status, for [`Calls::text`].
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct TextId(u32);
+
+#[derive(Clone, Copy)]
+pub(crate) struct Call {
+    pub sent: At,
+    /// Equal to `sent` while the call is [`Ending::Open`].
+    pub ended: At,
+    pub client: NodeId,
+    pub server: NodeId,
+    pub operation: Operation,
+    pub progress: Progress,
+    pub ending: Ending,
+}
+
+// A busy deployment makes millions.
+const _: () = assert!(size_of::<Call>() <= 64);
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Operation {
+    Kafka(ApiKey),
+    /// A request to another program, with its label.
+    Exchange(Option<TextId>),
+    /// An attempt to connect to another program. Only refused ones are kept.
+    Connect,
+}
+
+/// How far a call got at its server.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Progress {
+    Sent,
+    Received,
+    Responded,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Ending {
+    Open,
+    /// The client did not wait for a response.
+    OneWay,
+    Answered,
+    /// Another program answered with a status that is no failure.
+    Status(TextId),
+    ErrorStatus(TextId),
+    Error(ErrorCode),
+    Refused,
+    /// The client closed the connection, or its process ended.
+    Abandoned,
+    /// The server closed the connection, or it was reset.
+    Broken,
+}
+
+impl Call {
+    /// Whether the client got an error, or no response.
+    pub fn has_failed(&self) -> bool {
+        !matches!(self.ending, Ending::OneWay | Ending::Answered | Ending::Status(_))
+    }
+
+    pub fn duration(&self) -> Duration {
+        self.ended.time.since(self.sent.time)
+    }
+
+    pub fn is_to_dependency(&self) -> bool {
+        !matches!(self.operation, Operation::Kafka(_))
+    }
+
+    pub fn is_of_producer(&self) -> bool {
+        matches!(self.operation, Operation::Kafka(api) if is_producer_api(api))
+    }
+
+    /// Whether both calls ask the same of the same program, or of any broker.
+    pub fn is_like(&self, other: &Call) -> bool {
+        self.client == other.client
+            && self.operation == other.operation
+            && (self.server == other.server || !self.is_to_dependency())
+    }
+
+    fn end(&mut self, at: At, ending: Ending) {
+        if self.ending == Ending::Open {
+            self.ended = at;
+            self.ending = ending;
+        }
+    }
+}
+
+fn is_producer_api(api: ApiKey) -> bool {
+    use ApiKey::{AddOffsetsToTxn, AddPartitionsToTxn, EndTxn, InitProducerId, Produce, TxnOffsetCommit};
+    matches!(
+        api,
+        Produce | InitProducerId | AddPartitionsToTxn | AddOffsetsToTxn | TxnOffsetCommit | EndTxn
+    )
+}
+
+impl Calls {
+    pub fn all(&self) -> &[Call] {
+        &self.list
+    }
+
+    /// The calls that were sent from `since` to `until`.
+    pub fn between(&self, since: SimTime, until: SimTime) -> &[Call] {
+        let later = self.since(since);
+        &later[..later.partition_point(|call| call.sent.time <= until)]
+    }
+
+    pub fn since(&self, since: SimTime) -> &[Call] {
+        &self.list[self.list.partition_point(|call| call.sent.time < since)..]
+    }
+
+    /// The next call that [is like](Call::is_like) `call`, after that has ended.
+    pub fn next_like(&self, call: &Call) -> Option<&Call> {
+        let mut later = self.since(call.ended.time).iter();
+        later.find(|next| next.sent > call.sent && next.is_like(call))
+    }
+
+    pub fn text(&self, id: TextId) -> &str {
+        &self.texts[id.0 as usize]
+    }
+
+    /// Returns the call's index, if it is kept.
+    pub(super) fn asked(&mut self, at: At, link: Link, id: RequestId, request: &Request) -> Option<usize> {
+        let api = request.api_key();
+        let is_of_group = matches!(
+            api,
+            ApiKey::OffsetCommit | ApiKey::JoinGroup | ApiKey::SyncGroup | ApiKey::LeaveGroup
+        );
+        if !is_of_group && !is_producer_api(api) {
+            return None;
+        }
+        if matches!(request, Request::Produce(body) if body.acks == Acks::None) {
+            return Some(self.push(at, link, Operation::Kafka(api), Ending::OneWay));
+        }
+        let index = self.push(at, link, Operation::Kafka(api), Ending::Open);
+        self.open.insert((link.number, id), index);
+        Some(index)
+    }
+
+    pub(super) fn advanced(&mut self, link: Link, id: RequestId, progress: Progress) {
+        if let Some(index) = self.open.get(&(link.number, id)) {
+            self.list[*index].progress = progress;
+        }
+    }
+
+    pub(super) fn returned(&mut self, at: At, link: Link, id: RequestId, response: &Response) {
+        if let Some(index) = self.open.remove(&(link.number, id)) {
+            self.list[index].end(at, first_error(response).map_or(Ending::Answered, Ending::Error));
+        }
+    }
+
+    /// A client's connection to a broker is gone.
+    pub fn closed(&mut self, at: At, link: Link, ending: Ending) {
+        let requests = (link.number, RequestId(0))..(link.number + 1, RequestId(0));
+        for (_, index) in self.open.extract_if(requests, |_, _| true) {
+            self.list[index].end(at, ending);
+        }
+    }
+
+    /// `node` took a step on a connection between programs.
+    pub fn exchanged(&mut self, at: At, node: NodeId, exchange: &Exchange) {
+        let link = exchange.link;
+        if exchange.step == ExchangeStep::Closed && node == link.server {
+            self.hung_up.insert(link.number);
+        }
+        match (exchange.step, self.latest.get(&link.number).copied()) {
+            (ExchangeStep::Refused, _) => _ = self.push(at, link, Operation::Connect, Ending::Refused),
+            (ExchangeStep::Requested, previous) => {
+                // A client that pipelines sends on while the previous response is on its way.
+                if let Some(previous) = previous {
+                    self.list[previous].end(at, Ending::OneWay);
+                }
+                let label = exchange.label.as_ref().map(|label| self.intern(label));
+                let ending = if self.hung_up.contains(&link.number) { Ending::Broken } else { Ending::Open };
+let index = self.push(at, link, Operation::Exchange(label), ending);
+                self.latest.insert(link.number, index);
+            }
+            (ExchangeStep::Received, Some(index)) => self.list[index].progress = Progress::Received,
+            (ExchangeStep::Responded, Some(index)) => self.list[index].progress = Progress::Responded,
+            (ExchangeStep::Returned, Some(index)) => {
+                let ending = match &exchange.status {
+                    Some(status) if exchange.is_error() => Ending::ErrorStatus(self.intern(status)),
+                    Some(status) => Ending::Status(self.intern(status)),
+                    None => Ending::Answered,
+                };
+                if self.list[index].progress == Progress::Responded {
+                    self.list[index].end(at, ending);
+                }
+            }
+            (ExchangeStep::Closed, Some(index)) if node == link.client => {
+                let call = &mut self.list[index];
+                let is_goodbye = at.time.since(call.sent.time) < GOODBYE;
+                call.end(at, if is_goodbye { Ending::OneWay } else { Ending::Abandoned });
+            }
+            // A response that the server sent before it closed the connection still arrives.
+            (ExchangeStep::Closed, Some(index)) if self.list[index].progress == Progress::Responded => {}
+            (ExchangeStep::Reset, Some(_)) if node != link.client => {}
+            (ExchangeStep::Closed | ExchangeStep::Reset, Some(index)) => self.list[index].end(at, Ending::Broken),
+            _ => {}
+        }
+    }
+
+    fn push(&mut self, at: At, link: Link, operation: Operation, ending: Ending) -> usize {
+        self.list.push(Call {
+            sent: at,
+            ended: at,
+            client: link.client,
+            server: link.server,
+            operation,
+            progress: Progress::Sent,
+            ending,
+        });
+        self.list.len() - 1
+    }
+
+    fn intern(&mut self, text: &Arc<str>) -> TextId {
+        *self.text_ids.entry(Arc::clone(text)).or_insert_with(|| {
+            self.texts.push(Arc::clone(text));
+            TextId(self.texts.len() as u32 - 1)
+        })
+    }
+}
+
+/// Ignores MEMBER_ID_REQUIRED, which every first JoinGroup gets.
+pub(crate) fn first_error(response: &Response) -> Option<ErrorCode> {
+    let mut errors = response.errors().into_iter();
+    errors.find(|error| *error != ErrorCode::MemberIdRequired)
+}

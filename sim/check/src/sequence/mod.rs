@@ -1,0 +1,191 @@
+//! The witness of a finding about real programs: what was observed around it, in order.
+//!
+//! A rule names the [`Subject`] of its finding. When the trial is over, each module here selects a few steps of its
+//! kind, so that a sequence stays short however busy the programs were. A step states an observation, never a cause.
+
+mod calls;
+mod faults;
+mod output;
+mod records;
+pub(crate) mod wording;
+
+use core::ops::Range;
+use core::time::Duration;
+use std::collections::BTreeSet;
+
+use broker_core::types::NodeId;
+
+use crate::history::{At, Printed, SimTime};
+use crate::model::Model;
+use crate::model::witness::{Draft, Subject};
+use crate::verdict::{Check, Findings, Worded};
+
+/// How long after a commit a program is taken to be still at work on its records.
+pub(crate) const AFTERMATH: Duration = Duration::from_secs(10);
+
+/// The steps of the finding of `check` at `at`, oldest first.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Sequence {
+    /// The finding's check.
+    pub check: Check,
+    /// The finding's time.
+    pub at: At,
+    /// One for each line of its witness.
+    pub steps: Vec<Step>,
+}
+
+/// One observation.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Step {
+    /// When. A line of output has only a time.
+    pub at: At,
+    /// What it is.
+    pub kind: StepKind,
+    /// Where it happened, or the sender of a message.
+    pub node: Option<NodeId>,
+    /// The receiver of a message, and a few words for its arrow.
+    pub arrow: Option<(NodeId, String)>,
+    /// A whole sentence.
+    pub text: String,
+}
+
+/// The kinds of steps, in the order that they have within one microsecond.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum StepKind {
+    /// Records or a late response reached a program.
+    Response,
+    /// A call ended with an error, or without a response.
+    Failure,
+    /// A program printed a line.
+    Output,
+    /// A program sent a request.
+    Request,
+    /// A fault began or ended, or a process did.
+    Fault,
+    /// Anything else.
+    Note,
+}
+
+impl Step {
+    fn new(at: At, kind: StepKind, node: Option<NodeId>, text: String) -> Step {
+        Step {
+            at,
+            kind,
+            node,
+            arrow: None,
+            text,
+        }
+    }
+
+    fn to(mut self, receiver: NodeId, label: String) -> Step {
+        self.arrow = Some((receiver, label));
+        self
+    }
+}
+
+/// What the steps of one finding are selected by.
+struct Scope<'a> {
+    model: &'a Model,
+    subject: &'a Subject,
+    /// From the first delivery of the subject's records, if there was one.
+    period: Range<SimTime>,
+    /// When each instance can have worked on those records.
+    work: Vec<(NodeId, Range<At>)>,
+}
+
+impl Scope<'_> {
+    fn includes(&self, node: NodeId) -> bool {
+        match &self.subject.nodes[..] {
+            [] => self.model.contract.is_under_test(node),
+            nodes => nodes.contains(&node),
+        }
+    }
+
+    fn is_at_work(&self, node: NodeId, time: SimTime) -> bool {
+        let mut work = self.work.iter();
+        work.any(|(worker, span)| *worker == node && (span.start.time..=span.end.time).contains(&time))
+    }
+
+    /// The start of the period. A client may go on committing for a while after its application has stalled.
+    fn onset(&self) -> SimTime {
+        let lead = if self.subject.is_stall {
+            AFTERMATH
+        } else {
+            Duration::ZERO
+        };
+        SimTime::after(self.period.start.since(SimTime::after(lead)))
+    }
+
+    /// The end of the period, or of its aftermath if that matters.
+    fn horizon(&self) -> SimTime {
+        let aftermath = if self.subject.is_loss {
+            AFTERMATH
+        } else {
+            Duration::ZERO
+        };
+        let stopping = self.model.external.handling.stopping;
+        let stopping = stopping.map_or(SimTime(u64::MAX), |at| at.time.max(self.period.end));
+        stopping.min(self.period.end + aftermath)
+    }
+}
+
+/// Replaces the witness of the first finding of each check that fails the trial, if it has a subject.
+pub(crate) fn explain(model: &Model, drafts: &[Draft], output: &[Printed], findings: &mut Findings) -> Vec<Sequence> {
+    let mut sequences = Vec::new();
+    if model.contract.real_clients.is_empty() {
+        return sequences;
+    }
+    let mut explained = BTreeSet::new();
+    findings.rewrite_witnesses(|finding| {
+        let is_violation = finding.ruling == Worded::Violation;
+        let is_forbidden = model.contract.forbidden.contains(&finding.check);
+        if !(is_violation || is_forbidden) || !explained.insert((finding.check, is_violation)) {
+            return None;
+        }
+        let draft = drafts.iter().find(|draft| draft.is_of(finding))?;
+        let steps = steps(model, draft, output);
+        let witness = steps
+            .iter()
+            .map(|step| format!("{} {}", step.at.time, step.text))
+            .collect();
+        sequences.push(Sequence {
+            check: finding.check,
+            at: finding.at,
+            steps,
+        });
+        Some(witness)
+    });
+    sequences
+}
+
+fn steps(model: &Model, draft: &Draft, output: &[Printed]) -> Vec<Step> {
+    let subject = &draft.subject;
+    let mut scope = Scope {
+        model,
+        subject,
+        period: subject.period.start.time..subject.period.end.time,
+        work: Vec::new(),
+    };
+    let mut steps = records::deliveries(&mut scope);
+    steps.extend(records::assignments(&scope));
+    steps.extend(calls::steps(&scope));
+    steps.extend(faults::steps(&scope));
+    steps.extend(output::steps(&scope, output));
+    for line in &draft.causes {
+        if !steps.iter().any(|step| step.at == line.at && step.text == line.text) {
+            steps.push(Step::new(line.at, StepKind::Note, None, line.text.clone()));
+        }
+    }
+    steps.sort_by_key(|step| (step.at.time.0 / 1_000, step.kind, step.at.step));
+    steps
+}
+
+/// Keeps the first and the last `count` items, and returns how many it removed.
+fn keep_ends<T>(items: &mut Vec<T>, count: usize) -> usize {
+    if items.len() <= 2 * count {
+        return 0;
+    }
+    items.drain(count..items.len() - count).count()
+}

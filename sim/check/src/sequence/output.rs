@@ -1,0 +1,263 @@
+//! The lines of the programs' output that most likely bear on a finding.
+//!
+//! Lines that differ only in their numbers count as one. Their words decide which are shown, and never a verdict.
+
+use core::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use broker_core::types::NodeId;
+use reports::numbers::counted;
+
+use super::wording::Wording;
+use super::{Scope, Step, StepKind};
+use crate::history::{At, Printed};
+
+const LINES: usize = 5;
+/// How many of them may be of [`Interest::Incidental`] or less.
+const ORDINARY_LINES: usize = 2;
+const COLUMNS: usize = 200;
+
+/// Why a line is worth showing, the weakest reason first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Interest {
+    /// It was printed during the work on the record.
+    Routine,
+    /// A Kafka client, a dependency or a program that is shutting down complains.
+    Incidental,
+    /// The program had printed nothing like it before.
+    New,
+    NamesRecord,
+    NewError,
+    ErrorAboutRecord,
+}
+
+struct Candidate<'a> {
+    node: NodeId,
+    line: &'a Printed,
+    interest: Interest,
+    similar: u64,
+}
+
+pub(super) fn steps(scope: &Scope<'_>, output: &[Printed]) -> Vec<Step> {
+    let wording = Wording(scope.model);
+    if let ([node], lines @ [_, ..]) = (&scope.subject.nodes[..], &scope.subject.last_lines[..]) {
+        let step = |line: &String| {
+            Step::new(
+                scope.subject.period.end,
+                StepKind::Output,
+                Some(*node),
+                wording.printed(*node, line),
+            )
+        };
+        return lines.iter().map(step).collect();
+    }
+    let mut candidates = candidates(scope, output);
+    if scope.subject.is_stall {
+        // What a program said last matters most.
+        candidates.reverse();
+    }
+    let mut ranked = Vec::from_iter(0..candidates.len());
+    ranked.sort_by_key(|index| {
+        let Candidate {
+            node, line, interest, ..
+        } = candidates[*index];
+        Reverse((interest, scope.is_at_work(node, line.time)))
+    });
+    let notable = candidates
+        .iter()
+        .filter(|candidate| candidate.interest > Interest::Incidental)
+        .count();
+    ranked.truncate(LINES.min(notable + ORDINARY_LINES));
+    ranked.sort_unstable();
+    if scope.subject.is_stall {
+        ranked.reverse();
+    }
+    let step = |index: usize| {
+        let Candidate {
+            node, line, similar, ..
+        } = candidates[index];
+        let mut text = wording.printed(node, &String::from_iter(line.text.chars().take(COLUMNS)));
+        if line.text.chars().count() > COLUMNS {
+            text.push('…');
+        }
+        if similar > 0 {
+            text += &format!(" (and {})", counted(similar, "similar line"));
+        }
+        Step::new(
+            At {
+                step: 0,
+                time: line.time,
+            },
+            StepKind::Output,
+            Some(node),
+            text,
+        )
+    };
+    ranked.into_iter().map(step).collect()
+}
+
+/// The most interesting line of each pattern, in the order in which the patterns appeared.
+fn candidates<'a>(scope: &Scope<'_>, output: &'a [Printed]) -> Vec<Candidate<'a>> {
+    let nodes = BTreeMap::from_iter(
+        scope
+            .model
+            .contract
+            .names
+            .iter()
+            .map(|(node, name)| (name.as_str(), *node)),
+    );
+    let calls = scope.model.external.handling.calls.all().iter();
+    let mut dependencies = BTreeSet::new();
+    dependencies.extend(calls.filter(|call| scope.includes(call.client)).map(|call| call.server));
+    let horizon = scope.horizon();
+    let mut familiar = BTreeSet::new();
+    let mut indices = BTreeMap::new();
+    let mut candidates: Vec<Candidate<'_>> = Vec::new();
+    for line in output.iter().filter(|line| !is_stack_frame(&line.text)) {
+        let Some(&node) = nodes.get(&*line.program) else {
+            continue;
+        };
+        let is_own = scope.subject.nodes.contains(&node) || scope.includes(node) && !dependencies.contains(&node);
+        if !is_own && !dependencies.contains(&node) {
+            continue;
+        }
+        let key = (node, pattern(&line.text));
+        if line.time < scope.onset() {
+            familiar.insert(key);
+            continue;
+        }
+        let is_error = is_error(&line.text);
+        let is_library = is_of_kafka_client(&line.text);
+        let names_record = !is_library && scope.subject.ids.iter().any(|id| names(&line.text, id));
+        let is_new = !familiar.contains(&key);
+        let interest = if names_record && is_error && is_own {
+            Interest::ErrorAboutRecord
+        } else if line.time > horizon {
+            // A buffered line, or the exception of a task that nobody awaited, only appears when the program exits.
+            if !(scope.subject.is_stall && is_own && is_error && is_new) || is_library {
+                continue;
+            }
+            Interest::Incidental
+        } else if is_library || !is_own {
+            if !is_error || !is_new {
+                continue;
+            }
+            Interest::Incidental
+        } else if is_new && is_error {
+            Interest::NewError
+        } else if names_record {
+            Interest::NamesRecord
+        } else if is_new {
+            Interest::New
+        } else if scope.is_at_work(node, line.time) {
+            Interest::Routine
+        } else {
+            continue;
+        };
+        let candidate = Candidate {
+            node,
+            line,
+            interest,
+            similar: 0,
+        };
+        let index = *indices.entry(key).or_insert(candidates.len());
+        match candidates.get_mut(index) {
+            None => candidates.push(candidate),
+            Some(known) if known.interest < interest => {
+                *known = Candidate {
+                    similar: known.similar + 1,
+                    ..candidate
+                }
+            }
+            Some(known) => known.similar += 1,
+        }
+    }
+    candidates
+}
+
+/// The words of a line that have no digits.
+fn pattern(line: &str) -> String {
+    let words = line.split(|letter: char| !letter.is_alphanumeric() && letter != '-');
+    words.filter(|word| !word.contains(char::is_numeric)).collect()
+}
+
+fn is_error(line: &str) -> bool {
+    const MARKS: [&str; 16] = [
+        "error",
+        "exception",
+        "fail",
+        "fatal",
+        "panic",
+        "warn",
+        "could not",
+        "cannot",
+        "unable",
+        "timed out",
+        "refused",
+        "retry",
+        "skip",
+        "drop",
+        "discard",
+        "giving up",
+    ];
+    let line = line.to_ascii_lowercase();
+    MARKS.iter().any(|mark| line.contains(mark))
+}
+
+fn is_stack_frame(line: &str) -> bool {
+    line.starts_with("  ")
+        || line.starts_with('\t')
+        || line.starts_with("Traceback ")
+        || !line.contains(char::is_alphanumeric)
+}
+
+/// These clients log every broken connection, which would crowd out the application's lines.
+fn is_of_kafka_client(line: &str) -> bool {
+    const MARKS: [&str; 5] = [
+        "[thrd:",
+        "[Consumer clientId=",
+        "[Producer clientId=",
+        "\"logger\":\"kafkajs\"",
+        "[Sarama]",
+    ];
+    MARKS.iter().any(|mark| line.contains(mark))
+}
+
+/// Whether `id` stands by itself in a line, and not within a word, a time or an address.
+fn names(line: &str, id: &str) -> bool {
+    fn continues(mut letters: impl Iterator<Item = char>) -> bool {
+        match letters.next() {
+            Some('.' | ':' | '-' | ',' | '/') => letters.next().is_some_and(char::is_numeric),
+            letter => letter.is_some_and(char::is_alphanumeric),
+        }
+    }
+    let mut starts = line.match_indices(id).map(|(start, _)| start);
+    !id.is_empty()
+        && starts.any(|start| !continues(line[..start].chars().rev()) && !continues(line[start + id.len()..].chars()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_id_is_not_found_within_other_numbers() {
+        for line in [
+            "could not store 17: full",
+            r#"{"id":17,"a":1}"#,
+            "GET /rows/17",
+            "é17 order 17.",
+        ] {
+            assert!(names(line, "17"), "{line}");
+        }
+        for line in ["order 170", "10:17:03 started", "10.0.0.17", "2024-03-17", "a17f"] {
+            assert!(!names(line, "17"), "{line}");
+        }
+    }
+
+    #[test]
+    fn lines_that_differ_in_ids_share_a_pattern() {
+        assert_eq!(pattern("10:00 stored 6f1c-abcd"), pattern("10:01 stored 77aa-12ef"));
+        assert_ne!(pattern("stored 1"), pattern("skipped 1"));
+    }
+}
