@@ -14,6 +14,7 @@ mod connection;
 pub mod control;
 mod expand;
 mod lifecycle;
+mod lines;
 mod listener;
 mod pacing;
 mod process;

@@ -4,8 +4,10 @@ use std::collections::VecDeque;
 use std::sync::mpsc::{Receiver, Sender};
 
 use mio::Waker;
-use sim_history::history::SimTime;
+use sim_history::history::{Printed, SimTime};
 use sim_world::world::external::{Arrival, Emission, Gateway};
+
+use crate::lines::Lines;
 
 /// The number of pending emissions at which they are flushed, even if the world is not idle.
 const BATCH: usize = 8;
@@ -29,17 +31,19 @@ pub struct Paced {
     requests: Option<Sender<Request>>,
     ticks: Receiver<Tick>,
     waker: Waker,
+    lines: Lines,
     horizon: SimTime,
     arrivals: VecDeque<(SimTime, Arrival)>,
     emissions: Vec<(SimTime, Emission)>,
 }
 
 impl Paced {
-    pub(crate) fn new(requests: Sender<Request>, ticks: Receiver<Tick>, waker: Waker) -> Paced {
+    pub(crate) fn new(requests: Sender<Request>, ticks: Receiver<Tick>, waker: Waker, lines: Lines) -> Paced {
         Paced {
             requests: Some(requests),
             ticks,
             waker,
+            lines,
             horizon: SimTime(0),
             arrivals: VecDeque::new(),
             emissions: Vec::new(),
@@ -73,6 +77,10 @@ impl Gateway for Paced {
         } else {
             None
         }
+    }
+
+    fn take_output(&mut self) -> Vec<Printed> {
+        self.lines.take()
     }
 
     fn emit(&mut self, now: SimTime, emission: Emission) {

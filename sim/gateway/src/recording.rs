@@ -3,19 +3,22 @@
 //! Format 1 is a line of JSON, the [`Header`], followed by records. A record has the number of the world's call that
 //! took it, its time in nanoseconds and its connection (64 bits each), its length (32 bits), all little-endian, and its
 //! body. With a connection the body is a request frame, and with [`NO_CONNECTION`] any other arrival as JSON.
+//!
+//! The lines that programs printed come last, as frames of the call [`OUTPUT`]. No trial reaches that call, so a reader
+//! that does not know them ignores them. Each is a JSON array of the program's name and the line.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, BufWriter, Read, Write};
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
-use sim_history::history::SimTime;
-use sim_world::traced::Line;
+use sim_history::history::{Printed, SimTime};
 use sim_world::world::external::{Arrival, Emission, Gateway, Site};
 
 use crate::connection::MAX_FRAME;
 
 const FORMAT: u32 = 1;
+const OUTPUT: u64 = u64::MAX;
 const NO_CONNECTION: u64 = u64::MAX;
 
 /// What a replay needs besides the scenario.
@@ -79,6 +82,11 @@ fn write(file: &mut impl Write, call: u64, time: SimTime, arrival: &Arrival) -> 
     file.write_all(body)
 }
 
+fn write_line(file: &mut impl Write, line: &Printed) -> io::Result<()> {
+    let frame = serde_json::to_vec(&[&line.program, &line.text])?.into();
+    write(file, OUTPUT, line.time, &Arrival::Frame { connection: 0, frame })
+}
+
 impl<G: Gateway> Gateway for Recorder<G> {
     fn next(&mut self, until: SimTime) -> Option<(SimTime, Arrival)> {
         self.calls += 1;
@@ -97,8 +105,14 @@ impl<G: Gateway> Gateway for Recorder<G> {
         self.inner.emit(now, emission);
     }
 
-    fn take_output(&mut self) -> Vec<Line> {
-        self.inner.take_output()
+    fn take_output(&mut self) -> Vec<Printed> {
+        let lines = self.inner.take_output();
+        if let Ok(file) = &mut self.file
+            && let Err(error) = lines.iter().try_for_each(|line| write_line(file, line))
+        {
+            self.file = Err(error);
+        }
+        lines
     }
 }
 
@@ -177,4 +191,13 @@ impl Gateway for Replayer {
     }
 
     fn emit(&mut self, _now: SimTime, _emission: Emission) {}
+
+    fn take_output(&mut self) -> Vec<Printed> {
+        let mut lines = Vec::new();
+        while let Some((OUTPUT, time, Arrival::Frame { frame, .. })) = self.advance() {
+            let line = serde_json::from_slice(&frame).ok();
+            lines.extend(line.map(|(program, text)| Printed { time, program, text }));
+        }
+        lines
+    }
 }

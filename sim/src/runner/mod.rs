@@ -193,13 +193,7 @@ pub(crate) fn run_real(
     plan.extend(injected);
     let observation = observers.observation.take().map(Box::new);
     let mut observers = observers.finish();
-    let output = Vec::from_iter(gateway.take_output().into_iter().filter_map(|line| {
-        Some(crate::history::Printed {
-            time: SimTime::after(crate::units::duration(&line.time).ok()?),
-            text: line.text.strip_prefix("prints: ")?.to_owned(),
-            program: line.node,
-        })
-    }));
+    let output = gateway.take_output();
     if let Some(timeline) = &mut observers.timeline {
         timeline.add_printed(&output);
     }

@@ -21,6 +21,7 @@ use crate::control::Token;
 use crate::lifecycle::Lifecycle;
 use crate::listener::Listener;
 use crate::pacing::{Paced, Request, Tick};
+use crate::process::Clock;
 use crate::server::{Schemas, Server, WAKER, raise_file_limit};
 use processes::Processes;
 
@@ -83,8 +84,6 @@ pub struct Reactor {
     lifecycle: Lifecycle,
     processes: Processes,
     interrupted: Option<(Arc<AtomicBool>, Stop)>,
-    /// An instant and the trial's time then, once the cluster is ready.
-    origin: Option<(Instant, SimTime)>,
     /// The time that the world waits for.
     awaited: Option<SimTime>,
     arrivals: Vec<(SimTime, Arrival)>,
@@ -141,16 +140,21 @@ impl Reactor {
         if let Some(token) = token {
             server.require(token);
         }
-        let paced = Paced::new(request, tick, Waker::new(server.registry(), WAKER)?);
+        let processes = Processes::default();
+        let paced = Paced::new(
+            request,
+            tick,
+            Waker::new(server.registry(), WAKER)?,
+            processes.lines.clone(),
+        );
         let reactor = Reactor {
             server,
             requests,
             ticks,
-            processes: Processes::default(),
+            processes,
             lifecycle: Lifecycle::new(options.commands, addresses.clone(), options.seed, options.state),
             addresses,
             interrupted: Some((options.interrupted, options.on_interrupt)),
-            origin: None,
             awaited: None,
             arrivals: Vec::new(),
             reported_lag: (SimTime(0), Duration::ZERO),
@@ -219,7 +223,7 @@ impl Reactor {
     }
 
     fn time(&self, now: Instant) -> SimTime {
-        self.origin.map_or(SimTime(0), |(instant, time)| time + (now - instant))
+        self.processes.clock.time(now)
     }
 
     fn timeout(&self, housekeeping: Instant) -> Duration {
@@ -243,7 +247,7 @@ impl Reactor {
     ) -> io::Result<()> {
         match emission {
             Emission::Ready => {
-                self.origin = Some((now, time));
+                self.processes.clock = Clock(Some((now, time)));
                 ready(&self.addresses);
                 self.lifecycle.begin(time, &mut self.processes);
             }

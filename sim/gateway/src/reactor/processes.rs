@@ -10,7 +10,8 @@ use rustix::process::Signal;
 
 use crate::command::{Command, Invocation};
 use crate::lifecycle::Backend;
-use crate::process::Process;
+use crate::lines::Lines;
+use crate::process::{Clock, Process};
 use crate::tail::Tail;
 
 /// Loopback answers at once unless the listener's queue is full, and the reactor must not wait for that.
@@ -18,6 +19,8 @@ const PROBE_TIMEOUT: Duration = Duration::from_millis(5);
 
 #[derive(Default)]
 pub(super) struct Processes {
+    pub clock: Clock,
+    pub lines: Lines,
     running: BTreeMap<usize, Process>,
     dying: Vec<Process>,
 }
@@ -31,7 +34,7 @@ impl Processes {
 
 impl Backend for Processes {
     fn start(&mut self, client: usize, _: u32, command: &Command, invocation: Invocation) -> io::Result<[Tail; 2]> {
-        let mut process = Process::spawn(command, invocation)?;
+        let mut process = Process::spawn(command, invocation, &self.lines, self.clock)?;
         let tails = std::mem::take(&mut process.tails);
         self.running.insert(client, process);
         Ok(tails)

@@ -17,11 +17,10 @@ use std::time::{Duration, Instant};
 use std::{fs, io};
 
 use broker_core::digest::digest_of;
-use sim_history::history::SimTime;
+use sim_history::history::{Printed, SimTime};
 use sim_security::Realm;
 pub use sim_supervisor::Account;
 use sim_supervisor::{Event, Supervisor};
-use sim_world::traced::Line;
 use sim_world::world::external::{Arrival, Emission, Gateway};
 use socket2::SockAddr;
 
@@ -261,7 +260,7 @@ impl Gateway for Supervised {
         self.programs.supervisor.touch();
     }
 
-    fn take_output(&mut self) -> Vec<Line> {
+    fn take_output(&mut self) -> Vec<Printed> {
         self.programs.take_lines()
     }
 }

@@ -10,13 +10,13 @@ use std::{env, fs, io};
 use broker_core::random::Random;
 use mio::Registry;
 use sim_history::clocks::{EPOCH, FRACTION_BITS, NodeClocks};
-use sim_history::history::SimTime;
+use sim_history::history::{Printed, SimTime};
 use sim_supervisor::{Clock, Clocks, Launch, ProgramId, Supervisor};
-use sim_world::traced::Line;
 
-use super::output::{Lines, Stream};
-use crate::command::{Command, Invocation, Watch};
+use super::output::Stream;
+use crate::command::{Command, Invocation};
 use crate::lifecycle::Backend;
+use crate::lines::Lines;
 use crate::tail::Tail;
 
 /// The folders of `TRIAL_STATE` and `TMPDIR`, in the supervisor's.
@@ -52,7 +52,6 @@ pub(super) struct Programs {
 }
 
 struct Run {
-    name: String,
     program: ProgramId,
     streams: [Stream; 2],
     status: Option<ExitStatus>,
@@ -127,13 +126,13 @@ impl Programs {
     pub fn read_output(&mut self, client: usize) {
         if let Some(run) = self.running.get_mut(&client) {
             for stream in &mut run.streams {
-                stream.read(&run.name, &mut self.lines, &mut self.supervisor);
+                stream.read(&mut self.supervisor);
             }
         }
     }
 
     /// Ends all programs, and returns their lines.
-    pub fn take_lines(&mut self) -> Vec<Line> {
+    pub fn take_lines(&mut self) -> Vec<Printed> {
         while let Some(&client) = self.running.keys().next() {
             self.kill(client);
         }
@@ -158,15 +157,15 @@ impl Backend for Programs {
             monotonic: Clock::starting_at(0),
             wall: Clock::starting_at(EPOCH),
         });
+        let [stdout_lines, stderr_lines] = self.lines.splitters(command);
         let [stdout_sink, stderr_sink] = command.sinks()?;
         let (program, [stdout, stderr]) = self.supervisor.spawn(&launch, seed, clocks)?;
         let streams = [
-            Stream::new(stdout, stdout_sink, client, &self.registry)?.shown(command.watch != Watch::Listing),
-            Stream::new(stderr, stderr_sink, client, &self.registry)?,
+            Stream::new(stdout, stdout_sink, stdout_lines, client, &self.registry)?,
+            Stream::new(stderr, stderr_sink, stderr_lines, client, &self.registry)?,
         ];
         let tails = streams.each_ref().map(|stream| stream.sink.tail.clone());
         let run = Run {
-            name: launch.name,
             program,
             streams,
             status: None,
@@ -189,8 +188,8 @@ impl Backend for Programs {
         };
         self.supervisor.kill(run.program);
         for stream in &mut run.streams {
-            stream.read(&run.name, &mut self.lines, &mut self.supervisor);
-            stream.finish(&run.name, &mut self.lines, &self.supervisor);
+            stream.read(&mut self.supervisor);
+            stream.finish(&self.supervisor);
         }
     }
 

@@ -13,9 +13,8 @@ use super::FiredFault;
 use super::cluster::PartitionState;
 use crate::clocks::NodeClocks;
 use crate::faults::FaultPlan;
-use crate::history::SimTime;
+use crate::history::{Printed, SimTime};
 use crate::scenario::Query;
-use crate::traced::Line;
 
 /// The real world as a trial sees it.
 pub trait Gateway {
@@ -25,8 +24,8 @@ pub trait Gateway {
     /// Takes something to do in the real world.
     fn emit(&mut self, now: SimTime, emission: Emission);
 
-    /// Takes the lines that the programs have printed, if their times are known.
-    fn take_output(&mut self) -> Vec<Line> {
+    /// Takes the lines that the programs have printed, when the trial is over.
+    fn take_output(&mut self) -> Vec<Printed> {
         Vec::new()
     }
 }

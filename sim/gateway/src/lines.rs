@@ -1,0 +1,96 @@
+//! The lines that programs print, with their times, for findings and the report.
+
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use sim_history::history::{Printed, SimTime};
+
+use crate::command::{Command, Watch};
+
+/// Of more lines than twice this, this many of the first and of the last are kept.
+const KEPT_LINES: usize = 25_000;
+/// A line is cut after this many bytes.
+const LINE_LENGTH: usize = 500;
+
+/// The lines of all programs. Clones share them.
+#[derive(Clone, Default)]
+pub(crate) struct Lines(Arc<Mutex<Kept>>);
+
+#[derive(Default)]
+struct Kept {
+    first: Vec<Printed>,
+    last: VecDeque<Printed>,
+}
+
+/// Splits one stream of a program into lines.
+pub(crate) struct Splitter {
+    /// `None` if the stream holds data rather than messages.
+    lines: Option<Lines>,
+    program: String,
+    /// The beginning of a line that is not complete yet.
+    line: Vec<u8>,
+}
+
+impl Lines {
+    /// For the standard output and the standard error of a run.
+    pub fn splitters(&self, command: &Command) -> [Splitter; 2] {
+        [command.watch != Watch::Listing, true].map(|is_kept| Splitter {
+            lines: is_kept.then(|| self.clone()),
+            program: command.name.clone(),
+            line: Vec::new(),
+        })
+    }
+
+    /// In the order of their times.
+    pub fn take(&self) -> Vec<Printed> {
+        let Kept { first: mut lines, last } = std::mem::take(&mut *self.lock());
+        lines.extend(last);
+        // In real time, each stream has a thread of its own.
+        lines.sort_by_key(|line| line.time);
+        lines
+    }
+
+    fn push(&self, line: Printed) {
+        let mut kept = self.lock();
+        if kept.first.len() < KEPT_LINES {
+            return kept.first.push(line);
+        }
+        if kept.last.len() == KEPT_LINES {
+            kept.last.pop_front();
+        }
+        kept.last.push_back(line);
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Kept> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Splitter {
+    pub fn push(&mut self, output: &[u8], time: SimTime) {
+        for part in output.split_inclusive(|byte| *byte == b'\n') {
+            self.line.extend(part.iter().take(LINE_LENGTH - self.line.len()));
+            if part.ends_with(b"\n") {
+                self.end_line(time);
+            }
+        }
+    }
+
+    /// The stream ends with `output`, perhaps in the middle of a line.
+    pub fn finish(&mut self, output: &[u8], time: SimTime) {
+        self.push(output, time);
+        self.end_line(time);
+    }
+
+    fn end_line(&mut self, time: SimTime) {
+        let text = self.line.trim_ascii_end();
+        if let Some(lines) = self.lines.as_ref().filter(|_| !text.is_empty()) {
+            lines.push(Printed {
+                time,
+                program: self.program.clone(),
+                text: String::from_utf8_lossy(text).into_owned(),
+            });
+        }
+        self.line.clear();
+    }
+}
