@@ -15,7 +15,7 @@ use crate::expand::expand;
 use crate::tail::{Tail, last_lines};
 
 /// Output beyond this size of its file is not kept.
-const MAX_LOG: u64 = 64 << 20;
+pub(crate) const MAX_LOG: u64 = 64 << 20;
 /// The most that a source or a sink may print.
 const MAX_LISTING: usize = 16 << 20;
 

@@ -9,6 +9,7 @@
 //! |---|---|
 //! | `clock`, `scheduler`, `futexes`, `timers`, `journal` | pure state: no system calls |
 //! | `kernel` | ptrace, the filter, the vDSO, namespaces and the watchdog; `kernel::sys` has the only `unsafe` code |
+//! | `network` | hosts, their names and ports, and the relay between TCP sockets |
 //! | `supervisor` | the loop, and in `calls` what becomes of each system call |
 //!
 //! It is not a security sandbox. Internal to Trial: depend on `sim`, which re-exports what is stable.
@@ -19,6 +20,7 @@ mod clock;
 mod futexes;
 mod journal;
 mod kernel;
+mod network;
 mod scheduler;
 mod supervisor;
 mod timers;
@@ -26,4 +28,5 @@ mod timers;
 pub use clock::{Clock, Clocks, Nanos};
 pub use journal::{Difference, Journal};
 pub use kernel::launcher::Launch;
+pub use network::{Attachment, ConnectionId, Delivery, Host, HostId, Refusal, Side, Topology, Traffic};
 pub use supervisor::{Account, Event, FileUse, Options, ProgramId, Supervisor};

@@ -117,7 +117,8 @@ impl Server {
             | Emission::Process { .. }
             | Emission::Clocks { .. }
             | Emission::Fork(_)
-            | Emission::Input { .. } => {}
+            | Emission::Input { .. }
+            | Emission::Stream { .. } => {}
         }
         Ok(())
     }

@@ -3,8 +3,10 @@
 //! The world asks for the next arrival before each of its events, and that is when programs run: up to the time of the
 //! event, or until they have sent something. Everything happens on the world's thread, so a seed repeats the trial.
 
+mod labels;
 mod output;
 mod programs;
+mod streams;
 
 use std::collections::VecDeque;
 use std::ffi::OsStr;
@@ -20,7 +22,8 @@ use broker_core::digest::digest_of;
 use sim_history::history::{Printed, SimTime};
 use sim_security::Realm;
 pub use sim_supervisor::Account;
-use sim_supervisor::{Event, Supervisor};
+pub use sim_supervisor::{Attachment, Host, HostId, Refusal, Topology};
+use sim_supervisor::{ConnectionId, Event, Supervisor};
 use sim_world::world::external::{Arrival, Emission, Gateway};
 use socket2::SockAddr;
 
@@ -29,6 +32,7 @@ use crate::lifecycle::Lifecycle;
 use crate::listener::Listener;
 use crate::server::{Schemas, Server, raise_file_limit};
 use programs::Programs;
+use streams::Streams;
 
 /// Each trial has all ports to itself. A client's ports for the brokers follow each other, a hundred for each client.
 const CONTROL_PORT: u16 = 20_000;
@@ -52,6 +56,10 @@ pub struct Options {
     pub registry: sim_schemas::Registry,
     /// What to run for each client. One without a command exits as soon as it is started.
     pub commands: Vec<Option<Command>>,
+    /// A host for each client. Its forwarded addresses lead to the brokers.
+    pub topology: Topology,
+    /// The hosts whose bytes to and from other programs are kept.
+    pub captured: Vec<HostId>,
     /// Decides the order of threads and the programs' random numbers.
     pub seed: u64,
     /// The CPU time that a thread may use without letting time pass.
@@ -67,6 +75,7 @@ pub struct Supervised {
     lifecycle: Lifecycle,
     server: Server,
     programs: Programs,
+    streams: Streams,
     addresses: Addresses,
     /// Time 0, for the server's deadlines. Only differences from it matter.
     origin: Instant,
@@ -99,6 +108,10 @@ impl Supervised {
                 .collect(),
             control: format!("http://127.0.0.1:{CONTROL_PORT}"),
         };
+        for (host, ports) in options.topology.hosts.iter_mut().zip(&addresses.ports) {
+            host.forwards_to.clone_from(ports);
+        }
+        supervisor.set_topology(options.topology);
         let mut bind = |port: &u16| {
             let name = [&[0], &supervisor.claim_port(*port)[..]].concat();
             Listener::bind_as(&SockAddr::unix(OsStr::from_bytes(&name))?, *port)
@@ -122,6 +135,7 @@ impl Supervised {
         }
         let state = supervisor.inner_folder().join(programs::STATE);
         Ok(Supervised {
+            streams: Streams::new(&options.commands, &options.captured)?,
             lifecycle: Lifecycle::new(options.commands, addresses.clone(), options.seed, state),
             programs: Programs::new(supervisor, server.registry().try_clone()?, options.seed)?,
             server,
@@ -190,6 +204,12 @@ impl Supervised {
         }
     }
 
+    fn take_traffic(&mut self) {
+        let now = self.now();
+        let arrivals = self.streams.arrivals(&mut self.programs.supervisor);
+        self.arrivals.extend(arrivals.into_iter().map(|arrival| (now, arrival)));
+    }
+
     fn abort(&mut self, reason: String) {
         self.is_aborted = true;
         self.arrivals.push_back((self.now(), Arrival::Abort(reason)));
@@ -219,7 +239,11 @@ impl Supervised {
                 self.serve(arrivals);
             }
             Event::Readable => self.serve_ready(Vec::new()),
+            Event::Traffic => self.take_traffic(),
             Event::Exited(program, status) => {
+                // The program's last bytes leave before the world learns of its exit.
+                self.programs.supervisor.relay();
+                self.take_traffic();
                 self.programs.exited(program, status);
                 let mut arrivals = Vec::new();
                 self.lifecycle.inspect(self.now(), &mut self.programs, &mut arrivals);
@@ -250,6 +274,10 @@ impl Gateway for Supervised {
             }
             Emission::Input { client, bytes } => self.lifecycle.set_input(client, bytes),
             Emission::Clocks { client, clocks } => self.programs.set_clocks(client, &clocks),
+            Emission::Stream { id, order } => {
+                self.streams
+                    .carry_out(ConnectionId(id), order, &mut self.programs.supervisor)
+            }
             Emission::Fork(seed) => self.programs.reseed(seed),
             other => {
                 if let Err(error) = self.server.carry_out(other, self.instant()) {

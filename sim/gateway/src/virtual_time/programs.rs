@@ -11,7 +11,7 @@ use broker_core::random::Random;
 use mio::Registry;
 use sim_history::clocks::{EPOCH, FRACTION_BITS, NodeClocks};
 use sim_history::history::{Printed, SimTime};
-use sim_supervisor::{Clock, Clocks, Launch, ProgramId, Supervisor};
+use sim_supervisor::{Clock, Clocks, HostId, Launch, ProgramId, Supervisor};
 
 use super::output::Stream;
 use crate::command::{Command, Invocation};
@@ -143,6 +143,7 @@ impl Programs {
 impl Backend for Programs {
     fn start(&mut self, client: usize, run: u32, command: &Command, invocation: Invocation) -> io::Result<[Tail; 2]> {
         let mut environment = self.environment.clone();
+        environment.insert("HOSTNAME".into(), self.supervisor.host_name(HostId(client)).into());
         environment.extend(invocation.variables);
         add_java_options(&mut environment, self.supervisor.inner_folder());
         let launch = Launch {
@@ -151,6 +152,7 @@ impl Backend for Programs {
             directory: command.directory.clone(),
             environment,
             input: invocation.input,
+            host: HostId(client),
         };
         let seed = Random::new(self.seed, &format!("program {} run {run}", command.name)).next_u64();
         let clocks = self.clocks.get(&client).copied().unwrap_or(Clocks {
@@ -198,6 +200,6 @@ impl Backend for Programs {
     }
 
     fn is_listening(&mut self, client: usize, port: u16) -> bool {
-        self.supervisor.is_listening(self.running[&client].program, port)
+        self.supervisor.is_listening(HostId(client), port)
     }
 }

@@ -3,6 +3,8 @@
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod fingerprint;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod hosts;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod trial;
 
 #[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]

@@ -9,7 +9,7 @@ use reports::escape::terminal;
 use sim_gateway::virtual_time::{Account, HOST, Options, Supervised};
 use sim_gateway::{Echo, Entropy, Header, Realm, Recorder};
 
-use super::{Rerun, VirtualTime, fingerprint};
+use super::{Rerun, VirtualTime, fingerprint, hosts};
 use crate::command::recording::RECORDING;
 use crate::command::wall::Stopwatch;
 use crate::command::{databases, identity, programs};
@@ -37,6 +37,8 @@ pub(super) fn probe() -> io::Result<()> {
         spare_brokers: 0,
         registry: Default::default(),
         commands: vec![None],
+        topology: Default::default(),
+        captured: Vec::new(),
         seed: 0,
         busy_limit: BUSY_LIMIT,
         realm: None,
@@ -144,6 +146,8 @@ fn run(executor: &VirtualTime, scenario: &Scenario, seed: u64, wanted: Wanted<'_
         registry: scenario.registry.clone(),
         commands: programs::commands(scenario, Path::new("."), folder, echo)?,
         seed,
+        topology: hosts::topology(scenario, false),
+        captured: hosts::captured(scenario),
         busy_limit: scenario.limits.busy.unwrap_or(BUSY_LIMIT),
         realm: Realm::of(scenario, HOST, Entropy::from_seed(seed), |name| std::env::var_os(name))?,
         interrupted: Arc::clone(&executor.interrupted),

@@ -46,7 +46,7 @@ pub fn program() -> Vec<u8> {
     let conditional = [
         (SYS_epoll_wait, vec![(3, Eq, 0)]),
         (SYS_epoll_pwait, vec![(3, Eq, 0)]),
-        (SYS_recvfrom, vec![flag(3, MSG_DONTWAIT)]),
+        (SYS_recvfrom, vec![flag(3, MSG_DONTWAIT), (4, Eq, 0)]),
         (SYS_recvmsg, vec![flag(2, MSG_DONTWAIT)]),
         (SYS_sendto, vec![flag(3, MSG_DONTWAIT), (5, Eq, 0)]),
         (SYS_flock, vec![flag(1, LOCK_NB)]),

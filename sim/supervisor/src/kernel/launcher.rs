@@ -20,6 +20,7 @@ use super::filter;
 use super::procfs::Status;
 use super::sys::{self, Request};
 use super::tracee::{Injector, Tracee, Tracer};
+use crate::network::HostId;
 
 /// Where programs in namespaces have their trial's folder. Their POSIX shared memory thus stays within the trial too.
 const MOUNT_POINT: &str = "/dev/shm";
@@ -41,6 +42,8 @@ pub struct Launch {
     pub environment: BTreeMap<OsString, OsString>,
     /// Its standard input, unless that is empty.
     pub input: Option<Vec<u8>>,
+    /// The host that it runs on.
+    pub host: HostId,
 }
 
 pub struct Launcher {

@@ -32,8 +32,6 @@ pub(super) struct Call {
     pub registers: Registers,
     /// What it waits for, once that is known.
     pub wait: Option<Wait>,
-    /// The bytes that have been transferred, or the attempts that have failed.
-    pub progress: usize,
     /// The bytes that have been transferred so far.
     pub transferred: usize,
     /// How often the call has been tried and would have blocked.
@@ -102,7 +100,6 @@ impl Call {
             args: arguments(&registers),
             registers,
             wait: None,
-            progress: 0,
             transferred: 0,
             attempts: 0,
             is_local: false,
@@ -115,20 +112,8 @@ impl Call {
         self.caller.tracee
     }
 
-    /// An argument of the type `int`, whose upper half is undefined.
-    pub fn int(&self, index: usize) -> i32 {
-        self.args[index] as i32
-    }
-
     /// The time that an argument points to; `None` for a null pointer.
     pub fn time(&self, time: Ptr<impl Time>) -> Result<Option<Nanos>> {
         time.read_optional(self.tracee())?.map(Time::to_nanos).transpose()
-    }
-
-    /// The arguments with one replaced.
-    pub fn args_with(&self, index: usize, value: u64) -> [u64; 6] {
-        let mut args = self.args;
-        args[index] = value;
-        args
     }
 }

@@ -18,11 +18,13 @@ use crate::futexes::Key;
 use crate::kernel::procfs::{self, Status};
 use crate::kernel::tracee::Tracee;
 use crate::kernel::{sys, vdso};
+use crate::network::HostId;
 use crate::scheduler::ThreadId;
 use crate::timers::TimerId;
 
 pub(super) struct Program {
     pub name: String,
+    pub host: HostId,
     pub clocks: Clocks,
     /// What its wall clock showed when it started.
     pub started: Nanos,

@@ -3,6 +3,7 @@
 mod arguments;
 mod call;
 mod calls;
+mod connections;
 mod lifecycle;
 mod slice;
 mod spins;
@@ -30,10 +31,11 @@ use crate::kernel::launcher::{Launch, Launcher};
 use crate::kernel::tracee::Tracer;
 use crate::kernel::vdso::Page;
 use crate::kernel::watchdog::Watchdog;
+use crate::network::{Network, Refusal};
 use crate::scheduler::{Scheduler, ThreadId};
 use crate::timers::Timers;
 pub use calls::FileUse;
-use calls::{Files, Network};
+use calls::Files;
 use lifecycle::{Process, Program, Thread};
 
 /// Descriptors are looked at when no thread is due, and after this many slices even if some are.
@@ -65,6 +67,8 @@ pub enum Event {
     Time,
     /// The caller's descriptor is readable.
     Readable,
+    /// [`Supervisor::take_traffic`] has something.
+    Traffic,
     /// A program's first process has ended. Its other processes have been killed.
     Exited(ProgramId, ExitStatus),
     /// A thread never gave control back, and its process was killed. The text names the thread.
@@ -81,6 +85,8 @@ pub struct Account {
     pub file_use: BTreeMap<String, FileUse>,
     /// What they were refused, a sentence each.
     pub warnings: Vec<String>,
+    /// The addresses that they tried in vain.
+    pub refused: Vec<Refusal>,
 }
 
 /// Runs programs in virtual time.
@@ -185,16 +191,6 @@ impl Supervisor {
         &self.launcher.folder
     }
 
-    /// The abstract name of a Unix socket that programs reach as this TCP port on loopback.
-    pub fn claim_port(&mut self, port: u16) -> Vec<u8> {
-        self.network.claim(port)
-    }
-
-    /// Whether a program's host accepts connections on a port.
-    pub fn is_listening(&mut self, _program: ProgramId, port: u16) -> bool {
-        self.network.served.contains(&port)
-    }
-
     /// Starts a program, whose random numbers come from `seed`. Returns the pipes of its standard output and error too.
     ///
     /// # Errors
@@ -205,6 +201,7 @@ impl Supervisor {
         self.journal.add_program(&launch.name);
         self.programs.push(Program {
             name: launch.name.clone(),
+            host: launch.host,
             clocks,
             started: clocks.wall.at(self.now),
             entropy: ChaCha8Rng::seed_from_u64(seed),
@@ -253,6 +250,9 @@ impl Supervisor {
             if let Some(event) = self.events.pop_front() {
                 return event;
             }
+            if self.network.has_traffic() {
+                return Event::Traffic;
+            }
             if self.now > until {
                 return Event::Time;
             }
@@ -260,6 +260,7 @@ impl Supervisor {
             let due = self.scheduler.next_due();
             let must_poll = self.unpolled >= SLICES_PER_POLL || (self.unpolled > 0 && due > self.now);
             if must_poll {
+                self.relay();
                 if self.poll(watched) {
                     return Event::Readable;
                 }
@@ -280,10 +281,12 @@ impl Supervisor {
     #[must_use]
     pub fn finish(&mut self) -> Account {
         self.kill_where(|_| true);
-        for warning in self.network.unserved() {
-            self.warn(warning);
+        let refused = self.network.refusals();
+        for refusal in &refused {
+            self.warn(calls::describe_refusal(refusal));
         }
         Account {
+            refused,
             journal: std::mem::take(&mut self.journal),
             file_use: self.files.take_use(),
             inputs: self.files.take_inputs(&self.launcher.folder),

@@ -64,6 +64,7 @@ impl Setup<'_> {
                     .into_iter()
                     .chain(self.arguments.iter().map(Into::into))
                     .collect(),
+                host: sim_supervisor::HostId(0),
                 input: None,
                 directory: Some(supervisor.inner_folder().to_owned()),
                 environment: [

@@ -1,7 +1,7 @@
 //! Filters that messages pass before they are sent, and the messages that faults hold.
 
 use super::network::{Body, Connection, Direction, Message};
-use crate::faults::{Fate, Filter, Passing};
+use crate::faults::{Fate, Filter, Passing, PassingBytes};
 
 /// The filters of all faults.
 #[derive(Default)]
@@ -45,17 +45,27 @@ impl Filters {
         let Message { route, size, body, .. } = message;
         let mut found: Option<Verdict> = None;
         for (fault, filter) in &mut self.filters {
-            let mut message = Passing {
+            let passing = |api, response| Passing {
                 from: route.from,
                 to: route.to,
                 is_held,
-                api: body.api_key(),
-                response: match body {
-                    Body::Request(_) => None,
-                    Body::Response(response) => Some(response),
-                },
+                api,
+                response,
             };
-            let fate = filter.pass(&mut message);
+            let fate = match body {
+                Body::Request(request) => filter.pass(&mut passing(request.api_key(), None)),
+                Body::Response(response) => filter.pass(&mut passing(response.api_key(), Some(response))),
+                Body::Segment(_) if is_held => Fate::Sent,
+                Body::Segment(segment) => {
+                    let mut bytes = PassingBytes::default();
+                    bytes.from = route.from;
+                    bytes.to = route.to;
+                    bytes.is_response = route.direction == Direction::ToClient;
+                    bytes.is_first = segment.is_first;
+                    bytes.label = segment.label.as_deref();
+                    filter.pass_bytes(&bytes)
+                }
+            };
             // It may have been changed.
             *size = body.size();
             if found.is_none_or(|found| rank(fate) > rank(found.fate)) {

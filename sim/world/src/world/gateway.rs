@@ -11,6 +11,8 @@ use wire::{Catalog, Session};
 
 use super::FiredFault;
 use super::cluster::PartitionState;
+use super::network;
+use super::segment::{Stream, StreamEvent, StreamOrder};
 use crate::clocks::NodeClocks;
 use crate::faults::FaultPlan;
 use crate::history::{Printed, SimTime};
@@ -79,6 +81,8 @@ pub enum Arrival {
     Login { connection: u64, login: Login },
     /// A client has added a version to the schema registry.
     SchemaRegistered(Box<Registration>),
+    /// An `event` on the connection between two programs with this `id`.
+    Stream { id: u64, event: StreamEvent },
 }
 
 /// What the gateway reports of a client's authentication. It is recorded, so it has no secret.
@@ -130,6 +134,8 @@ pub enum Emission {
     Revoked { user: String, is_revoked: bool },
     /// The next run of a `client` gets these `bytes` on its standard input.
     Input { client: usize, bytes: Vec<u8> },
+    /// An `order` for the connection between two programs with this `id`.
+    Stream { id: u64, order: StreamOrder },
 }
 
 /// What to do to a process.
@@ -194,6 +200,10 @@ pub(super) struct External<'a> {
     pub connections: BTreeMap<u64, Connection>,
     /// The same by their client's node and its number for them.
     pub by_link: BTreeMap<(usize, u64), u64>,
+    /// The connections between programs.
+    pub streams: BTreeMap<network::Connection, Stream>,
+    /// Their keys by the gateway's ids.
+    pub stream_ids: BTreeMap<u64, network::Connection>,
     /// By user.
     pub revocations: BTreeMap<String, Revocation>,
 }

@@ -11,6 +11,7 @@ use super::engine::World;
 use super::event::WorldEvent;
 use super::network::{Condition, Connection, Direction, Handshake, SetUp};
 use super::node::State;
+use super::segment::StreamOrder;
 
 /// When a SYN without an answer goes out again for the first time; each time after that takes twice as long.
 const RETRANSMISSION: u64 = 1_000_000_000;
@@ -72,28 +73,35 @@ impl World<'_> {
 
     fn syn_arrives(&mut self, connection: Connection) {
         let (client, server) = self.network.ends(connection, Direction::ToServer);
-        let is_cut = self.network.is_cut(client, server);
+        let is_stream = self.network.connections[connection as usize].is_stream;
+        let is_cut = self.network.meets_cut(client, server);
         let is_closed =
             self.nodes[server].is_closed && self.network.connections[connection as usize].listener == Listener::Broker;
         match self.nodes[server].state {
             _ if is_cut => self.retransmit(connection),
             State::PowerOff => self.retransmit(connection),
-            State::Dead if self.network.is_cut(server, client) => self.retransmit(connection),
-            State::Running | State::Paused if !is_closed => {
-                let state = &mut self.network.connections[connection as usize];
-                state.server_incarnation = self.nodes[server].incarnation;
-                self.send_segment(connection, Direction::ToClient, self.now, Handshake::SynAck);
-            }
-            _ => {
-                let refusal = self.now + self.network.latency(server, client);
-                self.break_connection(connection, refusal, CloseReason::Refused);
-            }
+            State::Dead if self.network.meets_cut(server, client) => self.retransmit(connection),
+            // Only the gateway knows whether a program listens on the port.
+            State::Running | State::Paused if is_stream => self.order_stream(connection, StreamOrder::Syn),
+            State::Running | State::Paused => self.answer_syn(connection, !is_closed),
+            State::Dead => self.answer_syn(connection, false),
+        }
+    }
+
+    pub(super) fn answer_syn(&mut self, connection: Connection, is_accepted: bool) {
+        let (client, server) = self.network.ends(connection, Direction::ToServer);
+        if is_accepted {
+            self.network.connections[connection as usize].server_incarnation = self.nodes[server].incarnation;
+            self.send_segment(connection, Direction::ToClient, self.now, Handshake::SynAck);
+        } else {
+            let refusal = self.now + self.network.latency(server, client);
+            self.break_connection(connection, refusal, CloseReason::Refused);
         }
     }
 
     fn syn_ack_arrives(&mut self, connection: Connection) {
         let (client, server) = self.network.ends(connection, Direction::ToServer);
-        if self.network.is_cut(server, client) {
+        if self.network.meets_cut(server, client) {
             return self.retransmit(connection);
         }
         let state = &mut self.network.connections[connection as usize];
@@ -102,6 +110,9 @@ impl World<'_> {
             return self.break_connection(connection, self.now, CloseReason::Refused);
         }
         state.condition = Condition::Open;
+        if state.is_stream {
+            return self.stream_established(connection);
+        }
         let incarnation = state.client_incarnation;
         self.network.in_order(connection, Direction::ToClient, self.now);
         let connection = self.network.name(connection, Direction::ToClient);

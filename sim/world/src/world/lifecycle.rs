@@ -185,6 +185,7 @@ impl World<'_> {
             self.pass_on_entries();
         }
         self.network.give_up_set_ups(index);
+        self.forget_abandoned_streams();
         for connection in self.network.open_connections(index) {
             let (client, server) = self.network.ends(connection, super::network::Direction::ToServer);
             let (direction, peer) = match client == index {

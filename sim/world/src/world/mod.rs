@@ -38,6 +38,7 @@ mod plan;
 mod queue;
 mod record;
 mod rope;
+mod segment;
 mod sockets;
 mod stalls;
 mod steps;

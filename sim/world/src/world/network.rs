@@ -13,6 +13,8 @@ use broker_core::random::Random;
 use broker_core::sorted::SortedMap;
 use broker_core::types::{ClientId, Listener, NodeId};
 
+pub(super) use super::segment::Direction;
+use super::segment::{Payload, Segment};
 use super::sockets::{Sockets, Window};
 use crate::faults::Trouble;
 use crate::history::Neglect;
@@ -55,6 +57,8 @@ pub(super) struct Message {
 pub(super) enum Body {
     Request(Request),
     Response(Response),
+    /// Between two real programs.
+    Segment(Box<Segment>),
 }
 
 impl Body {
@@ -62,13 +66,10 @@ impl Body {
         match self {
             Body::Request(body) => body.wire_size(),
             Body::Response(body) => body.wire_size(),
-        }
-    }
-
-    pub(super) fn api_key(&self) -> ApiKey {
-        match self {
-            Body::Request(body) => body.api_key(),
-            Body::Response(body) => body.api_key(),
+            Body::Segment(segment) => match segment.payload {
+                Payload::Bytes(size) => size.into(),
+                Payload::Fin | Payload::Reset => 1,
+            },
         }
     }
 
@@ -76,6 +77,7 @@ impl Body {
         match self {
             Body::Request(_) => Direction::ToServer,
             Body::Response(_) => Direction::ToClient,
+            Body::Segment(segment) => segment.direction,
         }
     }
 }
@@ -100,13 +102,6 @@ fn has_timed_out(response: &Response) -> bool {
         }
         _ => false,
     }
-}
-
-/// A direction of a connection.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Direction {
-    ToServer = 0,
-    ToClient = 1,
 }
 
 /// How a connection is doing.
@@ -174,6 +169,8 @@ pub(super) struct ConnectionState {
     /// The user that has logged in, until the server learns of it with the next request.
     pub(super) login: Option<String>,
     pub(super) muting: Muting,
+    /// Whether it carries bytes between two real programs, instead of requests to a node of the cluster.
+    pub(super) is_stream: bool,
     /// Whether the server's process has it: it is notified of it with the first message.
     pub(super) is_accepted: bool,
     /// Which run of the client's process made it.
@@ -268,6 +265,8 @@ struct Link {
     cuts: u32,
     /// What it suffers, with the number of the fault.
     troubles: Vec<(usize, Trouble)>,
+    /// How many messages have met a cut or a trouble on it.
+    affected: u64,
 }
 
 impl Link {
@@ -277,6 +276,7 @@ impl Link {
             latency: Box::new(Random::new(seed, &format!("link {from}-{to}"))),
             trouble: Box::new(Random::new(seed, &format!("trouble {from}-{to}"))),
             cuts: 0,
+            affected: 0,
             troubles: Vec::new(),
         }
     }
@@ -372,6 +372,19 @@ impl Network {
         self.faults > 0 && self.cuts(from, to) > 0
     }
 
+    /// Whether a message that arrives now is lost to a cut, which has then met traffic.
+    pub(super) fn meets_cut(&mut self, from: usize, to: usize) -> bool {
+        let is_cut = self.is_cut(from, to);
+        if is_cut {
+            self.link(from, to).affected += 1;
+        }
+        is_cut
+    }
+
+    pub(super) fn affected_messages(&self, from: usize, to: usize) -> u64 {
+        self.known_link(from, to).map_or(0, |link| link.affected)
+    }
+
     /// How many cuts lie on the link.
     pub(super) fn cuts(&self, from: usize, to: usize) -> u32 {
         self.known_link(from, to).map_or(0, |link| link.cuts)
@@ -410,6 +423,7 @@ impl Network {
             return harm;
         }
         let link = self.link(from, to);
+        link.affected += 1;
         for (_, trouble) in &link.troubles {
             harm.lost |= link.trouble.chance(trouble.drop);
             harm.delay += trouble.delay;
@@ -448,6 +462,7 @@ impl Network {
             let link = &mut self.links[*place as usize - 1];
             *link = Link {
                 cuts: link.cuts,
+                affected: link.affected,
                 troubles: std::mem::take(&mut link.troubles),
                 ..Link::new(seed, self.ids[pair / count], self.ids[pair % count])
             };
@@ -480,6 +495,7 @@ impl Network {
             client_id,
             login: None,
             muting: Muting::default(),
+            is_stream: false,
             is_accepted: false,
             client_incarnation: client.1,
             server_incarnation: NOBODY,

@@ -147,17 +147,16 @@ impl World<'_> {
     pub(super) fn note(&mut self, index: usize, what: Environment) {
         let node = &self.nodes[index];
         let (process, incarnation) = (node.id, node.incarnation);
-        self.write(process, incarnation, what);
+        self.write(process, incarnation, What::Environment(what));
     }
 
     /// Adds to the history what the environment did to no single node.
     pub(super) fn note_everywhere(&mut self, what: Environment) {
-        self.write(NOWHERE, 0, what);
+        self.write(NOWHERE, 0, What::Environment(what));
     }
 
-    fn write(&mut self, process: NodeId, incarnation: u32, what: Environment) {
+    pub(super) fn write(&mut self, process: NodeId, incarnation: u32, what: What) {
         let at = self.at();
-        let what = What::Environment(what);
         self.pass_on(&mut vec![Entry {
             at,
             process,

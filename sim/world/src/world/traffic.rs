@@ -286,8 +286,10 @@ impl World<'_> {
         if matches!(&message.body, Body::Request(request) if !request.is_answered()) {
             self.write_to_socket(connection, message.id, message.size);
         }
-        if self.watch.is_needed && direction == Direction::ToServer {
-            self.watch_message(from, message.body.api_key(), direction);
+        if self.watch.is_needed
+            && let Body::Request(request) = &message.body
+        {
+            self.watch_message(from, request.api_key(), direction);
         }
         let verdict = self.faults.filters.pass(&mut message, is_held);
         if let Some(verdict) = verdict {
@@ -434,7 +436,7 @@ impl World<'_> {
         if self.nodes[from].died_before(message.incarnation, message.departs) {
             return;
         }
-        if self.network.is_cut(from, to) || self.nodes[to].state == State::PowerOff {
+        if self.network.meets_cut(from, to) || self.nodes[to].state == State::PowerOff {
             self.lose(connection, direction);
             return;
         }
@@ -452,6 +454,7 @@ impl World<'_> {
         }
         let mut has_new_identity = false;
         let is_expected = match &message.body {
+            Body::Segment(segment) => return self.segment_arrives(connection, segment),
             Body::Request(request) => {
                 let is_expected =
                     state.server_incarnation == receiver.incarnation && !state.closed_by[Direction::ToClient as usize];
@@ -490,6 +493,7 @@ impl World<'_> {
         }
         let node = self.nodes[from].id;
         let input = || match message.body {
+            Body::Segment(_) => unreachable!("a segment goes to the gateway"),
             Body::Request(body) => Input::Request {
                 reply_to: ReplyTo {
                     node,
@@ -606,6 +610,9 @@ impl World<'_> {
         let state = &mut self.network.connections[connection as usize];
         state.condition = Condition::Closed;
         let reason = state.reason;
+        if state.is_stream {
+            return self.stream_broke(connection, reason);
+        }
         let ends = [
             (Direction::ToClient, state.client, state.client_incarnation),
             (Direction::ToServer, state.server, state.server_incarnation),

@@ -96,13 +96,18 @@ impl Watch {
             let rest = node.strip_prefix("client ").and_then(|name| name.strip_prefix(client));
             rest.is_some_and(|rest| !rest.starts_with(char::is_alphanumeric))
         };
+        self.count(|counted| match (counted, direction) {
+            (Counted::Requests(counted), Direction::ToServer) => *counted == api,
+            (Counted::RequestsOf(counted, client), Direction::ToServer)
+            | (Counted::ResponsesTo(counted, client), Direction::ToClient) => *counted == api && is_of(client),
+            _ => false,
+        })
+    }
+
+    /// Counts one for each trigger that `matches`. Returns the faults that wait no longer.
+    pub(super) fn count(&mut self, matches: impl Fn(&Counted) -> bool) -> Vec<usize> {
         let has_come = |waiting: &mut Waiting| {
-            waiting.count += u64::from(match (&waiting.trigger.counted, direction) {
-                (Counted::Requests(counted), Direction::ToServer) => *counted == api,
-                (Counted::RequestsOf(counted, client), Direction::ToServer)
-                | (Counted::ResponsesTo(counted, client), Direction::ToClient) => *counted == api && is_of(client),
-                _ => false,
-            });
+            waiting.count += u64::from(matches(&waiting.trigger.counted));
             waiting.count >= waiting.trigger.bound
         };
         let come = self.waiting.extract_if(.., has_come);

@@ -9,6 +9,7 @@ use crate::clock::{ClockKind, SECOND};
 use crate::kernel::pointer::Ptr;
 use crate::kernel::procfs::Status;
 use crate::kernel::sys::Plain;
+use crate::network::dns;
 use crate::supervisor::Supervisor;
 use crate::supervisor::call::{Call, Step};
 
@@ -33,6 +34,9 @@ pub(super) fn substitute(supervisor: &mut Supervisor, call: &Call, path: &Path) 
     let path = path.to_str()?;
     if HIDDEN.iter().any(|hidden| path.starts_with(hidden)) {
         return Some(None);
+    }
+    if let Some(contents) = network_file(supervisor, call, path) {
+        return Some(Some(contents));
     }
     if matches!(
         path.strip_prefix("/sys/devices/system/cpu/"),
@@ -104,12 +108,33 @@ pub(super) fn fill(supervisor: &mut Supervisor, call: &Call, address: u64, lengt
     Ok(Step::Return(bytes.len() as u64))
 }
 
-/// The host's own name may need DNS to resolve.
-pub(super) fn uname(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step> {
-    const NODE_NAME: u64 = 65;
+fn host_name<'a>(supervisor: &'a Supervisor, call: &Call) -> &'a str {
+    supervisor.host_name(supervisor.programs[call.caller.program.0].host)
+}
+
+pub(super) fn uname(supervisor: &mut Supervisor, call: &mut Call, result: Ptr<libc::utsname>) -> Result<Step> {
     supervisor.make(call, call.args)?;
-    call.tracee().write(call.args[0] + NODE_NAME, b"localhost\0")?;
-    Ok(Step::Return(0))
+    let mut names = result.read(call.tracee())?;
+    names.nodename.fill(0);
+    let [room @ .., _terminator] = &mut names.nodename;
+    for (slot, byte) in room.iter_mut().zip(host_name(supervisor, call).bytes()) {
+        *slot = byte as libc::c_char;
+    }
+    result.write(call.tracee(), &names).map(|()| Step::Return(0))
+}
+
+fn network_file(supervisor: &Supervisor, call: &Call, path: &str) -> Option<String> {
+    match path {
+        "/etc/hosts" => Some(
+            supervisor
+                .network
+                .hosts
+                .hosts_file(&std::fs::read_to_string(path).unwrap_or_default()),
+        ),
+        "/etc/resolv.conf" => Some(dns::CONFIGURATION.to_owned()),
+        "/etc/hostname" | "/proc/sys/kernel/hostname" => Some(format!("{}\n", host_name(supervisor, call))),
+        _ => None,
+    }
 }
 
 pub(super) fn sysinfo(supervisor: &mut Supervisor, call: &mut Call, result: Ptr<libc::sysinfo>) -> Result<Step> {

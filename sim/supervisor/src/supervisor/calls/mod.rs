@@ -10,6 +10,7 @@ mod network;
 mod polls;
 mod processes;
 mod shared_memory;
+mod socket_options;
 mod time;
 mod timers;
 mod transfers;
@@ -24,9 +25,10 @@ use crate::kernel::pointer::Ptr;
 use file_times::At;
 pub use file_use::FileUse;
 pub(super) use files::Files;
-pub(super) use network::Network;
+pub(super) use network::describe_refusal;
 pub(super) use shared_memory::Segments;
 pub(super) use timers::TimerDescriptor;
+use transfers::Buffers;
 
 /// Each row decodes a call: it names the arguments in their order, with `_` for one that is not needed. The handler's
 /// signature gives their types, after the supervisor and the call.
@@ -75,19 +77,31 @@ table! {
     SYS_epoll_pwait (fd, _, _, millis, mask) => polls::epoll_wait(fd, polls::millis(millis), mask),
     SYS_epoll_pwait2 (fd, _, _, timeout, mask) => polls::epoll_pwait2(fd, timeout, mask),
 
-    SYS_read | SYS_readv | SYS_preadv2 | SYS_recvfrom | SYS_recvmsg () => transfers::read(),
-    SYS_write | SYS_writev | SYS_pwritev2 () => transfers::write(),
-    SYS_sendto | SYS_sendmsg () => network::send(),
-    SYS_sendmmsg () => network::send_many(),
-    SYS_sendfile | SYS_splice | SYS_tee | SYS_recvmmsg () => transfers::bulk(),
+    SYS_read (fd, buffer, length) => transfers::read(fd, Buffers::One(buffer, length), 0),
+    SYS_readv | SYS_preadv2 (fd, vectors, count) => transfers::read(fd, Buffers::Vectors(vectors, count), 0),
+    SYS_recvfrom (fd, buffer, length, flags, name, name_length)
+        => network::receive_from(fd, Buffers::One(buffer, length), flags, name, name_length),
+    SYS_recvmsg (fd, message, flags) => network::receive_message(fd, message, flags),
+    SYS_write (fd, buffer, length) => transfers::write(fd, Buffers::One(buffer, length)),
+    SYS_writev | SYS_pwritev2 (fd, vectors, count) => transfers::write(fd, Buffers::Vectors(vectors, count)),
+    SYS_sendto (fd, buffer, length, flags, name, name_length)
+        => network::send_to(fd, Buffers::One(buffer, length), flags, name, name_length),
+    SYS_sendmsg (fd, message, flags) => network::send_message(fd, message, flags),
+    SYS_sendmmsg (fd, messages, count, flags) => network::send_many(fd, messages, count, flags),
+    SYS_recvmmsg (fd, _, _, flags) => transfers::messages(fd, flags),
+    SYS_sendfile (to) => transfers::bulk(&[to], true),
+    SYS_splice (from, _, to, _, _, flags) => transfers::splice(from, to, flags),
+    SYS_tee (from, to, _, flags) => transfers::splice(from, to, flags),
 
-    SYS_socket () => network::socket(),
-    SYS_bind () => network::bind(),
-    SYS_listen () => network::listen(),
-    SYS_connect () => network::connect(),
-    SYS_accept | SYS_accept4 () => network::accept(),
-    SYS_getsockname | SYS_getpeername () => network::name(),
-    SYS_getsockopt | SYS_setsockopt () => network::option(),
+    SYS_socket (domain, kind, protocol) => network::socket(domain, kind, protocol),
+    SYS_bind (fd, name, length) => network::bind(fd, name, length),
+    SYS_listen (fd, backlog) => network::listen(fd, backlog),
+    SYS_connect (fd, name, length) => network::connect(fd, name, length),
+    SYS_accept | SYS_accept4 (fd, name, length) => network::accept(fd, name, length),
+    SYS_getsockname (fd, name, length) => network::local_name(fd, name, length),
+    SYS_getpeername (fd, name, length) => network::peer_name(fd, name, length),
+    SYS_getsockopt (fd, level, name, value, length) => socket_options::get(fd, (level, name), value, length),
+    SYS_setsockopt (fd, level, name, value, length) => socket_options::set(fd, (level, name), value, length),
 
     SYS_open (path, flags) => files::open(AT_FDCWD, path, Some(flags)),
     SYS_openat (directory, path, flags) => files::open(directory, path, Some(flags)),
@@ -158,7 +172,7 @@ table! {
     SYS_rt_sigtimedwait (signals, _, timeout) => processes::await_signal(signals, timeout),
 
     SYS_getrandom (buffer, length) => host::fill(buffer, length),
-    SYS_uname () => host::uname(),
+    SYS_uname (result) => host::uname(result),
     SYS_sysinfo (result) => host::sysinfo(result),
     SYS_getrusage (_, result) => host::usage(result),
     SYS_times (result) => host::times(result),

@@ -193,6 +193,7 @@ impl World<'_> {
             Control::Heal(Some(id)) => Err(format!("there is no fault {id}")),
             Control::State => Ok(()),
         };
+        self.look_for_effects();
         self.emit(Emission::Reply(done.map(|()| self.state(injected))));
     }
 

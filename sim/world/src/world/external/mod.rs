@@ -6,7 +6,7 @@
 //!
 //! `connections` translates frames, `course` starts and ends the trial and injected faults, `programs` waits for the
 //! programs and restarts them, and `queries` runs the commands that ask about them. `logins` keeps their sessions.
-//! `dependencies` decides the order in which programs start and stop.
+//! `dependencies` decides the order in which programs start and stop, and `streams` carries bytes between them.
 
 mod connections;
 mod course;
@@ -14,6 +14,7 @@ mod dependencies;
 mod logins;
 mod programs;
 mod queries;
+mod streams;
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
@@ -36,6 +37,7 @@ use crate::scenario::Scenario;
 
 pub use super::cluster::PartitionState;
 pub use super::gateway::{Arrival, Control, Emission, Gateway, Login, Order, Site, State};
+pub use super::segment::{Direction, Payload, StreamEvent, StreamOrder};
 
 /// About what an empty replica costs a broker and the checks, in bytes. Real clients can create any number of them.
 const REPLICA_SIZE: u64 = 16 << 10;
@@ -77,6 +79,8 @@ pub fn run<O: Observer>(
         catalog: Catalog::new(setup.seed),
         connections: BTreeMap::new(),
         by_link: BTreeMap::new(),
+        streams: BTreeMap::new(),
+        stream_ids: BTreeMap::new(),
         revocations: BTreeMap::new(),
     };
     let report = engine::run(setup, cast, brokers(scenario), Some(Box::new(external)), &mut observer);
@@ -152,6 +156,7 @@ impl World<'_> {
             Arrival::Announced { client } => self.program_is_ready(client),
             Arrival::Printed { client, run, output } => self.query_printed(client, run, output),
             Arrival::SchemaRegistered(schema) => self.note_everywhere(Environment::SchemaRegistered(schema)),
+            Arrival::Stream { id, event } => self.on_stream(id, event),
             Arrival::Control(control) => self.control(control),
             Arrival::Lagged(lag) => self.note_everywhere(Environment::HostLagged(lag)),
             Arrival::Abort(reason) => self.end = Some(super::End::Limit(reason)),

@@ -165,6 +165,12 @@ impl Primitives for Acting<'_, World<'_>> {
         self.world.network.cuts(from, to)
     }
 
+    fn affected_messages(&self, from: Node, to: Node) -> Option<u64> {
+        let is_real = |node: Node| self.world.real_client(node).is_some();
+        let may_be_idle = is_real(from) || is_real(to) || from.min(to) >= self.servers();
+        may_be_idle.then(|| self.world.network.affected_messages(from, to))
+    }
+
     fn trouble(&mut self, from: Node, to: Node, trouble: Trouble) {
         self.world.network.trouble(from, to, self.fault, trouble);
     }

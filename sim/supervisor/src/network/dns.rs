@@ -1,0 +1,54 @@
+//! Answers DNS queries over TCP (RFC 1035). Names of the trial are in `/etc/hosts`, so it mostly hears of the others.
+
+use std::net::{Ipv4Addr, SocketAddrV4};
+
+pub const SERVER: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::new(127, 0, 0, 53), 53);
+/// The text of `/etc/resolv.conf`. The option selects TCP, since a trial has no UDP.
+pub const CONFIGURATION: &str = "nameserver 127.0.0.53\nsearch .\noptions use-vc\n";
+
+const HEADER_SIZE: usize = 12;
+const TYPE_A: [u8; 2] = [0, 1];
+const NO_SUCH_NAME: u8 = 3;
+
+/// The size of the first query in `bytes` and its response, once the query is complete.
+pub fn answer(bytes: &[u8], resolve: impl FnOnce(&str) -> Option<Ipv4Addr>) -> Option<(usize, Vec<u8>)> {
+    let (size, rest) = bytes.split_first_chunk()?;
+    let query = rest.get(..usize::from(u16::from_be_bytes(*size)))?;
+    let mut labels = Vec::new();
+    let mut position = HEADER_SIZE;
+    while let length @ 1.. = usize::from(*query.get(position)?) {
+        labels.push(String::from_utf8_lossy(query.get(position + 1..position + 1 + length)?));
+        position += 1 + length;
+    }
+    // The name's terminator is followed by the type and the class.
+    let question = query.get(HEADER_SIZE..position + 5)?;
+    let is_address_query = query[position + 1..].starts_with(&TYPE_A);
+    let found = is_address_query.then(|| resolve(&labels.join("."))).flatten();
+    let code = if is_address_query && found.is_none() {
+        NO_SUCH_NAME
+    } else {
+        0
+    };
+    let header = [
+        query[0],
+        query[1],
+        0x85,
+        0x80 | code,
+        0,
+        1,
+        0,
+        found.is_some().into(),
+        0,
+        0,
+        0,
+        0,
+    ];
+    let mut response = [&header, question].concat();
+    if let Some(ip) = found {
+        // A pointer to the question's name, type A, class IN, a lifetime of 60 s, and the length of the address.
+        response.extend([0xc0, HEADER_SIZE as u8, 0, 1, 0, 1, 0, 0, 0, 60, 0, 4]);
+        response.extend(ip.octets());
+    }
+    let size = u16::try_from(response.len()).ok()?.to_be_bytes();
+    Some((2 + query.len(), [&size, &response[..]].concat()))
+}

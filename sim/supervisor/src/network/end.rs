@@ -1,0 +1,58 @@
+//! The supervisor's socket that faces one end of a TCP connection, and the bytes that wait for it.
+
+use std::collections::VecDeque;
+use std::os::fd::OwnedFd;
+
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::io::{Errno, Result};
+use rustix::net::{SendFlags, Shutdown, send, shutdown};
+
+#[derive(Default)]
+pub struct End {
+    /// `None` before the program has the connection, and after it has reset it.
+    pub socket: Option<OwnedFd>,
+    /// The inode of the program's own socket, once it has accepted the connection.
+    pub inode: Option<u64>,
+    /// What the other end has sent, and this one has not taken yet.
+    pub inbox: VecDeque<u8>,
+    /// How many bytes of the inbox have crossed the network.
+    pub arrived: usize,
+    /// Whether the other end's FIN has crossed it.
+    pub has_fin_arrived: bool,
+    /// Whether the program has been told of that FIN.
+    pub is_shut_down: bool,
+    /// Whether the program has sent its own FIN.
+    pub has_finished: bool,
+}
+
+impl End {
+    /// Hands the program what has arrived. Fails if it has closed its socket, which TCP answers with a reset.
+    pub fn flush(&mut self) -> Result<()> {
+        let Some(socket) = &self.socket else { return Ok(()) };
+        while self.arrived > 0 {
+            let (bytes, _) = self.inbox.as_slices();
+            let bytes = &bytes[..bytes.len().min(self.arrived)];
+            let count = match send(socket, bytes, SendFlags::DONTWAIT | SendFlags::NOSIGNAL) {
+                Err(Errno::AGAIN) => return Ok(()),
+                // The program has only shut down its reading side, of which a TCP peer learns nothing.
+                Err(Errno::PIPE) if !is_hung_up(socket) => bytes.len(),
+                result => result?,
+            };
+            self.inbox.drain(..count);
+            self.arrived -= count;
+        }
+        if self.has_fin_arrived && !self.is_shut_down {
+            self.is_shut_down = true;
+            shutdown(socket, Shutdown::Write)?;
+        }
+        Ok(())
+    }
+}
+
+/// Whether nothing can pass a socket in either direction.
+pub fn is_hung_up(socket: &OwnedFd) -> bool {
+    poll(
+        &mut [PollFd::new(socket, PollFlags::empty())],
+        Some(&Timespec::default()),
+    ) == Ok(1)
+}

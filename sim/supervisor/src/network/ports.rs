@@ -1,0 +1,102 @@
+//! Which socket has which port of each host.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{Ipv4Addr, SocketAddrV4};
+use std::ops::Range;
+use std::os::fd::OwnedFd;
+
+use rustix::io::{Errno, Result};
+use rustix::net::{self, SocketAddrUnix};
+
+use super::{HostId, Network, State, unix_socket};
+
+const EPHEMERAL_PORTS: Range<u16> = 32_768..61_000;
+
+#[derive(Default)]
+pub struct Ports {
+    /// The inodes of the sockets that were bound to each port. Some may have been closed since.
+    bound: BTreeMap<(HostId, u16), Vec<u64>>,
+    /// The ports that have ever had a listener.
+    pub served: BTreeSet<(HostId, u16)>,
+    /// The ports of the supervisor's caller, on every host.
+    pub claimed: BTreeSet<u16>,
+    /// All hosts draw from one sequence, so a port that a program announces means it alone on `localhost`.
+    ephemeral_count: usize,
+}
+
+impl Ports {
+    pub fn next_ephemeral(&mut self) -> u16 {
+        let offset = self.ephemeral_count % EPHEMERAL_PORTS.len();
+        self.ephemeral_count += 1;
+        EPHEMERAL_PORTS.start + offset as u16
+    }
+}
+
+impl Network {
+    /// Returns the abstract name at which the caller has to listen.
+    pub fn claim(&mut self, port: u16) -> Vec<u8> {
+        self.ports.claimed.insert(port);
+        self.abstract_name(&port.to_string())
+    }
+
+    pub fn bind(&mut self, socket: &OwnedFd, inode: u64, host: HostId, mut address: SocketAddrV4) -> Result<()> {
+        let host = self.hosts.home(host);
+        if self.socket(inode).local.is_some() {
+            return Err(Errno::INVAL);
+        }
+        if address.port() == 0 {
+            let free = EPHEMERAL_PORTS.into_iter().find_map(|_| {
+                let port = self.ports.next_ephemeral();
+                (self.holders(host, port).is_empty() && !self.ports.claimed.contains(&port)).then_some(port)
+            });
+            address.set_port(free.ok_or(Errno::ADDRINUSE)?);
+        }
+        let holders = self.holders(host, address.port());
+        let can_share = holders
+            .iter()
+            .chain([&inode])
+            .all(|holder| self.sockets[holder].reuses_port());
+        if self.ports.claimed.contains(&address.port()) || !holders.is_empty() && !can_share {
+            return Err(Errno::ADDRINUSE);
+        }
+        net::bind(socket, &self.bound_address(inode)?)?;
+        self.ports.bound.entry((host, address.port())).or_default().push(inode);
+        self.socket(inode).local = Some(address);
+        Ok(())
+    }
+
+    pub fn listen(&mut self, socket: &OwnedFd, inode: u64, host: HostId) -> Result<()> {
+        if !matches!(self.socket(inode).state, State::Closed | State::Listening) {
+            return Err(Errno::INVAL);
+        }
+        if self.socket(inode).local.is_none() {
+            self.bind(socket, inode, host, SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, 0))?;
+        }
+        self.socket(inode).state = State::Listening;
+        let port = self.socket(inode).local.expect("the socket is bound").port();
+        self.ports.served.insert((self.hosts.home(host), port));
+        Ok(())
+    }
+
+    /// The inodes of the sockets that listen on a port. With `SO_REUSEPORT` there can be several.
+    pub fn listeners(&mut self, host: HostId, port: u16) -> Vec<u64> {
+        let mut holders = self.holders(host, port);
+        holders.retain(|inode| self.sockets[inode].state == State::Listening);
+        holders
+    }
+
+    /// `close` is not trapped, so a socket is known to be open only because its abstract name is still taken.
+    fn holders(&mut self, host: HostId, port: u16) -> Vec<u64> {
+        let mut holders = self.ports.bound.remove(&(host, port)).unwrap_or_default();
+        let take_name = |inode: u64| net::bind(unix_socket()?, &self.bound_address(inode)?);
+        holders.retain(|inode| take_name(*inode).is_err());
+        if !holders.is_empty() {
+            self.ports.bound.insert((host, port), holders.clone());
+        }
+        holders
+    }
+
+    pub(super) fn bound_address(&self, inode: u64) -> Result<SocketAddrUnix> {
+        self.unix_address(&format!("socket {inode}"))
+    }
+}

@@ -1,0 +1,142 @@
+//! Where a connection goes, and what programs have tried to reach in vain.
+
+use std::net::{Ipv4Addr, SocketAddrV4};
+use std::os::fd::OwnedFd;
+
+use rustix::io::{Errno, Result};
+use rustix::net;
+
+use super::hosts::LOCALHOST;
+use super::relay::Server;
+use super::{HostId, Network, State, dns};
+
+/// Further refusals are not reported.
+const MAX_REFUSALS: usize = 100;
+
+/// An address that a program has tried, and at which nothing in the trial ever listened.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Refusal {
+    /// The first program that tried it.
+    pub program: String,
+    /// A host name or an IP address. Loopback is `127.0.0.1`.
+    pub host: String,
+    /// The port, or 0 if the host name did not resolve.
+    pub port: u16,
+}
+
+impl Network {
+    /// Begins to connect a non-blocking socket. Its state and its error say how far that has come.
+    pub fn connect(
+        &mut self,
+        socket: &OwnedFd,
+        inode: u64,
+        from: HostId,
+        program: &str,
+        to: SocketAddrV4,
+    ) -> Result<()> {
+        let bound_port = self.socket(inode).local.map(|local| local.port());
+        let local_port = bound_port.unwrap_or_else(|| self.ports.next_ephemeral());
+        // Servers see every client on loopback, because the default settings of databases trust only that.
+        self.socket(inode).local = Some(SocketAddrV4::new(Ipv4Addr::LOCALHOST, local_port));
+        self.socket(inode).peer = Some(to);
+        if to == dns::SERVER {
+            return self.open(
+                socket,
+                inode,
+                from,
+                Server::Names {
+                    program: program.to_owned(),
+                },
+            );
+        }
+        let name = self.hosts.name_of(*to.ip());
+        let port = to.port();
+        if self.ports.claimed.contains(&port) && (name == LOCALHOST || to.ip().is_loopback()) {
+            return self.connect_to_caller(socket, inode, &[port]);
+        }
+        let turn = *self
+            .turns
+            .entry((from, name.clone(), port))
+            .and_modify(|turn| *turn += 1)
+            .or_default();
+        if let Some(host) = self.choose_server(from, &name, port, turn) {
+            return self.open(socket, inode, from, Server::Host(host));
+        }
+        if self.hosts.is_forwarded(&name, port) {
+            let mut ports = self.hosts.get(from).forwards_to.clone();
+            let first = turn.checked_rem(ports.len()).unwrap_or(0);
+            ports.rotate_left(first);
+            return self.connect_to_caller(socket, inode, &ports);
+        }
+        let named = self
+            .hosts
+            .named(&name, from)
+            .first()
+            .copied()
+            .filter(|_| name != LOCALHOST);
+        self.note_refusal(from, program, name, port);
+        self.open(socket, inode, from, named.map_or(Server::Missing, Server::Host))
+    }
+
+    /// The caller's sockets accept or refuse at once.
+    fn connect_to_caller(&mut self, socket: &OwnedFd, inode: u64, ports: &[u16]) -> Result<()> {
+        for port in ports {
+            match net::connect(socket, &self.unix_address(&port.to_string())?) {
+                Err(Errno::CONNREFUSED | Errno::AGAIN) => {}
+                result => return result.map(|()| self.socket(inode).state = State::Established),
+            }
+        }
+        Err(Errno::CONNREFUSED)
+    }
+
+    /// The hosts behind a name that have ever listened on a port.
+    fn servers(&self, from: HostId, name: &str, port: u16) -> Vec<HostId> {
+        let mut hosts = self.hosts.named(name, from);
+        hosts.retain(|host| self.ports.served.contains(&(*host, port)));
+        hosts
+    }
+
+    /// A host that listens now, or else one that did and will refuse.
+    fn choose_server(&mut self, from: HostId, name: &str, port: u16, turn: usize) -> Option<HostId> {
+        let servers = self.servers(from, name, port);
+        let mut listening = servers.clone();
+        listening.retain(|host| !self.listeners(*host, port).is_empty());
+        let Some(&first) = listening.first() else {
+            return servers.first().copied();
+        };
+        if name == LOCALHOST {
+            let home = self.hosts.home(from);
+            if listening.contains(&home) {
+                return Some(home);
+            }
+            listening.retain(|host| self.hosts.are_alike(*host, first));
+        }
+        Some(listening[turn % listening.len()])
+    }
+
+    pub(super) fn note_refusal(&mut self, from: HostId, program: &str, name: String, port: u16) {
+        if self.refused.len() < MAX_REFUSALS {
+            self.refused
+                .entry((name, port))
+                .or_insert_with(|| (from, program.to_owned()));
+        }
+    }
+
+    /// A server that only started late is no reason for a refusal.
+    pub fn refusals(&self) -> Vec<Refusal> {
+        let unserved = self
+            .refused
+            .iter()
+            .filter(|((name, port), (from, _))| self.servers(*from, name, *port).is_empty());
+        let refusals = unserved.map(|((name, port), (_, program))| Refusal {
+            program: program.clone(),
+            host: if name == LOCALHOST {
+                Ipv4Addr::LOCALHOST.to_string()
+            } else {
+                name.clone()
+            },
+            port: *port,
+        });
+        refusals.collect()
+    }
+}

@@ -1,0 +1,84 @@
+//! What the world knows of a TCP connection between two real programs. The bytes stay in the gateway.
+
+use std::sync::Arc;
+
+use broker_core::machine::CloseReason;
+use serde::{Deserialize, Serialize};
+
+/// A direction of a connection.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
+pub enum Direction {
+    /// From the end that connected.
+    ToServer = 0,
+    /// From the end that accepted.
+    ToClient = 1,
+}
+
+/// What programs do on a connection.
+#[derive(Clone, Debug, Hash, Serialize, Deserialize)]
+#[allow(missing_docs)] // the fields are named in the docs of the variants
+#[non_exhaustive]
+pub enum StreamEvent {
+    /// A `client` begins to connect to a `port` of another, the `server`.
+    Connecting { client: usize, server: usize, port: u16 },
+    /// The reply to [`StreamOrder::Syn`].
+    Answered { is_accepted: bool },
+    /// The first `size` bytes of a request or a reply are sent, with the `label` or the status that they state.
+    Began {
+        direction: Direction,
+        size: u32,
+        label: Option<String>,
+    },
+    /// Anything else is sent.
+    Sent(Direction, Payload),
+}
+
+/// What one end of a connection sends.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
+pub enum Payload {
+    /// This many bytes.
+    Bytes(u32),
+    /// The end of its stream.
+    Fin,
+    /// A reset.
+    Reset,
+}
+
+/// What the gateway has to do to a connection.
+#[derive(Clone, Copy, Debug)]
+pub enum StreamOrder {
+    /// Offer it to the server.
+    Syn,
+    /// Tell the client that it is established.
+    SynAck,
+    /// Hand the receiver what was sent.
+    Deliver(Direction, Payload),
+    /// Tell both ends that it is gone.
+    Break(CloseReason),
+}
+
+/// A payload on its way.
+#[derive(Clone, Debug)]
+pub(super) struct Segment {
+    pub direction: Direction,
+    pub payload: Payload,
+    /// Whether a request or a reply begins with it.
+    pub is_first: bool,
+    /// The label of its exchange's request.
+    pub label: Option<Arc<str>>,
+    pub status: Option<Arc<str>>,
+}
+
+/// A connection that one of its programs may still use.
+pub(super) struct Stream {
+    /// The gateway's number for it.
+    pub id: u64,
+    pub port: u16,
+    pub is_established: bool,
+    /// The label of the latest request.
+    pub label: Option<Arc<str>>,
+    /// Whether the sender of each direction has closed it.
+    pub is_closed: [bool; 2],
+    /// How many of the two ends have received a FIN.
+    pub fins: u8,
+}
