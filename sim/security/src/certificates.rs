@@ -36,8 +36,8 @@ impl<'a> Authority<'a> {
     }
 
     /// Clients verify the host that they bootstrap from, and then the advertised one.
-    pub fn brokers(&self, host: &str) -> Result<Identity, rcgen::Error> {
-        let hosts = [host, "localhost", "127.0.0.1", "::1"];
+    pub fn brokers(&self, names: &[&str]) -> Result<Identity, rcgen::Error> {
+        let hosts = [names, &["localhost", "127.0.0.1", "::1"]].concat();
         self.issue("Trial broker", &hosts, ExtendedKeyUsagePurpose::ServerAuth)
     }
 

@@ -55,6 +55,8 @@ impl Realm {
         let Some(security) = &scenario.security else {
             return Ok(None);
         };
+        let aliases = scenario.cluster.alias_addresses().map(|(name, _)| name);
+        let hosts: Vec<&str> = [host].into_iter().chain(aliases).collect();
         let authority = Authority::new(&entropy).map_err(io::Error::other)?;
         let (mut users, mut variables, text) = (Vec::new(), Vec::<(String, String)>::new(), to_toml(scenario));
         if security.mechanisms.contains(&Mechanism::OAuthBearer) && has_token(&text) {
@@ -83,7 +85,7 @@ impl Realm {
         }
         let users: Arc<[User]> = users.into();
         Ok(Some(Realm {
-            tls: Arc::new(tls::config(&authority, host, security.client_auth, &users, &entropy)?),
+            tls: Arc::new(tls::config(&authority, &hosts, security.client_auth, &users, &entropy)?),
             ca_pem: pem("CERTIFICATE", authority.certificate()),
             variables,
             policy: Arc::new(Policy {

@@ -114,7 +114,7 @@ fn owner<'a>(users: &'a [User], certificate: &CertificateDer<'_>) -> Option<&'a 
 
 pub(crate) fn config(
     authority: &Authority<'_>,
-    host: &str,
+    hosts: &[&str],
     demand: ClientAuth,
     users: &Arc<[User]>,
     entropy: &Entropy,
@@ -127,7 +127,7 @@ pub(crate) fn config(
         demand,
         users: Arc::clone(users),
     };
-    let brokers = authority.brokers(host).map_err(io::Error::other)?;
+    let brokers = authority.brokers(hosts).map_err(io::Error::other)?;
     let identity = SingleCertAndKey::from(CertifiedKey::new(vec![brokers.certificate], Arc::new(brokers.key)));
     let mut config = ServerConfig::builder_with_details(provider, Arc::new(FixedTime))
         .with_safe_default_protocol_versions()
