@@ -4,6 +4,7 @@ mod credentials;
 pub mod fault;
 mod serving;
 mod trial;
+mod unsupported;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;

@@ -13,7 +13,7 @@ use sim_gateway::control::Token;
 use sim_gateway::{Addresses, Echo, Header, Options, Reactor, Recorder, Stop};
 
 use super::credentials::Credentials;
-use super::serving;
+use super::{serving, unsupported};
 use crate::command::args::live::ServeArgs;
 use crate::command::recording::RECORDING;
 use crate::command::trial::timed;
@@ -121,9 +121,12 @@ impl Executor for RealTime<'_> {
             let reactor = thread::Builder::new()
                 .name("gateway".to_owned())
                 .spawn_scoped(scope, move || reactor.run(ready, warn))?;
-            let finished = timed(seed, || {
+            let unsupported = unsupported::in_real_time(scenario, seed);
+            unsupported.iter().for_each(|warning| warn(warning));
+            let mut finished = timed(seed, || {
                 runner::run_real(scenario, seed, &header.site, &mut gateway, wanted)
             });
+            finished.outcome.untested.extend(unsupported);
             let recorded = gateway.finish().map(drop);
             reactor
                 .join()
