@@ -68,3 +68,12 @@ install_services() {
     compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || require initdb postgresql 17
     "$root/scenarios/programs/install" python java spring javascript go
 }
+
+# Builds the services of deployments/. It needs what install_services has installed.
+install_deployments() {
+    local sources=$interop/deployments spring=$installed/deployments/spring
+    CGO_ENABLED=0 go build -C "$sources" -o "$installed/deployments/" .
+    maven --file "$sources/pom.xml" -DoutputDirectory="$spring" \
+        org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies
+    javac -Xlint:all,-classfile -Werror -proc:none -cp "$spring/*" -d "$spring" "$sources/Service.java"
+}
