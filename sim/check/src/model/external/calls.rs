@@ -199,8 +199,12 @@ impl Calls {
                     self.list[previous].end(at, Ending::OneWay);
                 }
                 let label = exchange.label.as_ref().map(|label| self.intern(label));
-                let ending = if self.hung_up.contains(&link.number) { Ending::Broken } else { Ending::Open };
-let index = self.push(at, link, Operation::Exchange(label), ending);
+                let ending = if self.hung_up.contains(&link.number) {
+                    Ending::Broken
+                } else {
+                    Ending::Open
+                };
+                let index = self.push(at, link, Operation::Exchange(label), ending);
                 self.latest.insert(link.number, index);
             }
             (ExchangeStep::Received, Some(index)) => self.list[index].progress = Progress::Received,

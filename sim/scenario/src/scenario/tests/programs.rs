@@ -323,3 +323,33 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn mistakes_in_a_deployment_are_named() {
+    let store = "[[programs]]\nname = \"store\"\ncommand = \"store\"\n";
+    let hold = |keys: &str| fault(&format!("hold = {{ from = \"client billing/1\", {keys} }}"));
+    for (more, expected) in [
+        ("depends_on = [\"stor\"]\n".to_owned(), "did you mean `store`?"),
+        ("depends_on = [\"billing\"]\n".to_owned(), "depends on itself"),
+        ("aliases = [\"db:5432\"]\n".to_owned(), "is not a host name"),
+        ("env = { PORT = 8080 }\n".to_owned(), "put the value in quotes"),
+        (
+            "[cluster]\naliases = [\"kafka\"]\n".to_owned(),
+            "is not a host and a port",
+        ),
+        (hold("to = \"client store/1\""), "exactly one of `api` and `exchange`"),
+        (hold("to = \"broker 1\", exchange = \"*\""), "is not a program"),
+        (hold("to = \"client store/1\", exchange = \"*\""), "in real time"),
+        (
+            fault("kill = \"broker 1\"\nwhen = \"calls(billing, db) >= 1\""),
+            "`db` is not one of",
+        ),
+    ] {
+        let text = format!("{store}{PROGRAMS}{more}");
+        let error = parse("test", "test.toml", &text).err().map(|error| error.to_string());
+        assert!(
+            error.as_ref().is_some_and(|error| error.contains(expected)),
+            "{more}: {error:?}"
+        );
+    }
+}
