@@ -7,7 +7,7 @@ use broker_core::sorted::SortedMap;
 use broker_core::types::NodeId;
 use sim_schemas::Registry;
 
-use crate::scenario::{ConsumerGroup, Pipeline, ProducerGroup, Scenario, Time, WorkerGroup};
+use crate::scenario::{ConsumerGroup, Invariant, Pipeline, ProducerGroup, Scenario, Time, WorkerGroup};
 use crate::verdict::Check;
 
 /// All that the checks know before a trial starts. Planned faults are not part of it: only their effects count.
@@ -50,6 +50,8 @@ pub struct Contract {
     pub pipelines: Vec<Pipeline>,
     /// The checks whose allowed findings fail the trial. No rule reads this: it only selects findings to explain.
     pub(crate) forbidden: Vec<Check>,
+    /// The commands that judge the trial.
+    pub invariants: Vec<Invariant>,
     /// The schemas that are registered at the start.
     pub registry: Registry,
     /// What wall clocks show at time 0, in epoch milliseconds, unless it is the default.
@@ -119,6 +121,7 @@ impl Contract {
                 .iter()
                 .filter_map(|name| Check::from_name(name))
                 .collect(),
+            invariants: scenario.invariants.clone(),
             registry: scenario.registry.clone(),
             real_clients: Vec::new(),
             restarting: Vec::new(),

@@ -210,10 +210,11 @@ impl Checks {
         self.rules.finish(scene, &self.model, &end);
         let outputs = self.rules.outputs.take().unwrap_or_default();
         let programs = self.rules.programs.take().unwrap_or_default();
+        let invariants = self.rules.invariants.take().unwrap_or_default();
         Judged {
             sequences: sequence::explain(&self.model, &self.drafts, &self.output, &mut self.findings),
             unchecked: [outputs.unchecked, programs.unchecked].concat(),
-            undecided: programs.undecided.or(outputs.undecided),
+            undecided: programs.undecided.or(outputs.undecided).or(invariants.undecided),
             groups: self.model.groups.totals(),
             findings: self.findings,
             totals,
@@ -313,6 +314,10 @@ impl Observer for Checks {
 
     fn settled(&self, now: At) -> Result<(), Vec<String>> {
         self.settled_at(now)
+    }
+
+    fn invariant_input(&self, invariant: usize) -> Result<Vec<u8>, String> {
+        self.model.json_lines(&self.model.contract.invariants[invariant])
     }
 
     fn is_settled(&self, now: At) -> bool {

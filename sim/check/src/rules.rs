@@ -216,5 +216,6 @@ rules! {
     skips: external::consumers::Skips,
     resets: external::consumers::Resets,
     programs: external::progress::Programs,
+    invariants: external::invariants::Invariants,
     rebalance_storms: external::storms::RebalanceStorms,
 }

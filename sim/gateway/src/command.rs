@@ -77,6 +77,8 @@ pub enum Watch {
     Port(u16),
     /// Also all of its standard output.
     Listing,
+    /// The message with which an invariant reports a violation, which is empty if there is none.
+    Violation,
 }
 
 /// Whether a command's output is shown as well as kept.
@@ -197,7 +199,7 @@ impl Command {
         };
         let first = match self.watch {
             Watch::Listing => Tail::keeping(MAX_LISTING + 1),
-            Watch::Failure | Watch::Text(_) | Watch::Port(_) => Tail::default(),
+            Watch::Failure | Watch::Text(_) | Watch::Port(_) | Watch::Violation => Tail::default(),
         };
         let streams = [(log.try_clone()?, stdout, first), (log, stderr, Tail::default())];
         Ok(streams.map(|(log, echo, tail)| Sink {
@@ -209,7 +211,14 @@ impl Command {
     }
 
     /// What the world is told when a run has ended. `failure` is its first line.
-    pub(crate) fn exit(&self, client: usize, run: u32, failure: Option<String>, tails: &[Tail; 2]) -> Vec<Arrival> {
+    pub(crate) fn exit(
+        &self,
+        client: usize,
+        run: u32,
+        failure: Option<String>,
+        code: Option<i32>,
+        tails: &[Tail; 2],
+    ) -> Vec<Arrival> {
         let redacted = self.redactor().map(|mut redactor| {
             tails.each_ref().map(|tail| {
                 let copy = Tail::keeping(MAX_LISTING + 1);
@@ -225,6 +234,12 @@ impl Command {
                 Ok(output) => arrivals.push(Arrival::Printed { client, run, output }),
                 Err(why) => failure = Some(why),
             }
+        }
+        if self.watch == Watch::Violation
+            && let Some(output) = violation(code, tails)
+        {
+            failure = None;
+            arrivals.push(Arrival::Printed { client, run, output });
         }
         arrivals.push(Arrival::Exited { client, run, failure });
         arrivals
@@ -267,6 +282,20 @@ fn starts_script(words: &[OsString]) -> bool {
     let name = Path::new(&words[0]).file_name().and_then(|name| name.to_str());
     matches!(name, Some("sh" | "ash" | "bash" | "dash" | "ksh" | "zsh"))
         && words[1].as_encoded_bytes().starts_with(b"-")
+}
+
+/// What an invariant reports, unless it failed to run. Interpreters also exit with 1 after an uncaught exception, which
+/// is a violation only if it comes from an assertion.
+fn violation(code: Option<i32>, tails: &[Tail; 2]) -> Option<String> {
+    let [_, stderr] = tails;
+    let lines = last_lines(tails);
+    match code? {
+        0 => Some(String::new()),
+        1 if stderr.has_stack_trace() && !stderr.contains("AssertionError") => None,
+        1 if lines.is_empty() => Some("it exited with code 1, and printed nothing".to_owned()),
+        1 => Some(lines.join("\n")),
+        _ => None,
+    }
 }
 
 fn listing(output: Vec<u8>) -> Result<String, String> {

@@ -62,6 +62,7 @@ struct Exit {
     client: usize,
     run: Run,
     failure: Option<String>,
+    code: Option<i32>,
     at: SimTime,
 }
 
@@ -143,6 +144,7 @@ impl Lifecycle {
             client,
             run,
             failure,
+            code: None,
             at,
         });
     }
@@ -164,7 +166,7 @@ impl Lifecycle {
                 && match &command.watch {
                     Watch::Text(text) => run.tails.iter().any(|tail| tail.contains(text)),
                     Watch::Port(port) => backend.is_listening(client, *port),
-                    Watch::Failure | Watch::Listing => false,
+                    Watch::Failure | Watch::Listing | Watch::Violation => false,
                 };
             if becomes_ready {
                 *has_announced = true;
@@ -181,6 +183,7 @@ impl Lifecycle {
                     client,
                     run,
                     failure,
+                    code: status.and_then(|status| status.code()),
                     at: now,
                 });
             }
@@ -201,11 +204,15 @@ impl Lifecycle {
             is_read || !is_listing && exit.at + LINGER <= now
         };
         for Exit {
-            client, run, failure, ..
+            client,
+            run,
+            failure,
+            code,
+            ..
         } in self.exits.extract_if(.., is_due)
         {
             match &self.commands[client] {
-                Some(command) => arrivals.extend(command.exit(client, run.number, failure, &run.tails)),
+                Some(command) => arrivals.extend(command.exit(client, run.number, failure, code, &run.tails)),
                 None => arrivals.push(Arrival::Exited {
                     client,
                     run: run.number,

@@ -37,6 +37,13 @@ impl Tail {
         String::from_utf8_lossy(&self.lock()).contains(text)
     }
 
+    /// Whether it has a stack frame of Python, Java or JavaScript.
+    pub fn has_stack_trace(&self) -> bool {
+        ["  File \"", "\n\tat ", "\n    at "]
+            .iter()
+            .any(|frame| self.contains(frame))
+    }
+
     pub fn take(&self) -> Vec<u8> {
         std::mem::take(&mut self.lock())
     }

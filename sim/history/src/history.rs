@@ -535,6 +535,13 @@ pub enum Environment {
     Left,
     /// The trial is ending, and is about to ask the first real programs to stop for good.
     Stopping,
+    /// The command of an invariant has ended.
+    InvariantChecked {
+        /// The invariant's index in the scenario.
+        invariant: usize,
+        /// Its message if the invariant is violated, or how the command failed to run.
+        violation: Result<Option<String>, String>,
+    },
 }
 
 /// A line of a real program's standard output or standard error. It is not part of the history.
@@ -569,6 +576,7 @@ impl Environment {
             Environment::FaultTargets(_)
                 | Environment::ClockChanged(_)
                 | Environment::Listed(_)
+                | Environment::InvariantChecked { .. }
                 | Environment::SchemaRegistered(_)
                 | Environment::Stopping
         )
@@ -771,7 +779,15 @@ pub trait Observer {
         Ok(())
     }
 
-    /// The same without the reasons. This is asked ten times a simulated second, and for the reasons only when time is up.
+    /// The standard input for the invariant with this index in the scenario.
+    ///
+    /// # Errors
+    /// Why the invariant cannot be run, as the end of a sentence about it.
+    fn invariant_input(&self, _invariant: usize) -> Result<Vec<u8>, String> {
+        Err("has no records to read".to_owned())
+    }
+
+    /// [`Observer::settled`] without the reasons. This is asked ten times a simulated second, and for the reasons only when time is up.
     fn is_settled(&self, now: At) -> bool {
         self.settled(now).is_ok()
     }

@@ -349,7 +349,10 @@ pub fn one_seed(seed: Option<Seed>, seed_variable: Option<&str>, scenario: &Scen
 
 /// Whether a scenario is about real programs.
 pub fn needs_exec(scenario: &Scenario) -> bool {
-    !scenario.programs.is_empty() || !scenario.pipelines.is_empty() || scenario.command.is_some()
+    !scenario.programs.is_empty()
+        || !scenario.pipelines.is_empty()
+        || !scenario.invariants.is_empty()
+        || scenario.command.is_some()
 }
 
 /// Reads all scenarios in `paths`, for trials without real clients.

@@ -170,6 +170,12 @@ pub fn commands(scenario: &Scenario, base: &Path, logs: &Path, echo: Echo) -> io
             }
             Query::Source(pipeline) => listing("source", pipeline),
             Query::Sink(pipeline) => listing("sink", pipeline),
+            Query::Invariant(index) => of(
+                "invariant".to_owned(),
+                format!("invariant.{}", index + 1),
+                command,
+                Watch::Violation,
+            ),
         }
     });
     Ok([command].into_iter().chain(programs.chain(queries).map(Some)).collect())

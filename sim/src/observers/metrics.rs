@@ -553,6 +553,7 @@ impl Metrics {
             Environment::FaultTargets(_)
             | Environment::ClockChanged(_)
             | Environment::HostLagged(_)
+            | Environment::InvariantChecked { .. }
             | Environment::Listed(_)
             | Environment::Left
             | Environment::Stopping

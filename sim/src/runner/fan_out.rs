@@ -87,6 +87,10 @@ impl Observer for FanOut {
         Observer::settled(&self.checks, now)
     }
 
+    fn invariant_input(&self, invariant: usize) -> Result<Vec<u8>, String> {
+        self.checks.invariant_input(invariant)
+    }
+
     fn is_settled(&self, now: At) -> bool {
         self.checks.is_settled(now)
     }

@@ -144,6 +144,10 @@ impl Observer for FromWire {
         self.observers.settled(now)
     }
 
+    fn invariant_input(&self, invariant: usize) -> Result<Vec<u8>, String> {
+        self.observers.invariant_input(invariant)
+    }
+
     fn is_settled(&self, now: At) -> bool {
         self.observers.is_settled(now)
     }

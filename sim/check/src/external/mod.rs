@@ -9,6 +9,7 @@ mod causes;
 pub(crate) mod consumers;
 mod crashes;
 mod evictions;
+pub(crate) mod invariants;
 pub(crate) mod producers;
 pub(crate) mod progress;
 mod route;

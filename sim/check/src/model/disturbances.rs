@@ -74,6 +74,7 @@ impl Disturbances {
             Environment::Healed
             | Environment::ClockChanged(_)
             | Environment::HostLagged(_)
+            | Environment::InvariantChecked { .. }
             | Environment::Listed(_)
             | Environment::Stopping
             | Environment::SchemaRegistered(_) => return,

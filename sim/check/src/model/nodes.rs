@@ -178,6 +178,7 @@ impl Nodes {
             | Environment::FaultTargets(_)
             | Environment::FaultEnded(_)
             | Environment::HostLagged(_)
+            | Environment::InvariantChecked { .. }
             | Environment::Listed(_)
             | Environment::Stopping
             | Environment::SchemaRegistered(_)

@@ -386,6 +386,7 @@ pub fn scenario(contract: Contract) -> Scenario {
         command: None,
         programs: Vec::new(),
         pipelines: Vec::new(),
+        invariants: Vec::new(),
         quotas: Vec::new(),
         schemas: Vec::new(),
         registry: Default::default(),

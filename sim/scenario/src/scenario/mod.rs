@@ -20,6 +20,7 @@ mod filter;
 mod hardware;
 mod hosts;
 mod injected;
+mod invariants;
 pub mod keys;
 mod limits;
 pub mod lint;
@@ -85,6 +86,7 @@ pub use failure::Failure;
 pub use filter::Filter;
 pub use hardware::{Hardware, Network};
 pub use injected::parse_fault;
+pub use invariants::Invariant;
 pub use limits::Limits;
 pub use matching::Match;
 pub use measures::Measure;
@@ -223,6 +225,9 @@ section! {
     pipelines: Vec<Pipeline> => tables(|table| Some(Pipeline::read(table)), Pipeline::write),
         key("pipelines", Tables(&pipelines::PIPELINE), Value("[]"),
             "consume-transform-produce services whose outputs are checked against their inputs");
+    invariants: Vec<Invariant> => tables(|table| Some(Invariant::read(table)), Invariant::write),
+        key("invariants", Tables(&invariants::INVARIANT), Value("[]"),
+            "commands that check the topics' records and the state of real programs; at most 16");
     faults: Vec<PlannedFault> => tables(faults::read, faults::write),
         key("faults", Tables(&FAULT), Value("[]"), "faults at fixed times");
     nemesis: Option<NemesisSpec> => optional(
@@ -257,6 +262,7 @@ impl Scenario {
     pub fn is_judged_from_wire(&self) -> bool {
         self.admits_real_clients()
             || !self.pipelines.is_empty()
+            || !self.invariants.is_empty()
             || self.producers.iter().any(ProducerGroup::has_templates)
     }
 

@@ -109,11 +109,11 @@ fn read_command(value: &Value<'_>) -> Option<Option<Command>> {
     Command::read(value).map(Some)
 }
 
-fn write_topics(topics: &[String]) -> Option<String> {
+pub(super) fn write_topics(topics: &[String]) -> Option<String> {
     (!topics.is_empty()).then(|| texts(topics))
 }
 
-fn read_topics(value: &Value<'_>) -> Option<Vec<String>> {
+pub(super) fn read_topics(value: &Value<'_>) -> Option<Vec<String>> {
     let listed = value.list()?;
     if listed.is_empty() {
         let key = value.name();

@@ -1,4 +1,4 @@
-//! The commands with which Trial asks about a scenario's programs: readiness probes, sources and sinks.
+//! The commands with which Trial asks about a scenario's programs: readiness probes, sources, sinks and invariants.
 
 use super::{Command, ProgramGroup, Ready, Scenario};
 
@@ -11,6 +11,8 @@ pub enum Query {
     Source(usize),
     /// What it has stored.
     Sink(usize),
+    /// Whether the invariant with this index holds.
+    Invariant(usize),
 }
 
 impl Scenario {
@@ -36,6 +38,9 @@ impl Scenario {
                 .map(move |command| (Query::Source(index), command));
             source.chain(pipeline.sink.iter().map(move |command| (Query::Sink(index), command)))
         });
-        probes.chain(listings)
+        let invariants = self.invariants.iter().enumerate();
+        probes
+            .chain(listings)
+            .chain(invariants.map(|(index, invariant)| (Query::Invariant(index), &invariant.command)))
     }
 }

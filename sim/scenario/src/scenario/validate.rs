@@ -50,6 +50,7 @@ pub fn problems(scenario: &Scenario, marks: &Marks, own: &[(String, u32)]) -> Ve
     judge.services();
     judge.programs();
     judge.pipelines();
+    judge.invariants();
     judge.backpressure();
     judge.client_names();
     if judge.rates() {

@@ -37,6 +37,7 @@ enum Need {
     TransactionalWorker,
     RealClients,
     Rust,
+    RustOrInvariant,
 }
 
 impl Unenforced {
@@ -94,7 +95,8 @@ fn needs(check: Check) -> &'static [Need] {
         C::CommandFailed | C::CrashLoop | C::RebalanceStorm => &[Need::RealClients],
         C::InventedOutput | C::OutputOrder => &[Need::Wire, Need::Pipeline],
         C::WrongAggregate => &[Need::Aggregate],
-        C::Panic | C::Own => &[Need::Rust],
+        C::Panic => &[Need::Rust],
+        C::Own => &[Need::RustOrInvariant],
         _ => &[],
     }
 }
@@ -118,6 +120,7 @@ impl Need {
                 guests == Guests::Rust || workers.any(|group| group.commit == CommitMode::Transaction)
             }
             Need::RealClients => guests == Guests::RealClients,
+            Need::RustOrInvariant => guests == Guests::Rust || !scenario.invariants.is_empty(),
             Need::Rust => guests == Guests::Rust,
         }
     }
@@ -137,6 +140,7 @@ impl fmt::Display for Unenforced {
             Need::Aggregate => "no pipeline has an `aggregate`",
             Need::TransactionalWorker => "no worker has `commit = \"transaction\"`",
             Need::RealClients => "only `trial exec` runs commands",
+            Need::RustOrInvariant => "only a Rust test or `[[invariants]]` can define a check",
             Need::Rust => "only a Rust test has user-defined code",
         };
         write!(

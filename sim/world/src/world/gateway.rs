@@ -75,7 +75,7 @@ pub enum Arrival {
     Abort(String),
     /// A `client` has printed the text that says that it is ready.
     Announced { client: usize },
-    /// All the standard `output` of a `run` of a source or a sink, whose exit follows.
+    /// All the standard `output` of a `run` of a source or a sink, or an invariant's message. Its exit follows.
     Printed { client: usize, run: u32, output: String },
     /// The `login` of a `connection` has advanced.
     Login { connection: u64, login: Login },

@@ -50,6 +50,7 @@ pub(crate) fn bare_scenario(brokers: u32) -> Scenario {
         programs: Vec::new(),
         command: None,
         pipelines: Vec::new(),
+        invariants: Vec::new(),
         schemas: Vec::new(),
         registry: Default::default(),
         duration: Duration::from_secs(60),

@@ -103,12 +103,16 @@ fn unquoted(bytes: &[u8]) -> Id {
 
 /// A JSON string matches the number with the same text.
 fn json_id(value: &[u8], path: &[String]) -> Option<Id> {
+    field_id(&json_of(value)?, path)
+}
+
+/// The JSON in a value, which may follow a schema registry's prefix.
+pub(super) fn json_of(value: &[u8]) -> Option<Value> {
     let payload = unframed(value);
     let mut candidates = [Some(value), payload, payload.and_then(after_indexes)]
         .into_iter()
         .flatten();
-    let json: Value = candidates.find_map(|bytes| serde_json::from_slice(bytes).ok())?;
-    field_id(&json, path)
+    candidates.find_map(|bytes| serde_json::from_slice(bytes).ok())
 }
 
 pub(super) fn field_id(json: &Value, path: &[String]) -> Option<Id> {

@@ -8,6 +8,7 @@ mod claims;
 mod dependencies;
 mod handling;
 pub(crate) mod ids;
+mod json_lines;
 mod members;
 mod owed;
 mod pipelines;
@@ -20,7 +21,7 @@ mod transactions;
 use std::collections::BTreeMap;
 
 use broker_core::machine::RequestId;
-use broker_core::protocol::{Request, Response};
+use broker_core::protocol::{RecordBatch, Request, Response};
 use broker_core::trace::{Event, ReplicaRole};
 use broker_core::types::{NodeId, Offset, TopicPartition};
 use sim_schemas::Registry;
@@ -60,6 +61,8 @@ pub(crate) struct External {
     pub dependencies: Dependencies,
     /// The last stable offset of each partition when the programs were asked to stop for good.
     final_offsets: Option<BTreeMap<TopicPartition, Offset>>,
+    /// What leaders have appended to the topics that invariants read, with the index of each partition.
+    appended: Vec<(usize, RecordBatch)>,
     registry: Registry,
     resets: Resets,
     transactions: Transactions,

@@ -202,6 +202,9 @@ impl Model {
         let Some(topic) = partition.topic.map(|topic| &self.topics[topic].name) else {
             return;
         };
+        if self.contract.invariants.iter().any(|invariant| invariant.reads(topic)) {
+            self.external.appended.push((index, batch.clone()));
+        }
         let producer = batch.is_transactional().then(|| batch.producer_id());
         for pipeline in self
             .external

@@ -10,6 +10,8 @@ use crate::scenario::ProgramGroup;
 
 /// Each source and sink takes a range of ports.
 const MOST_LISTED: usize = 64;
+/// Each invariant gets its own copy of the records.
+const MOST_INVARIANTS: usize = 16;
 
 impl Judge<'_> {
     pub(super) fn programs(&mut self) {
@@ -51,6 +53,35 @@ impl Judge<'_> {
                     group.name
                 );
                 self.add(&path, message, "remove one of the dependencies");
+            }
+        }
+    }
+
+    pub(super) fn invariants(&mut self) {
+        let invariants = &self.scenario.invariants;
+        for (index, invariant) in invariants.iter().enumerate() {
+            let path = format!("invariants.{index}");
+            if index == MOST_INVARIANTS {
+                let message = format!("there are more than {MOST_INVARIANTS} invariants");
+                return self.add(&path, message, "check several in one command");
+            }
+            let name = &invariant.name;
+            if name.trim().is_empty() || name.contains(char::is_control) {
+                let hint = "write one line, such as `name = \"stock is never negative\"`";
+                self.add(
+                    &format!("{path}.name"),
+                    "the name is empty or has a control character",
+                    hint,
+                );
+            } else if invariants[..index].iter().any(|earlier| earlier.name == *name) {
+                self.add(
+                    &format!("{path}.name"),
+                    format!("two invariants are named `{name}`"),
+                    "rename one",
+                );
+            }
+            for (position, topic) in invariant.topics.iter().enumerate() {
+                self.must(&format!("{path}.topics.{position}"), valid_topic_name(topic));
             }
         }
     }

@@ -147,10 +147,12 @@ impl World<'_> {
         if external.queries.iter().any(|run| run.is_running) {
             return true;
         }
-        let has_sinks = external.queries.iter().any(|run| is_sink(run.query));
+        // An invariant runs only once: without its database it might pass on an empty result.
+        let reads_state = |query: Query| matches!(query, Query::Sink(_) | Query::Invariant(_));
+        let is_state_read = external.queries.iter().any(|run| reads_state(run.query));
         external.stage = match external.stage {
             Stage::Working => Stage::ReadingSources,
-            Stage::ReadingSources if has_sinks => Stage::Storing(now + STORING),
+            Stage::ReadingSources if is_state_read => Stage::Storing(now + STORING),
             Stage::Storing(until) if now < until => return true,
             Stage::Storing(_) => Stage::ReadingSinks,
             Stage::ReadingSources | Stage::ReadingSinks => Stage::Stopping,
@@ -165,7 +167,8 @@ impl World<'_> {
         }
         match stage {
             Stage::ReadingSources => self.start_queries(|query| matches!(query, Query::Source(_))),
-            Stage::ReadingSinks | Stage::ReadingSinksAgain => self.start_queries(is_sink),
+            Stage::ReadingSinks => self.start_queries(reads_state),
+            Stage::ReadingSinksAgain => self.start_queries(is_sink),
             Stage::Stopping => self.stop_unneeded_programs(),
             Stage::Working | Stage::Storing(_) => {}
         }

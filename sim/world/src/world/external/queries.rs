@@ -1,4 +1,4 @@
-//! Runs the scenario's queries: readiness probes until they succeed, and sources and sinks for the checks.
+//! Runs the scenario's queries: readiness probes until they succeed, and sources, sinks and invariants for the checks.
 
 use core::time::Duration;
 
@@ -36,6 +36,7 @@ impl World<'_> {
         let Some(external) = &mut self.external else { return };
         let state = &mut external.queries[query];
         (state.number, state.is_running, state.output) = (state.number + 1, true, None);
+        let purpose = state.query;
         let (run, deadline) = (state.number, SimTime(self.now) + QUERY_TIMEOUT);
         self.settle_by = self.settle_by.max(deadline + AFTER_QUERY);
         let timeout = ProgramTimer::QueryTimeout {
@@ -43,6 +44,13 @@ impl World<'_> {
             run,
         };
         self.queue.push(deadline.0, WorldEvent::Program(timeout));
+        if let Query::Invariant(invariant) = purpose {
+            let client = self.first_query() + query;
+            match self.observer.caught_up().invariant_input(invariant) {
+                Ok(bytes) => self.emit(Emission::Input { client, bytes }),
+                Err(why) => return self.query_ended(query, run, Some(why)),
+            }
+        }
         self.order_query(query, run, Order::Start);
     }
 
@@ -76,17 +84,25 @@ impl World<'_> {
             return;
         };
         state.is_running = false;
-        let (purpose, output) = (state.query, state.output.take());
+        let purpose = state.query;
+        let has_failed = failure.is_some();
+        let printed = state
+            .output
+            .take()
+            .ok_or_else(|| "is run only by `trial exec`".to_owned());
+        let output = failure.map_or(printed, Err);
         match purpose {
-            Query::Ready(instance) if failure.is_some() && self.is_awaited(1 + instance) => {
+            Query::Ready(instance) if has_failed && self.is_awaited(1 + instance) => {
                 let due = SimTime(self.now) + PROBE_INTERVAL;
                 self.queue
                     .push(due.0, WorldEvent::Program(ProgramTimer::Probe(query as u32)));
             }
             Query::Ready(instance) => self.program_is_ready(1 + instance),
+            Query::Invariant(invariant) => {
+                let violation = output.map(|message| Some(message).filter(|message| !message.is_empty()));
+                self.note_everywhere(Environment::InvariantChecked { invariant, violation });
+            }
             Query::Source(pipeline) | Query::Sink(pipeline) => {
-                let output =
-                    failure.map_or_else(|| output.ok_or_else(|| "is run only by `trial exec`".to_owned()), Err);
                 self.note_everywhere(Environment::Listed(Box::new(Listing {
                     pipeline,
                     is_source: purpose == Query::Source(pipeline),

@@ -1,0 +1,99 @@
+//! Turns the results of the scenario's `[[invariants]]` into findings.
+
+use std::collections::BTreeSet;
+
+use super::backlog;
+use super::causes::error_line;
+use crate::Finish;
+use crate::history::{At, Entry, Environment, What};
+use crate::model::witness::{Line, Subject};
+use crate::model::{Evidence, Model, Notes, Scene};
+use crate::rule::{Rule, Tier};
+use crate::verdict::Check;
+
+#[derive(Default)]
+pub(crate) struct Invariants {
+    checked: BTreeSet<usize>,
+    /// Why an invariant is neither kept nor violated.
+    pub undecided: Option<String>,
+}
+
+impl Rule for Invariants {
+    const EVIDENCE: Tier = Tier::Brokers;
+
+    fn entry(&mut self, scene: &mut Scene<'_>, model: &Model, entry: &Entry) {
+        let What::Environment(Environment::InvariantChecked { invariant, violation }) = &entry.what else {
+            return;
+        };
+        self.checked.insert(*invariant);
+        let name = &model.contract.invariants[*invariant].name;
+        let why = match violation {
+            Ok(None) => return,
+            Ok(Some(message)) => match unfinished_work(scene, model) {
+                Some(work) => format!("it failed with `{}`, but {work}; raise `settle`", headline(message)),
+                None => return report(scene, name, message),
+            },
+            Err(failure) => {
+                let mut lines = failure.lines();
+                let how = lines.next().unwrap_or_default();
+                let printed = error_line(lines).map(|line| format!(" after printing `{line}`"));
+                format!("its command {how}{}", printed.unwrap_or_default())
+            }
+        };
+        self.leave_undecided(name, &why);
+    }
+
+    fn finish(&mut self, _: &mut Scene<'_>, model: &Model, _: &Finish<'_>) {
+        for (index, invariant) in model.contract.invariants.iter().enumerate() {
+            if !self.checked.contains(&index) {
+                self.leave_undecided(
+                    &invariant.name,
+                    "only `trial exec` runs it, once the programs have caught up",
+                );
+            }
+        }
+    }
+}
+
+impl Invariants {
+    fn leave_undecided(&mut self, name: &str, why: &str) {
+        self.undecided
+            .get_or_insert(format!("the invariant `{name}` could not be judged: {why}"));
+    }
+}
+
+/// The work that was left because `settle` had run out. An invariant may need it to be done.
+fn unfinished_work(scene: &Scene<'_>, model: &Model) -> Option<String> {
+    let mut partitions = model.partitions.iter();
+    if let Some(partition) =
+        partitions.find(|partition| !partition.ledger.records.is_empty() && model.is_undiscovered(partition))
+    {
+        return Some(format!(
+            "the service had not found the new partition {}",
+            partition.label
+        ));
+    }
+    let uncommitted = backlog::uncommitted(model, scene.nodes, |node| scene.nodes.is_up(node));
+    let is_late = model
+        .external
+        .healed
+        .is_some_and(|healed| scene.at.time >= healed.time + model.contract.settle);
+    uncommitted.into_iter().next().filter(|_| is_late).map(|task| task.text)
+}
+
+fn headline(message: &str) -> &str {
+    error_line(message.lines()).unwrap_or_default()
+}
+
+fn report(scene: &mut Scene<'_>, name: &str, message: &str) {
+    let at = scene.at;
+    let printed = message.lines().map(|line| Line {
+        at,
+        text: format!("the invariant printed: {line}"),
+    });
+    scene.violation(Check::Own, name, &Notes::default(), || {
+        Evidence::from(format!("the invariant `{name}` is violated: {}", headline(message)))
+            .and(printed)
+            .about(Subject::during(At::default()..at))
+    });
+}
