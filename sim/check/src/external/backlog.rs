@@ -147,6 +147,39 @@ pub(super) fn uncommitted(model: &Model, nodes: &Nodes, is_meant: impl Fn(NodeId
     claims.filter_map(task).collect()
 }
 
+/// The partitions with more inputs that are neither in the sink nor committed than the service usually handles at once.
+/// A client may go on fetching them after its application has got stuck.
+pub(super) fn unstored(model: &Model, nodes: &Nodes, pipeline: &Pipelined) -> Vec<Task> {
+    let groups = pipeline.groups(model);
+    let is_read = matches!(pipeline.sink, Some(Ok(_)));
+    let claims = model
+        .external
+        .claims
+        .all()
+        .filter(|claim| is_read && groups.contains(&claim.group));
+    let tasks = claims.filter_map(|claim| {
+        let partition = claim.uncommitted(model)?;
+        let committed = claim.committed(model)?;
+        let open = pipeline.open.iter().map(|id| &pipeline.by_id[id]);
+        let inputs = open
+            .filter(|records| records.rows.is_empty())
+            .flat_map(|records| &records.inputs);
+        let count = inputs
+            .filter(|input| input.partition == partition.index && input.offset >= committed)
+            .count();
+        let usual = model.external.reads.usual_advance(&claim.group, claim.partition)?;
+        (count as i64 > 2 * usual).then(|| Task {
+            node: Some(claim.node),
+            text: format!(
+                "{} has neither rows nor a commit for {count} records from offset {committed} of {}",
+                owner(nodes, claim),
+                partition.label
+            ),
+        })
+    });
+    tasks.collect()
+}
+
 /// The first input that has no output, and that the service has not passed.
 fn unanswered(model: &Model, nodes: &Nodes, pipeline: &Pipelined, claims: &[&Claim], now: At) -> Option<Task> {
     let (groups, committed) = (pipeline.groups(model), &model.external.reads.committed);

@@ -73,6 +73,7 @@ impl Rule for Programs {
         match &entry.what {
             What::Environment(Environment::Failed(failure)) => self.report_failure(scene, model, failure),
             What::Environment(Environment::HostLagged(lag)) => self.lag = self.lag.max(*lag),
+            What::Environment(Environment::Stopping) => self.stalls.stopping(scene, model),
             What::Environment(Environment::Ended | Environment::Killed) => self.evictions.stopped(scene.node),
             _ => {}
         }
@@ -105,10 +106,11 @@ impl Rule for Programs {
             return self.blame(scene, Check::SlowPoll, evictions::SHAPE, evidence);
         }
         let tasks = backlog::unconsumed(model, nodes, scene.at);
-        if let Some(task) = tasks
+        let abandoned = self.stalls.abandoned(scene, model);
+        let overdue = tasks
             .iter()
-            .find(|task| self.stalls.is_overdue_at_end(scene, model, task))
-        {
+            .find(|task| self.stalls.is_overdue_at_end(scene, model, task));
+        if let Some(task) = overdue.or(abandoned.as_ref()) {
             if !self.has_stalled {
                 self.report_stall(scene, model, stalls::STOPPED, task);
             }

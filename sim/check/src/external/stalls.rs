@@ -32,6 +32,8 @@ const CALLS_PER_RECORD: u32 = 4;
 #[derive(Default)]
 pub(super) struct Stalls {
     progress: Option<At>,
+    /// How many successful calls each instance had made by then.
+    earlier_calls: BTreeMap<NodeId, u32>,
     /// When the programs last made progress, or their tasks were last listed.
     checked: SimTime,
     /// By the node of their tasks.
@@ -44,12 +46,13 @@ pub(super) struct Stalls {
     refusing: BTreeSet<NodeId>,
     /// When the cluster last lacked a leader or a controller.
     unavailable: SimTime,
+    /// The instances that had been silent for too long when they were asked to stop, and since when.
+    silent_at_stop: BTreeMap<NodeId, At>,
 }
 
 /// A time in which a program has work, and nothing moves.
 struct Silence {
     since: SimTime,
-    earlier_calls: u32,
     /// Its length so far, unless a fault or a rebalance accounts for it.
     unexplained: Option<Duration>,
 }
@@ -91,6 +94,10 @@ impl Stalls {
         if progress > self.progress {
             self.progress = progress;
             self.checked = progress.unwrap_or_default().time;
+            let instances = model.contract.instances.keys();
+            self.earlier_calls = instances
+                .map(|node| (*node, model.external.dependencies.successes(*node)))
+                .collect();
             for (node, silence) in core::mem::take(&mut self.silences) {
                 let pace = self.paces.entry(node).or_default();
                 *pace = silence.unexplained.unwrap_or_default().max(*pace);
@@ -127,7 +134,7 @@ impl Stalls {
                 return false;
             };
             let silence = &self.silences[&task.node];
-            let budget = self.budget(model, node, silence).max(least);
+            let budget = self.budget(model, node).max(least);
             let deadline = Deadline::new(Who::Servers, excuses, silence.since.max(self.unavailable), budget);
             model.peers_of(node).into_iter().any(|peer| scene.nodes.is_awake(peer))
                 && scene.is_program_overdue(
@@ -155,16 +162,33 @@ impl Stalls {
             task.node
                 .map_or(model.contract.is_service(*node), |owner| owner == *node)
         });
-        owners.all(|node| {
-            let deadline = Deadline::new(
-                Who::Servers,
-                Excuses::OnlyChanges,
-                silence.since,
-                self.budget(model, node, silence),
-            );
-            let back_off = slack::BACK_OFF + rejoin_time(model, node);
-            scene.is_program_overdue(model, node, deadline.without_slack().backing_off(back_off))
-        })
+        owners.all(|node| self.has_outlasted(scene, model, node, silence.since, IDLE))
+    }
+
+    /// The programs are asked to stop, and may store what they have buffered.
+    pub fn stopping(&mut self, scene: &Scene<'_>, model: &Model) {
+        let Some(progress) = last_progress(model) else { return };
+        let instances = model.contract.instances.keys().copied();
+        let silent = instances.filter(|node| self.has_outlasted(scene, model, *node, progress.time, LONGEST_BATCH));
+        self.silent_at_stop = silent.map(|node| (node, progress)).collect();
+    }
+
+    /// A task for a sink that a program has done neither in time nor during its shutdown.
+    pub fn abandoned(&self, scene: &Scene<'_>, model: &Model) -> Option<Task> {
+        let progress = last_progress(model)?;
+        let pipelines = model.external.pipelines.iter();
+        let mut tasks = pipelines.flat_map(|pipeline| backlog::unstored(model, scene.nodes, pipeline));
+        tasks.find(|task| task.node.and_then(|node| self.silent_at_stop.get(&node)) == Some(&progress))
+    }
+
+    fn has_outlasted(&self, scene: &Scene<'_>, model: &Model, node: NodeId, since: SimTime, least: Duration) -> bool {
+        let budget = self.budget(model, node).max(least);
+        let deadline = Deadline::new(Who::Servers, Excuses::OnlyChanges, since, budget).without_slack();
+        scene.is_program_overdue(
+            model,
+            node,
+            deadline.backing_off(slack::BACK_OFF + rejoin_time(model, node)),
+        )
     }
 
     fn note_silences(&mut self, scene: &Scene<'_>, model: &Model, tasks: &[Task]) {
@@ -173,7 +197,6 @@ impl Stalls {
         for owner in owners {
             let silence = self.silences.entry(owner).or_insert(Silence {
                 since: self.checked,
-                earlier_calls: owner.map_or(0, |node| model.external.dependencies.successes(node)),
                 unexplained: Some(Duration::ZERO),
             });
             let is_free = owner.is_some_and(|node| {
@@ -189,7 +212,7 @@ impl Stalls {
     }
 
     /// How long a program may be silent, given its usual pace and the backlog that it is working on.
-    fn budget(&self, model: &Model, node: NodeId, silence: &Silence) -> Duration {
+    fn budget(&self, model: &Model, node: NodeId) -> Duration {
         let external = &model.external;
         let claims = external.claims.all().filter(|claim| claim.node == node);
         let uncommitted = claims.filter_map(|claim| {
@@ -201,7 +224,7 @@ impl Stalls {
         if external.pipelines.iter().all(|pipeline| pipeline.spec.sink.is_none()) {
             working = working.min(LONGEST_BATCH);
         }
-        let calls = external.dependencies.successes(node) - silence.earlier_calls;
+        let calls = external.dependencies.successes(node) - self.earlier_calls.get(&node).unwrap_or(&0);
         let pace = self.paces.get(&Some(node)).copied().unwrap_or_default();
         IDLE.max(working).max(2 * pace) + PER_CALL * calls.min(records.saturating_mul(CALLS_PER_RECORD))
     }

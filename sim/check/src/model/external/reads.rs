@@ -101,6 +101,14 @@ impl Reads {
         rises.rev().take_while(|(_, at)| at.time >= since).count()
     }
 
+    /// The median number of offsets by which a group's commits have advanced it in a partition.
+    pub fn usual_advance(&self, group: &GroupId, partition: TopicPartition) -> Option<i64> {
+        let rises = self.rises.get(&(group.clone(), partition))?;
+        let mut advances = Vec::from_iter(rises.windows(2).map(|pair| pair[1].0.0 - pair[0].0.0));
+        advances.sort_unstable();
+        advances.get(advances.len() / 2).copied()
+    }
+
     pub(super) fn process_ended(&mut self, node: NodeId) {
         let cursors = self.cursors.iter_mut().filter(|((of, _), _)| *of == node);
         cursors.for_each(|(_, cursor)| cursor.position = None);
