@@ -2,6 +2,7 @@
 //!
 //! `cargo test -p tests --test library own_program::` runs one of them.
 
+mod aggregates;
 mod changing_load;
 mod damage;
 mod dependencies;

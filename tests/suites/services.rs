@@ -35,22 +35,31 @@ enum Habit {
     /// It assigns itself the partition, and only commits for its group.
     Assigns,
     NeverCommits,
+    /// It takes this many seconds for each record.
+    Takes(u64),
+    NeverRefreshes,
     // Bugs, each at an offset.
     Drops(i64),
     Pauses(i64),
+    /// It does nothing for 80 s.
+    SleepsAt(i64),
     SeeksToEnd(i64),
     StopsCommitting(i64),
 }
 use Habit::*;
 
 fn consumer(env: &Env, group: &str, auto_offset_reset: AutoOffsetReset) -> ConsumerClient {
-    env.consumer(ConsumerConfig {
+    env.consumer(settings(group, auto_offset_reset))
+}
+
+fn settings(group: &str, auto_offset_reset: AutoOffsetReset) -> ConsumerConfig {
+    ConsumerConfig {
         group_id: Some(group.to_owned()),
         auto_offset_reset,
         enable_auto_commit: false,
         max_poll_records: 1,
         ..ConsumerConfig::default()
-    })
+    }
 }
 
 fn copy(record: &ConsumerRecord, topic: &str) -> ProducerRecord {
@@ -65,7 +74,13 @@ async fn billing(env: Env, habits: &[Habit]) {
     } else {
         AutoOffsetReset::Earliest
     };
-    let mut consumer = consumer(&env, "billing", reset);
+    let mut config = settings("billing", reset);
+    if has(NeverRefreshes) {
+        config.metadata_max_age_ms = 86_400_000;
+        // Closing an idle connection refreshes the metadata too.
+        config.connections_max_idle_ms = 86_400_000;
+    }
+    let mut consumer = env.consumer(config);
     match () {
         () if has(Assigns) => consumer.assign([("orders", 0)]),
         () if has(Changelog) => consumer.subscribe(&["orders", "changelog"]),
@@ -75,6 +90,13 @@ async fn billing(env: Env, habits: &[Habit]) {
     loop {
         for record in consumer.poll(Duration::from_secs(1)).await.unwrap() {
             let offset = record.offset().0;
+            for habit in habits {
+                match *habit {
+                    Takes(seconds) => env.clock.sleep(Duration::from_secs(seconds)).await,
+                    SleepsAt(at) if at == offset => env.clock.sleep(Duration::from_secs(80)).await,
+                    _ => {}
+                }
+            }
             if has(Changelog) {
                 consumer.pause(&[("changelog", 0).into()]);
                 producer.send(copy(&record, "changelog")).await.unwrap();
@@ -409,4 +431,92 @@ fn transactions_that_outlast_their_timeout_are_counted() {
     }
     let paused = r#"faults = [{ at = "5s", for = "18s", pause = "client sink/1" }]"#;
     ends(&sink("25s", paused), Word::Pass, "");
+}
+
+fn edited(edits: &[(&str, &str)], keys: &[&str], habits: &'static [Habit]) -> Trial {
+    let cluster = edits
+        .iter()
+        .fold(CLUSTER.to_owned(), |text, (old, new)| text.replace(old, new));
+    let trial = Trial::from_toml(&format!("{cluster}{BY_ID}\n{}", keys.join("\n"))).keep(Keep::Nothing);
+    trial.program("billing", move |env| billing(env, habits))
+}
+
+#[test]
+fn only_a_recent_fault_excuses_a_stall() {
+    for (at, word, says) in [
+        ("2s", Word::Violation, "stalled-consumer"),
+        ("37s", Word::Inconclusive, "`settle` ended"),
+    ] {
+        let fault = format!("faults = [{{ at = '{at}', for = '1s', pause = 'client billing/1' }}]");
+        ends(
+            &edited(&[("10s", "40s")], &["settle = '15s'", &fault], &[Pauses(300)]),
+            word,
+            says,
+        );
+    }
+    let restart = "faults = [{ at = '2s', for = '1s', kill = 'client billing/1' }]";
+    ends(
+        &edited(&[("10s", "60s")], &["settle = '15s'", restart], &[Pauses(530)]),
+        Word::Violation,
+        "stalled-consumer",
+    );
+}
+
+#[test]
+fn a_stall_that_ends_may_not_outlast_settle() {
+    let sleeper = |settle| edited(&[("10s", "90s"), ("rate = 10", "rate = 1")], &[settle], &[SleepsAt(3)]);
+    ends(&sleeper("settle = '60s'"), Word::Violation, "stalled-consumer");
+    ends(&sleeper("settle = '90s'"), Word::Pass, "");
+}
+
+#[test]
+fn a_slow_service_with_a_backlog_is_not_stalled() {
+    let keys = [BY_ID, "settle = '85s'"];
+    run(&keys, &[Takes(25)], Word::Inconclusive, "`settle` ended");
+    run(&keys, &[Takes(25), Pauses(0)], Word::Violation, "stalled-consumer");
+}
+
+#[test]
+fn a_group_gets_time_to_find_a_new_partition() {
+    let grown = |settle, habits| {
+        let fault = "faults = [{ at = '4s', create_partitions = { topic = 'orders', partitions = 4 } }]";
+        edited(
+            &[
+                (
+                    "{ config = {",
+                    "{ brokers = 1, config = { 'connections.max.idle.ms' = 86400000, 'offsets.topic.replication.factor' = 1,",
+                ),
+                ("rate = 10", "rate = 10, config = { 'metadata.max.age.ms' = 500 }"),
+            ],
+            &[settle, fault],
+            habits,
+        )
+    };
+    ends(
+        &grown("settle = '40s'", &[]),
+        Word::Pass,
+        "which the service has not looked for yet",
+    );
+    ends(
+        &grown("settle = '40s'", &[Pauses(15)]),
+        Word::Violation,
+        "stalled-consumer",
+    );
+    // A service that assigns itself partitions has no group to find one for it.
+    ends(
+        &grown("settle = '40s'", &[Assigns]),
+        Word::Violation,
+        "stalled-consumer",
+    );
+    let found = ends(&grown("settle = '400s'", &[]), Word::Pass, "");
+    assert!(
+        !found.untested.concat().contains("new partition"),
+        "{:?}",
+        found.untested
+    );
+    ends(
+        &grown("settle = '22m'", &[NeverRefreshes]),
+        Word::Violation,
+        "stalled-consumer",
+    );
 }

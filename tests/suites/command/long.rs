@@ -6,6 +6,7 @@ pub const NAMES: &[&str] = &[
     "a_hunt_derives_the_fault_that_shows_a_bug",
     "a_hunt_finds_shrinks_and_explains_a_programs_bug",
     "a_hunt_in_real_time_counts_reruns",
+    "a_hunt_shrinks_the_violation_of_an_invariant",
     "a_hunt_that_finds_nothing_says_what_it_tried",
     "a_killed_sweep_has_printed_every_trial_that_it_does_not_run_again",
     "a_killed_sweep_resumes",

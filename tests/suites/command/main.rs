@@ -84,6 +84,10 @@ fn main() -> ExitCode {
         live::serving::TESTS,
         live::sweeps::TESTS,
         #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+        live::progress::TESTS,
+        #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+        live::values::TESTS,
+        #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
         live::virtual_time::TESTS,
         #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
         live::services::TESTS,

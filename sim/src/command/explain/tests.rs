@@ -330,10 +330,16 @@ fn every_word_behind_a_key_is_explained() {
                     &format!(r#"programs = [{{ name = "job", command = "job", {example} }}]"#),
                 ));
             }
-            "pipelines.guarantee" | "pipelines.order" | "pipelines.aggregate.function" => {
+            "pipelines.guarantee" | "pipelines.order" => {
                 let pipeline = format!(r#"input = "orders", outputs = ["out"], match = "key", {example}"#);
                 let topic = "[[topics]]\nname = \"out\"\n";
                 is_read(&(with("", &format!("pipelines = [{{ {pipeline} }}]")) + topic));
+            }
+            "pipelines.aggregate.function" => {
+                let operand = if *word == "count" { "" } else { ", of = 'value'" };
+                let pipeline =
+                    format!("input = 'orders', sink = 'cat', match = 'key', aggregate = {{ {example}{operand} }}");
+                is_read(&with("", &format!("pipelines = [{{ {pipeline} }}]")));
             }
             "security.protocol" | "security.client_auth" => {
                 is_read(&with(

@@ -2,20 +2,45 @@
 
 use std::fs::File;
 use std::io::Write;
+use std::net::{TcpListener, TcpStream};
 use std::path::PathBuf;
 
 use super::client::{Client, batch};
 
+/// The address of a dependency, in virtual time.
+const STORE: &str = "127.0.0.1:7000";
+
 /// Turns orders into invoices on a cluster of one broker, until it is ended.
 pub fn run(mode: &str) -> ! {
+    if mode == "listens" {
+        TcpListener::bind(STORE).unwrap().incoming().for_each(drop);
+    }
     let mut broker = Client::connect(&std::env::var("KAFKA_BOOTSTRAP_SERVERS").unwrap());
+    if mode == "orders-once" {
+        broker
+            .produce("orders", -1, &batch(&[r#"{"order": {"id": "late"}}"#]))
+            .unwrap();
+        std::process::exit(0);
+    }
     let mut coordinator = broker.coordinator("billing");
     let mut next = coordinator.committed("billing", "orders").unwrap().max(0);
     println!("{} starts at offset {next}", std::env::var("TRIAL_PROGRAM").unwrap());
     let (state, mut held) = (PathBuf::from(std::env::var("TRIAL_STATE").unwrap()), Vec::new());
     loop {
-        for order in broker.fetch("orders", next) {
-            if matches!(mode, "stores" | "accepts" | "accepts-and-drops") {
+        let orders = broker.fetch("orders", next);
+        if mode == "prepares-batches" && orders.len() > 200 {
+            std::thread::sleep(std::time::Duration::from_secs(100));
+        }
+        for order in orders {
+            while matches!(mode, "needs-store" | "awaits-store") && TcpStream::connect(STORE).is_err() {
+                assert_eq!(mode, "awaits-store", "the store is down");
+                std::thread::sleep(std::time::Duration::from_secs(25));
+            }
+            if matches!((mode, next), ("stores-three", 3..)) {
+                next += 1;
+                continue;
+            }
+            if matches!(mode, "stores" | "stores-three" | "accepts" | "accepts-and-drops") {
                 let mut rows = File::options()
                     .create(true)
                     .append(true)
@@ -34,7 +59,7 @@ pub fn run(mode: &str) -> ! {
                     std::process::exit(1)
                 }
                 ("crashes-once", 3) if File::create_new(state.join("crashed")).is_ok() => std::process::exit(1),
-                ("stores", _) => 0,
+                ("stores" | "stores-three", _) => 0,
                 ("swaps" | "swaps-and-replays", 3) => {
                     held.push(order.clone());
                     0
@@ -54,7 +79,9 @@ pub fn run(mode: &str) -> ! {
                 broker.produce("invoices", -1, &batch(&[&order])).unwrap();
             }
             next += 1;
-            assert_eq!(coordinator.commit("billing", None, "orders", next), 0);
+            if mode != "stops-committing" || next <= 3 {
+                assert_eq!(coordinator.commit("billing", None, "orders", next), 0);
+            }
         }
     }
 }

@@ -7,6 +7,8 @@ pub mod exec;
 pub mod faults;
 pub mod findings;
 pub mod limits;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+pub mod progress;
 pub mod recorded;
 pub mod routes;
 pub mod rskafka;
@@ -14,6 +16,8 @@ pub mod rskafka;
 pub mod services;
 pub mod serving;
 pub mod sweeps;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+pub mod values;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 pub mod virtual_time;
 

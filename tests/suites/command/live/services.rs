@@ -25,10 +25,10 @@ pub const TESTS: &[(&str, Test)] = tests![
     init_says_what_it_could_not_infer,
 ];
 
-const OUTPUTS: &str = r#"outputs = ["invoices"]"#;
+pub(super) const OUTPUTS: &str = r#"outputs = ["invoices"]"#;
 
 /// Writes the billing scenario, with each old text replaced by the new one.
-fn edited(place: &Place, mode: &str, edits: &[(&str, &str)]) {
+pub(super) fn edited(place: &Place, mode: &str, edits: &[(&str, &str)]) {
     billing(place, mode, "exactly-once", "");
     let text = edits.iter().fold(place.text("billing.toml"), |text, (old, new)| {
         assert!(text.contains(old), "{old}");
@@ -37,7 +37,7 @@ fn edited(place: &Place, mode: &str, edits: &[(&str, &str)]) {
     place.write("billing.toml", &text);
 }
 
-fn exec(place: &Place, mode: &str, edits: &[(&str, &str)]) -> Said {
+pub(super) fn exec(place: &Place, mode: &str, edits: &[(&str, &str)]) -> Said {
     edited(place, mode, edits);
     place.real("exec billing.toml --virtual-time --out out")
 }
