@@ -115,8 +115,11 @@ impl Evictions {
         consumer.evict(scene, model, node, timeout, &how);
     }
 
-    /// A process has shut down or was killed, so it may have left on purpose.
-    pub fn stopped(&mut self, node: NodeId) {
+    /// A process has shut down or was killed, so it may have left on purpose. The final shutdown explains nothing earlier.
+    pub fn stopped(&mut self, model: &Model, node: NodeId) {
+        if model.are_programs_stopping() {
+            return;
+        }
         for (_, consumer) in self.0.iter_mut().filter(|((owner, _), _)| *owner == node) {
             consumer.pending = None;
         }
@@ -147,7 +150,10 @@ impl Evictions {
 impl Consumer {
     fn evict(&mut self, scene: &Scene<'_>, model: &Model, node: NodeId, timeout: Duration, how: &str) {
         let since = scene.ago(timeout + slack::RECOVERY);
-        if !scene.is_program_excused(model, node, since) && !scene.nodes.was_throttled(node, since, scene.at.time) {
+        if !model.are_programs_stopping()
+            && !scene.is_program_excused(model, node, since)
+            && !scene.nodes.was_throttled(node, since, scene.at.time)
+        {
             let text = format!("{} {how}", scene.nodes.named(node));
             self.pending = Some(Line { at: scene.at, text });
         }

@@ -74,7 +74,7 @@ impl Rule for Programs {
             What::Environment(Environment::Failed(failure)) => self.report_failure(scene, model, failure),
             What::Environment(Environment::HostLagged(lag)) => self.lag = self.lag.max(*lag),
             What::Environment(Environment::Stopping) => self.stalls.stopping(scene, model),
-            What::Environment(Environment::Ended | Environment::Killed) => self.evictions.stopped(scene.node),
+            What::Environment(Environment::Ended | Environment::Killed) => self.evictions.stopped(model, scene.node),
             _ => {}
         }
     }

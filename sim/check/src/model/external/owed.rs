@@ -12,6 +12,10 @@ impl Model {
         self.external.final_offsets = Some(self.partitions.iter().map(stable_end).collect());
     }
 
+    pub fn are_programs_stopping(&self) -> bool {
+        self.external.final_offsets.is_some()
+    }
+
     /// Whether a record became readable only after the programs had been asked to stop.
     pub fn is_after_stop(&self, partition: &Partition, offset: Offset) -> bool {
         let ends = self.external.final_offsets.as_ref();
