@@ -41,7 +41,7 @@ def test_the_correct_service_survives_with_the_users_records(tmp_path):
 @pytest.mark.parametrize(
     ("bug", "finding"),
     [
-        ("ledger-plain-insert", "and repeated its effect"),
+        ("ledger-plain-insert", "received it again at"),
         ("outbox-delete-before-ack", "which the service accepted, has no output"),
         ("intake-ok-before-ack", "which the service accepted, has no output"),
     ],

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use broker_core::protocol::{ApiKey, CoordinatorType, ErrorCode, Request, Response};
-use broker_core::types::{NodeId, Offset};
+use broker_core::types::{NodeId, Offset, TopicPartition};
 
 use crate::history::{At, Uid};
 use crate::model::external::{Call, Operation, first_error};
@@ -103,6 +103,21 @@ pub(super) fn last_request(
         _ => "",
     };
     Some(format!("{subject} was {}{awaited}", Wording(model).call(call)))
+}
+
+/// The record that some clients received first and have not committed.
+pub(super) fn oldest_uncommitted(model: &Model, is_meant: impl Fn(NodeId) -> bool) -> Option<(TopicPartition, Offset)> {
+    let (claims, _) = model.active_and_paused_claims();
+    let claims = claims
+        .into_iter()
+        .filter(|claim| is_meant(claim.node) && claim.is_committing(model));
+    let records = claims.filter_map(|claim| {
+        let committed = claim.committed(model).unwrap_or_default();
+        let mut deliveries = model.external.handling.deliveries.get(&claim.partition)?.iter();
+        let first = deliveries.find(|delivery| delivery.node == claim.node && delivery.offsets.end > committed)?;
+        Some((first.at, claim.partition, committed.max(first.offsets.start)))
+    });
+    records.min().map(|(_, partition, offset)| (partition, offset))
 }
 
 /// The subject of a finding that the scene's process has failed, perhaps at the record `suspect`.

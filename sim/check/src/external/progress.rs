@@ -147,9 +147,9 @@ impl Programs {
                 .get(&(claim.group.clone(), claim.partition));
             commit.map_or(claim.since, |(_, at)| *at)
         };
-        let oldest = claims.min_by_key(|claim| last_commit(claim));
-        let since = oldest
+        let since = claims
             .map(last_commit)
+            .min()
             .or_else(|| last_progress(model))
             .unwrap_or_default();
         let until = model.external.handling.stopping.unwrap_or(scene.at);
@@ -158,10 +158,9 @@ impl Programs {
         let mut clauses = vec![task.text.clone()];
         clauses.extend(causes::last_request(scene, model, is_meant, until));
         clauses.extend(causes.first().map(|cause| cause.text.clone()));
-        let record = oldest.map(|claim| (claim.partition, claim.committed(model).unwrap_or_default()));
         let subject = Subject {
             nodes: task.node.into_iter().collect(),
-            records: record.into_iter().collect(),
+            records: causes::oldest_uncommitted(model, is_meant).into_iter().collect(),
             is_stall: true,
             ..Subject::during(since.min(until)..until)
         };

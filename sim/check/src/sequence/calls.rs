@@ -181,9 +181,10 @@ fn add_failures<'a>(scope: &Scope<'a>, selection: &mut Selection<'a>) {
 /// The last call of each of the last few kinds.
 fn add_last<'a>(scope: &Scope<'a>, selection: &mut Selection<'a>) {
     let calls = scope.model.external.handling.calls.all().iter().rev();
+    let onset = scope.onset();
     let mut last: Vec<&Call> = Vec::new();
     for call in calls.filter(|call| call.sent.time < scope.period.end && scope.includes(call.client)) {
-        if last.len() == LAST || !last.is_empty() && call.sent.time < scope.onset() {
+        if last.len() == LAST || !last.is_empty() && call.sent.time < onset {
             break;
         }
         if !last.iter().any(|later| later.is_like(call)) {

@@ -108,14 +108,18 @@ impl Scope<'_> {
         work.any(|(worker, span)| *worker == node && (span.start.time..=span.end.time).contains(&time))
     }
 
-    /// The start of the period. A client may go on committing for a while after its application has stalled.
+    /// The start of the period. A client may go on committing for a while after its application has stalled, but one that
+    /// has received records has overcome the errors of its start.
     fn onset(&self) -> SimTime {
-        let lead = if self.subject.is_stall {
-            AFTERMATH
-        } else {
-            Duration::ZERO
-        };
-        SimTime::after(self.period.start.since(SimTime::after(lead)))
+        if !self.subject.is_stall {
+            return self.period.start;
+        }
+        let deliveries = self.model.external.handling.deliveries.values().flatten();
+        let first = deliveries
+            .filter(|delivery| self.includes(delivery.node))
+            .map(|delivery| delivery.at.time)
+            .min();
+        SimTime::after(self.period.start.since(SimTime::after(AFTERMATH))).max(first.unwrap_or_default())
     }
 
     /// The end of the period, or of its aftermath if that matters.

@@ -110,6 +110,11 @@ fn candidates<'a>(scope: &Scope<'_>, output: &'a [Printed]) -> Vec<Candidate<'a>
     let mut dependencies = BTreeSet::new();
     dependencies.extend(calls.filter(|call| scope.includes(call.client)).map(|call| call.server));
     let horizon = scope.horizon();
+    let onset = scope.onset();
+    // A stalled program has overcome what its client complained of before its last success.
+    let mut calls = scope.model.external.handling.calls.between(onset, horizon).iter();
+    let last_success = calls.rfind(|call| scope.subject.is_stall && scope.includes(call.client) && !call.has_failed());
+    let recovered = last_success.map_or(onset, |call| call.sent.time);
     let mut familiar = BTreeSet::new();
     let mut indices = BTreeMap::new();
     let mut candidates: Vec<Candidate<'_>> = Vec::new();
@@ -122,7 +127,7 @@ fn candidates<'a>(scope: &Scope<'_>, output: &'a [Printed]) -> Vec<Candidate<'a>
             continue;
         }
         let key = (node, pattern(&line.text));
-        if line.time < scope.onset() {
+        if line.time < onset {
             familiar.insert(key);
             continue;
         }
@@ -139,7 +144,7 @@ fn candidates<'a>(scope: &Scope<'_>, output: &'a [Printed]) -> Vec<Candidate<'a>
             }
             Interest::Incidental
         } else if is_library || !is_own {
-            if !is_error || !is_new {
+            if !is_error || !is_new || line.time < recovered {
                 continue;
             }
             Interest::Incidental
@@ -213,8 +218,10 @@ fn is_stack_frame(line: &str) -> bool {
 
 /// These clients log every broken connection, which would crowd out the application's lines.
 fn is_of_kafka_client(line: &str) -> bool {
-    const MARKS: [&str; 5] = [
+    const MARKS: [&str; 7] = [
         "[thrd:",
+        "ms in state ",
+        " brokers are down",
         "[Consumer clientId=",
         "[Producer clientId=",
         "\"logger\":\"kafkajs\"",
