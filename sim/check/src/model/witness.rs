@@ -6,7 +6,7 @@
 
 use core::mem::{Discriminant, discriminant};
 use core::ops::Range;
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use broker_core::trace::{ReplicaRole, TruncationCause};
 use broker_core::types::{LeaderEpoch, NodeId, Offset, TopicPartition};
@@ -370,7 +370,9 @@ pub(crate) struct Subject {
     pub nodes: Vec<NodeId>,
     /// The inputs.
     pub records: Vec<(TopicPartition, Offset)>,
-    /// How a program may name them in its output.
+    /// Without `records`: the partitions of the inputs, or none for all.
+    pub partitions: BTreeSet<TopicPartition>,
+    /// How a program may name the inputs in its output.
     pub ids: Vec<String>,
     pub outputs: Vec<Uid>,
     /// What an instance printed before it failed. These take the place of other lines.

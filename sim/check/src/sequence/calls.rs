@@ -137,6 +137,7 @@ fn add_work<'a>(scope: &Scope<'a>, selection: &mut Selection<'a>) {
 fn add_failures<'a>(scope: &Scope<'a>, selection: &mut Selection<'a>) {
     let calls = &scope.model.external.handling.calls;
     let horizon = scope.horizon();
+    let since = scope.onset().max(scope.period.start);
     // Clients retry the other requests by themselves. Assignments and a stall's last calls show what came of them.
     let is_work = |call: &Call| match call.operation {
         Operation::Kafka(api) => {
@@ -148,7 +149,7 @@ fn add_failures<'a>(scope: &Scope<'a>, selection: &mut Selection<'a>) {
         Operation::Exchange(_) | Operation::Connect => true,
     };
     let mut failures = Vec::from_iter(calls.all().iter().filter(|call| {
-        let overlaps = call.sent.time <= horizon && call.ended.time >= scope.period.start;
+        let overlaps = call.sent.time <= horizon && call.ended.time >= since;
         overlaps && (call.has_failed() || call.duration() >= SLOW) && is_work(call) && scope.includes(call.client)
     }));
     let is_at_work = |call: &&Call| scope.is_at_work(call.client, call.sent.time);

@@ -13,7 +13,7 @@ use core::ops::Range;
 use core::time::Duration;
 use std::collections::BTreeSet;
 
-use broker_core::types::NodeId;
+use broker_core::types::{NodeId, TopicPartition};
 
 use crate::history::{At, Printed, SimTime};
 use crate::model::Model;
@@ -103,23 +103,35 @@ impl Scope<'_> {
         }
     }
 
+    fn covers(&self, partition: TopicPartition) -> bool {
+        match &self.subject.records[..] {
+            [] => self.subject.partitions.is_empty() || self.subject.partitions.contains(&partition),
+            records => records.iter().any(|record| record.0 == partition),
+        }
+    }
+
+    /// When the instances first received a record. By then they have overcome the errors of their start.
+    fn first_delivery(&self) -> Option<SimTime> {
+        let deliveries = self.model.external.handling.deliveries.values().flatten();
+        let times = deliveries
+            .filter(|delivery| self.includes(delivery.node))
+            .map(|delivery| delivery.at.time);
+        times.min().filter(|time| *time <= self.period.end)
+    }
+
     fn is_at_work(&self, node: NodeId, time: SimTime) -> bool {
         let mut work = self.work.iter();
         work.any(|(worker, span)| *worker == node && (span.start.time..=span.end.time).contains(&time))
     }
 
-    /// The start of the period. A client may go on committing for a while after its application has stalled, but one that
-    /// has received records has overcome the errors of its start.
+    /// From when output and failed calls matter. A client may go on committing after its application has stalled.
     fn onset(&self) -> SimTime {
-        if !self.subject.is_stall {
-            return self.period.start;
-        }
-        let deliveries = self.model.external.handling.deliveries.values().flatten();
-        let first = deliveries
-            .filter(|delivery| self.includes(delivery.node))
-            .map(|delivery| delivery.at.time)
-            .min();
-        SimTime::after(self.period.start.since(SimTime::after(AFTERMATH))).max(first.unwrap_or_default())
+        let lead = if self.subject.is_stall {
+            AFTERMATH
+        } else {
+            Duration::ZERO
+        };
+        SimTime::after(self.period.start.since(SimTime::after(lead))).max(self.first_delivery().unwrap_or_default())
     }
 
     /// The end of the period, or of its aftermath if that matters.

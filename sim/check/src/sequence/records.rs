@@ -66,40 +66,49 @@ fn delivered(scope: &Scope<'_>, partition: TopicPartition, delivery: &Delivery, 
 /// The first time in the period that a group received records again.
 fn first_redelivery(scope: &Scope<'_>) -> Option<Step> {
     let external = &scope.model.external;
-    let firsts = external.claims.all().filter_map(|claim| {
-        let users = Vec::from_iter(external.claims.users(&claim.group).filter(|user| scope.includes(*user)));
-        let deliveries = external.handling.deliveries.get(&claim.partition)?.iter();
-        let mut reached = Offset::ZERO;
-        for delivery in deliveries.filter(|delivery| users.contains(&delivery.node)) {
-            if delivery.offsets.start < reached && scope.period.contains(&delivery.at.time) {
-                let last = reached.min(delivery.offsets.end).plus(-1);
-                let mut step = delivered(
-                    scope,
-                    claim.partition,
-                    delivery,
-                    words::offsets(delivery.offsets.start, last),
-                );
-                step.text += " (a redelivery)";
-                return Some(step);
+    let firsts = external
+        .claims
+        .all()
+        .filter(|claim| scope.covers(claim.partition))
+        .filter_map(|claim| {
+            let users = Vec::from_iter(external.claims.users(&claim.group).filter(|user| scope.includes(*user)));
+            let deliveries = external.handling.deliveries.get(&claim.partition)?.iter();
+            let mut reached = Offset::ZERO;
+            for delivery in deliveries.filter(|delivery| users.contains(&delivery.node)) {
+                if delivery.offsets.start < reached && scope.period.contains(&delivery.at.time) {
+                    let last = reached.min(delivery.offsets.end).plus(-1);
+                    let mut step = delivered(
+                        scope,
+                        claim.partition,
+                        delivery,
+                        words::offsets(delivery.offsets.start, last),
+                    );
+                    step.text += " (a redelivery)";
+                    return Some(step);
+                }
+                reached = reached.max(delivery.offsets.end);
             }
-            reached = reached.max(delivery.offsets.end);
-        }
-        None
-    });
+            None
+        });
     firsts.min_by_key(|step| step.at)
 }
 
-/// The changes of ownership in the subject's period, other than the first assignment of a partition.
+/// The changes of ownership in the subject's period, other than the first assignment of a partition. A subject without
+/// records spans many rebalances, so it gets only those that moved a partition to another instance.
 pub(super) fn assignments(scope: &Scope<'_>) -> Vec<Step> {
     let wording = Wording(scope.model);
     let records = &scope.subject.records;
-    let mut first_assigned = BTreeMap::new();
+    let mut owners = BTreeMap::new();
     let mut steps = Vec::new();
     let assignments = scope.model.external.handling.assignments.iter();
     for change in assignments.filter(|change| scope.includes(change.node)) {
         let moved = change.partitions.iter().filter(|partition| {
-            let is_relevant = records.is_empty() || records.iter().any(|record| record.0 == **partition);
-            is_relevant && *first_assigned.entry(**partition).or_insert(change.at) < change.at
+            let previous = if change.is_gain {
+                owners.insert(**partition, change.node)
+            } else {
+                Some(change.node)
+            };
+            scope.covers(**partition) && previous.is_some_and(|owner| owner != change.node || !records.is_empty())
         });
         let moved = Vec::from_iter(moved.map(|partition| wording.partition(*partition)));
         let mut incidents = scope.model.external.handling.incidents.iter();

@@ -18,7 +18,7 @@ impl Pipeline<'_> {
         &self.model.external.handling
     }
 
-    fn partition(&self, record: Traced) -> TopicPartition {
+    pub(super) fn partition(&self, record: Traced) -> TopicPartition {
         self.model.partitions[record.partition].id
     }
 

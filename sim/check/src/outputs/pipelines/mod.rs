@@ -470,7 +470,7 @@ impl<'a> Service for Pipeline<'a> {
         let text = match (output.appended, output.uid) {
             (Some(record), _) => format!("an output was appended at {}", self.location(record)),
             (None, Some(uid)) => format!("an output was sent as uid {}", uid.0),
-            (None, None) => "the sink listed a row for it".to_owned(),
+            (None, None) => "the sink was read".to_owned(),
         };
         Line { at: output.at, text }
     }

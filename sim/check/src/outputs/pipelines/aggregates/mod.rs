@@ -405,6 +405,7 @@ impl<'a> Aggregator<'a> {
             },
             None => Subject {
                 period: since..until,
+                partitions: key.inputs.iter().map(|(input, _)| service.partition(*input)).collect(),
                 ids: vec![words::key(key.id)],
                 ..service.subject_of(&[], until)
             },
