@@ -336,3 +336,52 @@ describe("hard input", () => {
     });
   });
 });
+
+describe("a finding about real programs", { skip: process.platform !== "linux" || process.arch !== "x64" }, () => {
+  let file = "";
+  before(() => {
+    /** @param {string[]} args */
+    const command = (...args) => JSON.stringify([process.execPath, path.resolve("shop.js"), ...args]);
+    const scenario = path.join(scratch("programs"), "shop.toml");
+    fs.writeFileSync(scenario, `duration = "4s"
+      time = "virtual"
+      programs = [
+        { name = "api", command = ${command("api")}, ready = { port = 8080 } },
+        { name = "shop", command = ${command("shop", HOSTILE)}, depends_on = ["api"] },
+      ]`);
+    file = makeReport("programs/out", 1, "exec", scenario);
+  });
+
+  test("opens as a sequence diagram, above the cluster's timeline", () => visit(browser, file, async (page) => {
+    /** @param {string} selector */
+    const boxes = (selector) => page.locator(selector).evaluateAll((all) => all.map((element) => element.getBoundingClientRect().toJSON()));
+    assert.deepEqual(await texts(page, ".participants strong"), ["Kafka", "shop/1", "api/1"]);
+    assert.deepEqual(await texts(page, ".sequence .arrow"), ["GET /stock", "503"]);
+    assert.deepEqual(await texts(page, ".step-failure .arrow.leftward"), ["503"]);
+    const [, shop, api] = (await boxes(".participants strong")).map((box) => Math.round(box.x + box.width / 2));
+    for (const arrow of await boxes(".arrow")) assert.deepEqual([arrow.left, arrow.right].map(Math.round), [shop, api]);
+    const [sequence, timeline] = await boxes(".sequence, #timeline");
+    assert.ok(sequence.top > 0 && sequence.bottom < Math.min(timeline.top, 900));
+    await page.locator(".step-request button").click();
+    assert.match(await status(page), /api\/1 received GET \/stock request from shop\/1/);
+  }));
+
+  test("keeps a program's output and labels as text", () => {
+    const data = readData(file);
+    for (const { figure } of data.findings[0].witness) if (figure?.label) figure.label = HOSTILE;
+    return visit(browser, withData(file, "programs-hostile", data), async (page) => {
+      assert.deepEqual(await texts(page, ".step-output code"), [`shop/1 printed: ${HOSTILE}`]);
+      assert.deepEqual(await texts(page, ".sequence .arrow"), [HOSTILE, HOSTILE]);
+      assert.equal(await page.locator("img").count(), 0);
+    });
+  });
+
+  test("is a list if its timeline was stored without figures", () => {
+    const folder = scratch("programs-earlier");
+    fs.cpSync(path.dirname(file), folder, { recursive: true });
+    const timeline = path.join(folder, "timeline.json");
+    fs.writeFileSync(timeline, JSON.stringify(JSON.parse(fs.readFileSync(timeline, "utf8")), (key, value) => (key === "figure" ? undefined : value)));
+    trial(0, "report", folder);
+    return visit(browser, findReport(folder), async (page) => assert.match(await text(page, ".witness-list"), /shop\/1 sent GET \/stock to api\/1/));
+  });
+});

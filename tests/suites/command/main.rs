@@ -41,10 +41,12 @@ use libtest_mimic::{Arguments, Failed, Trial};
 use place::Place;
 
 fn main() -> ExitCode {
-    if let [flag, mode] = &std::env::args().skip(1).collect::<Vec<_>>()[..]
-        && flag == "--billing"
-    {
-        live::billing::run(mode);
+    if let [flag, mode] = &std::env::args().skip(1).collect::<Vec<_>>()[..] {
+        match flag.as_str() {
+            "--billing" => live::billing::run(mode),
+            "--shipping" => live::shipping::run(mode),
+            _ => {}
+        }
     }
     match std::env::var("TRIAL_STAND_IN").as_deref() {
         Ok("real") => return sim::command::main(),
@@ -89,6 +91,8 @@ fn main() -> ExitCode {
         live::values::TESTS,
         #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
         live::virtual_time::TESTS,
+        #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+        live::sequences::TESTS,
         #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
         live::services::TESTS,
     ];

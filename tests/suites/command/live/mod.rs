@@ -13,8 +13,11 @@ pub mod recorded;
 pub mod routes;
 pub mod rskafka;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+pub mod sequences;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 pub mod services;
 pub mod serving;
+pub mod shipping;
 pub mod sweeps;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 pub mod values;

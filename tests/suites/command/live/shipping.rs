@@ -1,0 +1,100 @@
+//! A service with an HTTP dependency, and that dependency: this executable, started with `--shipping MODE`.
+
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, Write};
+use std::net::{TcpListener, TcpStream};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use super::client::{Client, batch};
+
+/// In virtual time, a trial has all ports to itself.
+const API: &str = "127.0.0.1:8080";
+/// How many orders of one fetch the mode `overflows` keeps.
+const BUFFER: usize = 220;
+
+pub fn run(mode: &str) -> ! {
+    if mode == "api" {
+        serve();
+    }
+    let mut broker = Client::connect(&std::env::var("KAFKA_BOOTSTRAP_SERVERS").unwrap());
+    println!("warning: no cache is configured");
+    let mut coordinator = broker.coordinator("billing");
+    // An error at the start that does no harm.
+    assert_ne!(coordinator.commit("billing", Some(("nobody", 1)), "orders", 0), 0);
+    let mut next = coordinator.committed("billing", "orders").unwrap().max(0);
+    loop {
+        let orders = broker.fetch("orders", next);
+        if mode == "overflows" {
+            orders.iter().rev().take(BUFFER).for_each(|order| store(order));
+            next += orders.len() as i64;
+            coordinator.commit("billing", None, "orders", next);
+            continue;
+        }
+        for order in orders {
+            next += 1;
+            match mode {
+                "skips" if post(&order).is_err() => {
+                    eprintln!("could not ship {order}\u{1b}[2J");
+                    continue;
+                }
+                "retries" => while post(&order).is_err() {},
+                "commits-first" => {
+                    coordinator.commit("billing", None, "orders", next);
+                    post(&order).unwrap();
+                    continue;
+                }
+                "produces-last" => {
+                    coordinator.commit("billing", None, "orders", next);
+                    broker.produce("invoices", -1, &batch(&[&order])).unwrap();
+                    continue;
+                }
+                "discards" if next == 4 => eprintln!("discarding {order}"),
+                "stalls" if next == 4 => {
+                    eprintln!("the listener ended");
+                    loop {
+                        std::thread::sleep(Duration::from_millis(100));
+                        println!("healthy");
+                    }
+                }
+                "stalls" | "discards" => _ = broker.produce("invoices", -1, &batch(&[&order])).unwrap(),
+                _ => {}
+            }
+            coordinator.commit("billing", None, "orders", next);
+        }
+    }
+}
+
+fn post(order: &str) -> io::Result<String> {
+    let mut stream = TcpStream::connect(API)?;
+    stream.set_read_timeout(Some(Duration::from_secs(1)))?;
+    stream.write_all(
+        format!(
+            "POST /parcels HTTP/1.1\r\nContent-Length: {}\r\n\r\n{order}\n",
+            order.len() + 1
+        )
+        .as_bytes(),
+    )?;
+    BufReader::new(stream)
+        .lines()
+        .next()
+        .ok_or(io::ErrorKind::UnexpectedEof)?
+}
+
+fn serve() -> ! {
+    let listener = TcpListener::bind(API).unwrap();
+    loop {
+        let (mut stream, _) = listener.accept().unwrap();
+        if let Some(Ok(order)) = BufReader::new(&stream).lines().nth(3) {
+            store(&order);
+            // The client may have given up.
+            let _ = stream.write_all(b"HTTP/1.1 201 Created\r\nContent-Length: 0\r\n\r\n");
+        }
+    }
+}
+
+fn store(order: &str) {
+    let path = PathBuf::from(std::env::var("TRIAL_STATE").unwrap()).join("rows");
+    let mut rows = File::options().create(true).append(true).open(path).unwrap();
+    rows.write_all(format!("{order}\n").as_bytes()).unwrap();
+}
