@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use sim_scenario::toml_file::kafka_keys::Kind;
 
 use super::message::Message;
-use super::placeholders::UNRESOLVED;
+use super::placeholders::{Syntax, UNRESOLVED, resolve};
 use super::properties::Property;
 use super::source::{Found, Options, Settings, Size, Source, count};
-use super::variables::{self, BITNAMI_PREFIX, Variables, interpolate, starts_node};
+use super::variables::{self, BITNAMI_PREFIX, Variables, starts_node};
 use super::{properties, yaml};
 use yaml::Node;
 
-const IMAGES: [&str; 6] = [
+pub(crate) const IMAGES: [&str; 6] = [
     "kafka",
     "kafka-native",
     "cp-kafka",
@@ -47,41 +47,12 @@ pub(crate) fn read(
     let Some((first, _)) = files.first() else {
         return Ok(Vec::new());
     };
-    let mut project = Project {
-        variables: Variables::new(),
-        options,
-        opened: 0,
-    };
-    if let Some(file) = options.beside(&first.path, ".env")? {
-        project.variables = variables::parse(&file, given)?;
-        found
-            .notes
-            .push(format!("{}: read for the placeholders of {}", file.path, first.path));
-    }
-    project.variables.extend(given.clone());
-    let mut services: BTreeMap<&str, Service> = BTreeMap::new();
-    for (_, file) in files {
-        if let Some(include) = file.get("include") {
-            found.leave_out(&include.location(), "`include`", "give each of its files with `--from`");
-        }
-        for (name, node) in file.get("services").map_or(&[][..], Node::entries) {
-            services
-                .entry(name)
-                .or_default()
-                .0
-                .extend(project.layers(file, node, 0)?);
-        }
-    }
+    let mut project = Project::new(first, given, Syntax::Compose, options, found)?;
+    let services = project.services(files, found)?;
     let (mut applications, mut others) = (Vec::new(), Vec::new());
     for (name, service) in services {
         let title = format!("{}, service {name}", service.0[0].path());
-        let profiles = service.get("profiles").map_or(&[][..], Node::items);
-        if !profiles.is_empty()
-            && !options
-                .profiles
-                .iter()
-                .any(|active| profiles.iter().any(|it| it.text() == Some(active)))
-        {
+        if !service.is_active(options.profiles) {
             found
                 .notes
                 .push(format!("{title}: skipped; `--profile` selects its profile"));
@@ -118,7 +89,7 @@ pub(crate) fn read(
             Some(node) => count(
                 &node.location(),
                 "replicas",
-                &interpolate(node.text().unwrap_or_default(), &project.variables),
+                &project.interpolate(node.text().unwrap_or_default()),
             )?,
             None => 1,
         };
@@ -176,10 +147,18 @@ fn settings(title: &str, image: &str, variables: &Variables, found: &mut Found) 
 
 /// The definitions of a service, of which each overrides those before it.
 #[derive(Default)]
-struct Service(Vec<Node>);
+pub(crate) struct Service(Vec<Node>);
 
 impl Service {
-    fn get(&self, path: &str) -> Option<&Node> {
+    pub fn is_active(&self, active: &[String]) -> bool {
+        let profiles = self.get("profiles").map_or(&[][..], Node::items);
+        profiles.is_empty()
+            || active
+                .iter()
+                .any(|name| profiles.iter().any(|profile| profile.text() == Some(name)))
+    }
+
+    pub fn get(&self, path: &str) -> Option<&Node> {
         self.0.iter().rev().find_map(|layer| layer.get(path))
     }
 
@@ -188,13 +167,13 @@ impl Service {
     }
 
     /// The values of a key that is merged.
-    fn all(&self, key: &str) -> Vec<&Node> {
+    pub fn all(&self, key: &str) -> Vec<&Node> {
         let mut all = Vec::from_iter(self.0.iter().filter_map(|layer| layer.get(key)));
         all.split_off(all.iter().rposition(|node| node.replaces).unwrap_or(0))
     }
 
     /// Kafka's images also run its tools, and other services have variables that start with `KAFKA_` too.
-    fn is_node(&self, image: Option<&str>, variables: &Variables) -> bool {
+    pub fn is_node(&self, image: Option<&str>, variables: &Variables) -> bool {
         let settings = Vec::from_iter(variables.values().filter_map(variables::setting));
         let command = self.words("entrypoint") + &self.words("command");
         let runs = |words: &[&str]| words.iter().any(|word| command.contains(word));
@@ -214,17 +193,63 @@ impl Service {
     }
 }
 
-struct Project<'a> {
+pub(crate) struct Project<'a> {
     /// What placeholders stand for.
     variables: Variables,
+    syntax: Syntax,
     options: Options<'a>,
     opened: usize,
 }
 
-impl Project<'_> {
+impl<'a> Project<'a> {
+    /// `given` overrides the `.env` beside the `first` file.
+    pub fn new(
+        first: &Source,
+        given: &Variables,
+        syntax: Syntax,
+        options: Options<'a>,
+        found: &mut Found,
+    ) -> Result<Project<'a>, Message> {
+        let mut project = Project {
+            variables: Variables::new(),
+            syntax,
+            options,
+            opened: 0,
+        };
+        if let Some(file) = options.beside(&first.path, ".env")? {
+            project.variables = variables::parse(&file, given)?;
+            found
+                .notes
+                .push(format!("{}: read for the placeholders of {}", file.path, first.path));
+        }
+        project.variables.extend(given.clone());
+        Ok(project)
+    }
+
+    pub fn services<'f>(
+        &mut self,
+        files: &'f [(&Source, Node)],
+        found: &mut Found,
+    ) -> Result<BTreeMap<&'f str, Service>, Message> {
+        let mut services: BTreeMap<&str, Service> = BTreeMap::new();
+        for (_, file) in files {
+            if let Some(include) = file.get("include") {
+                found.leave_out(&include.location(), "`include`", "give each of its files with `--from`");
+            }
+            for (name, node) in file.get("services").map_or(&[][..], Node::entries) {
+                services.entry(name).or_default().0.extend(self.layers(file, node, 0)?);
+            }
+        }
+        Ok(services)
+    }
+
+    pub fn interpolate(&self, text: &str) -> String {
+        resolve(self.syntax, text, &|name| Some(&self.variables.get(name)?.value))
+    }
+
     /// An image without its tag, which is often a placeholder without a value.
-    fn repository(&self, image: &str) -> String {
-        let image = interpolate(image.split(":$").next().unwrap_or_default(), &self.variables);
+    pub fn repository(&self, image: &str) -> String {
+        let image = self.interpolate(image.split(":$").next().unwrap_or_default());
         let name = image.rfind('/').unwrap_or(0);
         image[..image[name..].find([':', '@']).map_or(image.len(), |tag| name + tag)].to_owned()
     }
@@ -239,10 +264,8 @@ impl Project<'_> {
                 "give the output of `docker compose config`",
             ));
         }
-        self.options.beside(
-            name.path(),
-            &interpolate(name.text().unwrap_or_default(), &self.variables),
-        )
+        self.options
+            .beside(name.path(), &self.interpolate(name.text().unwrap_or_default()))
     }
 
     /// A service of `file`, after those that it extends.
@@ -273,7 +296,7 @@ impl Project<'_> {
         Ok(layers)
     }
 
-    fn environment(&mut self, service: &Service, found: &mut Found) -> Result<Variables, Message> {
+    pub fn environment(&mut self, service: &Service, found: &mut Found) -> Result<Variables, Message> {
         let mut all = Variables::new();
         for entry in service.all("env_file").into_iter().flat_map(Node::items) {
             match self.open(entry.get("path").unwrap_or(entry))? {
@@ -300,7 +323,8 @@ impl Project<'_> {
                     continue;
                 }
                 // A name alone passes the variable through.
-                let value = interpolate(value.unwrap_or(&format!("${{{name}}}")), &self.variables)
+                let value = self
+                    .interpolate(value.unwrap_or(&format!("${{{name}}}")))
                     .trim()
                     .to_owned();
                 all.insert(

@@ -31,6 +31,36 @@ pub(crate) fn read(sources: &[Source], options: Options<'_>) -> Result<Found, Ve
     sorted.read(options).map_err(|error| vec![error])
 }
 
+/// The documents of Compose files, and the variables of the `.env` files among them.
+pub(crate) fn compose_files(sources: &[Source]) -> Result<(Vec<(&Source, Node)>, Variables), Message> {
+    let refusal = |source: &Source| {
+        Message::new(
+            &source.path,
+            "with `--exec`, `--from` takes Compose files and their `.env` files",
+            "import other settings without `--exec`",
+        )
+    };
+    let mut sorted = Sorted::default();
+    for source in sources {
+        let before = sorted.compose.len() + sorted.variables.len();
+        sorted.add(source)?;
+        if sorted.compose.len() + sorted.variables.len() == before {
+            return Err(refusal(source));
+        }
+    }
+    if let Some(source) = sources.first().filter(|_| sorted.compose.is_empty()) {
+        return Err(refusal(source));
+    }
+    Ok((
+        sorted.compose,
+        sorted
+            .variables
+            .into_iter()
+            .flat_map(|(_, variables)| variables)
+            .collect(),
+    ))
+}
+
 impl<'a> Sorted<'a> {
     fn add(&mut self, source: &'a Source) -> Result<(), Message> {
         let Source { path, bytes, .. } = source;

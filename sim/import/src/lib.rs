@@ -4,12 +4,14 @@
 //!
 //! `formats` turns the sources into settings under Kafka's names, `file` decides which of them are kept, `cluster`
 //! counts the nodes, and `text` writes the scenario.
+//! `deployment` reads Compose's other services for `trial init --exec`, and copies their variables without secrets.
 //!
 //! Internal to Trial: depend on `sim`, which re-exports what is stable.
 #![forbid(unsafe_code)]
 
 mod cluster;
 mod compose;
+mod deployment;
 mod file;
 mod formats;
 mod message;
@@ -36,6 +38,7 @@ use sim_scenario::toml_file::kafka_keys::Kind;
 use sim_scenario::toml_file::kafka_keys::librdkafka::Client;
 use text::Text;
 
+pub use deployment::{Deployment, Program, deployment, is_host_name};
 pub use message::Message;
 pub use source::{Options, Source};
 

@@ -3,6 +3,9 @@
 /// Stands for a value that cannot be resolved. Settings with it are left out.
 pub(crate) const UNRESOLVED: &str = "${}";
 
+/// Stands for a secret in the variables of a program.
+pub(crate) const STAND_IN: &str = "trial";
+
 /// The limits of one value. They end cycles too.
 const MAX_PLACEHOLDERS: usize = 64;
 const MAX_BYTES: usize = 8 << 10;
@@ -11,6 +14,8 @@ const MAX_BYTES: usize = 8 << 10;
 pub(crate) enum Syntax {
     /// `$NAME`, `${NAME:-default}`, `${NAME:+other}`, `${NAME:?error}`, the same without the colon, and `$$`.
     Compose,
+    /// Like `Compose`, but a secret becomes [`STAND_IN`], unless its default applies.
+    ComposeWithStandIns,
     /// `${name:default}`, whose value may have placeholders again.
     Spring,
 }
@@ -48,9 +53,9 @@ impl Resolver<'_, '_> {
                     let end = closing_brace(after)?;
                     (self.placeholder(&after[1..end])?, end + 1)
                 }
-                (Syntax::Compose, 0) => ("$".to_owned(), usize::from(after.starts_with('$'))),
-                (Syntax::Compose, length) => (self.placeholder(&after[..length])?, length),
                 (Syntax::Spring, _) => ("$".to_owned(), 0),
+                (_, 0) => ("$".to_owned(), usize::from(after.starts_with('$'))),
+                (_, length) => (self.placeholder(&after[..length])?, length),
             };
             out.extend([before, &value]);
             rest = &after[length..];
@@ -61,11 +66,15 @@ impl Resolver<'_, '_> {
     fn placeholder(&mut self, inner: &str) -> Option<String> {
         self.left = self.left.checked_sub(1)?;
         let (name, rest) = inner.split_at(match self.syntax {
-            Syntax::Compose => name_length(inner),
+            Syntax::Compose | Syntax::ComposeWithStandIns => name_length(inner),
             Syntax::Spring => inner.find(':').unwrap_or(inner.len()),
         });
-        let (value, after_colon) = ((self.lookup)(name), rest.strip_prefix(':'));
-        if is_secret(name) || value.is_some_and(|value| value.len() > MAX_BYTES) {
+        let mut value = (self.lookup)(name);
+        let after_colon = rest.strip_prefix(':');
+        if self.syntax == Syntax::ComposeWithStandIns && is_secret(name) {
+            let has_default = after_colon.unwrap_or(rest).starts_with('-');
+            value = (value.is_some() || !has_default).then_some(STAND_IN);
+        } else if is_secret(name) || value.is_some_and(|value| value.len() > MAX_BYTES) {
             return None;
         }
         if self.syntax == Syntax::Spring {
@@ -82,7 +91,7 @@ impl Resolver<'_, '_> {
 }
 
 /// Such a variable is not copied even into a harmless setting.
-fn is_secret(name: &str) -> bool {
+pub(crate) fn is_secret(name: &str) -> bool {
     let name = name.to_lowercase();
     ["passw", "secret", "token", "credential", "jaas"]
         .iter()

@@ -89,10 +89,6 @@ fn quoted<'a>(quote: char, lines: impl Iterator<Item = &'a str>) -> Option<Strin
     }
 }
 
-pub(crate) fn interpolate(text: &str, variables: &Variables) -> String {
-    resolve(Syntax::Compose, text, &|name| Some(&variables.get(name)?.value))
-}
-
 /// The setting that a variable stands for: `_` is a dot, `__` an underscore and `___` a hyphen.
 pub(crate) fn setting(variable: &Property) -> Option<Property> {
     let name = variable
