@@ -19,7 +19,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use reports::escape::terminal;
-use sim_scenario::scenario::Database;
+use sim_scenario::scenario::{Database, DatabaseKind};
 
 use installation::Installation;
 
@@ -116,4 +116,21 @@ pub fn prepare(database: &Database, variables: &BTreeMap<String, String>, direct
         template,
         scripts,
     })
+}
+
+/// Looks for a server without starting it.
+///
+/// # Errors
+/// What to install.
+pub fn check_installed(kind: DatabaseKind) -> Result<(), Error> {
+    let server = servers::of(kind);
+    Installation::find(server.executables, server.package).map(drop)
+}
+
+/// Reads an entry of `init` without running it.
+///
+/// # Errors
+/// Why it cannot be used.
+pub fn check_scripts(kind: DatabaseKind, path: &str) -> Result<(), Error> {
+    scripts::read(&[path.to_owned()], Path::new(""), servers::of(kind).extension).map(drop)
 }

@@ -18,7 +18,10 @@ pub fn prepare<'a>(scenario: &'a Scenario, base: &Path) -> io::Result<Vec<(&'a s
     let mut servers = Vec::new();
     for group in &scenario.programs {
         if let Some(database) = &group.database {
-            let variables = group.env.iter().cloned();
+            let variables = group.env.iter().map(|(name, value)| {
+                let value = sim_gateway::expand(value, |name| std::env::var_os(name));
+                (name.clone(), value.to_string_lossy().into_owned())
+            });
             let prepared = sim_databases::prepare(database, &variables.collect(), &directory);
             servers.push((
                 group.name.as_str(),

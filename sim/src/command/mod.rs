@@ -103,20 +103,8 @@ pub fn main_with(runner: Runner) -> ExitCode {
         job_page: std::env::var_os("GITHUB_STEP_SUMMARY").map(PathBuf::from),
     };
     let exit = match &line.verb {
-        Verb::Init {
-            path,
-            exec: true,
-            records,
-            real_time,
-            ..
-        } => init::init_service(path, records.as_deref(), *real_time, &host.command),
-        Verb::Init {
-            path,
-            from,
-            client,
-            profile,
-            ..
-        } => init::init(path, from, client.as_deref(), profile),
+        Verb::Init(args) if args.exec => init::init_service(args, &host.command),
+        Verb::Init(args) => init::init(&args.path, &args.from, args.client.as_deref(), &args.profile),
         Verb::Run(args) => run::run(args, &host),
         Verb::Replay(args) => replay::replay(args, &host),
         Verb::Shrink(args) => diagnose::shrink(args, &host),

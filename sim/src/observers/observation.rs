@@ -23,9 +23,23 @@ pub struct Observation {
     pub records: BTreeMap<String, Vec<Record>>,
     /// When load and faults ended.
     pub healed: Option<SimTime>,
+    /// The addresses at which nothing listened. Only virtual time shows them.
+    pub refused: Vec<Refused>,
     names: BTreeMap<NodeId, String>,
     topics: BTreeMap<TopicId, String>,
     samples: usize,
+}
+
+/// An address that a program could not connect to.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Refused {
+    /// The first instance that tried.
+    pub program: String,
+    /// A host name or an IP address.
+    pub host: String,
+    /// The port, or 0 if the name did not resolve.
+    pub port: u16,
 }
 
 /// What one real client did.
@@ -39,6 +53,14 @@ pub struct Client {
     pub transactional_ids: BTreeSet<String>,
     /// The topics that it has asked about or subscribed to.
     pub named: BTreeSet<String>,
+    /// Whether it has asked for the list of all topics.
+    pub lists_topics: bool,
+    /// The highest offset that it has committed for each partition, outside of transactions.
+    pub committed: BTreeMap<(String, i32), i64>,
+    /// When one of those offsets last rose.
+    pub last_commit: Option<SimTime>,
+    /// When it last sent a Produce request.
+    pub last_write: Option<SimTime>,
     /// The topics that it has asked to create.
     pub created: BTreeSet<String>,
     /// The partitions that it has fetched from.
@@ -122,10 +144,21 @@ impl Observation {
                     .writes
                     .extend(body.partitions.iter().filter_map(|(partition, _)| named(*partition)));
                 client.timeouts.insert(body.timeout);
+                client.last_write = Some(at.time);
             }
             Request::Fetch(body) => client
                 .reads
                 .extend(body.partitions.iter().filter_map(|wanted| named(wanted.partition))),
+            Request::OffsetCommit(body) => {
+                for (partition, position) in &body.partitions {
+                    let committed = named(*partition).map(|partition| client.committed.entry(partition).or_default());
+                    if let Some(committed) = committed.filter(|committed| **committed < position.offset.0) {
+                        *committed = position.offset.0;
+                        client.last_commit = Some(at.time);
+                    }
+                }
+            }
+            Request::Metadata(body) if body.topics.is_none() => client.lists_topics = true,
             Request::Metadata(body) => client
                 .named
                 .extend(body.topics.iter().flatten().map(ToString::to_string)),

@@ -52,35 +52,52 @@ impl CommandLine {
     }
 }
 
+/// The arguments of `trial init`.
+#[derive(Args, Debug)]
+pub struct InitArgs {
+    /// The file to write, or a folder for `scenario.toml`
+    #[arg(default_value = SCENARIO_FILE)]
+    pub path: PathBuf,
+    /// Take the settings from Kafka's properties, a Compose or .env file, Spring Boot's YAML or properties, or
+    /// Strimzi's resources; may be repeated.
+    /// KIND is `broker`, `topic`, `producer` or `consumer`, for a file whose settings do not tell.
+    /// With `--exec`: take names, ports, variables, databases and start order from a Compose file
+    #[arg(long, value_name = "[KIND=]FILE")]
+    pub from: Vec<PathBuf>,
+    /// The active profiles of Spring and Compose [default: those that the files activate]
+    #[arg(long, requires = "from", value_name = "NAME", value_delimiter = ',')]
+    pub profile: Vec<String>,
+    /// Whose names and defaults the files of producers and consumers have [default: by the names that they use]
+    #[arg(long, requires = "from", value_parser = Client::NAMES, ignore_case = true, conflicts_with = "exec")]
+    pub client: Option<String>,
+    /// Run the service after `--` a few times, and write a scenario with its topics, its program and its pipeline
+    #[arg(long)]
+    pub exec: bool,
+    /// Send it the records of this JSON Lines file [default: records with guessed fields]
+    #[arg(long, requires = "exec", value_name = "FILE")]
+    pub records: Option<PathBuf>,
+    /// Run it on the host's clock, as a service needs that uses an outside database
+    #[arg(long, requires = "exec", conflicts_with = "from")]
+    pub real_time: bool,
+    /// Create this topic, for a service that never names it to the brokers; may be repeated
+    #[arg(long, requires = "exec", value_name = "NAME", value_delimiter = ',')]
+    pub topic: Vec<String>,
+    /// Run this script in its SQL database before it starts; may be repeated
+    #[arg(long, requires = "exec", value_name = "FILE")]
+    pub sql: Vec<String>,
+    /// Also run this shell command under this host name, such as an API that it calls; may be repeated
+    #[arg(long, requires = "exec", value_name = "NAME=COMMAND")]
+    pub program: Vec<String>,
+    /// The Compose service that the command starts [default: the one with its command or name, or the only built one]
+    #[arg(long, requires = "exec", requires = "from", value_name = "NAME")]
+    pub service: Option<String>,
+}
+
 /// What to do.
 #[derive(Subcommand, Debug)]
 pub enum Verb {
     /// Write a commented starter scenario, with the schema for editors beside it
-    Init {
-        /// The file to write, or a folder for `scenario.toml`
-        #[arg(default_value = SCENARIO_FILE)]
-        path: PathBuf,
-        /// Take the settings from Kafka's properties, a Compose or .env file, Spring Boot's YAML or properties, or
-        /// Strimzi's resources; may be repeated.
-        /// KIND is `broker`, `topic`, `producer` or `consumer`, for a file whose settings do not tell
-        #[arg(long, value_name = "[KIND=]FILE")]
-        from: Vec<PathBuf>,
-        /// The active profiles of Spring and Compose [default: those that the files activate]
-        #[arg(long, requires = "from", value_name = "NAME", value_delimiter = ',')]
-        profile: Vec<String>,
-        /// Whose names and defaults the files of producers and consumers have [default: by the names that they use]
-        #[arg(long, requires = "from", value_parser = Client::NAMES, ignore_case = true)]
-        client: Option<String>,
-        /// Run the service after `--` a few times, and write a scenario with its topics, its program and its pipeline
-        #[arg(long, conflicts_with = "from")]
-        exec: bool,
-        /// Send it the records of this JSON Lines file [default: records with guessed fields]
-        #[arg(long, requires = "exec", value_name = "FILE")]
-        records: Option<PathBuf>,
-        /// Run it on the host's clock, as a service needs that uses an outside database
-        #[arg(long, requires = "exec")]
-        real_time: bool,
-    },
+    Init(InitArgs),
     /// Run scenario files, or all scenarios in folders
     Run(RunArgs),
     /// Replay one trial

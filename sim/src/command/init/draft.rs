@@ -1,16 +1,20 @@
 //! The scenario of a service, as far as it is known, and its text.
 
+use core::time::Duration;
 use std::collections::BTreeSet;
 
+use super::hosts::Hosts;
+use super::sinks::SqlClient;
 use crate::scenario::Match;
 use crate::toml_file::writer::{quoted, text, texts};
 
+/// Records per second into each input.
+pub(super) const DEFAULT_RATE: f64 = 10.0;
+
 #[derive(Clone, PartialEq, Default)]
 pub(super) struct Draft {
-    /// Of the program.
-    pub name: String,
-    pub command: Vec<String>,
-    /// Where it runs, relative to the file, unless that is the file's folder.
+    pub hosts: Hosts,
+    /// Where the programs run, relative to the file, unless that is the file's folder.
     pub directory: Option<String>,
     pub is_real_time: bool,
     pub topics: BTreeSet<String>,
@@ -20,6 +24,14 @@ pub(super) struct Draft {
     /// Where inputs and outputs have their ids.
     pub matches: Option<(Match, Match)>,
     pub is_transactional: bool,
+    /// The shape of ids that are not bare numbers.
+    pub id_template: Option<String>,
+    /// Replaces [`DEFAULT_RATE`].
+    pub rate: Option<f64>,
+    /// The command that prints the ids that the service has stored.
+    pub sink: Option<String>,
+    /// Whether the service looks for its topics in the list of all, so that a missing one is never named.
+    pub lists_topics: bool,
 }
 
 /// What the service is sent.
@@ -59,8 +71,14 @@ pub(super) fn is_for_dead_letters(topic: &str) -> bool {
 }
 
 impl Draft {
-    pub fn text(&self, duration: &str, settle: &str) -> String {
-        let mut parts = vec![self.head(duration, settle)];
+    /// At least `seconds`, and long enough for as many records.
+    pub fn duration(&self, seconds: u32) -> Duration {
+        let rate = self.rate.unwrap_or(DEFAULT_RATE).min(1.0);
+        Duration::from_secs((f64::from(seconds) / rate).round() as u64)
+    }
+
+    pub fn text(&self, duration: Duration, settle: &str) -> String {
+        let mut parts = vec![self.head(duration.as_secs(), settle)];
         parts.extend(self.topics.iter().map(|topic| {
             format!(
                 "[[topics]]\nname = {}\npartitions = 3\nconfig = {{ \"min.insync.replicas\" = 2 }}\n",
@@ -73,20 +91,14 @@ impl Draft {
                 .zip(1..)
                 .map(|(topic, number)| self.producer(topic, number)),
         );
-        parts.push(format!(
-            "[[programs]]\nname = {}\ncommand = {}\nrestart = \"on-failure\"\n{}",
-            text(&self.name),
-            texts(&self.command),
-            match self.inputs.is_empty() {
-                true => "# ready = { output = \"Started\" }\n",
-                false => "ready = { request = \"Fetch\" }\n",
-            }
-        ));
+        for (index, program) in self.hosts.programs.iter().enumerate() {
+            parts.push(self.hosts.table(program, index == 0 && !self.inputs.is_empty()));
+        }
         parts.push(self.pipeline());
         parts.join("\n")
     }
 
-    fn head(&self, duration: &str, settle: &str) -> String {
+    fn head(&self, seconds: u64, settle: &str) -> String {
         let directory = self
             .directory
             .as_ref()
@@ -95,8 +107,8 @@ impl Draft {
         format!(
             "#:schema ./trial.schema.json\n\
              # It has no faults: `trial hunt --exec` derives them from what the service does.\n\
-             duration = \"{duration}\"\nsettle = \"{settle}\"\ntime = \"{time}\"\n{}\n\
-             [cluster]\nbrokers = 3\n\n\
+             duration = \"{seconds}s\"\nsettle = \"{settle}\"\ntime = \"{time}\"\n{}\n\
+             [cluster]\nbrokers = 3\n{}\n\
              # Fewer partitions and quicker failovers than Kafka's defaults, for shorter trials.\n\
              [cluster.config]\n\
              \"offsets.topic.num.partitions\" = 3\n\
@@ -104,33 +116,57 @@ impl Draft {
              \"broker.heartbeat.interval.ms\" = 1000\n\
              \"broker.session.timeout.ms\" = 4000\n\
              \"group.initial.rebalance.delay.ms\" = 0\n",
-            directory.unwrap_or_default()
+            directory.unwrap_or_default(),
+            self.hosts.broker_aliases().unwrap_or_default()
         )
     }
 
     fn producer(&self, topic: &str, number: usize) -> String {
         let values = match &self.values {
             Values::Guessed(fields) => {
-                let fields: Vec<String> = fields.iter().map(|field| format!("\"{field}\": ${{id}}")).collect();
+                let fields = Vec::from_iter(fields.iter().map(|field| match &self.id_template {
+                    Some(template) if field.to_lowercase().ends_with("id") => format!("\"{field}\": \"{template}\""),
+                    _ => format!("\"{field}\": ${{id}}"),
+                }));
                 format!(
                     "# A guess. Make it look like your records, or replace it with `values_file` and `id_field`.\nvalue = '{{{}}}'\n",
                     fields.join(", ")
                 )
             }
             Values::File { path, id_field } => {
-                let id_field = id_field.as_ref().map(|field| format!("id_field = {}\n", quoted(field)));
-                format!("values_file = {}\n{}", quoted(path), id_field.unwrap_or_default())
+                let keys = [
+                    ("values_file", Some(path)),
+                    ("id_field", id_field.as_ref()),
+                    ("id_template", self.id_template.as_ref()),
+                ];
+                keys.into_iter()
+                    .filter_map(|(key, value)| Some(format!("{key} = {}\n", quoted(value?))))
+                    .collect()
             }
         };
         format!(
-            "[[producers]]\nname = \"input-{number}\"\ntopic = {}\nrate = 10\nkeys = {{ distribution = \"uniform\", count = 10 }}\n{values}",
-            text(topic)
+            "[[producers]]\nname = \"input-{number}\"\ntopic = {}\nrate = {}\nkeys = {{ distribution = \"uniform\", count = 10 }}\n{values}",
+            text(topic),
+            self.rate.unwrap_or(DEFAULT_RATE)
         )
+    }
+
+    /// Which topic may be missing, for a service that would not name it.
+    pub fn missing_topic(&self) -> Option<&'static str> {
+        if !self.lists_topics || self.sink.is_some() || !self.outputs.is_empty() {
+            return None;
+        }
+        Some(if self.inputs.is_empty() {
+            "an input topic"
+        } else {
+            "an output topic"
+        })
     }
 
     /// What is missing for a pipeline, if anything is.
     pub fn gap(&self) -> Option<&'static str> {
-        Some(match (self.inputs.len(), self.outputs.is_empty(), &self.matches) {
+        let has_no_results = self.outputs.is_empty() && self.sink.is_none();
+        Some(match (self.inputs.len(), has_no_results, &self.matches) {
             (0, ..) => {
                 "The service read no topic. Add a `[command]` that sends it requests, and a `source` that prints the accepted ids."
             }
@@ -143,6 +179,14 @@ impl Draft {
             }
             _ => "The service reads several topics. Write a pipeline for each whose records have a result.",
         })
+    }
+
+    fn example_sink(&self) -> String {
+        const QUERY: &str = "SELECT id FROM results";
+        match self.hosts.databases().find_map(SqlClient::of) {
+            Some(client) => client.query(QUERY),
+            None => format!("sqlite3 $TRIAL_STATE/service.db '{QUERY}'"),
+        }
     }
 
     fn pipeline(&self) -> String {
@@ -159,9 +203,13 @@ impl Draft {
         if outputs.is_empty() && self.inputs.is_empty() {
             outputs.push("TOPIC".to_owned());
         }
-        lines.push(match outputs.is_empty() {
-            true => "sink = \"sqlite3 $TRIAL_STATE/service.db 'SELECT id FROM results'\"".to_owned(),
-            false => format!("outputs = {}", texts(&outputs)),
+        lines.push(if outputs.is_empty() {
+            format!(
+                "sink = {}",
+                quoted(&self.sink.clone().unwrap_or_else(|| self.example_sink()))
+            )
+        } else {
+            format!("outputs = {}", texts(&outputs))
         });
         lines.extend((!dead_letters.is_empty()).then(|| format!("dead_letters = {}", texts(&dead_letters))));
         let guess = self.values.id_fields().pop().unwrap_or(Match::Key);

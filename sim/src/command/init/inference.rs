@@ -6,22 +6,30 @@ use broker_core::protocol::Record;
 use serde_json::Value;
 
 use super::draft::{Draft, Values, is_for_dead_letters};
+use super::ids;
+use super::runs::Run;
 use crate::check::id_of;
 use crate::faults::valid_topic_name;
-use crate::observers::observation::{Client, Observation};
 use crate::scenario::{Match, samples};
 
 /// The most fields of a guessed record.
 const MOST_FIELDS: usize = 16;
 
 /// The draft with what a run of it has shown.
-pub(super) fn refined(draft: &Draft, observation: &Observation, client: &Client) -> Draft {
+pub(super) fn refined(draft: &Draft, run: &Run) -> Draft {
+    let Run {
+        observation, client, ..
+    } = run;
     let mut next = draft.clone();
+    for refused in &observation.refused {
+        next.hosts.serve(&refused.program, &refused.host, refused.port);
+    }
+    next.hosts.admit_clients(|program| run.output(program));
+    next.lists_topics |= client.lists_topics;
     let topics =
         |partitions: &BTreeSet<(String, i32)>| BTreeSet::from_iter(partitions.iter().map(|(topic, _)| topic.clone()));
     let (reads, writes) = (topics(&client.reads), topics(&client.writes));
     let is_users = |topic: &&String| valid_topic_name(topic).is_ok();
-    // It may need other settings for the topics that it creates itself.
     next.topics.extend(
         client
             .named
@@ -31,26 +39,28 @@ pub(super) fn refined(draft: &Draft, observation: &Observation, client: &Client)
             .filter(is_users)
             .cloned(),
     );
-    next.topics.retain(|topic| !client.created.contains(topic));
     // What it both writes and reads is a retry topic or its own state.
     next.inputs.extend(
         reads
             .difference(&writes)
-            .filter(|topic| next.topics.contains(*topic) && !topic.contains("retry"))
+            .filter(|topic| is_users(topic) && !topic.contains("retry") && !is_internal(topic))
             .cloned(),
     );
     next.inputs.retain(|topic| !writes.contains(topic));
+    // The service may need other settings for the topics that it creates, but a producer's topic has to be declared.
+    next.topics
+        .retain(|topic| !client.created.contains(topic) || next.inputs.contains(topic));
     next.outputs.extend(
         writes
             .difference(&reads)
             .filter(is_users)
-            .filter(|topic| !topic.ends_with("-changelog"))
+            .filter(|topic| !is_internal(topic))
             .cloned(),
     );
     next.is_transactional |= !client.transactional_ids.is_empty();
 
     let records = |topic: &String| observation.records.get(topic).into_iter().flatten();
-    let inputs: Vec<&Record> = draft.inputs.iter().flat_map(records).collect();
+    let inputs = run.records(&draft.inputs);
     let outputs: Vec<&Record> = next
         .outputs
         .iter()
@@ -59,8 +69,15 @@ pub(super) fn refined(draft: &Draft, observation: &Observation, client: &Client)
         .collect();
     next.matches = matching(&draft.values.id_fields(), &inputs, &outputs);
     if let Values::Guessed(fields) = &mut next.values
-        && !inputs.is_empty()
+&& !inputs.is_empty()
+// A missing dependency explains a failure better than a missing field does.
+&& next.hosts == draft.hosts
     {
+        let mut failures = client.early_exit.iter().flatten();
+        if next.id_template.is_none() && failures.any(|failure| failure.to_lowercase().contains("uuid")) {
+            next.id_template = Some(ids::UUID.to_owned());
+            return next;
+        }
         let failure = client
             .early_exit
             .iter()
@@ -82,6 +99,13 @@ pub(super) fn refined(draft: &Draft, observation: &Observation, client: &Client)
         }
     }
     next
+}
+
+/// Whether a stream processor keeps its own data in the topic, as in `app-counts-changelog` or `repartition__app`.
+fn is_internal(topic: &str) -> bool {
+    ["changelog", "repartition"]
+        .iter()
+        .any(|word| topic.ends_with(&format!("-{word}")) || topic.starts_with(&format!("{word}__")))
 }
 
 fn is_identifier(name: &str) -> bool {

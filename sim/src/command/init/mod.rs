@@ -2,15 +2,23 @@
 //! describes a service that was watched.
 
 mod draft;
+mod error;
+mod hosts;
+mod ids;
 mod inference;
+mod rate;
+mod runs;
 mod service;
+mod sinks;
+mod sources;
+mod start;
 
 use std::fs::{self, File};
-use std::io::{self, Read as _, Write as _};
+use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 use reports::escape;
-use sim_import::{Message, Options, Source, import};
+use sim_import::{Options, import};
 
 pub use service::init_service;
 
@@ -18,7 +26,6 @@ use super::args::SCENARIO_FILE;
 use super::exit::Exit;
 use super::voice::Voice;
 use crate::scenario::schema;
-use crate::toml_file::kafka_keys::Kind;
 use crate::toml_file::kafka_keys::librdkafka::Client;
 
 /// The schema's file name, as the first line of [`STARTER`] has it.
@@ -28,9 +35,6 @@ const STARTER: &str = include_str!("starter.toml");
 
 const RUN: [&str; 2] = ["run", ""];
 
-/// The largest file of settings that is read.
-const MOST_BYTES: u64 = 1 << 20;
-
 /// Writes a scenario to `path`, or into it unless it ends in `.toml`. No existing file is replaced.
 pub fn init(path: &Path, from: &[PathBuf], client: Option<&str>, profiles: &[String]) -> Exit {
     let mut voice = Voice::new(false, false);
@@ -38,13 +42,12 @@ pub fn init(path: &Path, from: &[PathBuf], client: Option<&str>, profiles: &[Str
         let exit = write(path, STARTER, RUN, &mut voice);
         return voice.end(exit);
     }
-    let sources: Result<Vec<Source>, Message> = from.iter().map(|argument| read(argument)).collect();
     let options = Options {
         client: client.and_then(Client::named),
         profiles,
-        read: &read_file,
+        read: &sources::read_file,
     };
-    let imported = sources.map_err(|error| vec![error]);
+    let imported = sources::read_all(from).map_err(|error| vec![error]);
     let exit = match imported.and_then(|sources| import(&sources, options)) {
         Ok(import) => {
             import.summary.iter().for_each(|line| voice.say(escape::terminal(line)));
@@ -60,33 +63,6 @@ pub fn init(path: &Path, from: &[PathBuf], client: Option<&str>, profiles: &[Str
         }
     };
     voice.end(exit)
-}
-
-/// Reads `FILE` or `KIND=FILE`.
-fn read(argument: &Path) -> Result<Source, Message> {
-    let named = argument.to_str().and_then(|text| text.split_once('='));
-    let (kind, path) = match named.map(|(kind, path)| (Kind::named(kind), path)) {
-        Some((Some(kind), path)) if !argument.exists() => (Some(kind), Path::new(path)),
-        _ => (None, argument),
-    };
-    let name = path.display().to_string();
-    let hint = "give a file such as `server.properties`, `compose.yml` or `application.yml`";
-    match read_file(path) {
-        Err(error) => Err(Message::new(name, format!("failed to read it: {error}"), hint)),
-        Ok(bytes) => Ok(Source {
-            path: name,
-            kind,
-            bytes,
-        }),
-    }
-}
-
-fn read_file(path: &Path) -> io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    match File::open(path)?.take(MOST_BYTES + 1).read_to_end(&mut bytes)? as u64 {
-        ..=MOST_BYTES => Ok(bytes),
-        _ => Err(io::Error::other("the file is larger than 1 MiB")),
-    }
 }
 
 /// `usage` is the command to suggest, before and after the file.

@@ -1,6 +1,7 @@
 //! `trial init --exec`: runs a service a few times, and writes the scenario that it fits.
 //!
-//! The first run is against an empty cluster. Each further one has the topics and the records that the last suggested.
+//! The first run is against an empty cluster. Each further one has the topics, records and databases that the last
+//! suggested. Once nothing changes, the service's throughput is measured, and its sink is looked for.
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -8,60 +9,41 @@ use std::io::Read as _;
 use std::path::{Path, PathBuf};
 use std::{env, fs};
 
-use reports::escape::{file_name, terminal};
+use reports::escape::terminal;
 
 use super::draft::{Draft, Values};
+use super::error::{Error, failed};
 use super::inference::{id_candidates, refined};
-use super::{refuse_existing, scenario_path, write};
+use super::runs::{Run, Runner};
+use super::sinks::{SqlClient, column_with_ids};
+use super::{ids, rate, refuse_existing, scenario_path, start, write};
+use crate::command::args::InitArgs;
 use crate::command::exit::Exit;
-use crate::command::live::RealTime;
 use crate::command::plan::PlanError;
-use crate::command::programs;
-use crate::command::virtual_time::{self, VirtualTime};
 use crate::command::voice::Voice;
-use crate::runner::{Outcome, Wanted};
-use crate::scenario::{Scenario, Time, samples};
-use crate::sweep::executor::Executor;
-use crate::sweep::keep::Store;
+use crate::command::{programs, virtual_time};
+use crate::observers::observation::Refused;
+use crate::scenario::{Match, samples};
 use crate::sweep::story;
 
-const MOST_RUNS: usize = 12;
+const MOST_RUNS: usize = 24;
+/// How many refused addresses are tried as a broker's.
+const MOST_ADDRESSES: usize = 3;
 /// How many fields of the user's records are tried as their id.
 const MOST_CANDIDATES: usize = 3;
 
-#[derive(Debug, thiserror::Error)]
-enum Error {
-    #[error(transparent)]
-    Plan(#[from] PlanError),
-    #[error("no command is given\n  hint: put it after `--`, as in `trial init --exec -- python3 billing.py`")]
-    NoCommand,
-    #[error("cannot use {0}: {1}\n  hint: give a UTF-8 file with one JSON value a line")]
-    Records(String, String),
-    #[error("failed to {0} {1}: {2}")]
-    Io(&'static str, String, std::io::Error),
-    #[error(
-        "the service never reached the cluster: {0}\n  hint: it finds the brokers in the variable KAFKA_BOOTSTRAP_SERVERS"
-    )]
-    Silent(String),
-}
-
-/// Writes the scenario of the service that `command` starts. `records` is a JSON Lines file of its inputs.
-pub fn init_service(path: &Path, records: Option<&Path>, real_time: bool, command: &[OsString]) -> Exit {
-    let (mut voice, file) = (Voice::new(false, false), scenario_path(path));
+/// Writes the scenario of the service that `command` starts.
+pub fn init_service(args: &InitArgs, command: &[OsString]) -> Exit {
+    let mut voice = Voice::new(false, false);
+    let file = scenario_path(&args.path);
     if file.exists() {
         let exit = refuse_existing(&file, &mut voice);
         return voice.end(exit);
     }
-    let exit = match infer(
-        &file,
-        records,
-        real_time || !virtual_time::IS_SUPPORTED,
-        command,
-        &mut voice,
-    ) {
+    let exit = match infer(&file, args, command, &mut voice) {
         Ok(draft) => write(
-            path,
-            &draft.text("20s", "90s"),
+            &args.path,
+            &draft.text(draft.duration(20), "90s"),
             ["hunt", " --exec --for 2m"],
             &mut voice,
         ),
@@ -77,125 +59,159 @@ pub fn init_service(path: &Path, records: Option<&Path>, real_time: bool, comman
     voice.end(exit)
 }
 
-fn failed(what: &'static str, path: &Path) -> impl FnOnce(std::io::Error) -> Error {
-    let path = terminal(&path.to_string_lossy());
-    move |cause| Error::Io(what, path, cause)
-}
-
 fn text(path: &Path) -> Result<String, PlanError> {
     path.to_str()
         .map(str::to_owned)
         .ok_or_else(|| PlanError::NotUnicode(path.display().to_string()))
 }
 
-fn infer(
-    file: &Path,
-    records: Option<&Path>,
-    is_real_time: bool,
-    command: &[OsString],
-    voice: &mut Voice,
-) -> Result<Draft, Error> {
-    let command: Vec<String> = command
-        .iter()
-        .map(|word| text(Path::new(word)))
-        .collect::<Result<_, _>>()?;
+fn infer(file: &Path, args: &InitArgs, command: &[OsString], voice: &mut Voice) -> Result<Draft, Error> {
+    let command = command.iter().map(|word| text(Path::new(word)));
+    let mut draft = start::draft(args, command.collect::<Result<_, _>>()?, voice)?;
     let here = env::current_dir()
         .and_then(fs::canonicalize)
         .map_err(failed("find", Path::new(".")))?;
-    let mut draft = Draft {
-        name: program_name(&command).ok_or(Error::NoCommand)?,
-        command,
-        directory: Some(text(&here)?),
-        is_real_time,
-        ..Draft::default()
+    draft.directory = Some(text(&here)?);
+    draft.is_real_time = args.real_time || !virtual_time::IS_SUPPORTED;
+    let records = match &args.records {
+        Some(path) => take_records(&mut draft, path)?,
+        None => String::new(),
     };
-    let scratch = tempfile::tempdir().map_err(failed("create a folder in", &env::temp_dir()))?;
-    let mut candidates = Vec::new();
-    if let Some(records) = records {
-        let path = records.canonicalize().map_err(failed("read", records))?;
-        draft.values = Values::File {
-            path: text(&path)?,
-            id_field: None,
-        };
-        let (mut lines, limit) = (String::new(), samples::MOST_BYTES as u64 + 1);
-        let read = File::open(&path).and_then(|file| file.take(limit).read_to_string(&mut lines));
-        read.map_err(failed("read", records))?;
-        samples::templates(&lines, None).map_err(|why| Error::Records(terminal(&records.to_string_lossy()), why))?;
-        candidates = id_candidates(&lines);
-        candidates.truncate(MOST_CANDIDATES);
+
+    let mut runner = Runner::new(voice)?;
+    let run = explore(&mut draft, &records, &mut runner)?;
+    for Refused { program, host, port } in &run.observation.refused {
+        runner.voice.report(format!(
+            "warning: {} was refused at {}:{port}, where no program listens\n  \
+             hint: start that server with `--program 'NAME=COMMAND'`, with its host as NAME, or use `--real-time`",
+            terminal(program),
+            terminal(host)
+        ));
     }
-    let (mut candidates, store) = (candidates.into_iter(), Store::at(&scratch.path().join("runs")));
-    let mut next_candidate = |draft: &mut Draft| {
-        if let (Values::File { id_field, .. }, Some(candidate)) = (&mut draft.values, candidates.next()) {
-            *id_field = Some(candidate);
-        }
-    };
-    next_candidate(&mut draft);
-    let executor: Box<dyn Executor> = match is_real_time {
-        true => Box::new(RealTime::quiet(&store)),
-        false => Box::new(VirtualTime::new()?),
-    };
-    let mut last = None;
-    for number in 1..=MOST_RUNS {
-        voice.remark(format!("run {number}: {}", terminal(&summary(&draft))));
-        voice.flush();
-        let outcome = executor.outcome(&load(&draft, scratch.path())?, 0, Wanted::default());
-        let observation = outcome.observation.as_deref();
-        let client = observation.and_then(|observation| observation.clients.get(&format!("{}/1", draft.name)));
-        let Some((observation, client)) = observation
-            .zip(client)
-            .filter(|(_, client)| !client.steps.is_empty() || client.early_exit.is_none())
-        else {
-            let why = Some(story::evidence(&outcome)).filter(|evidence| !evidence.is_empty());
-            return Err(Error::Silent(why.unwrap_or_else(|| "it exited".to_owned())));
-        };
-        let mut next = refined(&draft, observation, client);
-        if next == draft && next.matches.is_none() && !next.outputs.is_empty() {
-            next_candidate(&mut next);
-        }
-        last = Some(outcome);
-        if core::mem::replace(&mut draft, next) == draft {
-            break;
-        }
+    if !draft.inputs.is_empty() && run.client.early_exit.is_none() {
+        fit_rate(&mut draft, &run, &mut runner)?;
+        find_sink(&mut draft, &mut runner)?;
     }
-    report(&draft, last.as_ref(), voice);
+    runner.is_exploring = false;
+    let last = runner.run(&draft, "to check the result")?;
+    // A file with the service's databases is worth having, even if it cannot log in to them yet.
+    if last.client.steps.is_empty() && last.client.early_exit.is_some() && draft.hosts.databases().next().is_none() {
+        let why = Some(story::evidence(&last.finished.outcome)).filter(|evidence| !evidence.is_empty());
+        return Err(Error::Silent(why.unwrap_or_else(|| "it exited".to_owned())));
+    }
+    report(&draft, &last, runner.voice);
     relocate(&mut draft, file)?;
     Ok(draft)
 }
 
-/// The scenario of a short run, in which a failure ends the program.
-fn load(draft: &Draft, folder: &Path) -> Result<Scenario, Error> {
-    let file = folder.join("draft.toml");
-    // Until it reads a topic, nothing says when it is ready.
-    let duration = if draft.inputs.is_empty() { "15s" } else { "6s" };
-    fs::write(&file, draft.text(duration, "30s")).map_err(failed("write", &file))?;
-    let time = if draft.is_real_time { Time::Real } else { Time::Virtual };
-    let mut scenario = programs::load_in(time, &file, &[])?.scenario;
-    scenario.programs[0].restart = None;
-    Ok(scenario)
+/// Makes the user's records the draft's values, and returns their text.
+fn take_records(draft: &mut Draft, records: &Path) -> Result<String, Error> {
+    let path = records.canonicalize().map_err(failed("read", records))?;
+    let mut lines = String::new();
+    let read = File::open(&path).and_then(|file| file.take(samples::MOST_BYTES as u64 + 1).read_to_string(&mut lines));
+    read.map_err(failed("read", records))?;
+    samples::templates(&lines, None).map_err(|why| Error::Records(terminal(&records.to_string_lossy()), why))?;
+    draft.values = Values::File {
+        path: text(&path)?,
+        id_field: None,
+    };
+    Ok(lines)
 }
 
-/// The name of the script, class or executable.
-fn program_name(command: &[String]) -> Option<String> {
-    let mut files = command.iter().skip(1).filter(|word| Path::new(word).is_file());
-    let path = Path::new(files.next().or(command.first())?);
-    let name = file_name(&path.file_stem().unwrap_or_default().to_string_lossy());
-    let is_plain = name.starts_with(char::is_alphabetic)
-        && name
-            .chars()
-            .all(|letter| letter.is_ascii_alphanumeric() || "-_".contains(letter));
-    let is_free = !["external", "admin", "probe"].contains(&&*name) && !name.starts_with("input-");
-    Some(if is_plain && is_free {
-        name
-    } else {
-        "service".to_owned()
-    })
+/// Refines the draft until a run shows nothing new, and returns that run.
+fn explore(draft: &mut Draft, records: &str, runner: &mut Runner<'_>) -> Result<Run, Error> {
+    let mut candidates = id_candidates(records).into_iter().take(MOST_CANDIDATES);
+    let mut next_candidate = |draft: &mut Draft| {
+        if let (Values::File { id_field, .. }, Some(candidate)) = (&mut draft.values, candidates.next()) {
+            draft.id_template = ids::template(records, &candidate);
+            *id_field = Some(candidate);
+        }
+    };
+    next_candidate(draft);
+    let mut run = runner.run(draft, &summary(draft))?;
+    for _ in 1..MOST_RUNS {
+        let mut next = refined(draft, &run);
+        if next == *draft && run.client.steps.is_empty() {
+            find_broker(&mut next, &run, runner)?;
+        }
+        if next == *draft && next.matches.is_none() && !next.outputs.is_empty() {
+            next_candidate(&mut next);
+        }
+        if next == *draft {
+            break;
+        }
+        for Refused { program, host, port } in &run.observation.refused {
+            runner
+                .voice
+                .remark(terminal(&format!("  {program} was refused at {host}:{port}")));
+        }
+        *draft = next;
+        run = runner.run(draft, &summary(draft))?;
+    }
+    Ok(run)
+}
+
+/// Tries whether a service that has not reached the cluster expects a broker at an address that was refused.
+fn find_broker(draft: &mut Draft, run: &Run, runner: &mut Runner<'_>) -> Result<(), Error> {
+    for Refused { host, port, .. } in run.observation.refused.iter().take(MOST_ADDRESSES) {
+        let mut attempt = draft.clone();
+        attempt.hosts.add_broker(host, *port);
+        let run = runner.run(&attempt, &format!("with a broker at {host}:{port}"))?;
+        if !run.client.steps.is_empty() {
+            draft.hosts.add_broker(host, *port);
+        }
+    }
+    Ok(())
+}
+
+/// Lowers the rate for a slow service. `usual` is a run at the default rate.
+fn fit_rate(draft: &mut Draft, usual: &Run, runner: &mut Runner<'_>) -> Result<(), Error> {
+    let overloaded = Draft {
+        rate: Some(rate::OVERLOAD),
+        ..draft.clone()
+    };
+    let run = runner.run_for(rate::OVERLOAD_DURATION, &overloaded, "to measure its throughput")?;
+    // A service that commits once a poll may not finish a large one in time.
+    let Some(throughput) = [&run, usual].into_iter().find_map(|run| rate::throughput(draft, run)) else {
+        return Ok(());
+    };
+    draft.rate = rate::sustainable(throughput);
+    if let Some(rate) = draft.rate {
+        runner.voice.remark(format!(
+            "  it handles {throughput:.1} records a second, so it is sent {rate}"
+        ));
+    }
+    Ok(())
+}
+
+/// Looks in the SQL databases for the ids of a service that writes no topic.
+fn find_sink(draft: &mut Draft, runner: &mut Runner<'_>) -> Result<(), Error> {
+    if draft.inputs.len() != 1 || !draft.outputs.is_empty() {
+        return Ok(());
+    }
+    let clients = Vec::from_iter(draft.hosts.databases().filter_map(SqlClient::of));
+    for client in clients {
+        // Only the sink's output is used, not the verdict on it.
+        let dumping = Draft {
+            sink: Some(client.dump()),
+            matches: Some((Match::Value, Match::Value)),
+            ..draft.clone()
+        };
+        let run = runner.run(&dumping, "to look for the inputs' ids in its database")?;
+        let dump = run.sink_output();
+        if let Some((field, query)) = column_with_ids(&dump, &draft.values.id_fields(), &run.records(&draft.inputs)) {
+            draft.sink = Some(client.query(query));
+            draft.matches = Some((field.clone(), field));
+            break;
+        }
+    }
+    Ok(())
 }
 
 fn summary(draft: &Draft) -> String {
     let list =
         |topics: &std::collections::BTreeSet<String>| Vec::from_iter(topics.iter().map(String::as_str)).join(", ");
-    match (
+    let topics = match (
         draft.topics.is_empty(),
         draft.inputs.is_empty(),
         draft.outputs.is_empty(),
@@ -208,20 +224,48 @@ fn summary(draft: &Draft) -> String {
             list(&draft.inputs),
             list(&draft.outputs)
         ),
-    }
+    };
+    let databases = draft
+        .hosts
+        .databases()
+        .map(|(program, database)| format!("{} at {}:{}", database.kind.word(), program.name, database.port));
+    Vec::from_iter([topics].into_iter().chain(databases)).join("; ")
 }
 
-fn report(draft: &Draft, last: Option<&Outcome>, voice: &mut Voice) {
-    if let Some(gap) = draft.gap() {
-        voice.report(format!("warning: the pipeline is left as a comment. {gap}"));
-    }
-    if let Some(outcome) = last.filter(|outcome| !outcome.judgement.word.is_as_expected()) {
-        voice.report(format!(
-            "warning: without faults, the verdict is `{}`: {}\n  hint: if that is no bug, give it your own records with \
-             `--records FILE`, or declare a `filter`",
+fn report(draft: &Draft, last: &Run, voice: &mut Voice) {
+    let mut warnings = Vec::from_iter(
+        draft
+            .gap()
+            .map(|gap| format!("warning: the pipeline is left as a comment. {gap}")),
+    );
+    let mut hints = Vec::from_iter(draft.missing_topic().map(|topic| {
+        format!(
+            "  hint: {topic} is probably missing. The service asks for the list of all topics, so Trial cannot see \
+             which it needs; name it with `--topic NAME`"
+        )
+    }));
+    let outcome = &last.finished.outcome;
+    if !outcome.judgement.word.is_as_expected() {
+        warnings.push(format!(
+            "warning: without faults, the verdict is `{}`: {}",
             outcome.judgement.word,
             story::evidence(outcome)
         ));
+        if hints.is_empty() {
+            hints.push(
+                "  hint: if that is no bug, give it your own records with `--records FILE`, or declare a `filter`"
+                    .to_owned(),
+            );
+        }
+    }
+    if !warnings.is_empty() && draft.hosts.databases().next().is_some() {
+        hints.push(
+            "  hint: a database gets its tables from `--sql FILE`, and its users from `env` or `--from compose.yml`"
+                .to_owned(),
+        );
+    }
+    for line in warnings.into_iter().chain(hints) {
+        voice.report(line);
     }
 }
 

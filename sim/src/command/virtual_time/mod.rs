@@ -47,6 +47,9 @@ pub struct VirtualTime {
     /// Where the command's output is shown.
     pub echo: Echo,
     pub rerun: Rerun,
+    /// Whether the scenario is still incomplete. Every host name then resolves, so that a refusal tells the port, and
+    /// no warnings are printed.
+    pub is_exploring: bool,
     pub interrupted: Arc<AtomicBool>,
     /// Each warning is printed once, however many trials give it.
     warned: Arc<Mutex<BTreeSet<String>>>,
@@ -70,6 +73,7 @@ impl VirtualTime {
         Ok(VirtualTime {
             echo: Echo::No,
             rerun: Rerun::None,
+            is_exploring: false,
             interrupted: Arc::default(),
             warned: Arc::default(),
         })

@@ -13,6 +13,7 @@ use super::{Rerun, VirtualTime, fingerprint, hosts};
 use crate::command::recording::RECORDING;
 use crate::command::wall::Stopwatch;
 use crate::command::{databases, identity, programs};
+use crate::observers::observation::Refused;
 use crate::panics;
 use crate::runner::{self, Outcome, Wanted, on_fresh_thread};
 use crate::scenario::Scenario;
@@ -58,7 +59,7 @@ pub(super) fn execute(
         account,
         is_aborted,
     } = run(executor, scenario, seed, wanted, executor.echo)?;
-    for warning in &account.warnings {
+    for warning in account.warnings.iter().filter(|_| !executor.is_exploring) {
         if executor
             .warned
             .lock()
@@ -70,6 +71,15 @@ pub(super) fn execute(
         }
     }
     let outcome = &mut finished.outcome;
+    if let Some(observation) = &mut outcome.observation {
+        observation
+            .refused
+            .extend(account.refused.iter().map(|refusal| Refused {
+                program: refusal.program.clone(),
+                host: refusal.host.clone(),
+                port: refusal.port,
+            }));
+    }
     outcome.untested.extend_from_slice(&account.warnings);
     if outcome.judgement.signature.is_some() || scenario.failure.is_some() {
         // A template differs each time that it is built, so its scripts stand for it.
@@ -146,7 +156,7 @@ fn run(executor: &VirtualTime, scenario: &Scenario, seed: u64, wanted: Wanted<'_
         registry: scenario.registry.clone(),
         commands: programs::commands(scenario, Path::new("."), folder, echo)?,
         seed,
-        topology: hosts::topology(scenario, false),
+        topology: hosts::topology(scenario, executor.is_exploring),
         captured: hosts::captured(scenario),
         busy_limit: scenario.limits.busy.unwrap_or(BUSY_LIMIT),
         realm: Realm::of(scenario, HOST, Entropy::from_seed(seed), |name| std::env::var_os(name))?,
