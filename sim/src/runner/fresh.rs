@@ -31,19 +31,24 @@ pub(crate) fn on_fresh_thread<T: Send>(work: impl FnOnce() -> T + Send) -> T {
     if IS_FRESH.replace(false) {
         return work();
     }
-    seed_ahash();
-    let subscriber = dispatcher::get_default(Clone::clone);
+    let (thread, begin) = prepare(work);
     scope(|scope| {
-        let begin = || {
-            IS_FRESH.set(true);
-            let done = dispatcher::with_default(&subscriber, work);
-            IS_FRESH.set(false);
-            done
-        };
-        let thread = Builder::new().name("trial".to_owned()).stack_size(STACK);
         let thread = thread.spawn_scoped(scope, begin).expect("the system has threads");
         thread.join().unwrap_or_else(|panic| resume_unwind(panic))
     })
+}
+
+/// The settings of a trial's thread, and the function to spawn it with.
+pub(crate) fn prepare<T>(work: impl FnOnce() -> T + Send) -> (Builder, impl FnOnce() -> T + Send) {
+    seed_ahash();
+    let subscriber = dispatcher::get_default(Clone::clone);
+    let begin = move || {
+        IS_FRESH.set(true);
+        let done = dispatcher::with_default(&subscriber, work);
+        IS_FRESH.set(false);
+        done
+    };
+    (Builder::new().name("trial".to_owned()).stack_size(STACK), begin)
 }
 
 /// `ahash` mixes keys of the process with a count of all hashers and an address. Both are replaced, unless somebody in

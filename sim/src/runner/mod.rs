@@ -28,7 +28,7 @@ use crate::world::{self, End, Report, Setup};
 
 pub(crate) mod account;
 mod fan_out;
-mod fresh;
+pub(crate) mod fresh;
 mod from_wire;
 pub mod outcome;
 pub(crate) mod own_checks;

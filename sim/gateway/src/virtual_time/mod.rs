@@ -21,7 +21,7 @@ use std::{fs, io};
 use broker_core::digest::digest_of;
 use sim_history::history::{Printed, SimTime};
 use sim_security::Realm;
-pub use sim_supervisor::Account;
+pub use sim_supervisor::{Account, on_isolated_thread};
 pub use sim_supervisor::{Attachment, Host, HostId, Refusal, Topology};
 use sim_supervisor::{ConnectionId, Event, Supervisor};
 use sim_world::world::external::{Arrival, Emission, Gateway};

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::{Arc, PoisonError};
 
 use reports::escape::terminal;
-use sim_gateway::virtual_time::{Account, HOST, Options, Supervised};
+use sim_gateway::virtual_time::{Account, HOST, Options, Supervised, on_isolated_thread};
 use sim_gateway::{Echo, Entropy, Header, Realm, Recorder};
 
 use super::{Rerun, VirtualTime, fingerprint, hosts};
@@ -15,7 +15,7 @@ use crate::command::wall::Stopwatch;
 use crate::command::{databases, identity, programs};
 use crate::observers::observation::Refused;
 use crate::panics;
-use crate::runner::{self, Outcome, Wanted, on_fresh_thread};
+use crate::runner::{self, Outcome, Wanted, fresh};
 use crate::scenario::Scenario;
 use crate::sweep::executor::{Finished, Scratch, Trouble};
 use crate::sweep::keep::STATE;
@@ -45,7 +45,12 @@ pub(super) fn probe() -> io::Result<()> {
         realm: None,
         interrupted: Arc::default(),
     };
-    on_fresh_thread(|| Supervised::start(options).map(drop))
+    on_supervisor_thread(|| Supervised::start(options).map(drop))
+}
+
+fn on_supervisor_thread<T: Send>(work: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
+    let (thread, begin) = fresh::prepare(work);
+    on_isolated_thread(thread, begin)
 }
 
 pub(super) fn execute(
@@ -164,7 +169,7 @@ fn run(executor: &VirtualTime, scenario: &Scenario, seed: u64, wanted: Wanted<'_
     };
     let version = identity::build().to_owned();
     // The supervisor takes the thread over, so every file is opened on it.
-    let (outcome, is_aborted, account) = on_fresh_thread(|| -> io::Result<_> {
+    let (outcome, is_aborted, account) = on_supervisor_thread(|| -> io::Result<_> {
         let supervised = Supervised::start(options)?;
         let site = Site {
             host: supervised.addresses().host.clone(),

@@ -4,6 +4,7 @@
 //! supervisor injects each of its system calls. Nothing has to be safe between `fork` and `execve` that way, and a call
 //! that the host forbids is known by name.
 
+use core::cell::Cell;
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 use std::os::fd::OwnedFd;
@@ -11,7 +12,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::{env, fs, io};
+use std::{env, fs, io, thread};
 
 use rustix::io::Errno;
 use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, getegid, geteuid, pidfd_getfd, pidfd_open};
@@ -28,6 +29,28 @@ const MOUNT_POINT: &str = "/dev/shm";
 const SCRATCH_SIZE: u64 = 8 << 20;
 
 const IN_DOCKER: &str = "in Docker, add `--cap-add SYS_PTRACE --security-opt seccomp=unconfined`";
+
+thread_local! {
+    static IS_ISOLATED: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Does `work` on a new thread, on which one supervisor can be started.
+///
+/// The thread has descriptors of its own, because a fork would otherwise hold the pipes and sockets of parallel trials
+/// open. So `work` must neither capture nor return a descriptor.
+///
+/// # Errors
+/// When `work` fails, or the host cannot provide such a thread.
+pub fn on_isolated_thread<T: Send>(
+    builder: thread::Builder,
+    work: impl FnOnce() -> io::Result<T> + Send,
+) -> io::Result<T> {
+    let result = sys::with_own_descriptors(builder, || {
+        IS_ISOLATED.set(true);
+        work()
+    })?;
+    result.map_err(forbidden("close_range", "use Linux 5.9 or newer"))?
+}
 
 /// What to run.
 #[derive(Clone, Debug)]
@@ -94,8 +117,10 @@ impl Arguments {
 impl Launcher {
     /// Starts the parent. This is also the probe of the host.
     pub fn start(tracer: &mut Tracer, folder: &Path, wants_namespaces: bool) -> io::Result<Launcher> {
-        // Trials run in parallel, and a fork would otherwise hold the pipes and sockets of the others open.
-        sys::isolate_descriptors().map_err(forbidden("close_range", "use Linux 5.9 or newer"))?;
+        assert!(
+            IS_ISOLATED.replace(false),
+            "each supervisor needs a thread from `on_isolated_thread`"
+        );
         let mut launcher = Launcher::spawn(tracer, folder)?;
         if wants_namespaces && launcher.enter_namespaces(tracer).is_err() {
             launcher.stop(tracer);

@@ -8,7 +8,9 @@ use core::sync::atomic::AtomicU64;
 use std::io;
 use std::os::fd::{AsFd, AsRawFd};
 use std::os::unix::process::CommandExt;
+use std::panic::resume_unwind;
 use std::process::Command;
+use std::thread;
 
 use libc::{c_int, c_long, c_uint, c_void, iovec, pid_t};
 use rustix::io::{Errno, Result};
@@ -264,12 +266,21 @@ pub fn remove_segment(id: c_int) -> Result<()> {
     check(unsafe { libc::shmctl(id, libc::IPC_RMID, null_mut()) }.into()).map(drop)
 }
 
-/// Gives the calling thread a descriptor table of its own, which has only the standard streams. The thread must own no
-/// descriptor, and exchange none with other threads afterwards.
-pub fn isolate_descriptors() -> Result<()> {
-    let (first, last, flags) = (3_u64, u64::from(c_uint::MAX), u64::from(libc::CLOSE_RANGE_UNSHARE));
-    // SAFETY: other threads keep their descriptors, and this one has none.
-    check(unsafe { libc::syscall(libc::SYS_close_range, first, last, flags) }).map(drop)
+/// Does `work` on a new thread whose descriptor table is its own, and has only the standard streams. The outer error is
+/// that of creating the thread.
+pub fn with_own_descriptors<T: Send>(
+    builder: thread::Builder,
+    work: impl FnOnce() -> T + Send,
+) -> io::Result<Result<T>> {
+    let isolated = || {
+        let flags = u64::from(libc::CLOSE_RANGE_UNSHARE);
+        // SAFETY: the thread is new and has opened nothing, and other threads keep their descriptors.
+        check(unsafe { libc::syscall(libc::SYS_close_range, 3_u64, u64::from(c_uint::MAX), flags) }).map(|_| work())
+    };
+    thread::scope(|scope| {
+        let thread = builder.spawn_scoped(scope, isolated)?;
+        Ok(thread.join().unwrap_or_else(|panic| resume_unwind(panic)))
+    })
 }
 
 pub fn cpuid(leaf: u32, subleaf: u32) -> CpuidResult {

@@ -125,8 +125,10 @@ pub struct Supervisor {
 }
 
 impl Supervisor {
-    /// Takes over the calling thread, which must be new: it loses all descriptors but the standard streams, cannot
-    /// exchange any with other threads from now on, and stays on one core.
+    /// Takes over the calling thread, which stays on one core from now on.
+    ///
+    /// # Panics
+    /// Unless the thread comes from [`on_isolated_thread`](crate::on_isolated_thread).
     ///
     /// # Errors
     /// Of the kind `Unsupported` if the host forbids something. The message names it, and the remedy.

@@ -97,7 +97,7 @@ impl Setup<'_> {
                 account,
             }
         };
-        std::thread::scope(|scope| scope.spawn(work).join().unwrap())
+        sim_supervisor::on_isolated_thread(std::thread::Builder::new(), || Ok(work())).unwrap()
     }
 }
 
