@@ -180,7 +180,7 @@ fn no_supervised_process_outlives_a_kill_9(place: &Place) {
             .count()
     };
     let programs =
-        r#"programs = [{ name = "job", command = "sleep 99999 & setsid sleep 99999 & sleep 1; while :; do :; done" }]"#;
+        r#"programs = [{ name = "job", command = "sleep 99999 & setsid sleep 99999 & sleep 1; while :; do i=$((i+1)); done" }]"#;
     place.write(
         "programs/job.toml",
         &format!("{ONE_BROKER}limits = {{ busy = \"10m\" }}\n{programs}"),
