@@ -140,8 +140,8 @@ fn difference(first: &Outcome, account: &Account, second: &Run) -> Option<String
         );
     }
     lines.push(
-        "hint: a program depends on something outside the trial, such as a file that an earlier run wrote; keep such \
-         files in $TRIAL_STATE"
+        "hint: a program depends on something outside the trial, such as hardware randomness (`rdrand`) or a file that \
+         an earlier run wrote; keep such files in $TRIAL_STATE"
             .to_owned(),
     );
     Some(lines.join("\n  "))
