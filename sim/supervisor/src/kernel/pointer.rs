@@ -2,6 +2,9 @@
 
 use core::marker::PhantomData;
 use core::slice;
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStringExt;
+use std::path::PathBuf;
 
 use rustix::io::{Errno, Result};
 
@@ -74,5 +77,36 @@ impl<T: Plain> Ptr<T> {
     pub fn write_many(self, tracee: Tracee, values: &[T]) -> Result<()> {
         let copied = sys::write_memory(tracee.0, self.0, values)?;
         (copied == size_of_val(values)).then_some(()).ok_or(Errno::FAULT)
+    }
+}
+
+impl Tracee {
+    pub fn read_words<const N: usize>(self, address: u64) -> Result<[u64; N]> {
+        Ptr::new(address).read(self)
+    }
+
+    pub fn read_u32(self, address: u64) -> Result<u32> {
+        Ptr::new(address).read(self)
+    }
+
+    pub fn read_path(self, path: Ptr<u8>) -> Result<PathBuf> {
+        // Most paths are short, and the page after one may not be mapped.
+        for length in [256, libc::PATH_MAX as usize] {
+            let mut bytes = vec![0; length];
+            let count = sys::read_memory(self.0, path.address(), &mut bytes)?;
+            if let Some(end) = bytes[..count].iter().position(|byte| *byte == 0) {
+                bytes.truncate(end);
+                return Ok(OsString::from_vec(bytes).into());
+            }
+        }
+        Err(Errno::NAMETOOLONG)
+    }
+
+    pub fn write(self, address: u64, bytes: &[u8]) -> Result<()> {
+        Ptr::new(address).write_many(self, bytes)
+    }
+
+    pub fn write_words(self, address: u64, words: &[u64]) -> Result<()> {
+        Ptr::new(address).write_many(self, words)
     }
 }

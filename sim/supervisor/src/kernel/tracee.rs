@@ -1,16 +1,12 @@
-//! Traced threads: their stops, their memory, and system calls made in their name.
+//! Traced threads: their stops, and system calls made in their name.
 
 use std::collections::BTreeMap;
-use std::ffi::OsString;
-use std::os::unix::ffi::OsStringExt;
 use std::os::unix::process::ExitStatusExt;
-use std::path::PathBuf;
 use std::process::ExitStatus;
 
 use libc::pid_t;
 use rustix::io::{Errno, Result};
 
-use super::pointer::Ptr;
 use super::sys::{self, Registers, Request};
 
 /// A traced thread, by the id that it has for the supervisor.
@@ -167,39 +163,6 @@ impl Tracee {
     /// Whether it is no longer stopped. While no thread has been resumed, that means that it was killed.
     pub fn is_dying(self) -> bool {
         sys::event_message(self.0).is_err()
-    }
-
-    pub fn read(self, address: u64, length: usize) -> Result<Vec<u8>> {
-        Ptr::new(address).read_many(self, length)
-    }
-
-    pub fn read_words<const N: usize>(self, address: u64) -> Result<[u64; N]> {
-        Ptr::new(address).read(self)
-    }
-
-    pub fn read_u32(self, address: u64) -> Result<u32> {
-        Ptr::new(address).read(self)
-    }
-
-    pub fn read_path(self, path: Ptr<u8>) -> Result<PathBuf> {
-        // Most paths are short, and the page after one may not be mapped.
-        for length in [256, libc::PATH_MAX as usize] {
-            let mut bytes = vec![0; length];
-            let count = sys::read_memory(self.0, path.address(), &mut bytes)?;
-            if let Some(end) = bytes[..count].iter().position(|byte| *byte == 0) {
-                bytes.truncate(end);
-                return Ok(OsString::from_vec(bytes).into());
-            }
-        }
-        Err(Errno::NAMETOOLONG)
-    }
-
-    pub fn write(self, address: u64, bytes: &[u8]) -> Result<()> {
-        Ptr::new(address).write_many(self, bytes)
-    }
-
-    pub fn write_words(self, address: u64, words: &[u64]) -> Result<()> {
-        Ptr::new(address).write_many(self, words)
     }
 }
 

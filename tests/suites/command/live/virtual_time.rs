@@ -179,8 +179,7 @@ fn no_supervised_process_outlives_a_kill_9(place: &Place) {
             .filter(|process| fs::read_link(process.path().join("cwd")).is_ok_and(|cwd| cwd == folder))
             .count()
     };
-    let programs =
-        r#"programs = [{ name = "job", command = "sleep 99999 & setsid sleep 99999 & sleep 1; while :; do i=$((i+1)); done" }]"#;
+    let programs = r#"programs = [{ name = "job", command = "sleep 99999 & setsid sleep 99999 & sleep 1; while :; do i=$((i+1)); done" }]"#;
     place.write(
         "programs/job.toml",
         &format!("{ONE_BROKER}limits = {{ busy = \"10m\" }}\n{programs}"),

@@ -9,7 +9,7 @@ use std::{fs, io};
 use rustix::fs::{FileType, OFlags, fcntl_getfl, fcntl_setfl, fstat};
 use rustix::io::{Errno, Result};
 
-use super::file_times::{Change, FileTimes};
+use super::file_times::{self, At, Change, FileTimes};
 use super::file_use::{FileUse, Writer};
 use super::{host, shared_memory, transfers};
 use crate::kernel::pointer::Ptr;
@@ -135,13 +135,17 @@ fn open_substitute(supervisor: &mut Supervisor, call: &Call, path_slot: Slot<Ptr
     opened
 }
 
+/// `unlink`, which is also how `shm_unlink` removes an object.
+pub(super) fn unlink(supervisor: &mut Supervisor, call: &mut Call, path: Slot<Ptr<u8>>) -> Result<Step> {
+    call.is_local = true;
+    match shared_memory::private_path(supervisor, &call.tracee().read_path(path.value)?) {
+        Some(private) if private.exists() => make_with_path(supervisor, call, path, &private),
+        _ => file_times::relink(supervisor, call, &[At::path(path.value)]),
+    }
+}
+
 /// Has the kernel make a call on another file than the program named.
-pub(super) fn make_with_path(
-    supervisor: &mut Supervisor,
-    call: &Call,
-    slot: Slot<Ptr<u8>>,
-    path: &Path,
-) -> Result<Step> {
+fn make_with_path(supervisor: &mut Supervisor, call: &Call, slot: Slot<Ptr<u8>>, path: &Path) -> Result<Step> {
     let scratch = Ptr::new(SCRATCH_ADDRESS);
     scratch.write_many(call.tracee(), &[path.as_os_str().as_bytes(), &[0]].concat())?;
     supervisor

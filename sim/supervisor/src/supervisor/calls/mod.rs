@@ -139,7 +139,7 @@ table! {
     SYS_mmap (_, length, _, _, fd, offset) => libraries::map_code(length, fd, offset),
     SYS_shmget (key, size, flags) => shared_memory::get(key, size, flags),
     SYS_shmctl (id, command) => shared_memory::control(id, command),
-    SYS_unlink (path) => shared_memory::unlink(path),
+    SYS_unlink (path) => files::unlink(path),
 
     SYS_clock_gettime (clock, result) => time::clock_gettime(clock, result),
     SYS_gettimeofday (result, zone) => time::gettimeofday(result, zone),

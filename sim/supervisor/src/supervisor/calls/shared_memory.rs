@@ -8,9 +8,6 @@ use std::path::{Path, PathBuf};
 use libc::key_t;
 use rustix::io::{Errno, Result};
 
-use super::file_times::{self, At};
-use super::files;
-use crate::kernel::pointer::Ptr;
 use crate::kernel::sys;
 use crate::supervisor::Supervisor;
 use crate::supervisor::arguments::Slot;
@@ -82,13 +79,4 @@ pub(super) fn private_path(supervisor: &Supervisor, path: &Path) -> Option<PathB
     }
     let name = path.to_str()?.strip_prefix("/dev/shm/")?;
     (!name.contains('/') && !name.starts_with("sem.")).then(|| supervisor.folder.join(format!(".shm.{name}")))
-}
-
-/// `unlink`, which is also how `shm_unlink` removes an object.
-pub(super) fn unlink(supervisor: &mut Supervisor, call: &mut Call, path: Slot<Ptr<u8>>) -> Result<Step> {
-    call.is_local = true;
-    match private_path(supervisor, &call.tracee().read_path(path.value)?) {
-        Some(private) if private.exists() => files::make_with_path(supervisor, call, path, &private),
-        _ => file_times::relink(supervisor, call, &[At::path(path.value)]),
-    }
 }
