@@ -125,8 +125,8 @@ impl Evictions {
         }
     }
 
-    /// An instance that was evicted twice, and has committed nothing of a partition since the first time. With long
-    /// batches, `settle` leaves no time for a third.
+    /// An instance that was evicted twice, committed nothing of a partition in between, and still lags there. With
+    /// long batches, `settle` leaves no time for a third.
     pub fn unresolved(&self, model: &Model) -> Option<Evidence> {
         self.0.iter().find_map(|((node, group), consumer)| {
             let evictions = Vec::from_iter(consumer.evictions.iter().chain(&consumer.pending).cloned());
@@ -134,12 +134,13 @@ impl Evictions {
                 return None;
             }
             let mut stuck = model.external.claims.all().filter(|claim| {
-                claim.group == *group
-                    && model
+                let advances = |eviction: &Line| {
+                    model
                         .external
                         .reads
-                        .advances_since(group, claim.partition, evictions[0].at.time)
-                        == 0
+                        .advances_since(group, claim.partition, eviction.at.time)
+                };
+                claim.group == *group && advances(&evictions[0]) == advances(&evictions[1])
             });
             let lag = stuck.find_map(|claim| claim.lag(model))?;
             Some(evidence(*node, &evictions, &format!(", and {lag}")))
@@ -149,7 +150,9 @@ impl Evictions {
 
 impl Consumer {
     fn evict(&mut self, scene: &Scene<'_>, model: &Model, node: NodeId, timeout: Duration, how: &str) {
-        let since = scene.ago(timeout + slack::RECOVERY);
+        // A fault that had ended when the process started cannot have blocked it.
+        let started = scene.nodes.started_at(node).time + slack::TIMER;
+        let since = scene.ago(timeout + slack::RECOVERY).max(started);
         if !model.are_programs_stopping()
             && !scene.is_program_excused(model, node, since)
             && !scene.nodes.was_throttled(node, since, scene.at.time)
