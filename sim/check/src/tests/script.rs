@@ -402,6 +402,7 @@ pub fn scenario(contract: Contract) -> Scenario {
         settle: ms * 60_000,
         seeds: 0..1,
         cluster: Cluster {
+            aliases: Vec::new(),
             brokers: 3,
             spare_brokers: 0,
             dedicated_controllers: 0,
