@@ -115,7 +115,7 @@ impl Evictions {
         consumer.evict(scene, model, node, timeout, &how);
     }
 
-    /// A process has shut down or was killed, so it may have left on purpose. The final shutdown explains nothing earlier.
+    /// A process that is stopped before the end of the trial may have left its groups on purpose.
     pub fn stopped(&mut self, model: &Model, node: NodeId) {
         if model.are_programs_stopping() {
             return;
