@@ -70,8 +70,9 @@ impl Handling {
         all.map(|(offset, index)| (*offset, &self.calls.all()[*index]))
     }
 
-    /// When the receiver of a delivery can have worked on the record at `offset`, up to `limit`. Clients fetch ahead, so
-    /// that begins with its last commit short of the record. It ends with its first commit past it, or with its process.
+    /// When the receiver of a delivery can have worked on the record at `offset`, up to `limit`. Clients fetch
+    /// ahead, so that begins with its last commit short of the record. It ends with its first commit past it, or with
+    /// its process.
     pub fn work_on(&self, partition: TopicPartition, offset: Offset, delivery: &Delivery, limit: At) -> Range<At> {
         let mut incidents = self.incidents_of(delivery.node, delivery.at);
         let exit = incidents.find(|incident| incident.began.1 != Environment::Paused);

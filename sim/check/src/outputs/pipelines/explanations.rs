@@ -123,12 +123,15 @@ impl Pipeline<'_> {
             return Some(format!("{name} {committed} without having received it"));
         };
         let early_commit = self.early_commit(input, commit.client);
+        let first_output = matched.outputs.first();
+        let is_sent_late = !commit.is_of_producer() && first_output.is_some_and(|(output, _)| output.at > commit.sent);
         let shortfall = match matched.outputs.last() {
             None if self.pipeline.spec.sink.is_some() => self.uncalled_dependency(delivery, commit).unwrap_or_default(),
             None if early_commit.is_some() => " before it had sent the output".to_owned(),
             None => ", but never sent an output".to_owned(),
             Some((_, Fate::Aborted)) => " although the output's transaction was aborted".to_owned(),
             Some((_, Fate::Lost(_))) => ". The output was acknowledged, but the cluster does not have it".to_owned(),
+            Some(_) if is_sent_late => " before it sent the output, which was never acknowledged".to_owned(),
             Some(_) => " although the output that it sent was never acknowledged".to_owned(),
         };
         let mut sentences = vec![format!(
@@ -141,7 +144,7 @@ impl Pipeline<'_> {
         let incident = self.handling().incidents_of(commit.client, commit.sent).next();
         if let Some((at, event)) = incident.map(|incident| &incident.began) {
             let what = format!("It {} at {}", wording.event(event), at.time);
-            if early_commit.is_some() {
+            if early_commit.is_some() || is_sent_late {
                 sentences.push(format!("{what}, and the output was never written"));
             } else if at.time.since(commit.sent.time) < AFTERMATH {
                 sentences.push(what);
@@ -299,7 +302,7 @@ impl Pipeline<'_> {
         ))
     }
 
-    /// A write during the work on a delivery that reached its server and failed for the client, and the next one like it.
+    /// A write during the work on a delivery that reached its server but failed, and the next one like it.
     fn resent(&self, input: Traced, delivery: &Delivery, until: At) -> Option<String> {
         let wording = Wording(self.model);
         let calls = &self.handling().calls;
