@@ -345,11 +345,7 @@ fn mistakes_in_a_deployment_are_named() {
             "`db` is not one of",
         ),
     ] {
-        let text = format!("{store}{PROGRAMS}{more}");
-        let error = parse("test", "test.toml", &text).err().map(|error| error.to_string());
-        assert!(
-            error.as_ref().is_some_and(|error| error.contains(expected)),
-            "{more}: {error:?}"
-        );
+        let error = refused(&format!("{store}{PROGRAMS}{more}"));
+        assert!(error.contains(expected), "{error}");
     }
 }
