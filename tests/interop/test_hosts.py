@@ -160,3 +160,8 @@ def test_no_program_starts_before_the_brokers(fault, tmp_path):
 @pytest.mark.parametrize("deployment", ["python-postgresql", "go-redis", "node-http"])
 def test_a_seed_repeats_with_faults_between_programs(deployment, tmp_path):
     assert measure.repeats(deployment, 1, tmp_path)
+
+
+def test_a_trial_does_not_wait_out_settle_while_only_a_dependency_runs(tmp_path):
+    command = [TRIAL, "exec", HERE / "deployments/go-redis.toml", "--json", "--no-plots", "--out", tmp_path]
+    assert json.loads(subprocess.run(command, capture_output=True, check=True).stdout)["sim_seconds"] < 60

@@ -32,7 +32,7 @@ pub(crate) fn waits(model: &Model, nodes: &Nodes, now: At) -> Vec<String> {
     // Programs may commit or flush only when they shut down, so they get the chance once `settle` is used up.
     let has_time = |healed: At| now.time.since(healed.time) + slack::TIMER < model.contract.settle;
     let has_time = model.external.healed.is_none_or(has_time);
-    for pipeline in model.external.pipelines.iter().filter(|_| is_any_running(model, nodes)) {
+    for pipeline in model.external.pipelines.iter().filter(|_| is_any_working(model, nodes)) {
         let may_follow = match (&pipeline.source, &pipeline.spec.sink) {
             (_, Some(_)) => has_time && is_unread(model, pipeline),
             (Some(Ok(read)), None) => {
@@ -82,9 +82,10 @@ fn may_be_unknown(model: &Model, partition: &Partition, now: At) -> bool {
         && model.is_undiscovered(partition)
 }
 
-fn is_any_running(model: &Model, nodes: &Nodes) -> bool {
+/// A dependency outlives the services at the end of a trial, and will not do their work.
+fn is_any_working(model: &Model, nodes: &Nodes) -> bool {
     let real = &model.contract.real_clients;
-    real.is_empty() || real.iter().any(|node| nodes.is_up(*node))
+    real.is_empty() || !model.are_programs_stopping() && real.iter().any(|node| nodes.is_up(*node))
 }
 
 /// What running clients have no reason to put off.
@@ -119,7 +120,7 @@ pub(super) fn unconsumed(model: &Model, nodes: &Nodes, now: At) -> Vec<Task> {
             });
         }
     }
-    if is_any_running(model, nodes) {
+    if is_any_working(model, nodes) {
         tasks.extend(
             external
                 .pipelines
