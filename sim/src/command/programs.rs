@@ -30,6 +30,7 @@ pub fn load_in(time: Time, path: &Path, command: &[OsString]) -> Result<Loaded, 
         scenario.command = Some(MainCommand {
             run: scenario::Command::Argv(argv.collect::<Result<_, _>>()?),
             directory: Some(absolute(Path::new("."), None)?),
+            ends_trial: scenario.command.as_ref().and_then(|command| command.ends_trial),
         });
     }
     if let Some(command) = &mut scenario.command {

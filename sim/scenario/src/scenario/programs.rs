@@ -52,6 +52,9 @@ section! {
             "the programs that must be ready before these start, and that stop after them");
     aliases: Vec<String> => value(hosts::read_names, |names| (!names.is_empty()).then(|| texts(names))),
         key("aliases", List(&Form(&HOST_NAME)), Value("[]"), "their host names in virtual time, besides `name`");
+    killable: Option<bool>,
+        key("killable", Boolean, Words("yes, except for load generators and servers that keep nothing on disk"),
+            "whether derived faults may kill and stop them");
     capture: bool => value(|value| value.boolean(), |capture| capture.then(|| true.to_string())),
         key("capture", Boolean, Value("false"),
             "in virtual time, keep the bytes that they exchange with other programs, passwords included, beside their logs");
@@ -230,6 +233,9 @@ section! {
             "a command line for `sh -c`, or a list of the executable and its arguments");
     directory: Option<String>,
         key("directory", String, Words("this file's folder"), "the folder that it runs in, relative to this file");
+    ends_trial: Option<bool>,
+        key("ends_trial", Boolean, Words("true"),
+            "if false, producers and faults go on until `duration` is over, even if the command has succeeded before");
 }
 
 impl ProgramGroup {

@@ -91,11 +91,12 @@ impl World<'_> {
         } else if !self.station.programs[program].is_stopping {
             self.program_exited(client, failure.is_some());
         }
+        let ends_trial = client == 0 && (failure.is_some() || !self.outlasts_command());
         match failure {
             None => self.program_ended(program),
             Some(how) => drop(self.end_process(program, Environment::Failed(how))),
         }
-        if client == 0 {
+        if ends_trial {
             self.stop_load();
             self.heal();
         }
@@ -127,10 +128,21 @@ impl World<'_> {
             let later = SimTime(self.now) + self.scenario.duration.max(Duration::from_millis(1));
             return self.queue.push(later.0, WorldEvent::Heal);
         }
-        match external.site.ends_with_duration {
-            true => self.process_exited(0, 0, None),
-            false => self.end_faults(0..external.planned),
+        if external.site.ends_with_duration {
+            self.process_exited(0, 0, None);
+        } else if self.node_of(0).is_some_and(|node| self.nodes[node].is_alive()) {
+            self.end_faults(0..external.planned);
+        } else {
+            self.stop_load();
+            self.heal();
         }
+    }
+
+    /// Whether load and faults go on if the command succeeds now.
+    fn outlasts_command(&self) -> bool {
+        let end = self.station.load_origin.unwrap_or_default() + self.scenario.duration;
+        let ends_trial = self.scenario.command.as_ref().and_then(|command| command.ends_trial);
+        ends_trial == Some(false) && SimTime(self.now) < SimTime::after(end)
     }
 
     /// The cluster has settled and the programs have caught up. Takes the next step towards the end, and returns
