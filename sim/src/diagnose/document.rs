@@ -17,7 +17,7 @@ use crate::toml_file::sources::Sources;
 use crate::toml_file::writer::quoted;
 use crate::units;
 
-/// Holds the index that a fault had at first. No section has this key, so it is never written.
+/// Holds the index that a fault or a change of rate had at first. It is never written.
 const ORIGIN: &str = "origin";
 
 /// The keys of the tables of Kafka's settings.
@@ -101,9 +101,9 @@ impl Document {
         for key in ["teaches", "compare", "seeds", "failure"] {
             table.remove(key);
         }
-        let faults = table.get_mut("faults").and_then(Value::as_array_mut);
-        for (index, fault) in (0..).zip(faults.into_iter().flatten().filter_map(Value::as_table_mut)) {
-            fault.insert(ORIGIN.to_owned(), Value::Integer(index));
+        mark_origins(table.get_mut("faults"));
+        for group in tables_in(table.get_mut("producers")) {
+            mark_origins(group.get_mut("schedule"));
         }
         Ok(Document(Value::Table(table)))
     }
@@ -215,7 +215,33 @@ impl Document {
             let name = name.as_str().unwrap_or_default().to_owned();
             located(PartKind::Quirk, name.clone(), path, name, Duration::ZERO)
         });
-        faults.chain(settings).chain(quirks).collect()
+        faults.chain(self.bursts()).chain(settings).chain(quirks).collect()
+    }
+
+    /// The bursts in the input of real programs. They build backlogs, and so count as faults.
+    pub fn bursts(&self) -> Vec<Located> {
+        let has_programs = self.items("programs").next().is_some();
+        let mut bursts = Vec::new();
+        for (path, group) in self.items("producers").filter(|_| has_programs) {
+            let name = group.get("name").and_then(Value::as_str).unwrap_or_default();
+            let changes = group.get("schedule").and_then(Value::as_array).into_iter().flatten();
+            bursts.extend(changes.enumerate().filter_map(|(index, change)| {
+                let rate = number(change.get("rate")?)?;
+                let at = change.get("at")?;
+                let length = change.get("for")?.as_str()?;
+                let text = format!("burst of {rate} records/s from {name} at {} for {length}", at.as_str()?);
+                (rate > number(group.get("rate")?)?).then_some(Located {
+                    part: Part {
+                        kind: PartKind::Fault,
+                        text,
+                    },
+                    path: path.key_of("schedule").then(Step::Index(index)),
+                    id: format!("burst {:?} from {name}", change.get(ORIGIN)),
+                    start: duration(at)?,
+                })
+            }));
+        }
+        bursts
     }
 
     /// Whose setting it is: `cluster`, `topics.orders`, `workers.billing.consumer`.
@@ -229,12 +255,29 @@ impl Document {
     }
 }
 
+fn mark_origins(list: Option<&mut Value>) {
+    for (index, item) in (0..).zip(tables_in(list)) {
+        item.insert(ORIGIN.to_owned(), Value::Integer(index));
+    }
+}
+
+fn tables_in(list: Option<&mut Value>) -> impl Iterator<Item = &mut Table> {
+    list.and_then(Value::as_array_mut)
+        .into_iter()
+        .flatten()
+        .filter_map(Value::as_table_mut)
+}
+
 pub(super) fn read(name: &str, text: &str, programs: &[(String, u32)]) -> Result<Scenario, ScenarioError> {
     parse_sources(name, Sources::one(name, text), programs).map(|parsed| parsed.scenario)
 }
 
 pub(super) fn duration(value: &Value) -> Option<Duration> {
     units::duration(value.as_str()?).ok()
+}
+
+pub(super) fn number(value: &Value) -> Option<f64> {
+    value.as_float().or(value.as_integer().map(|whole| whole as f64))
 }
 
 /// `kill broker 2 at 5s for 2s`
@@ -272,7 +315,13 @@ fn write_section(text: &mut String, table: &Value, section: &Section) {
                         .map(|(name, value)| format!("{} = {value}\n", quoted(name))),
                 );
             }
-            _ => drop(writeln!(text, "{} = {value}", key.name)),
+            _ => {
+                let mut value = value.clone();
+                for item in tables_in(Some(&mut value)) {
+                    item.remove(ORIGIN);
+                }
+                let _ = writeln!(text, "{} = {value}", key.name);
+            }
         }
         if !body.is_empty() {
             let _ = write!(tables, "\n[{header}]\n{body}");

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use toml::Value;
 
-use super::document::{Document, Path, duration};
+use super::document::{Document, Path, duration, number};
 use crate::units::show_duration;
 
 /// The lists of named things, those that others refer to last.
@@ -129,6 +129,11 @@ pub(super) fn faults(document: &Document, _: Duration) -> Vec<Edit> {
 pub(super) fn rate_changes(document: &Document, _: Duration) -> Vec<Edit> {
     let paths = document.values().into_iter().map(|(path, _)| path);
     in_chunks(&paths.filter(|path| path.depth_in_schedule() == 1).collect::<Vec<_>>())
+}
+
+/// The bursts of records for real programs, in chunks.
+pub(super) fn bursts(document: &Document, _: Duration) -> Vec<Edit> {
+    in_chunks(&Vec::from_iter(document.bursts().into_iter().map(|burst| burst.path)))
 }
 
 /// Each group of clients, service and topic.
@@ -294,10 +299,6 @@ fn set(document: &mut Document, path: &Path, value: Value) {
 
 fn length(document: &Document, key: &str) -> Duration {
     document.get(&Path::top(key)).and_then(duration).unwrap_or_default()
-}
-
-fn number(value: &Value) -> Option<f64> {
-    value.as_float().or(value.as_integer().map(|whole| whole as f64))
 }
 
 fn show(time: Duration) -> Value {

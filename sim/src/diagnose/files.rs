@@ -42,6 +42,7 @@ pub(crate) fn keep_shrunk(
         signature,
         shrunk,
         scenario,
+        ..
     } = shrinking;
     let inner = folder.join(SHRUNK_FOLDER);
     keep_finished_in(

@@ -38,7 +38,7 @@ const FINE_SEEDS: u64 = 4;
 /// Trials of real programs take a second or more, so they get fewer seeds, and the passes that remove the most. Their
 /// topics, settings and records stay: a program may fail without those for another reason.
 const PROGRAM_SEEDS: [u64; 2] = [1, 3];
-const PROGRAM_PASSES: [Pass; 3] = [edits::faults, edits::endings, edits::gaps];
+const PROGRAM_PASSES: [Pass; 4] = [edits::faults, edits::bursts, edits::endings, edits::gaps];
 
 /// The result of [`shrink`].
 pub(crate) struct Shrinking {
@@ -46,6 +46,9 @@ pub(crate) struct Shrinking {
     pub shrunk: Shrunk,
     /// What its file reads as.
     pub scenario: Scenario,
+    /// The bursts of input that are left, in words.
+    #[cfg(feature = "command")]
+    pub bursts: Vec<String>,
 }
 
 /// Shrinks the trial of `seed`. `goes_on` is asked before each trial, with the number of trials so far; until it says no,
@@ -99,6 +102,8 @@ pub(crate) fn shrink(
     Ok(Shrinking {
         scenario: read.map_err(|error| DiagnoseError::NotWritable(error.render(false)))?,
         signature,
+        #[cfg(feature = "command")]
+        bursts: document.bursts().into_iter().map(|burst| burst.part.text).collect(),
         shrunk: Shrunk {
             scenario: text,
             seed: outcome.seed,

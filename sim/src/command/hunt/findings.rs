@@ -81,6 +81,12 @@ fn describe(executor: &dyn Executor, shrinking: &Shrinking) -> String {
             .take(SHOWN_FAULTS);
         lines.extend(bands.map(|band| terminal(&format!("  {:.3} to {:.3} s  {}", band.from, band.to, band.name))));
     }
+    lines.extend(
+        shrinking
+            .bursts
+            .iter()
+            .map(|burst| terminal(&format!("input: {burst}"))),
+    );
     // The advice is about consumed records.
     let has_source = shrinking
         .scenario
