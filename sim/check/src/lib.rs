@@ -69,6 +69,8 @@ use model::witness::{Draft, Noted};
 use rules::Rules;
 
 pub use contract::{Contract, TopicContract};
+#[doc(hidden)]
+pub use external::causes::error_line;
 pub use model::external::Derived;
 #[doc(hidden)]
 pub use model::external::ids::id_of;

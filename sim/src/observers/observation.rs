@@ -1,18 +1,21 @@
-//! What real clients do with the cluster. Derived faults and `trial init --exec` start from it.
+//! What real clients do with the cluster and with each other. Derived faults and `trial init --exec` start from it.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use broker_core::protocol::{ApiKey, CoordinatorType, Record, RecordBatch, Request};
 use broker_core::trace::Event;
 use broker_core::types::{NodeId, TopicId, TopicPartition};
 use codecs::CODECS;
 
-use crate::history::{At, Entry, Environment, FIRST_CLIENT, SimTime, What};
+use crate::history::{At, Entry, Environment, Exchange, ExchangeStep, FIRST_CLIENT, SimTime, What};
 
 /// How many records are kept in all, and the largest batch that they are taken from.
 const SAMPLES: usize = 2_000;
 const LARGEST_SAMPLE: u64 = 256 << 10;
+/// Further calls of a client count as unlabelled.
+const MOST_LABELS: usize = 256;
 
 /// The traffic of a trial's real clients.
 #[derive(Clone, Debug, Default)]
@@ -28,6 +31,7 @@ pub struct Observation {
     names: BTreeMap<NodeId, String>,
     topics: BTreeMap<TopicId, String>,
     samples: usize,
+    is_stopping: bool,
 }
 
 /// An address that a program could not connect to.
@@ -73,9 +77,24 @@ pub struct Client {
     pub timeouts: BTreeSet<Duration>,
     /// Whether it exited before the end, and how it failed if it did: one line, followed by the last that it printed.
     pub early_exit: Option<Option<String>>,
+    /// When and how it last failed, before the final shutdown.
+    pub last_failure: Option<(SimTime, String)>,
+    /// Its requests to other programs.
+    pub calls: BTreeMap<Call, Step>,
+    /// The starts of the seconds in which it wrote to a file. Only virtual time shows them.
+    pub file_writes: BTreeSet<SimTime>,
 }
 
-/// The requests of one API.
+/// A kind of request to another program.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct Call {
+    /// The instance that serves it.
+    pub server: String,
+    /// Such as `POST /charges` or `COMMIT`, if the protocol is known.
+    pub label: Option<Arc<str>>,
+}
+
+/// The requests of one API, or of one [`Call`].
 #[derive(Clone, Copy, Debug)]
 pub struct Step {
     /// When the first was sent.
@@ -84,6 +103,21 @@ pub struct Step {
     pub last: SimTime,
     /// How many were sent from the first to that one.
     pub count: u32,
+}
+
+impl Step {
+    fn new(first: SimTime) -> Step {
+        Step {
+            first,
+            last: first,
+            count: 0,
+        }
+    }
+
+    fn add(&mut self, time: SimTime) {
+        self.last = time;
+        self.count = self.count.saturating_add(1);
+    }
 }
 
 impl Observation {
@@ -108,6 +142,10 @@ impl Observation {
             What::Environment(Environment::Healed) => return self.healed = Some(entry.at.time),
             What::Environment(Environment::Ended) if self.healed.is_none() => None,
             What::Environment(Environment::Failed(how)) => Some(how.clone()),
+            What::Environment(Environment::Stopping) => return self.is_stopping = true,
+            What::Exchange(exchange) if exchange.step == ExchangeStep::Requested => {
+                return self.called(entry.at, exchange);
+            }
             _ => return,
         };
         if let Some(client) = self
@@ -115,7 +153,35 @@ impl Observation {
             .get(&entry.process)
             .and_then(|name| self.clients.get_mut(name))
         {
+            if let Some(failure) = exit.clone().filter(|_| !self.is_stopping) {
+                client.last_failure = Some((entry.at.time, failure));
+            }
             client.early_exit.get_or_insert(exit);
+        }
+    }
+
+    fn called(&mut self, at: At, exchange: &Exchange) {
+        let client = self
+            .names
+            .get(&exchange.link.client)
+            .and_then(|name| self.clients.get_mut(name));
+        let server = self
+            .names
+            .get(&exchange.link.server)
+            .filter(|_| exchange.link.server != exchange.link.client);
+        let Some((client, server)) = client.zip(server) else {
+            return;
+        };
+        let mut call = Call {
+            server: server.clone(),
+            label: exchange.label.clone(),
+        };
+        if client.calls.len() >= MOST_LABELS && !client.calls.contains_key(&call) {
+            call.label = None;
+        }
+        let step = client.calls.entry(call).or_insert(Step::new(at.time));
+        if self.healed.is_none() {
+            step.add(at.time);
         }
     }
 
@@ -128,13 +194,9 @@ impl Observation {
         let Some(client) = self.names.get(&node).and_then(|name| self.clients.get_mut(name)) else {
             return;
         };
-        let step = client.steps.entry(request.api_key()).or_insert(Step {
-            first: at.time,
-            last: at.time,
-            count: 0,
-        });
+        let step = client.steps.entry(request.api_key()).or_insert(Step::new(at.time));
         if self.healed.is_none() {
-            (step.last, step.count) = (at.time, step.count.saturating_add(1));
+            step.add(at.time);
         }
         let named =
             |partition: TopicPartition| Some((self.topics.get(&partition.topic)?.clone(), partition.partition.0));

@@ -216,7 +216,7 @@ pub(super) fn last_records(scene: &Scene<'_>, model: &Model) -> (Option<Uid>, Ve
 }
 
 /// The line of a program's output that most likely says why it failed. Stack frames and warnings often follow it.
-pub(super) fn error_line<'a>(lines: impl DoubleEndedIterator<Item = &'a str> + Clone) -> Option<&'a str> {
+pub fn error_line<'a>(lines: impl DoubleEndedIterator<Item = &'a str> + Clone) -> Option<&'a str> {
     const MARKS: [&str; 4] = ["Error:", "Exception:", "panic:", "fatal error:"];
     let mut newest_first = lines.rev().map(str::trim);
     let marked = newest_first

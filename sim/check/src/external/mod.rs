@@ -5,7 +5,7 @@
 //! the usual rules, from the derived history.
 
 pub(crate) mod backlog;
-mod causes;
+pub(crate) mod causes;
 pub(crate) mod consumers;
 mod crashes;
 mod evictions;

@@ -75,6 +75,16 @@ pub struct SetQuota {
 }
 
 impl SetQuota {
+    /// The default quota of every client id, in bytes per second.
+    #[must_use]
+    pub fn for_each_client(kind: QuotaKind, rate: u64) -> SetQuota {
+        SetQuota {
+            user: None,
+            client_id: Some("<default>".to_owned()),
+            changes: vec![(kind, Some(rate))],
+        }
+    }
+
     fn entity(&self) -> QuotaEntity {
         quota_keys::entity(self.user.as_deref(), self.client_id.as_deref())
     }

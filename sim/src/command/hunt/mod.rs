@@ -67,6 +67,9 @@ struct Line {
     trial: TrialLine,
     /// If true, the seed does not give this trial with the scenario's own file.
     mutated: bool,
+    /// The names of its derived faults.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    derived: Option<Vec<String>>,
 }
 
 /// Hunts as the command line asks.
@@ -144,7 +147,9 @@ fn run(args: &HuntArgs, host: &Host, voice: &mut Voice) -> Result<Exit, Error> {
     findings.recheck_earlier(&mut corpus, executor)?;
     let (started, mut fails_as_it_is) = (Stopwatch::start(), true);
     let searches: Vec<Option<Search>> = Vec::from_iter(scenarios.iter().map(|loaded| {
-        let observed = args.exec.then(|| observe(&loaded.scenario, executor, args, voice));
+        let observed = args
+            .exec
+            .then(|| observe(&loaded.scenario, executor, args, options.seed, voice));
         fails_as_it_is &= matches!(observed, Some(Observed::Failure));
         match observed? {
             Observed::Search(search) => Some(*search),
@@ -307,7 +312,12 @@ fn search(
                 if args.json {
                     let trial = TrialLine::of(&ran.scenario, &ran.outcome, ran.wall);
                     let mutated = ran.is_mutated;
-                    voice.json(&Line { trial, mutated });
+                    let derived = ran.derived.as_ref().map(|derived| derived.names.clone());
+                    voice.json(&Line {
+                        trial,
+                        mutated,
+                        derived,
+                    });
                 }
                 if let Some(derived) = &ran.derived {
                     tables

@@ -1,15 +1,18 @@
 //! The runs without faults from which `trial hunt --exec` derives its search.
 
+use std::collections::BTreeMap;
+
 use reports::escape::terminal;
 use reports::numbers::counted;
 
 use crate::command::args::hunt::HuntArgs;
 use crate::command::voice::Voice;
-use crate::hunt::derived::{Odd, Options, Search, obstacle_to_two, with_second_instances};
-use crate::observers::observation::Client;
+use crate::hunt::derived::{Odd, Options, Search, single_instance_reasons, with_restarts, with_second_instances};
+use crate::observers::observation::{Client, Observation};
 use crate::runner::Wanted;
 use crate::scenario::Scenario;
 use crate::sweep::executor::Executor;
+use crate::verdict::Word;
 
 /// What the runs without faults have shown.
 pub enum Observed {
@@ -20,7 +23,13 @@ pub enum Observed {
     Search(Box<Search>),
 }
 
-pub fn observe(scenario: &Scenario, executor: &dyn Executor, args: &HuntArgs, voice: &mut Voice) -> Observed {
+pub fn observe(
+    scenario: &Scenario,
+    executor: &dyn Executor,
+    args: &HuntArgs,
+    hunt_seed: u64,
+    voice: &mut Voice,
+) -> Observed {
     let mut remark = |text: String| {
         voice.remark(terminal(&format!("{}: {text}", scenario.name)));
         voice.flush();
@@ -42,19 +51,14 @@ pub fn observe(scenario: &Scenario, executor: &dyn Executor, args: &HuntArgs, vo
         remark(format!("it fails without faults: {}", outcome.judgement.headline()));
         return Observed::Failure;
     };
-    let is_member = |name: &str| {
-        let has_session = |client: &Client| !client.groups.is_empty() && !client.reads.is_empty();
-        observation.clients.get(&format!("{name}/1")).is_some_and(has_session)
-    };
-    let two = with_second_instances(base.clone(), is_member);
-    let beside = (two != base).then(|| executor.outcome(&two, seed, Wanted::default()).observation);
     let options = Options {
+        seed: hunt_seed,
         odd: match args.odd_inputs.as_deref() {
             Some([]) => Odd::ALL.to_vec(),
             kinds => kinds.unwrap_or_default().to_vec(),
         },
         longest: args.time.filter(|_| !executor.is_deterministic()).map(|time| time / 2),
-        obstacle_to_two: beside.flatten().and_then(|observation| obstacle_to_two(&observation)),
+        single_instance: try_second_instances(&base, observation, executor),
     };
     match Search::new(&base, observation, &options) {
         Some(search) => {
@@ -69,4 +73,31 @@ pub fn observe(scenario: &Scenario, executor: &dyn Executor, args: &HuntArgs, vo
             Observed::Nothing
         }
     }
+}
+
+/// Gives each consumer group's only member a second instance. Returns those that cannot have one, with the reasons.
+fn try_second_instances(base: &Scenario, alone: &Observation, executor: &dyn Executor) -> BTreeMap<String, String> {
+    let is_member = |client: &Client| !client.groups.is_empty() && !client.reads.is_empty();
+    let singles = base
+        .programs
+        .iter()
+        .filter(|group| group.count == 1)
+        .map(|group| group.name.as_str());
+    let members = Vec::from_iter(singles.filter(|name| alone.clients.get(&format!("{name}/1")).is_some_and(is_member)));
+    if members.is_empty() {
+        return BTreeMap::new();
+    }
+    let doubled = with_restarts(with_second_instances(base.clone(), |name| members.contains(&name)));
+    let outcome = executor.outcome(&doubled, base.seeds.start, Wanted::default());
+    let mut reasons = single_instance_reasons(&doubled, &outcome.observation.unwrap_or_default());
+    reasons.retain(|name, _| members.contains(&name.as_str()));
+    // An instance that gets no partition may never be ready, for example.
+    if reasons.is_empty() && outcome.judgement.word == Word::Inconclusive {
+        reasons.extend(
+            members
+                .iter()
+                .map(|name| ((*name).to_owned(), outcome.judgement.headline().to_string())),
+        );
+    }
+    reasons
 }

@@ -13,6 +13,7 @@ use super::{Rerun, VirtualTime, fingerprint, hosts};
 use crate::command::recording::RECORDING;
 use crate::command::wall::Stopwatch;
 use crate::command::{databases, identity, programs};
+use crate::history::SimTime;
 use crate::observers::observation::Refused;
 use crate::panics;
 use crate::runner::{self, Outcome, Wanted, fresh};
@@ -84,6 +85,12 @@ pub(super) fn execute(
                 host: refusal.host.clone(),
                 port: refusal.port,
             }));
+        for (name, client) in &mut observation.clients {
+            let seconds = account.file_use.get(name).into_iter().flat_map(|files| &files.seconds);
+            client.file_writes = seconds
+                .map(|second| SimTime::after(Duration::from_secs(*second)))
+                .collect();
+        }
     }
     outcome.untested.extend_from_slice(&account.warnings);
     if outcome.judgement.signature.is_some() || scenario.failure.is_some() {

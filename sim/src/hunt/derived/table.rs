@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use reports::escape::terminal;
 use reports::numbers::counted;
 
-use super::attempts::Action;
+use super::kinds::{Action, Kind};
 use super::{Derived, Search};
 use crate::runner::Outcome;
 use crate::verdict::{Check, Ruling};
@@ -17,7 +17,7 @@ const COLUMNS: [(Action, &str); 7] = [
     (Action::Lose, "lose"),
     (Action::Delay, "delay"),
     (Action::LoseAndKill, "lose+kill"),
-    (Action::Change, "other"),
+    (Action::Other, "other"),
 ];
 
 /// The counts of one search.
@@ -69,9 +69,9 @@ impl Table {
         for (index, attempt) in search.attempts.iter().enumerate() {
             let (effective, tried) = self.counts.get(&index).copied().unwrap_or_default();
             let cell = cells
-                .entry(&attempt.step)
+                .entry(&attempt.target)
                 .or_default()
-                .entry(attempt.action)
+                .entry(attempt.kind.action())
                 .or_default();
             *cell = (cell.0 + effective, cell.1 + tried);
         }
@@ -104,6 +104,14 @@ impl Table {
                 "left: {} (`-`, and other lengths); raise the budget, or resume with `--out`",
                 counted((all - tried) as u64, "fault")
             ));
+        }
+        let mut untried: BTreeSet<Kind> = search.attempts.iter().map(|attempt| attempt.kind).collect();
+        for index in self.counts.keys() {
+            untried.remove(&search.attempts[*index].kind);
+        }
+        if !untried.is_empty() {
+            let names = Vec::from_iter(untried.into_iter().map(Kind::name));
+            lines.push(format!("kinds that the budget did not reach: {}", names.join(", ")));
         }
         lines.extend(
             search

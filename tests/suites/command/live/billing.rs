@@ -9,6 +9,8 @@ use super::client::{Client, batch};
 
 /// The address of a dependency, in virtual time.
 const STORE: &str = "127.0.0.1:7000";
+/// How many orders of one fetch the mode `overflows` keeps.
+const BUFFER: usize = 300;
 
 /// Turns orders into invoices on a cluster of one broker, until it is ended.
 pub fn run(mode: &str) -> ! {
@@ -27,7 +29,10 @@ pub fn run(mode: &str) -> ! {
     println!("{} starts at offset {next}", std::env::var("TRIAL_PROGRAM").unwrap());
     let (state, mut held) = (PathBuf::from(std::env::var("TRIAL_STATE").unwrap()), Vec::new());
     loop {
-        let orders = broker.fetch("orders", next);
+        let mut orders = broker.fetch("orders", next);
+        if mode == "overflows" && orders.len() > BUFFER {
+            next += orders.drain(..orders.len() - BUFFER).len() as i64;
+        }
         if mode == "prepares-batches" && orders.len() > 200 {
             std::thread::sleep(std::time::Duration::from_secs(100));
         }

@@ -20,6 +20,8 @@ pub const TESTS: &[(&str, Test)] = tests![
     values_come_from_a_file,
     a_hunt_derives_the_fault_that_shows_a_bug,
     a_hunt_that_finds_nothing_says_what_it_tried,
+    a_backlog_is_shrunk_and_explained_like_a_fault,
+    faults_can_outlast_the_command,
     odd_inputs_are_sent_on_request,
     a_hunt_in_real_time_counts_reruns,
     init_says_what_it_could_not_infer,
@@ -206,6 +208,7 @@ fn a_hunt_that_finds_nothing_says_what_it_tried(place: &Place) {
     let said = place.real("hunt billing.toml --exec --trials 3 --out out").ended(0);
     said.prints("took effect/tried")
         .prints("left: ")
+        .prints("kinds that the budget did not reach: ")
         .prints("`--odd-inputs` sends them");
     let row = said
         .out
@@ -213,6 +216,46 @@ fn a_hunt_that_finds_nothing_says_what_it_tried(place: &Place) {
         .find(|line| line.starts_with("billing: Produce request"))
         .unwrap();
     assert!(row.contains("1/1") && row.contains('-'), "{row}");
+}
+
+fn a_backlog_is_shrunk_and_explained_like_a_fault(place: &Place) {
+    let bursts =
+        "rate = 20, schedule = [{ at = '1s', for = '100ms', rate = 100 }, { at = '3s', for = '200ms', rate = 2500 }],";
+    let stop = "faults = [{ at = '2s', for = '2s', stop = 'client billing/1' }]\nsettle";
+    edited(
+        place,
+        "overflows",
+        &[AT_LEAST_ONCE, ("rate = 20,", bursts), ("settle", stop)],
+    );
+    let said = place
+        .real("hunt billing.toml --exec --trials 1 --no-plots --out out")
+        .ended(1);
+    said.prints("missing-output").prints("input: burst of");
+    let shrunk = finding(place);
+    assert!(
+        shrunk.contains("schedule") && !shrunk.contains("rate = 100"),
+        "{shrunk}"
+    );
+    place.write("shrunk.toml", &shrunk);
+    place
+        .real("why shrunk.toml --exec --reruns 2 --out why")
+        .prints("records/s from shop");
+}
+
+fn faults_can_outlast_the_command(place: &Place) {
+    let fired = |command: &str, code| {
+        let more =
+            format!("command = {{ {command} }}\nfaults = [{{ at = '4s', for = '1s', pause = 'client billing/1' }}]");
+        billing(place, "correct", "at-least-once", &more);
+        let said = place
+            .real("exec billing.toml --virtual-time --json --no-plots --out out")
+            .ended(code);
+        said.json()[0]["faults_fired"].clone()
+    };
+    assert_eq!(fired("run = 'sleep 2'", 0), 0);
+    assert_eq!(fired("run = 'sleep 2', ends_trial = false", 0), 1);
+    assert_eq!(fired("run = 'sleep 8', ends_trial = false", 0), 1);
+    assert_eq!(fired("run = 'sleep 2; false', ends_trial = false", 1), 0);
 }
 
 fn odd_inputs_are_sent_on_request(place: &Place) {
