@@ -137,9 +137,15 @@ impl Hosts {
     /// The `[[programs]]` table of a program. `is_consumer` says that it is ready once it fetches.
     pub fn table(&self, program: &Program, is_consumer: bool) -> String {
         let mut lines = vec!["[[programs]]".to_owned(), format!("name = {}", quoted(&program.name))];
+        let mut env = program.env.clone();
         if let Some(mut database) = program.database.clone() {
             if matches!(database.kind, DatabaseKind::Postgresql | DatabaseKind::Mysql) {
                 database.init.extend_from_slice(&self.sql);
+            }
+            // The scripts need a database to run in before the service has named its own.
+            let is_named = env.keys().any(|name| name.ends_with("_DATABASE"));
+            if database.kind == DatabaseKind::Mysql && !self.sql.is_empty() && !is_named {
+                env.insert("MYSQL_DATABASE".to_owned(), "test".to_owned());
             }
             lines.push(format!("database = {}", database.to_toml()));
         } else {
@@ -162,11 +168,10 @@ impl Hosts {
         ] {
             lines.extend((!names.is_empty()).then(|| format!("{key} = {}", strings(names))));
         }
-        let variables = program
-            .env
+        let variables = env
             .iter()
             .map(|(name, value)| format!("{} = {}", key(name), quoted(value)));
-        match program.env.len() {
+        match env.len() {
             0 => {}
             1 | 2 => lines.push(format!("env = {}", inline(variables))),
             _ => lines.extend(variables.map(|variable| format!("env.{variable}"))),
@@ -224,6 +229,27 @@ fn key(name: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn scripts_move_to_the_database_that_the_service_names() {
+        let mut hosts = Hosts {
+            programs: vec![Program::default()],
+            sql: vec!["schema.sql".to_owned()],
+            ..Hosts::default()
+        };
+        hosts.serve("service/1", "db", 3306);
+        assert!(
+            hosts
+                .table(&hosts.programs[1], false)
+                .contains(r#"MYSQL_DATABASE = "test""#)
+        );
+        hosts.admit_clients(|_| "ERROR 1049: Unknown database 'sales'".to_owned());
+        assert!(
+            hosts
+                .table(&hosts.programs[1], false)
+                .contains(r#"MYSQL_DATABASE = "sales""#)
+        );
+    }
 
     #[test]
     fn a_refused_address_becomes_a_database_or_a_broker() {

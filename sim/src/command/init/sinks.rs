@@ -1,6 +1,7 @@
 //! Finds the column of a SQL database in which a service stores the ids of its inputs.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::env;
 
 use broker_core::protocol::Record;
 use reports::escape::shell_word;
@@ -56,10 +57,14 @@ impl SqlClient {
                 })
             }
             DatabaseKind::Mysql => {
+                // Recent packages of MariaDB have no `mysql`.
+                let path = env::var_os("PATH").unwrap_or_default();
+                let has_mysql = env::split_paths(&path).any(|folder| folder.join("mysql").is_file());
+                let client = if has_mysql { "mysql" } else { "mariadb" };
                 let password = variable("MARIADB_ROOT_PASSWORD").or(variable("MYSQL_ROOT_PASSWORD"));
                 let password = shell_word(password.unwrap_or_default());
                 Some(SqlClient {
-                    command: format!("mysql --no-defaults -N -h {host} -P {port} -u root --password={password}"),
+                    command: format!("{client} --no-defaults -N -h {host} -P {port} -u root --password={password}"),
                     query_flag: "-e",
                     columns: MYSQL_COLUMNS,
                 })
