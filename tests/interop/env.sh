@@ -10,6 +10,7 @@ TRIAL=$(realpath "${TRIAL:-$root/target/release/trial}")
 export TRIAL
 export PATH=$installed/python/bin:$PATH:$installed/openjdk/bin:$installed/maven/bin:$installed/nodejs/bin:$installed/go/bin
 PATH+=:$installed/sqlite/bin:$installed/postgresql/bin
+PATH+=:$installed/redis-server/bin:$installed/mysql-server/bin:$installed/mysql-client/bin:$installed/mongodb/bin
 export PYTHONPATH=$interop:$root/tests/kafka PYTHONDONTWRITEBYTECODE=1
 export NODE_PATH=$installed/node/node_modules
 export MAVEN_OPTS="-Xmx256m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC"
@@ -66,6 +67,7 @@ install_services() {
     require go go 1.26
     require sqlite3 sqlite 3
     compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || require initdb postgresql 17
+    require redis-server redis-server 8
     "$root/scenarios/programs/install" python java spring javascript go
 }
 
@@ -76,4 +78,13 @@ install_deployments() {
     maven --file "$sources/pom.xml" -DoutputDirectory="$spring" \
         org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies
     javac -Xlint:all,-classfile -Werror -proc:none -cp "$spring/*" -d "$spring" "$sources/Service.java"
+}
+
+# Installs the servers that only test_databases.py needs.
+install_databases() {
+    if [[ ! -x /usr/sbin/mariadbd ]]; then
+        require mysqld mysql-server 9
+        require mysql mysql-client 9
+    fi
+    require mongod mongodb 8
 }

@@ -1,0 +1,99 @@
+"""Programs with a `database` key, against the installed servers."""
+
+import json
+import os
+import socket
+import subprocess
+import sys
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+
+from harness import TRIAL
+
+
+@dataclass(frozen=True)
+class Server:
+    keys: str
+    write: str
+    read: str
+    """Prints 3 if the write of 2 was added exactly once to the initial 1."""
+
+
+PSQL = "psql -XAt -h 127.0.0.1 -U shop sales -c"
+MYSQL = '$(command -v mariadb || echo mysql) --no-defaults -N -h 127.0.0.1 -u shop "-pit\'s" sales -e'
+REDIS = "REDISCLI_AUTH=secret redis-cli -p 7000"
+MONGO = f"{sys.executable} -c \"import pymongo; t = pymongo.MongoClient('mongodb://shop:secret@127.0.0.1/?journal=true').s.t;"
+SERVERS = {
+    "postgresql": Server(
+        """database = { kind = "postgresql", init = ["init"] }
+        env = { POSTGRES_USER = "shop", POSTGRES_DB = "sales" }""",
+        f"{PSQL} 'INSERT INTO t VALUES (2)' -c 'CREATE DATABASE other'",
+        f"{PSQL} 'SELECT sum(n) FROM t'",
+    ),
+    "mysql": Server(
+        """database = { kind = "mysql", init = ["init"] }
+        env = { MYSQL_USER = "shop", MYSQL_PASSWORD = "it's", MYSQL_DATABASE = "sales" }""",
+        f"{MYSQL} 'INSERT INTO t VALUES (2)'",
+        f"{MYSQL} 'SELECT sum(n) FROM t'",
+    ),
+    "redis": Server(
+        """database = { kind = "redis", port = 7000, init = ["init"] }
+        env = { REDIS_PASSWORD = "secret" }""",
+        f"{REDIS} INCRBY n 2",
+        f"{REDIS} GET n",
+    ),
+    "mongodb": Server(
+        """database = "mongodb"
+        env = { MONGO_INITDB_ROOT_USERNAME = "shop", MONGO_INITDB_ROOT_PASSWORD = "secret" }""",
+        f'{MONGO} t.insert_many([dict(), dict(), dict()])"',
+        f'{MONGO} print(t.count_documents(dict()))"',
+    ),
+}
+
+
+def execute(folder: Path, keys: str, script: str, *flags: str, code: int = 0) -> subprocess.CompletedProcess[str]:
+    (folder / "scenario.toml").write_text(f'time = "virtual"\n[[programs]]\nname = "db"\n{keys}\n')
+    done = subprocess.run(
+        [TRIAL, "exec", "scenario.toml", "--json", "--no-plots", "--seed", "1", *flags, "--", "sh", "-ec", script],
+        cwd=folder,
+        env={**os.environ, "XDG_CACHE_HOME": str(folder / "cache")},
+        capture_output=True,
+        text=True,
+    )
+    assert done.returncode == code, done.stdout + done.stderr
+    return done
+
+
+@pytest.mark.parametrize("kind", SERVERS)
+def test_data_survives_a_kill_but_not_the_trial(kind: str, tmp_path: Path) -> None:
+    (tmp_path / "init").mkdir()
+    (tmp_path / "init/1.sql").write_text("\ufeffCREATE TABLE t (n integer);\r\n")
+    (tmp_path / "init/2.sql").write_text("INSERT INTO t VALUES (1)")
+    (tmp_path / "init/1.redis").write_text("\ufeffSET n 1")
+    server = SERVERS[kind]
+    keys = f'{server.keys}\n[[faults]]\nat = "3s"\nfor = "1s"\nkill = "client db/1"'
+    script = f'{server.write}; sleep 8; test "$({server.read})" = 3'
+    building, cached = (json.loads(execute(tmp_path, keys, script).stdout) for _ in range(2))
+    assert building["digest"] == cached["digest"]
+    (log,) = (tmp_path / "trial-runs/latest").glob("*/*/db-1.log")
+    assert sum(map(log.read_text().count, ["to accept connections", "for connections"])) == 2
+
+
+def test_a_changed_script_is_run_again_and_its_error_is_shown(tmp_path: Path) -> None:
+    keys = 'database = { kind = "redis", init = ["data.redis"] }'
+    (tmp_path / "data.redis").write_text("SET n 1\n")
+    execute(tmp_path, keys, "true")
+    (tmp_path / "data.redis").write_text("SETT n 1\n")
+    error = execute(tmp_path, keys, "true", code=64).stderr
+    assert "data.redis failed" in error
+    assert "unknown command" in error
+
+
+def test_real_time_needs_a_free_port(tmp_path: Path) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        port = listener.getsockname()[1]
+        keys = f'database = {{ kind = "postgresql", port = {port} }}'
+        assert "another `port`" in execute(tmp_path, keys, "true", "--real-time", code=64).stderr
+    execute(tmp_path, keys, f"psql -X -h 127.0.0.1 -p {port} -U postgres -c 'SELECT 1'", "--real-time")
