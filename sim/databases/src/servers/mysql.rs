@@ -102,6 +102,8 @@ fn accounts<'a>(variable: impl Fn(&str) -> Option<&'a str>) -> String {
     let password = |name: &str| literal(variable(name).unwrap_or_default());
     let user = variable("USER").filter(|user| *user != "root").map(literal);
     let mut statements = vec![
+        // Accounts can only be changed after this if `args` has `--skip-grant-tables`.
+        "FLUSH PRIVILEGES".to_owned(),
         "DROP USER IF EXISTS root@'127.0.0.1', root@'::1'".to_owned(),
         format!("CREATE USER root IDENTIFIED BY {}", password("ROOT_PASSWORD")),
         "GRANT ALL ON *.* TO root WITH GRANT OPTION".to_owned(),
