@@ -93,17 +93,16 @@ impl Catalog<'_> {
                 )
             }))
         };
-        let resets = |length| links(length, 1.0, Duration::ZERO);
-        // Either way, calls fail at once.
         let outage = |length| {
             if server.spared.is_some() {
-                resets(length)
+                links(length, 1.0, Duration::ZERO)
             } else {
                 down(server, length)
             }
         };
 
-        self.add(attempt(Kind::DependencyResets, resets(BEYOND_RETRIES)));
+        // If every packet were lost, a client would see one error and then wait in its handshake.
+        self.add(attempt(Kind::DependencyResets, links(seconds(20), 0.5, Duration::ZERO)));
         self.add(attempt(Kind::LongOutage, outage(LONGEST)));
         for (latency, importance) in LATENCIES {
             let slow = attempt(Kind::DependencySlow, links(seconds(30), 0.0, latency));
