@@ -82,6 +82,7 @@ kinds! {
     KillBeforeCall         "kill-before-call"         Service     LoseAndKill  Frequent;
     KillBeforeRequest      "kill-before-request"      Service     LoseAndKill  Rare;
     KillAfterDelivery      "kill-after-delivery"      Service     Kill         Frequent;
+    KillAfterCommit        "kill-after-commit"        Service     Kill         Classic;
     KillAfterCall          "kill-after-call"          Service     Kill         Classic;
     KillAtStep             "kill-at-step"             Service     Kill         Occasional;
     KillAtFirstRecord      "kill-at-first-record"     Service     Kill         Occasional;

@@ -47,8 +47,16 @@ pub(super) enum Role {
 
 impl Point {
     /// Makes a fault wait until `delay` after the program has got here.
-    pub fn then(&self, delay: Duration, mut fault: PlannedFault) -> PlannedFault {
-        fault.occasions.when = Some(self.trigger.clone());
+    pub fn then(&self, delay: Duration, fault: PlannedFault) -> PlannedFault {
+        self.after(1, delay, fault)
+    }
+
+    /// Makes a fault wait until `delay` after the program has got here this many `times`.
+    pub fn after(&self, times: u32, delay: Duration, mut fault: PlannedFault) -> PlannedFault {
+        fault.occasions.when = Some(Trigger {
+            counted: self.trigger.counted.clone(),
+            bound: self.trigger.bound * u64::from(times),
+        });
         fault.occasions.delay = delay;
         fault
     }

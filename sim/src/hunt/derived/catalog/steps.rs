@@ -18,6 +18,11 @@ use crate::hunt::derived::kinds::Kind;
 use crate::hunt::derived::seconds;
 use crate::hunt::derived::subjects::Subject;
 
+/// A program may commit in several places, such as its loop and a timer, so this many commits in a row get a kill.
+const COMMITS: u32 = 5;
+/// Time for a request to arrive.
+const TRANSIT: Duration = Duration::from_millis(5);
+
 /// A point of one subject.
 struct Aim<'a> {
     subject: &'a Subject,
@@ -146,6 +151,17 @@ impl Catalog<'_> {
         self.add(triggered(kind, aim.kill(NOW)).recovering(aim.rejoin()));
         self.add(triggered(Kind::StopAtStep, aim.stop(NOW)).recovering(subject.startup));
 
+        if step == (Role::Commit, false) && point.period.is_some() {
+            for number in 1..=COMMITS {
+                let kill = aim.attempt(Kind::KillAfterCommit, vec![point.after(number, TRANSIT, aim.kill(NOW))]);
+                self.add(
+                    kill.variant(format!("#{number}"))
+                        .waiting(wait * number)
+                        .recovering(aim.rejoin()),
+                );
+            }
+        }
+
         // Another instance takes over, and this one wakes up and acts on what it had read.
         let pause = lasting(NOW, subject.session + subject.handover(), Pause(subject.target()));
         let mut zombie = triggered(Kind::Zombie, pause).recovering(subject.startup);
@@ -226,8 +242,7 @@ impl Catalog<'_> {
                     .with_burst(batch)
                     .waiting(wait)
             };
-            // The delay lets the request arrive.
-            let kill = in_batch(Kind::KillInBatch, Duration::from_millis(5), aim.kill(batch.length));
+            let kill = in_batch(Kind::KillInBatch, TRANSIT, aim.kill(batch.length));
             self.add(kill.recovering(aim.rejoin()));
             let stop = in_batch(Kind::StopInBatch, NOW, aim.stop(batch.length));
             self.add(stop.at_most(importance).recovering(subject.startup));
