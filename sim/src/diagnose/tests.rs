@@ -131,6 +131,7 @@ fn a_shrunk_failure_to_settle_passes_without_its_bug() {
         signature,
         shrunk,
         scenario,
+        ..
     } = shrink(trials, &original, 0, &|count| count < 60).unwrap();
     assert!(
         shrunk.after.faults == 1 && scenario.duration < original.duration / 2,

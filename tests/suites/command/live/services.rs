@@ -227,9 +227,7 @@ fn a_backlog_is_shrunk_and_explained_like_a_fault(place: &Place) {
         "overflows",
         &[AT_LEAST_ONCE, ("rate = 20,", bursts), ("settle", stop)],
     );
-    let said = place
-        .real("hunt billing.toml --exec --trials 1 --no-plots --out out")
-        .ended(1);
+    let said = place.real("hunt billing.toml --exec --trials 1 --out out").ended(1);
     said.prints("missing-output").prints("input: burst of");
     let shrunk = finding(place);
     assert!(
@@ -248,7 +246,7 @@ fn faults_can_outlast_the_command(place: &Place) {
             format!("command = {{ {command} }}\nfaults = [{{ at = '4s', for = '1s', pause = 'client billing/1' }}]");
         billing(place, "correct", "at-least-once", &more);
         let said = place
-            .real("exec billing.toml --virtual-time --json --no-plots --out out")
+            .real("exec billing.toml --virtual-time --json --out out")
             .ended(code);
         said.json()[0]["faults_fired"].clone()
     };
