@@ -6,7 +6,7 @@ import tomllib
 
 import pytest
 
-from bugs.hunts import COLLECTION, SERVICES
+from bugs.hunts import COLLECTION, SCRIPTED, SERVICES
 from harness import HERE, ROOT, TRIAL
 
 BILLING = [sys.executable, ROOT / "scenarios/programs/python/billing.py"]
@@ -44,11 +44,18 @@ def test_the_correct_service_survives_with_the_users_records(tmp_path):
         ("ledger-plain-insert", "received it again at"),
         ("outbox-delete-before-ack", "which the service accepted, has no output"),
         ("intake-ok-before-ack", "which the service accepted, has no output"),
+        ("sales-separate-marker", "wrong-aggregate"),
+        ("archiver-stale-buffer", "duplicate-output"),
     ],
 )
 def test_a_bug_of_the_collection_is_found(bug, finding, tmp_path):
     hunt = ["hunt", COLLECTION / f"{bug}.toml", "--exec", "--trials", "10", "--fail-fast", "--no-shrink", "--no-plots"]
     assert finding in trial(tmp_path, *hunt, code=1)
+
+
+@pytest.mark.parametrize("bug", SCRIPTED)
+def test_a_scripted_fault_shows_the_bug(bug, tmp_path):
+    assert "found as expected" in trial(tmp_path, "exec", COLLECTION / f"{bug}.toml", "--no-plots")
 
 
 @pytest.mark.timeout(900)

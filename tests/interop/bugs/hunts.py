@@ -12,7 +12,8 @@ from pathlib import Path
 from harness import INSTALLED, ROOT, TRIAL
 
 COLLECTION = ROOT / "scenarios/programs/bugs"
-BUGS = sorted(path.stem for path in COLLECTION.glob("*-*.toml"))
+SCRIPTED = sorted(path.stem for path in COLLECTION.glob("*-scripted.toml"))
+BUGS = sorted(path.stem for path in COLLECTION.glob("*-*.toml") if path.stem not in SCRIPTED)
 SERVICES = sorted({bug.partition("-")[0] for bug in BUGS})
 OUT = INSTALLED / "bugs"
 
@@ -59,20 +60,27 @@ def with_nemesis(bug: str) -> Path:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("measurement", choices=["derived", "nemesis", "correct"])
-    parser.add_argument("names", nargs="*", help="bugs, or for `correct` services (default: all)")
+    parser.add_argument("names", nargs="*", help="bugs, services, or the paths of other scenarios (default: all)")
     parser.add_argument("--cpu", type=float, help="seconds for each (default: 120, and 300 for `correct`)")
     parser.add_argument("--seed", default="0")
     args = parser.parse_args()
     OUT.mkdir(parents=True, exist_ok=True)
     is_correct = args.measurement == "correct"
     found = []
+    for name in args.names:
+        if name not in BUGS + SERVICES and (args.measurement == "nemesis" or not Path(name).is_file()):
+            parser.error(f"{name} is not one of {', '.join(BUGS + SERVICES)}")
     for name in args.names or (SERVICES if is_correct else BUGS):
         path, flags = COLLECTION / f"{name}.toml", ["--seed", args.seed]
-        if args.measurement == "nemesis":
+        title = name
+        if name not in BUGS + SERVICES:
+            path = Path(name).resolve()
+            title = f"{path.parent.name}-{path.stem}"
+        elif args.measurement == "nemesis":
             path = with_nemesis(name)
         elif name in ("forwarder", "forwarder-tombstone"):
             flags.append("--odd-inputs=tombstones")
-        found.append(hunt(path, f"{name}.{args.measurement}", args.cpu or (300 if is_correct else 120), flags))
+        found.append(hunt(path, f"{title}.{args.measurement}", args.cpu or (300 if is_correct else 120), flags))
     sys.exit(is_correct and any(found))
 
 

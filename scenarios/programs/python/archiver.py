@@ -1,0 +1,65 @@
+"""Archives orders in SQLite every five seconds, in one transaction with the offsets that it resumes from."""
+
+import argparse
+import json
+import sqlite3
+import time
+
+from billing import commit
+from confluent_kafka import OFFSET_BEGINNING, Consumer, Message, TopicPartition
+from consuming import manual_consumer, set_on_sigterm
+
+FLUSH_SECONDS = 5
+
+
+def positions(database: sqlite3.Connection) -> dict[int, int]:
+    return dict(database.execute("SELECT part, max(position) + 1 FROM archive GROUP BY part"))
+
+
+def flush(database: sqlite3.Connection, orders: list[Message]) -> None:
+    with database:
+        database.execute("BEGIN IMMEDIATE")
+        # Another instance may have taken over, and archived some of them.
+        stored = positions(database)
+        for order in orders:
+            if (order.offset() or 0) >= stored.get(order.partition() or 0, 0):
+                row = json.loads(order.value() or b"")["order"], order.partition(), order.offset()
+                database.execute("INSERT INTO archive VALUES (?, ?, ?)", row)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--bug", choices=["stale-buffer"])
+    parser.add_argument("database")
+    args = parser.parse_args()
+
+    stopping = set_on_sigterm()
+    database = sqlite3.connect(args.database, timeout=600)
+    database.execute("CREATE TABLE IF NOT EXISTS archive (id INTEGER, part INTEGER, position INTEGER)")
+    buffer: list[Message] = []
+
+    def resume(consumer: Consumer, partitions: list[TopicPartition]) -> None:
+        if args.bug != "stale-buffer":
+            buffer.clear()
+        stored = positions(database)
+        for partition in partitions:
+            partition.offset = stored.get(partition.partition, OFFSET_BEGINNING)
+        consumer.assign(partitions)
+
+    consumer = manual_consumer()
+    consumer.subscribe(["orders"], on_assign=resume)
+    due = time.monotonic() + FLUSH_SECONDS
+    while not stopping.is_set():
+        order = consumer.poll(0.5)
+        if order is not None and order.error() is None:
+            buffer.append(order)
+        if buffer and (time.monotonic() >= due or stopping.is_set()):
+            flush(database, buffer)
+            buffer.clear()
+            commit(consumer)  # Only for those who monitor the lag.
+            due = time.monotonic() + FLUSH_SECONDS
+    consumer.close()
+
+
+if __name__ == "__main__":
+    main()
