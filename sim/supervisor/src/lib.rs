@@ -7,7 +7,7 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | `clock`, `scheduler`, `futexes`, `timers`, `journal` | pure state: no system calls |
+//! | `clock`, `scheduler`, `futexes`, `timers`, `process_ids`, `journal` | pure state: no system calls |
 //! | `kernel` | ptrace, the filter, the vDSO, namespaces and the watchdog; `kernel::sys` has the only `unsafe` code |
 //! | `network` | hosts, their names and ports, and the relay between TCP sockets |
 //! | `supervisor` | the loop, and in `calls` what becomes of each system call |
@@ -21,6 +21,7 @@ mod futexes;
 mod journal;
 mod kernel;
 mod network;
+mod process_ids;
 mod scheduler;
 mod supervisor;
 mod timers;

@@ -38,8 +38,17 @@ const HARMLESS: &[c_long] = &[
     SYS_rt_sigaction, SYS_rt_sigprocmask, SYS_rt_sigpending, SYS_rt_sigreturn, SYS_sigaltstack,
 ];
 
+/// Those of them that take or return a process id, if only in a path below `/proc`.
+#[rustfmt::skip]
+const WITH_IDS: &[c_long] = &[
+    SYS_getpid, SYS_getppid, SYS_gettid, SYS_getpgrp, SYS_getpgid, SYS_setpgid, SYS_getsid, SYS_setsid, SYS_prlimit64,
+    SYS_getpriority, SYS_setpriority, SYS_ioprio_get, SYS_ioprio_set, SYS_sched_getparam, SYS_sched_setparam,
+    SYS_sched_getscheduler, SYS_sched_setscheduler, SYS_sched_getattr, SYS_sched_setattr, SYS_pidfd_open, SYS_capget,
+    SYS_capset, SYS_readlink, SYS_readlinkat, SYS_access, SYS_faccessat, SYS_faccessat2,
+];
+
 /// The filter, as the bytes of its instructions.
-pub fn program() -> Vec<u8> {
+pub fn program(traps_ids: bool) -> Vec<u8> {
     use SeccompCmpOp::{Eq, MaskedEq, Ne};
     let flag = |argument: u8, flag: c_int| (argument, MaskedEq(flag as u64), flag);
     // A call is harmless if all conditions of one of its rows hold: an argument, a comparison and a value each.
@@ -63,6 +72,7 @@ pub fn program() -> Vec<u8> {
     };
     let compile = || {
         let mut rules: BTreeMap<_, _> = HARMLESS.iter().map(|number| (*number, Vec::new())).collect();
+        rules.retain(|number, _| !traps_ids || !WITH_IDS.contains(number));
         for (number, conditions) in conditional {
             rules.entry(number).or_default().push(rule(conditions)?);
         }

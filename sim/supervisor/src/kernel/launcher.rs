@@ -248,7 +248,7 @@ impl Launcher {
         }
         injector.call(libc::SYS_prctl, &[libc::PR_SET_CHILD_SUBREAPER as u64, 1])?;
 
-        let program = filter::program();
+        let program = filter::program(!self.has_namespaces);
         let instructions = arguments.bytes(&program)?;
         let program = arguments.words(&[program.len() as u64 / 8, instructions])?;
         injector.call(libc::SYS_prctl, &[libc::PR_SET_NO_NEW_PRIVS as u64, 1])?;

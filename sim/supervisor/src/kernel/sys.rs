@@ -92,6 +92,16 @@ pub fn set_signal_mask(tid: pid_t, mask: u64) -> Result<()> {
     check(unsafe { libc::ptrace(libc::PTRACE_SETSIGMASK, tid, size_of::<u64>(), &raw const mask) }).map(drop)
 }
 
+/// Edits the `siginfo_t` of the signal that a thread has stopped for.
+pub fn change_signal_info(tid: pid_t, change: impl FnOnce(&mut [i32; 32])) -> Result<()> {
+    let mut info = [0; 32];
+    // SAFETY: the request writes the 128 bytes of a `siginfo_t`.
+    check(unsafe { libc::ptrace(libc::PTRACE_GETSIGINFO, tid, 0_u64, &raw mut info) })?;
+    change(&mut info);
+    // SAFETY: the request reads as many.
+    check(unsafe { libc::ptrace(libc::PTRACE_SETSIGINFO, tid, 0_u64, &raw const info) }).map(drop)
+}
+
 /// Stops a running tracee with SIGSTOP, which it cannot block.
 pub fn interrupt(tid: pid_t) -> Result<()> {
     // SAFETY: it takes no pointer.

@@ -43,7 +43,7 @@ pub(super) struct Process {
     pub program: ProgramId,
     /// The main thread. It stays a zombie if it exits before the others.
     pub leader: Tracee,
-    /// The id that programs have for it.
+    /// The kernel's id for it, in the programs' namespace.
     pub inner_id: i32,
     pidfd: Option<OwnedFd>,
     /// Another process has sent it SIGSTOP.
@@ -58,12 +58,14 @@ pub(super) struct Process {
 /// Every thread is in a ptrace stop, except while [`Supervisor::run_slice`] has resumed it.
 pub(super) struct Thread {
     pub caller: Caller,
-    /// The id that programs have for it.
+    /// The kernel's id for it, in the programs' namespace.
     pub inner_id: i32,
     /// The call that it is trapped in, if that is not finished.
     pub call: Option<Box<Call>>,
     /// The futex that is woken when it exits.
     pub clear_tid: u64,
+    /// It has created a process, whose id has yet to be translated.
+    pub is_in_clone: bool,
     /// The child of `vfork` that it waits for.
     pub vfork_child: Option<ThreadId>,
     /// If this is false, no signal is pending for it, and `/proc` need not be read.
@@ -144,6 +146,7 @@ impl Supervisor {
     /// Adds a stopped thread to a process, or as a new one.
     pub(super) fn adopt(&mut self, tracee: Tracee, program: ProgramId, process: Option<ThreadId>) -> ThreadId {
         let (id, inner_id) = (self.journal.add_thread(program.0), Status::of(tracee).inner_id("NSpid"));
+        self.ids.add(inner_id);
         let process = process.unwrap_or(id);
         self.processes.entry(process).or_insert_with(|| Process {
             program,
@@ -168,6 +171,7 @@ impl Supervisor {
             inner_id,
             call: None,
             clear_tid: 0,
+            is_in_clone: false,
             vfork_child: None,
             may_have_signal: false,
             empty_polls: 0,
@@ -189,6 +193,8 @@ impl Supervisor {
             with_flag(libc::CLONE_THREAD).map(|_| parent.process),
         );
         self.thread(id).clear_tid = with_flag(libc::CLONE_CHILD_CLEARTID).map_or(0, |registers| registers.r10);
+        // C libraries keep the kernel's ids for threads, and programs get theirs from `gettid`.
+        self.thread(parent.thread).is_in_clone = with_flag(libc::CLONE_THREAD).is_none();
         if is_vfork {
             self.thread(parent.thread).vfork_child = Some(id);
             self.scheduler.wait(parent.thread, self.now, NEVER);

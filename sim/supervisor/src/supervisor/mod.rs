@@ -32,6 +32,7 @@ use crate::kernel::tracee::Tracer;
 use crate::kernel::vdso::Page;
 use crate::kernel::watchdog::Watchdog;
 use crate::network::{Network, Refusal};
+use crate::process_ids::ProcessIds;
 use crate::scheduler::{Scheduler, ThreadId};
 use crate::timers::Timers;
 pub use calls::FileUse;
@@ -52,7 +53,7 @@ pub struct Options {
     pub seed: u64,
     /// The CPU time that a thread may use without a call that lets time pass, and the virtual time that it may spin.
     pub busy_limit: Duration,
-    /// Whether to use namespaces if the host allows them. Without them, process ids differ between runs.
+    /// Whether to use namespaces if the host allows them. Without them, process ids are translated.
     pub namespaces: bool,
 }
 
@@ -106,6 +107,7 @@ pub struct Supervisor {
     /// By the id of their main thread.
     processes: BTreeMap<ThreadId, Process>,
     threads: BTreeMap<ThreadId, Thread>,
+    ids: ProcessIds,
     network: Network,
     files: Files,
     segments: calls::Segments,
@@ -147,6 +149,7 @@ impl Supervisor {
         let page = Page::create(&folder.join(PAGE))?;
         let files = Files::new(&folder)?;
         let mut tracer = Tracer::default();
+        let launcher = Launcher::start(&mut tracer, &folder, options.namespaces)?;
         Ok(Supervisor {
             now: 0,
             scheduler: Scheduler::new(options.seed),
@@ -163,7 +166,8 @@ impl Supervisor {
             events: VecDeque::new(),
             warnings: Vec::new(),
             unpolled: 0,
-            launcher: Launcher::start(&mut tracer, &folder, options.namespaces)?,
+            ids: ProcessIds::new(!launcher.has_namespaces),
+            launcher,
             tracer,
             page,
             cpuid: Cpuid::default(),

@@ -59,6 +59,7 @@ impl Supervisor {
         let mut signal = 0;
         let mut allowance = self.scheduler.charge(caller.thread, 0);
         loop {
+            let _ = self.return_from_clone(caller);
             // From here on, the last poll says nothing about descriptors.
             self.unpolled = self.unpolled.max(1);
             self.page.set_time(self.now, allowance);
@@ -92,7 +93,10 @@ impl Supervisor {
                     }
                 }
                 Stop::Stepped => {}
-                Stop::Signal(other) => signal = other,
+                Stop::Signal(other) => {
+                    let _ = self.show_sender(caller.tracee);
+                    signal = other;
+                }
                 Stop::Ended(_) => return self.reap(caller.process),
             }
             allowance = self.scheduler.charge(caller.thread, 0);

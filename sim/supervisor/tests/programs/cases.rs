@@ -93,6 +93,7 @@ pub fn all() -> Vec<Trial> {
         parallel_runs_share_no_port,
         a_process_of_the_host_cannot_be_signalled,
         a_changed_input_shows_in_the_journal,
+        process_ids_repeat_and_work_without_namespaces,
     ];
     tests
 }
@@ -351,4 +352,12 @@ fn a_changed_input_shows_in_the_journal() {
         difference.ends_with("thread 1 of job/1 called write with 8 bytes"),
         "{difference}"
     );
+}
+
+fn process_ids_repeat_and_work_without_namespaces() {
+    let setup = Setup {
+        namespaces: false,
+        ..program(&["uses_ids"])
+    };
+    assert_eq!(setup.run().printed(), "process 5000001, child 5000002, thread 5000003");
 }

@@ -102,6 +102,7 @@ pub fn run(name: &str, arguments: &[String]) {
         };
     }
     programs!(
+        uses_ids
         sleeps spins ticks condvar race pipe polls spins_on_poll tcp receive_all fifo alarm timerfd posix_timer signalfd restart
         handles_sigterm locks shared_futex children stopped_child exec_from_thread main_exits_first file_times host random
         file_changes folder_changes stores caches
@@ -827,4 +828,36 @@ fn sends_datagrams(path: &str) {
 fn probes(pid: i32) {
     unsafe { libc::kill(pid, 0) };
     println!("{:?}", io::Error::last_os_error().raw_os_error());
+}
+
+fn uses_ids() {
+    let own = std::process::id() as i32;
+    let child = fork(|| {
+        assert_eq!(unsafe { libc::getppid() }, own);
+        sleep(100);
+        0
+    });
+    sleep(1);
+    assert!(fs::metadata(format!("/proc/{child}")).unwrap().is_dir());
+    assert_eq!(
+        fs::read_link(format!("/proc/{child}/exe")).ok(),
+        std::env::current_exe().ok()
+    );
+    File::open(format!("/proc/{own}/task/{own}/comm")).unwrap();
+    unsafe {
+        assert_eq!(libc::gettid(), own);
+        assert_eq!(libc::setpgid(child, child), 0);
+        assert_eq!(libc::getpgid(child), child);
+        assert_eq!(libc::kill(-child, libc::SIGTERM), 0);
+        let mut info: libc::siginfo_t = zeroed();
+        libc::waitid(libc::P_PID, child as u32, &raw mut info, libc::WEXITED | libc::WNOWAIT);
+        assert_eq!(info.si_pid(), child);
+    }
+    assert_eq!(wait(child).signal(), Some(libc::SIGTERM));
+    let thread = thread::spawn(|| unsafe {
+        // glibc signals the other thread, and waits for it.
+        assert_eq!(libc::setuid(libc::getuid()), 0);
+        libc::gettid()
+    });
+    println!("process {own}, child {child}, thread {}", thread.join().unwrap());
 }

@@ -16,6 +16,7 @@ use crate::clock::{ClockKind, Nanos, SECOND};
 use crate::kernel::pointer::Ptr;
 use crate::kernel::procfs;
 use crate::supervisor::Supervisor;
+use crate::supervisor::arguments::Slot;
 use crate::supervisor::call::{Call, Step};
 
 /// Seconds and nanoseconds since the Unix epoch.
@@ -237,8 +238,20 @@ fn change_entries(supervisor: &mut Supervisor, call: &mut Call, entries: &[At], 
     Ok(Step::Made)
 }
 
+pub(super) fn stat_path(
+    supervisor: &mut Supervisor,
+    call: &mut Call,
+    path: Slot<Ptr<u8>>,
+    result: Ptr<Stat>,
+) -> Result<Step> {
+    call.is_local = true;
+    supervisor
+        .make_in_proc(call, path)
+        .unwrap_or_else(|| stat(supervisor, call, result))
+}
+
 /// The time of access, which earlier runs change, is shown as that of modification.
-pub(super) fn stat(supervisor: &mut Supervisor, call: &mut Call, result: Ptr<Stat>) -> Result<Step> {
+fn stat(supervisor: &mut Supervisor, call: &mut Call, result: Ptr<Stat>) -> Result<Step> {
     call.is_local = true;
     if supervisor.make(call, call.args).is_ok() {
         write_stat(supervisor, call, result.read(call.tracee())?, result)?;
@@ -281,19 +294,28 @@ pub(super) fn stat_descriptor(
 pub(super) fn stat_at(
     supervisor: &mut Supervisor,
     call: &mut Call,
-    At(fd, path): At,
+    fd: RawFd,
+    path: Slot<Ptr<u8>>,
     result: Ptr<Stat>,
     flags: i32,
 ) -> Result<Step> {
-    if flags == libc::AT_EMPTY_PATH && path.read(call.tracee()) == Ok(0) {
+    if flags == libc::AT_EMPTY_PATH && path.value.read(call.tracee()) == Ok(0) {
         stat_descriptor(supervisor, call, fd, result)
     } else {
-        stat(supervisor, call, result)
+        stat_path(supervisor, call, path, result)
     }
 }
 
-pub(super) fn statx(supervisor: &mut Supervisor, call: &mut Call, result: Ptr<Statx>) -> Result<Step> {
+pub(super) fn statx(
+    supervisor: &mut Supervisor,
+    call: &mut Call,
+    path: Slot<Ptr<u8>>,
+    result: Ptr<Statx>,
+) -> Result<Step> {
     call.is_local = true;
+    if let Some(step) = supervisor.make_in_proc(call, path) {
+        return step;
+    }
     supervisor.make(call, call.args)?;
     let mut file = result.read(call.tracee())?;
     let times = supervisor.files.times.get(FileId {

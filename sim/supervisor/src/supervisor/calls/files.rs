@@ -79,6 +79,11 @@ pub(super) fn open(
     if let Some(contents) = host::substitute(supervisor, call, &path) {
         return open_substitute(supervisor, call, path_slot, &contents.ok_or(Errno::NOENT)?);
     }
+    if path.starts_with("/proc")
+        && let Some(step) = supervisor.make_in_proc(call, path_slot)
+    {
+        return step;
+    }
     // This flag tells `shm_open` from other uses of its folder.
     if flags & libc::O_NOFOLLOW != 0
         && let Some(private) = shared_memory::private_path(supervisor, &path)

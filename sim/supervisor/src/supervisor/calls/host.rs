@@ -47,7 +47,10 @@ pub(super) fn substitute(supervisor: &mut Supervisor, call: &Call, path: &Path) 
     let (name, clocks) = (path.strip_prefix("/proc/")?, supervisor.clocks(call));
     let [uptime, wall] =
         [ClockKind::Monotonic, ClockKind::Wall].map(|clock| clocks.read(clock, supervisor.now) / SECOND);
-    let (pid, kibibytes) = (supervisor.process(call.caller.process).inner_id, MEMORY >> 10);
+    let pid = supervisor
+        .ids
+        .shown(supervisor.processes[&call.caller.process].inner_id);
+    let kibibytes = MEMORY >> 10;
     let own = ["self/", "thread-self/", &format!("{pid}/")]
         .iter()
         .find_map(|prefix| name.strip_prefix(prefix));

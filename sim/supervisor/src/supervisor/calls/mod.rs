@@ -5,6 +5,7 @@ mod file_use;
 mod files;
 mod futex;
 mod host;
+mod ids;
 mod libraries;
 mod network;
 mod polls;
@@ -111,10 +112,10 @@ table! {
     SYS_fsync | SYS_fdatasync | SYS_sync_file_range (fd) => file_use::sync(Some(fd)),
     SYS_sync | SYS_syncfs () => file_use::sync(None),
 
-    SYS_stat | SYS_lstat (_, result) => file_times::stat(result),
+    SYS_stat | SYS_lstat (path, result) => file_times::stat_path(path, result),
     SYS_fstat (fd, result) => file_times::stat_descriptor(fd, result),
-    SYS_newfstatat (directory, path, result, flags) => file_times::stat_at(At(directory, path), result, flags),
-    SYS_statx (_, _, _, _, result) => file_times::statx(result),
+    SYS_newfstatat (directory, path, result, flags) => file_times::stat_at(directory, path, result, flags),
+    SYS_statx (_, path, _, _, result) => file_times::statx(path, result),
     SYS_pwrite64 | SYS_pwritev | SYS_ftruncate | SYS_fallocate (fd) => file_times::write(At::descriptor(fd)),
     SYS_copy_file_range (_, _, fd) => file_times::write(At::descriptor(fd)),
     SYS_truncate (path) => file_times::write(At::path(path)),
@@ -161,15 +162,27 @@ table! {
 
     SYS_exit () => processes::exit(),
     SYS_set_tid_address (word) => processes::set_tid_address(word),
-    SYS_wait4 (_, _, options, usage) => processes::wait(None, options, usage),
-    SYS_waitid (_, _, info, options, usage) => processes::wait(Some(info), options, usage),
+    SYS_wait4 (pid, _, options, usage) => processes::wait(pid, None, options, usage),
+    SYS_waitid (_, pid, info, options, usage) => processes::wait(pid, Some(info), options, usage),
     SYS_kill | SYS_rt_sigqueueinfo (pid, signal) => processes::signal_process(pid, signal),
     SYS_pidfd_send_signal (fd, signal) => processes::signal_pidfd(fd, signal),
-    SYS_tkill (tid, signal) => processes::signal_thread(tid, signal),
-    SYS_tgkill | SYS_rt_tgsigqueueinfo (_, tid, signal) => processes::signal_thread(tid, signal),
+    SYS_tkill (tid, signal) => processes::signal_thread(None, tid, signal),
+    SYS_tgkill | SYS_rt_tgsigqueueinfo (pid, tid, signal) => processes::signal_thread(Some(pid), tid, signal),
     SYS_pause () => processes::suspend(None),
     SYS_rt_sigsuspend (mask) => processes::suspend(Some(mask)),
     SYS_rt_sigtimedwait (signals, _, timeout) => processes::await_signal(signals, timeout),
+
+    SYS_getpid () => ids::own_process(),
+    SYS_gettid () => ids::own_thread(),
+    SYS_getppid | SYS_getpgrp | SYS_setsid () => ids::returning(&[]),
+    SYS_getpgid | SYS_getsid (pid) => ids::returning(&[pid]),
+    SYS_setpgid (pid, group) => ids::taking(&[pid, group]),
+    SYS_getpriority | SYS_setpriority | SYS_ioprio_get | SYS_ioprio_set (_, pid) => ids::taking(&[pid]),
+    SYS_prlimit64 | SYS_pidfd_open | SYS_sched_getparam | SYS_sched_setparam | SYS_sched_getscheduler
+    | SYS_sched_setscheduler | SYS_sched_getattr | SYS_sched_setattr (pid) => ids::taking(&[pid]),
+    SYS_capget | SYS_capset (header) => ids::capabilities(header),
+    SYS_readlink | SYS_access (path) => ids::with_path(path),
+    SYS_readlinkat | SYS_faccessat | SYS_faccessat2 (_, path) => ids::with_path(path),
 
     SYS_getrandom (buffer, length) => host::fill(buffer, length),
     SYS_uname (result) => host::uname(result),

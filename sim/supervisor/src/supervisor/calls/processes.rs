@@ -7,7 +7,7 @@ use rustix::io::{Errno, Result};
 
 use crate::kernel::pointer::Ptr;
 use crate::kernel::procfs::{self, Status};
-use crate::kernel::sys::{ChildInfo, Plain};
+use crate::kernel::sys::{self, ChildInfo, Plain};
 use crate::kernel::vdso::SCRATCH_ADDRESS;
 use crate::scheduler::ThreadId;
 use crate::supervisor::Supervisor;
@@ -29,34 +29,47 @@ pub(super) fn set_tid_address(supervisor: &mut Supervisor, call: &mut Call, word
 pub(super) fn wait(
     supervisor: &mut Supervisor,
     call: &mut Call,
+    pid: Slot<pid_t>,
     info: Option<Slot<Ptr<ChildInfo>>>,
     options: Slot<i32>,
     usage: Ptr<rusage>,
 ) -> Result<Step> {
     let tracee = call.tracee();
-    if options.value & libc::WNOHANG != 0 || supervisor.is_interrupted(call) {
-        if supervisor.make(call, call.args).is_ok() {
-            usage.write_optional(tracee, &Plain::zeroed())?;
-        }
-        return Ok(Step::Made);
+    let is_final = options.value & libc::WNOHANG != 0 || supervisor.is_interrupted(call);
+    let mut args = supervisor.with_real_ids(call, &[pid]);
+    if !is_final {
+        args = options.replace(args, options.value | libc::WNOHANG);
     }
-    let args = options.replace(call.args, options.value | libc::WNOHANG);
-    let result = match info {
-        None => Some(supervisor.make(call, args)?).filter(|child| *child != 0),
-        Some(slot) => {
-            // Only this struct tells whether `waitid` has found a child.
-            let info = if slot.value.is_null() {
-                Ptr::new(SCRATCH_ADDRESS)
-            } else {
-                slot.value
-            };
-            let result = supervisor.make(call, slot.replace(args, info))?;
-            (info.read(tracee)?.pid != 0).then_some(result)
+    // Only this struct tells whether `waitid` has found a child.
+    let info = info.map(|slot| {
+        let info = if slot.value.is_null() {
+            Ptr::new(SCRATCH_ADDRESS)
+        } else {
+            slot.value
+        };
+        args = slot.replace(args, info);
+        info
+    });
+    let result = match supervisor.make(call, args) {
+        Ok(result) => result,
+        Err(error) => {
+            // Unlike a returned error, this lets the kernel restart the call after a signal.
+            let mut registers = call.registers;
+            registers.rax = -error.raw_os_error() as u64;
+            return sys::set_registers(tracee.0, &registers).map(|()| Step::Made);
         }
     };
-    if let Some(result) = result {
+    let result = supervisor.ids.shown(result as pid_t);
+    let mut has_child = result != 0;
+    if let Some(info) = info {
+        let mut child = info.read(tracee)?;
+        child.pid = supervisor.ids.shown(child.pid);
+        has_child = child.pid != 0;
+        info.write(tracee, &child)?;
+    }
+    if has_child || is_final {
         usage.write_optional(tracee, &Plain::zeroed())?;
-        return Ok(Step::Return(result));
+        return Ok(Step::Return(result as u64));
     }
     call.wait = Some(Wait {
         ends_with_process: true,
@@ -66,7 +79,14 @@ pub(super) fn wait(
 }
 
 /// `kill` and its relatives. Only processes of the trial can be signalled.
-pub(super) fn signal_process(supervisor: &mut Supervisor, call: &mut Call, pid: pid_t, signal: i32) -> Result<Step> {
+pub(super) fn signal_process(
+    supervisor: &mut Supervisor,
+    call: &mut Call,
+    pid: Slot<pid_t>,
+    signal: i32,
+) -> Result<Step> {
+    let args = supervisor.with_real_ids(call, &[pid]);
+    let pid = supervisor.ids.real(pid.value);
     let group = |tracee| Status::of(tracee).inner_id("NSpgid");
     let targets = match pid {
         -1 if !supervisor.launcher.has_namespaces => return Err(Errno::PERM),
@@ -87,21 +107,27 @@ pub(super) fn signal_process(supervisor: &mut Supervisor, call: &mut Call, pid: 
             supervisor.processes_where(|process| group(process.leader) == wanted)
         }
     };
-    signal_all(supervisor, call, targets, signal)
+    signal_all(supervisor, call, args, targets, signal)
 }
 
 pub(super) fn signal_pidfd(supervisor: &mut Supervisor, call: &mut Call, fd: RawFd, signal: i32) -> Result<Step> {
     let leader = procfs::pidfd_process(call.tracee(), fd).ok_or(Errno::BADF)?;
     let targets = supervisor.processes_where(|process| process.leader == leader);
-    signal_all(supervisor, call, targets, signal)
+    signal_all(supervisor, call, call.args, targets, signal)
 }
 
-fn signal_all(supervisor: &mut Supervisor, call: &Call, targets: Vec<ThreadId>, signal: i32) -> Result<Step> {
+fn signal_all(
+    supervisor: &mut Supervisor,
+    call: &Call,
+    args: [u64; 6],
+    targets: Vec<ThreadId>,
+    signal: i32,
+) -> Result<Step> {
     // In a PID namespace the kernel knows better: a zombie can still be signalled.
     if targets.is_empty() && !supervisor.launcher.has_namespaces {
         return Err(Errno::SRCH);
     }
-    let step = send(supervisor, call, signal, &targets);
+    let step = send(supervisor, call, args, signal, &targets);
     for process in targets {
         supervisor.notice_signals(process);
     }
@@ -109,17 +135,24 @@ fn signal_all(supervisor: &mut Supervisor, call: &Call, targets: Vec<ThreadId>, 
 }
 
 /// `tgkill` and its relatives.
-pub(super) fn signal_thread(supervisor: &mut Supervisor, call: &mut Call, tid: pid_t, signal: i32) -> Result<Step> {
-    let target = supervisor.thread_with_inner_id(tid).ok_or(Errno::SRCH)?;
+pub(super) fn signal_thread(
+    supervisor: &mut Supervisor,
+    call: &mut Call,
+    pid: Option<Slot<pid_t>>,
+    tid: Slot<pid_t>,
+    signal: i32,
+) -> Result<Step> {
+    let args = supervisor.with_real_ids(call, &[pid.unwrap_or(tid), tid]);
+    let target = supervisor.thread_with_inner_id(tid.value).ok_or(Errno::SRCH)?;
     let process = supervisor.thread(target).caller.process;
-    let step = send(supervisor, call, signal, &[process]);
+    let step = send(supervisor, call, args, signal, &[process]);
     if supervisor.threads.contains_key(&target) {
         supervisor.notice_thread_signals(target);
     }
     step
 }
 
-fn send(supervisor: &mut Supervisor, call: &Call, signal: i32, targets: &[ThreadId]) -> Result<Step> {
+fn send(supervisor: &mut Supervisor, call: &Call, args: [u64; 6], signal: i32, targets: &[ThreadId]) -> Result<Step> {
     if matches!(signal, libc::SIGSTOP | libc::SIGCONT) {
         for process in targets {
             supervisor.process(*process).is_stopped = signal == libc::SIGSTOP;
@@ -128,7 +161,7 @@ fn send(supervisor: &mut Supervisor, call: &Call, signal: i32, targets: &[Thread
     }
     let result = match signal {
         libc::SIGSTOP => Ok(0),
-        _ => supervisor.make(call, call.args),
+        _ => supervisor.make(call, args),
     };
     if signal == libc::SIGKILL {
         supervisor.reap_killed();
@@ -170,7 +203,8 @@ pub(super) fn await_signal(
 }
 
 impl Supervisor {
-    pub(super) fn thread_with_inner_id(&self, inner_id: i32) -> Option<ThreadId> {
+    pub(super) fn thread_with_inner_id(&self, id: i32) -> Option<ThreadId> {
+        let inner_id = self.ids.real(id);
         let mut threads = self.threads.values();
         threads
             .find(|thread| thread.inner_id == inner_id)

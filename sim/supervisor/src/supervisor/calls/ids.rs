@@ -1,0 +1,117 @@
+//! The calls that take or return process ids. They are trapped only while [`crate::process_ids`] are translated, and
+//! take no time, so that threads run in the same order with and without namespaces.
+
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+
+use libc::pid_t;
+use rustix::io::Result;
+
+use crate::kernel::pointer::Ptr;
+use crate::kernel::sys;
+use crate::kernel::tracee::Tracee;
+use crate::kernel::vdso::SCRATCH_ADDRESS;
+use crate::supervisor::Supervisor;
+use crate::supervisor::arguments::Slot;
+use crate::supervisor::call::{Call, Caller, Step};
+
+pub(super) fn own_process(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step> {
+    call.is_local = true;
+    let real = supervisor.process(call.caller.process).inner_id;
+    Ok(Step::Return(supervisor.ids.shown(real) as u64))
+}
+
+pub(super) fn own_thread(supervisor: &mut Supervisor, call: &mut Call) -> Result<Step> {
+    call.is_local = true;
+    let real = supervisor.thread(call.caller.thread).inner_id;
+    Ok(Step::Return(supervisor.ids.shown(real) as u64))
+}
+
+pub(super) fn taking(supervisor: &mut Supervisor, call: &mut Call, ids: &[Slot<pid_t>]) -> Result<Step> {
+    call.is_local = true;
+    supervisor
+        .make(call, supervisor.with_real_ids(call, ids))
+        .map(Step::Return)
+}
+
+pub(super) fn returning(supervisor: &mut Supervisor, call: &mut Call, ids: &[Slot<pid_t>]) -> Result<Step> {
+    call.is_local = true;
+    let real = supervisor.make(call, supervisor.with_real_ids(call, ids))?;
+    Ok(Step::Return(supervisor.ids.shown(real as pid_t) as u64))
+}
+
+/// `capget` and `capset`, whose header has a version and an id.
+pub(super) fn capabilities(supervisor: &mut Supervisor, call: &mut Call, header: Ptr<i32>) -> Result<Step> {
+    call.is_local = true;
+    let field = header.at(1);
+    let shown = field.read(call.tracee())?;
+    let real = supervisor.ids.real(shown);
+    if real == shown {
+        return Ok(Step::Pass);
+    }
+    field.write(call.tracee(), &real)?;
+    let result = supervisor.make(call, call.args);
+    field.write(call.tracee(), &shown)?;
+    result.map(Step::Return)
+}
+
+/// `readlink` and `access`.
+pub(super) fn with_path(supervisor: &mut Supervisor, call: &mut Call, path: Slot<Ptr<u8>>) -> Result<Step> {
+    call.is_local = true;
+    supervisor.make_in_proc(call, path).unwrap_or(Ok(Step::Pass))
+}
+
+impl Supervisor {
+    pub(super) fn with_real_ids(&self, call: &Call, ids: &[Slot<pid_t>]) -> [u64; 6] {
+        ids.iter()
+            .fold(call.args, |args, id| id.replace(args, self.ids.real(id.value)))
+    }
+
+    /// Makes a call whose path has shown ids, such as `/proc/ID/task/ID/comm`. Returns `None` for any other path.
+    pub(super) fn make_in_proc(&mut self, call: &Call, slot: Slot<Ptr<u8>>) -> Option<Result<Step>> {
+        if !self.ids.is_enabled {
+            return None;
+        }
+        let path = self.real_path(&call.tracee().read_path(slot.value).ok()?)?;
+        let scratch = Ptr::new(SCRATCH_ADDRESS);
+        scratch
+            .write_many(call.tracee(), &[path.as_os_str().as_bytes(), &[0]].concat())
+            .ok()?;
+        Some(self.make(call, slot.replace(call.args, scratch)).map(Step::Return))
+    }
+
+    fn real_path(&self, path: &Path) -> Option<PathBuf> {
+        let mut real = PathBuf::from("/proc");
+        for name in path.strip_prefix("/proc").ok()? {
+            match name.to_str().and_then(|name| name.parse().ok()) {
+                Some(id) => real.push(self.ids.real(id).to_string()),
+                None => real.push(name),
+            }
+        }
+        (real != path).then_some(real)
+    }
+
+    /// Completes a thread's `fork` or `clone`, if it is in one, and translates the result.
+    pub(in crate::supervisor) fn return_from_clone(&mut self, caller: Caller) -> Result<()> {
+        if !self.ids.is_enabled || !std::mem::take(&mut self.thread(caller.thread).is_in_clone) {
+            return Ok(());
+        }
+        let child = self.tracer.complete(caller.tracee)?;
+        let mut registers = sys::registers(caller.tracee.0)?;
+        registers.rax = self.ids.shown(child as pid_t) as u64;
+        sys::set_registers(caller.tracee.0, &registers)
+    }
+
+    /// Translates the sender of the signal that a thread is about to get. glibc ignores its internal signals, for
+    /// `setuid` and `pthread_cancel`, unless that equals `getpid()`.
+    pub(in crate::supervisor) fn show_sender(&self, tracee: Tracee) -> Result<()> {
+        if !self.ids.is_enabled {
+            return Ok(());
+        }
+        sys::change_signal_info(tracee.0, |[signal, _, code, _, sender, ..]| {
+            if *signal == libc::SIGCHLD || matches!(*code, libc::SI_USER | libc::SI_TKILL) {
+                *sender = self.ids.shown(*sender);
+            }
+        })
+    }
+}
