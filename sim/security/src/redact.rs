@@ -5,81 +5,139 @@ use core::fmt;
 use std::sync::Arc;
 
 const MASK: &[u8] = b"[redacted]";
-/// A line is released before its end once this much of it waits.
-const MAX_PENDING: usize = 64 << 10;
-/// What is held back of such a line, since a secret may begin in it.
+/// No part of a token is taken to be longer.
 const LONGEST_SECRET: usize = 16 << 10;
+/// A shorter value would be found in any output.
+const SHORTEST_SECRET: usize = 4;
+/// A shorter value is replaced only where it is a whole word.
+const SHORTEST_INFIX: usize = 8;
 
-/// Replaces known secrets and all JSON Web Tokens in a stream, however it is cut into writes.
+/// Replaces known secrets in a stream, however it is cut into writes.
 #[derive(Clone)]
 pub struct Redactor {
     /// The longest first, since one may begin with another. None has a line break.
     secrets: Arc<[String]>,
+    /// Whether all JSON Web Tokens are secrets too.
+    hides_tokens: bool,
     /// Whether a secret can begin with each byte.
     starts: [bool; 256],
+    /// The end of the stream so far, if that may be the beginning of a secret.
     pending: Vec<u8>,
+    /// Whether the byte before it is a letter or a digit.
+    is_in_word: bool,
+}
+
+impl Default for Redactor {
+    fn default() -> Redactor {
+        Redactor {
+            secrets: Arc::default(),
+            hides_tokens: false,
+            starts: [false; 256],
+            pending: Vec::new(),
+            is_in_word: false,
+        }
+    }
 }
 
 impl Redactor {
+    /// Hides these secrets, and all tokens.
     pub(crate) fn new<'a>(secrets: impl IntoIterator<Item = &'a str>) -> Redactor {
-        // As it is, and as it stands between the quotes of JSON, TOML and JAAS.
-        let forms = |secret: &str| [secret.to_owned(), secret.replace('\\', "\\\\").replace('"', "\\\"")];
-        let mut secrets: Vec<String> = secrets.into_iter().flat_map(forms).collect();
+        let mut redactor = Redactor::default().with(secrets);
+        redactor.hides_tokens = true;
+        redactor.starts[usize::from(b'e')] = true;
+        redactor
+    }
+
+    /// Also hides each line of these values: as it is, between the quotes of JSON, TOML and JAAS, and in a URL.
+    #[must_use]
+    pub fn with<'a>(mut self, values: impl IntoIterator<Item = &'a str>) -> Redactor {
+        let mut secrets = self.secrets.to_vec();
+        for line in values
+            .into_iter()
+            .flat_map(str::lines)
+            .filter(|line| line.trim().len() >= SHORTEST_SECRET)
+        {
+            secrets.extend([
+                line.to_owned(),
+                line.replace('\\', "\\\\").replace('"', "\\\""),
+                percent_encoded(line),
+            ]);
+        }
+        secrets.sort_by_cached_key(|secret| (Reverse(secret.len()), secret.clone()));
         secrets.dedup();
-        secrets.sort_by_key(|secret| Reverse(secret.len()));
-        let mut starts = [false; 256];
-        for byte in secrets.iter().filter_map(|secret| secret.bytes().next()).chain([b'e']) {
-            starts[usize::from(byte)] = true;
+        for secret in &secrets {
+            self.starts[usize::from(secret.as_bytes()[0])] = true;
         }
-        Redactor {
-            secrets: secrets.into(),
-            starts,
-            pending: Vec::new(),
-        }
+        self.secrets = secrets.into();
+        self
     }
 
     pub(crate) fn has_password(&self, text: &str) -> bool {
         self.secrets.iter().any(|secret| text.contains(secret))
     }
 
-    /// Takes more of the stream, and returns the lines that are complete now.
+    /// Takes more of the stream, and returns all of it that cannot be the beginning of a secret.
     pub fn push(&mut self, output: &[u8]) -> Vec<u8> {
-        let before = self.pending.len();
         self.pending.extend_from_slice(output);
-        match output.iter().rposition(|byte| matches!(byte, b'\n' | b'\r')) {
-            Some(last) => self.release(before + last + 1),
-            None if self.pending.len() > MAX_PENDING => self.release(self.pending.len() - LONGEST_SECRET),
-            None => Vec::new(),
-        }
+        self.release(false)
     }
 
     /// Returns the rest at the end of the stream.
     pub fn finish(&mut self) -> Vec<u8> {
-        self.release(self.pending.len())
+        self.release(true)
     }
 
-    fn release(&mut self, count: usize) -> Vec<u8> {
-        let (mut released, mut at) = (Vec::with_capacity(count), 0);
-        while at < count {
-            let rest = &self.pending[at..];
-            if self.starts[usize::from(rest[0])]
-                && let Some(length) = self.secret_length(rest)
-            {
-                released.extend_from_slice(MASK);
-                at += length;
-            } else {
-                released.push(rest[0]);
-                at += 1;
+    fn release(&mut self, is_final: bool) -> Vec<u8> {
+        let mut released = Vec::with_capacity(self.pending.len());
+        let mut position = 0;
+        while let rest @ [byte, ..] = &self.pending[position..] {
+            let may_start = self.starts[usize::from(*byte)];
+            if may_start && !is_final && self.is_undecided(rest) {
+                break;
             }
+            if may_start && let Some(length) = self.secret_length(rest) {
+                released.extend_from_slice(MASK);
+                position += length;
+            } else {
+                released.push(*byte);
+                position += 1;
+            }
+            self.is_in_word = self.pending[position - 1].is_ascii_alphanumeric();
         }
-        self.pending.drain(..at);
+        self.pending.drain(..position);
         released
     }
 
-    fn secret_length(&self, text: &[u8]) -> Option<usize> {
-        let known = self.secrets.iter().find(|secret| text.starts_with(secret.as_bytes()));
-        known.map(String::len).or_else(|| token_length(text))
+    /// Whether it depends on the next bytes if a secret begins here, or where it ends.
+    fn is_undecided(&self, text: &[u8]) -> bool {
+        let may_be_token = self.hides_tokens
+            && b"eyJ".starts_with(&text[..text.len().min(3)])
+            && text.len() < 3 * LONGEST_SECRET
+            && text
+                .iter()
+                .all(|byte| byte.is_ascii_alphanumeric() || b"-_=.".contains(byte));
+        may_be_token || self.secrets.iter().any(|secret| secret.as_bytes().starts_with(text))
     }
+
+    fn secret_length(&self, text: &[u8]) -> Option<usize> {
+        let is_word = |length: usize| !self.is_in_word && !text.get(length).is_some_and(u8::is_ascii_alphanumeric);
+        let matches = self.secrets.iter().filter(|secret| text.starts_with(secret.as_bytes()));
+        let known = matches
+            .map(String::len)
+            .find(|length| *length >= SHORTEST_INFIX || is_word(*length));
+        known.or_else(|| token_length(text).filter(|_| self.hides_tokens))
+    }
+}
+
+fn percent_encoded(text: &str) -> String {
+    let encode = |byte: u8| {
+        if byte.is_ascii_alphanumeric() || b"-_.~".contains(&byte) {
+            char::from(byte).to_string()
+        } else {
+            format!("%{byte:02X}")
+        }
+    };
+    text.bytes().map(encode).collect()
 }
 
 pub(crate) fn has_token(text: &str) -> bool {

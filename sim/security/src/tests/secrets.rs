@@ -48,3 +48,17 @@ fn a_password_that_cannot_be_redacted_is_refused() {
         assert!(error.contains(why) && !error.contains(password), "{error}");
     }
 }
+
+#[test]
+fn a_short_secret_is_a_whole_word_and_other_output_is_not_held_back() {
+    let text = "pytest test tests p%40ss%20word second-line 1 ...";
+    for chunk in 1..=text.len() {
+        let mut redactor = crate::Redactor::default().with(["test", "p@ss word", "first-line\r\nsecond-line", "1"]);
+        let output: Vec<u8> = text
+            .as_bytes()
+            .chunks(chunk)
+            .flat_map(|part| redactor.push(part))
+            .collect();
+        assert_eq!(output, b"pytest [redacted] tests [redacted] [redacted] 1 ...");
+    }
+}
