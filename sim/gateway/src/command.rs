@@ -19,6 +19,9 @@ pub(crate) const MAX_LOG: u64 = 64 << 20;
 /// The most that a source or a sink may print.
 const MAX_LISTING: usize = 16 << 20;
 
+/// A listing is data, in which a shorter secret might be an id, or a part of one.
+const SHORTEST_SECRET_IN_LISTING: usize = 12;
+
 /// What to run for a client.
 #[derive(Clone)]
 pub struct Command {
@@ -36,6 +39,8 @@ pub struct Command {
     pub echo: Echo,
     /// What the world is told about its output.
     pub watch: Watch,
+    /// The values that are kept out of its output.
+    pub redacted: Vec<String>,
     /// What it needs to log in. The gateway fills it in.
     pub secrets: Option<Secrets>,
 }
@@ -185,8 +190,18 @@ impl Command {
             .collect()
     }
 
-    fn redactor(&self) -> Option<Redactor> {
-        self.secrets.as_ref().map(|secrets| secrets.redactor.clone())
+    /// Leaves alone those of the [`redacted`](Self::redacted) values that are shorter than `shortest`.
+    fn redactor(&self, shortest: usize) -> Option<Redactor> {
+        let of_realm = self.secrets.as_ref().map(|secrets| secrets.redactor.clone());
+        if self.redacted.is_empty() {
+            return of_realm;
+        }
+        let lines = self.redacted.iter().flat_map(|value| value.lines());
+        Some(
+            of_realm
+                .unwrap_or_default()
+                .with(lines.filter(|line| line.len() >= shortest)),
+        )
     }
 
     /// For standard output and standard error.
@@ -205,7 +220,7 @@ impl Command {
         Ok(streams.map(|(log, echo, tail)| Sink {
             log,
             echo,
-            redactor: self.redactor(),
+            redactor: self.redactor(0),
             tail,
         }))
     }
@@ -219,8 +234,11 @@ impl Command {
         code: Option<i32>,
         tails: &[Tail; 2],
     ) -> Vec<Arrival> {
-        let redacted = self.redactor().map(|mut redactor| {
+        let is_listing = self.watch == Watch::Listing && failure.is_none();
+        let shortest = if is_listing { SHORTEST_SECRET_IN_LISTING } else { 0 };
+        let redacted = self.redactor(shortest).map(|redactor| {
             tails.each_ref().map(|tail| {
+                let mut redactor = redactor.clone();
                 let copy = Tail::keeping(MAX_LISTING + 1);
                 copy.push(&[redactor.push(&tail.take()), redactor.finish()].concat());
                 copy
@@ -229,7 +247,7 @@ impl Command {
         let tails = redacted.as_ref().unwrap_or(tails);
         let mut failure = failure.map(|how| [vec![how], last_lines(tails)].concat().join("\n"));
         let mut arrivals = Vec::new();
-        if self.watch == Watch::Listing && failure.is_none() {
+        if is_listing {
             match listing(tails[0].take()) {
                 Ok(output) => arrivals.push(Arrival::Printed { client, run, output }),
                 Err(why) => failure = Some(why),

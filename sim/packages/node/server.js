@@ -38,13 +38,14 @@ async function serve({ scenario, args = [] }) {
   }
 
   const removeFiles = () => fs.rm(folder, { recursive: true, force: true });
-  /** @type {{ environment?: Record<string, string> }} */
-  const { environment } = await nextObject();
+  /** @type {{ environment?: Record<string, string>, inherited?: string[] }} */
+  const { environment, inherited = [] } = await nextObject();
   if (!environment) {
     const { text } = await stop();
     await removeFiles();
     throw new Error(`Trial did not start:\n${text}`);
   }
+  for (const name of inherited) environment[name] = String(process.env[name]);
   return { environment, stop, removeFiles };
 }
 

@@ -8,17 +8,19 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use reports::escape::terminal;
 use sim_databases::Prepared;
 
+use super::portable;
 use crate::scenario::{ProgramGroup, Scenario};
 
 /// Each server with the name of its program. `base` is the folder of the scenario's file.
 ///
 /// The first call builds the servers' templates, and later ones find them in the cache.
 pub fn prepare<'a>(scenario: &'a Scenario, base: &Path) -> io::Result<Vec<(&'a str, Prepared)>> {
-    let directory = base.join(scenario.directory.as_deref().unwrap_or("."));
+    let attached = portable::attach(scenario);
+    let directory = base.join(attached.directory.as_deref().unwrap_or("."));
     let mut servers = Vec::new();
-    for group in &scenario.programs {
-        if let Some(database) = &group.database {
-            let variables = group.env.iter().map(|(name, value)| {
+    for (group, attached) in scenario.programs.iter().zip(&attached.programs) {
+        if let Some(database) = &attached.database {
+            let variables = attached.env.iter().map(|(name, value)| {
                 let value = sim_gateway::expand(value, |name| std::env::var_os(name));
                 (name.clone(), value.to_string_lossy().into_owned())
             });

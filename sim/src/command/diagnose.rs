@@ -76,8 +76,7 @@ pub fn shrink(args: &ShrinkArgs, host: &Host) -> Exit {
         let (shrinking, wall) = shrink_for(failed.trials, failed.scenario, failed.outcome().seed, args.time)?;
         voice.remark(format!("\n{}", text::shrunk(&shrinking.shrunk)));
         if let Some(to) = &args.to {
-            let text = programs::relative_to(to, &shrinking.shrunk.scenario, &shrinking.scenario);
-            let written = whole::write(to, text.as_bytes());
+            let written = whole::write(to, shrinking.shrunk.scenario.as_bytes());
             written.map_err(|cause| Error::To(shown(to), cause))?;
         }
         let folder = failed.folder()?;

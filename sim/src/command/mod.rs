@@ -23,6 +23,7 @@ mod meanings;
 mod merge;
 mod overrides;
 mod plan;
+mod portable;
 mod programs;
 mod progress;
 mod publish;

@@ -3,14 +3,14 @@
 use core::time::Duration;
 use std::ffi::OsString;
 use std::io;
-use std::path::{Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 
 use reports::escape;
 use sim_gateway::{Command, Echo, Watch};
 
-use super::databases;
 use super::overrides::Overrides;
 use super::plan::{PlanError, needs_exec};
+use super::{databases, portable};
 use crate::faults::target::EXTERNAL;
 use crate::load::files::{self, Loaded};
 use crate::scenario::{self, MainCommand, Query, Ready, Scenario, Time};
@@ -20,29 +20,25 @@ pub fn load_virtual(path: &Path, command: &[OsString]) -> Result<Loaded, PlanErr
     load_in(Time::Virtual, path, command)
 }
 
-/// The same in either time. Its folders become absolute, so that every file that is derived from it runs from wherever
-/// it is kept.
+/// The same in either time. Every file that is derived from it is [portable].
 pub fn load_in(time: Time, path: &Path, command: &[OsString]) -> Result<Loaded, PlanError> {
     let mut loaded = files::load_for_real_clients(path, Some(time))?;
-    let (base, scenario) = (base(path), &mut loaded.scenario);
+    let mut given = None;
     if !command.is_empty() {
         let argv = command.iter().map(|word| text(Path::new(word)));
-        scenario.command = Some(MainCommand {
+        given = Some(MainCommand {
             run: scenario::Command::Argv(argv.collect::<Result<_, _>>()?),
-            directory: Some(absolute(Path::new("."), None)?),
-            ends_trial: scenario.command.as_ref().and_then(|command| command.ends_trial),
+            directory: Some(text(&std::env::current_dir().map_err(PlanError::Host)?)?),
+            ends_trial: loaded.scenario.command.as_ref().and_then(|command| command.ends_trial),
         });
     }
-    if let Some(command) = &mut scenario.command {
-        command.directory = Some(absolute(&base, command.directory.as_deref())?);
-    }
-    if !scenario.programs.is_empty() || scenario.queries().next().is_some() {
-        scenario.directory = Some(absolute(&base, scenario.directory.as_deref())?);
-    }
+    portable::detach(&mut loaded, given).map_err(PlanError::Host)?;
+    let scenario = &loaded.scenario;
+    check_directories(scenario)?;
     if scenario.programs.is_empty() && scenario.command.is_none() {
         return Err(PlanError::NothingToExec);
     }
-    databases::prepare(scenario, &base).map_err(PlanError::Host)?;
+    databases::prepare(scenario, &base(path)).map_err(PlanError::Host)?;
     Ok(loaded)
 }
 
@@ -66,10 +62,18 @@ pub fn base(file: &Path) -> PathBuf {
     folder.map_or(PathBuf::from("."), Path::to_owned)
 }
 
-fn absolute(base: &Path, directory: Option<&str>) -> Result<String, PlanError> {
-    let path = base.join(directory.unwrap_or("."));
-    let found = path.canonicalize().ok().filter(|path| path.is_dir());
-    text(&found.ok_or_else(|| PlanError::Directory(directory.unwrap_or(".").to_owned()))?)
+fn check_directories(scenario: &Scenario) -> Result<(), PlanError> {
+    let attached = portable::attach(scenario);
+    let is_used = !scenario.programs.is_empty() || scenario.queries().next().is_some();
+    let directories = [
+        attached.directory.filter(|_| is_used),
+        attached.command.and_then(|command| command.directory),
+    ];
+    let missing = directories
+        .into_iter()
+        .flatten()
+        .find(|directory| !Path::new(directory).is_dir());
+    missing.map_or(Ok(()), |directory| Err(PlanError::Directory(directory)))
 }
 
 fn text(path: &Path) -> Result<String, PlanError> {
@@ -77,45 +81,19 @@ fn text(path: &Path) -> Result<String, PlanError> {
     text.ok_or_else(|| PlanError::NotUnicode(path.display().to_string()))
 }
 
-/// The text of a file that is written to `target`, with its folders relative to that, so that it can be committed.
-pub fn relative_to(target: &Path, text: &str, scenario: &Scenario) -> String {
-    let Ok(from) = base(target).canonicalize() else {
-        return text.to_owned();
-    };
-    let command = scenario.command.as_ref().and_then(|command| command.directory.as_ref());
-    let line = |directory: &str| format!("\ndirectory = {}\n", toml::Value::from(directory));
-    scenario
-        .directory
-        .iter()
-        .chain(command)
-        .fold(text.to_owned(), |text, directory| {
-            match relative(&from, Path::new(directory)).as_deref().and_then(Path::to_str) {
-                None => text,
-                Some("") => text.replace(&line(directory), &line(".")),
-                Some(relative) => text.replace(&line(directory), &line(relative)),
-            }
-        })
-}
-
-/// The way from a folder to a path, both canonical. `None` if they share only the root, and so do not move together.
-pub fn relative(from: &Path, to: &Path) -> Option<PathBuf> {
-    let shared = from
-        .components()
-        .zip(to.components())
-        .take_while(|(one, other)| one == other)
-        .count();
-    let up = from.components().skip(shared).map(|_| Component::ParentDir);
-    (shared >= 2).then(|| up.chain(to.components().skip(shared)).collect())
-}
-
 /// What to run for each client, of which the first is the command. `base` is the folder of the scenario's file, and
 /// `logs` that for their output.
 pub fn commands(scenario: &Scenario, base: &Path, logs: &Path, echo: Echo) -> io::Result<Vec<Option<Command>>> {
     let servers = databases::prepare(scenario, base)?;
+    let redacted = portable::secret_values(scenario, &[]);
+    let scenario = &portable::attach(scenario);
     let argv = |command: &scenario::Command| command.argv().into_iter().map(OsString::from).collect();
     let directory = |given: &Option<String>| Some(base.join(given.as_deref().unwrap_or(".")));
     let command = scenario.command.as_ref();
-    let command = command.map(|command| main_command(argv(&command.run), directory(&command.directory), logs, echo));
+    let command = command.map(|command| Command {
+        redacted: redacted.clone(),
+        ..main_command(argv(&command.run), directory(&command.directory), logs, echo)
+    });
     let of = |name: String, log: String, command, watch| Command {
         name,
         argv: argv(command),
@@ -124,6 +102,7 @@ pub fn commands(scenario: &Scenario, base: &Path, logs: &Path, echo: Echo) -> io
         log: logs.join(format!("{log}.log")),
         echo: Echo::No,
         watch,
+        redacted: redacted.clone(),
         secrets: None,
     };
     let names: Vec<(String, String)> = scenario
@@ -191,6 +170,7 @@ pub fn main_command(argv: Vec<OsString>, directory: Option<PathBuf>, logs: &Path
         log: logs.join("command.log"),
         echo,
         watch: Watch::Failure,
+        redacted: Vec::new(),
         secrets: None,
     }
 }

@@ -382,6 +382,7 @@ pub fn scenario(contract: Contract) -> Scenario {
     Scenario {
         security: None,
         time: None,
+        origin: None,
         directory: None,
         command: None,
         programs: Vec::new(),

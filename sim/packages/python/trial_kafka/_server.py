@@ -1,6 +1,7 @@
 """A `trial serve --managed` process, and its verdict."""
 
 import json
+import os
 import re
 import shutil
 import subprocess
@@ -49,6 +50,7 @@ class Server:
             self.remove_files()
             raise TrialError(f"Trial did not start:\n{text}")
         self.environment: dict[str, str] = announcement["environment"]
+        self.environment.update({name: os.environ[name] for name in announcement.get("inherited", [])})
 
     def stop(self) -> Verdict:
         if self._verdict is None:

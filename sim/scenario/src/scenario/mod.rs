@@ -40,6 +40,7 @@ mod rate;
 pub mod rate_file;
 mod reading;
 mod record_keys;
+mod rewrite;
 mod sample;
 pub mod samples;
 mod schedule;
@@ -100,6 +101,7 @@ pub use queries::Query;
 pub use quotas::ClientQuota;
 pub use rate::{RateChange, RateCurve};
 pub use record_keys::{KeyStrategy, Keys, RecordKeys};
+pub use rewrite::Role;
 pub use schedule::{ConsumerStep, ScheduledStep, SeekTarget};
 pub use schemas::RecordSchema;
 pub use security::{ClientAuth, Mechanism, Security, SecurityProtocol, User};
@@ -189,6 +191,10 @@ section! {
     time: Option<Time> => value(|value| Time::read(value).map(Some), |time| time.map(Time::write)),
         key("time", Word(&["real", "virtual"]), Words("`real` for `trial exec`, `virtual` with `--exec`"),
             "the clock that real programs run on; in virtual time a trial repeats from its seed");
+    origin: Option<String>,
+        key("origin", String, Words("none"),
+            "in a file that Trial wrote: the path of the original scenario within its project. Each `directory` is then \
+             relative to that file");
     directory: Option<String>,
         key("directory", String, Words("this file's folder"), "the folder that `programs` run in, relative to this file");
     measures: Vec<Measure> => tables(measures::read, measures::write),

@@ -71,6 +71,7 @@ fn parse_cases(name: &str, sources: Sources, own: &[(String, u32)], imposed: Imp
         own: own.to_vec(),
         imposed,
         tried: Tried::default(),
+        rewrites: BTreeMap::new(),
     };
     cases
         .parse()
@@ -88,6 +89,8 @@ pub struct Cases {
     own: Vec<(String, u32)>,
     imposed: Imposed,
     tried: Tried,
+    /// What replaces the programs' commands and variables in each case.
+    pub(super) rewrites: BTreeMap<(super::Role, String), String>,
 }
 
 /// The cases that were read with the file, by seed. Notes and lints need most of them again.
@@ -165,6 +168,21 @@ impl Cases {
         })
     }
 
+    /// The scenarios of the first seeds, as the file has them.
+    pub(super) fn scenarios(&self) -> impl Iterator<Item = &Scenario> {
+        self.tried.0.iter().map(|case| &case.parsed.scenario)
+    }
+
+    fn rewritten(&self, seed: u64) -> Scenario {
+        let mut scenario = self.of(seed).parsed.scenario;
+        scenario.visit_texts(&mut |role, text| {
+            if let Some(rewritten) = self.rewrites.get(&(role, text.clone())) {
+                text.clone_from(rewritten);
+            }
+        });
+        scenario
+    }
+
     pub(super) fn of(&self, seed: u64) -> Case {
         // What is not possible together, as more replicas than brokers, is drawn again.
         let seeds = (0..MOST_DRAWS).map(|turn| seed.wrapping_add(turn.wrapping_mul(0x9e37_79b9_7f4a_7c15)));
@@ -189,7 +207,8 @@ impl Scenario {
                 time: self.time,
                 directory: self.directory.clone(),
                 command: self.command.clone(),
-                ..cases.of(seed).parsed.scenario
+                origin: self.origin.clone(),
+                ..cases.rewritten(seed)
             })),
         }
     }

@@ -21,7 +21,7 @@ use crate::command::args::InitArgs;
 use crate::command::exit::Exit;
 use crate::command::plan::PlanError;
 use crate::command::voice::Voice;
-use crate::command::{programs, virtual_time};
+use crate::command::{portable, virtual_time};
 use crate::observers::observation::Refused;
 use crate::scenario::{Match, samples};
 use crate::sweep::story;
@@ -279,7 +279,7 @@ fn relocate(draft: &mut Draft, file: &Path) -> Result<(), Error> {
         .and_then(|()| folder.canonicalize())
         .map_err(failed("create", folder))?;
     let relative =
-        |path: &str| text(&programs::relative(&from, Path::new(path)).unwrap_or_else(|| PathBuf::from(path)));
+        |path: &str| text(&portable::relative(&from, Path::new(path)).unwrap_or_else(|| PathBuf::from(path)));
     draft.directory = draft
         .directory
         .as_deref()

@@ -19,7 +19,7 @@ use super::plan::{PlanError, RunPlan, plan_live, threads};
 use super::run::{Run, open};
 use super::virtual_time::{Rerun, VirtualTime};
 use super::voice::Voice;
-use super::{Host, databases, programs};
+use super::{Host, databases, portable, programs};
 use crate::load::files::{self, Loaded};
 use crate::runner::outcome::{Guests, Unenforced};
 use crate::scenario::{Security, Time};
@@ -58,7 +58,7 @@ pub fn serve(args: &ServeArgs, host: &Host) -> Exit {
     };
     let sweep = SweepArgs::default();
     let plan = || {
-        let loaded = loaded?;
+        let loaded = detached(loaded?)?;
         control_bind.map_err(PlanError::Host)?;
         serving::check_ports(args, loaded.scenario.cluster.all_brokers()).map_err(PlanError::Host)?;
         plan_live(loaded, &args.common, &sweep, None, host.seed_variable.as_deref())
@@ -94,6 +94,7 @@ pub fn exec(args: &ExecArgs, host: &Host) -> Exit {
     let loaded = files::load_for_real_clients(&args.file, time.map(|_| Time::Real));
     let plan = loaded
         .map_err(PlanError::from)
+        .and_then(detached)
         .and_then(|loaded| match &loaded.scenario {
             scenario if args.command.is_empty() && scenario.programs.is_empty() && scenario.command.is_none() => {
                 Err(PlanError::NothingToExec)
@@ -110,6 +111,11 @@ pub fn exec(args: &ExecArgs, host: &Host) -> Exit {
         directory: programs::base(&args.file),
     };
     run(plan, Some(mode), echo, &args.common, &args.sweep, host)
+}
+
+fn detached(mut loaded: Loaded) -> Result<Loaded, PlanError> {
+    portable::detach(&mut loaded, None).map_err(PlanError::Host)?;
+    Ok(loaded)
 }
 
 /// Runs the plan in real time in the given mode, and in virtual time without one.

@@ -1,7 +1,7 @@
 //! What only `trial serve` does: its ports, its announcement, and a run without a verdict.
 
 use std::ffi::OsString;
-use std::io::{self, Read as _, Write as _};
+use std::io::{self, Read as _};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -13,9 +13,11 @@ use sim_gateway::control::{TOKEN_VARIABLE, Token};
 use crate::command::args::live::ServeArgs;
 use crate::command::exit::Exit;
 use crate::command::plan::RunPlan;
+use crate::command::portable;
 use crate::command::run::report_error;
 use crate::command::voice::Voice;
 use crate::runner::Wanted;
+use crate::scenario::Scenario;
 use crate::sweep::executor::Executor;
 
 /// The token that `--control-bind` needs.
@@ -38,15 +40,23 @@ pub(super) fn check_ports(args: &ServeArgs, brokers: u32) -> io::Result<()> {
     }
 }
 
-/// Prints the line that the test libraries wait for. The trial goes on if nobody reads it.
-pub(super) fn announce(variables: &[(OsString, OsString)]) {
+/// The line that the test libraries wait for. It only names the secrets that they have in their own environment.
+pub(super) fn announcement(scenario: &Scenario, variables: &[(OsString, OsString)]) -> String {
+    let secrets = portable::inherited_secrets();
+    let mut environment = Map::new();
+    let mut inherited = Vec::new();
     // This one tells a library that it runs inside `trial exec`.
-    let variables = variables.iter().filter(|(name, _)| name != "TRIAL_PROGRAM");
-    let environment: Map<_, _> = variables
-        .map(|(name, value)| (name.to_string_lossy().into_owned(), value.to_string_lossy().into()))
-        .collect();
-    let line = json!({ "environment": environment }).to_string();
-    let _ = writeln!(io::stdout(), "{}", json_line(&line));
+    for (name, value) in variables.iter().filter(|(name, _)| name != "TRIAL_PROGRAM") {
+        let name = name.to_string_lossy().into_owned();
+        let is_secret =
+            portable::is_password_variable(scenario, &name) || secrets.iter().any(|(known, _)| *known == name);
+        if is_secret && std::env::var_os(&name).as_ref() == Some(value) {
+            inherited.push(name);
+        } else {
+            environment.insert(name, value.to_string_lossy().into());
+        }
+    }
+    json_line(&json!({ "environment": environment, "inherited": inherited }).to_string())
 }
 
 /// Sets the flag when standard input has a byte or ends, as it does when the parent process dies.

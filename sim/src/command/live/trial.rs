@@ -17,7 +17,7 @@ use super::{serving, unsupported};
 use crate::command::args::live::ServeArgs;
 use crate::command::recording::RECORDING;
 use crate::command::trial::timed;
-use crate::command::{databases, identity, programs, wall};
+use crate::command::{databases, identity, portable, programs, wall};
 use crate::runner::{self, Wanted, on_fresh_thread};
 use crate::scenario::Scenario;
 use crate::sweep::executor::{Executor, Finished, Scratch};
@@ -103,14 +103,14 @@ impl Executor for RealTime<'_> {
             site,
         };
         let mut gateway = Recorder::create(&scratch.folder.join(RECORDING), &header, paced)?;
-        let variables = reactor.variables();
+        let announcement = serving::announcement(scenario, &reactor.variables());
         let finished = thread::scope(|scope| {
             // The trial goes on if nobody reads these lines.
             let warn =
                 |warning: &str| drop(io::stderr().write_all(format!("warning: {}\n", terminal(warning)).as_bytes()));
             let ready = |addresses: &Addresses| {
                 if matches!(self.mode, Mode::Serve { args, .. } if args.managed) {
-                    serving::announce(&variables);
+                    let _ = writeln!(io::stdout(), "{announcement}");
                 } else if let Mode::Serve { .. } = self.mode {
                     let _ = writeln!(io::stderr(), "control={}", addresses.control);
                     credentials.iter().for_each(Credentials::announce);
@@ -168,7 +168,9 @@ impl<'a> RealTime<'a> {
             Mode::Exec { command, directory } => {
                 let mut commands = programs::commands(scenario, directory, scratch, self.echo)?;
                 if !command.is_empty() {
-                    commands[0] = Some(programs::main_command(command.to_vec(), None, scratch, self.echo));
+                    let mut main = programs::main_command(command.to_vec(), None, scratch, self.echo);
+                    main.redacted = portable::secret_values(scenario, command);
+                    commands[0] = Some(main);
                 }
                 ((0, 0, 0), Stop::Abort, commands)
             }

@@ -46,6 +46,7 @@ pub(crate) fn bare_scenario(brokers: u32) -> Scenario {
         security: None,
         quotas: Vec::new(),
         time: None,
+        origin: None,
         directory: None,
         programs: Vec::new(),
         command: None,

@@ -29,12 +29,16 @@ final class Server {
         builder.command().add("--out=" + folder);
         builder.command().addAll(arguments);
         process = builder.redirectError(folder.resolve("serve.log").toFile()).start();
-        if (!(nextObject().get("environment") instanceof Map<?, ?> announced)) {
+        Map<String, Object> announcement = nextObject();
+        if (!(announcement.get("environment") instanceof Map<?, ?> announced)) {
             String text = stop().text();
             removeFiles();
             throw new IllegalStateException("Trial did not start:\n" + text);
         }
         announced.forEach((variable, value) -> environment.put(variable.toString(), value.toString()));
+        if (announcement.get("inherited") instanceof List<?> inherited) {
+            inherited.forEach(variable -> environment.put(variable.toString(), System.getenv(variable.toString())));
+        }
     }
 
     Verdict stop() throws IOException {

@@ -1,0 +1,89 @@
+//! Edits the commands and variables of a scenario's programs, wherever they stand.
+
+use std::sync::Arc;
+
+use super::{Command, Ready, Scenario};
+
+/// What a text is to the program that gets it.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Role {
+    /// A command line for the shell.
+    Script,
+    /// The argument after this one, which is empty for the first.
+    ArgumentAfter(String),
+    /// The value of this variable.
+    Variable(String),
+}
+
+impl Scenario {
+    /// Every script, argument and variable of its programs and queries, and last those of its command.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn program_texts(&self) -> Vec<(Role, String)> {
+        let mut texts = Vec::new();
+        let drawn = self.cases.iter().flat_map(|cases| cases.scenarios());
+        for scenario in drawn.chain([self]) {
+            scenario
+                .clone()
+                .visit_texts(&mut |role, text| texts.push((role, text.clone())));
+        }
+        texts
+    }
+
+    /// Replaces each of those, also in the scenarios that seeds make of this one.
+    #[doc(hidden)]
+    pub fn rewrite_program_texts(&mut self, rewrite: impl Fn(&Role, &str) -> String) {
+        if let Some(mut cases) = self.cases.clone() {
+            for (role, text) in self.program_texts() {
+                let rewritten = rewrite(&role, &text);
+                Arc::make_mut(&mut cases).rewrites.insert((role, text), rewritten);
+            }
+            self.cases = Some(cases);
+        }
+        self.visit_texts(&mut |role, text| *text = rewrite(&role, text));
+    }
+
+    pub(super) fn visit_texts(&mut self, visit: &mut impl FnMut(Role, &mut String)) {
+        let mut commands = Vec::new();
+        for group in &mut self.programs {
+            for (name, value) in &mut group.env {
+                visit(Role::Variable(name.clone()), value);
+            }
+            match &mut group.database {
+                Some(database) => visit_arguments(&mut database.args, visit),
+                None => commands.push(&mut group.command),
+            }
+            if let Some(Ready::Command(command)) = &mut group.ready {
+                commands.push(command);
+            }
+        }
+        for pipeline in &mut self.pipelines {
+            commands.extend(pipeline.source.iter_mut().chain(&mut pipeline.sink));
+        }
+        commands.extend(self.invariants.iter_mut().map(|invariant| &mut invariant.command));
+        commands.extend(self.command.iter_mut().map(|command| &mut command.run));
+        for command in commands {
+            match command {
+                Command::Shell(script) => visit(Role::Script, script),
+                Command::Argv(arguments) => visit_arguments(arguments, visit),
+            }
+        }
+    }
+}
+
+fn visit_arguments(arguments: &mut [String], visit: &mut impl FnMut(Role, &mut String)) {
+    let mut previous = String::new();
+    for argument in arguments {
+        let previous = std::mem::replace(&mut previous, argument.clone());
+        // `sh -c`, `bash -lc` and `python -c` are followed by code.
+        let is_code = previous.len() <= 4 && previous.starts_with('-') && previous.ends_with('c');
+        visit(
+            if is_code {
+                Role::Script
+            } else {
+                Role::ArgumentAfter(previous)
+            },
+            argument,
+        );
+    }
+}

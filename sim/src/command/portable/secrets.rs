@@ -1,0 +1,148 @@
+//! Replaces the secrets in a scenario's commands by `${secret:NAME}`, and puts them back for a run.
+
+use core::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::env;
+
+use sim_scenario::scenario::Role;
+
+use super::named;
+
+const OPENING: &str = "${secret:";
+
+/// The values of placeholders, by name.
+#[derive(Clone, Default)]
+pub(super) struct Values(pub BTreeMap<String, String>);
+
+/// The secrets in Trial's own environment, each with the variable that is or contains it.
+pub fn inherited() -> Vec<(String, String)> {
+    let mut secrets = Vec::new();
+    for (name, value) in env::vars_os() {
+        let name = name.to_string_lossy().into_owned();
+        let value = value.to_string_lossy();
+        for secret in named::find(&Role::Variable(name.clone()), &value) {
+            secrets.push((name.clone(), value[secret.range].to_owned()));
+        }
+    }
+    secrets.sort();
+    secrets
+}
+
+/// Whether a value could also be a user, a database or a topic, as `postgres` is.
+pub(super) fn is_ordinary_word(value: &str) -> bool {
+    value.len() < 8 || value.len() < 12 && value.bytes().all(|byte| byte.is_ascii_lowercase())
+}
+
+/// The variable that a value such as `$NAME` or `${NAME}` stands for.
+pub(super) fn referenced(value: &str) -> Option<&str> {
+    let name = value.strip_prefix('$')?;
+    let name = name
+        .strip_prefix('{')
+        .and_then(|name| name.strip_suffix('}'))
+        .unwrap_or(name);
+    name.bytes()
+        .all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
+        .then_some(name)
+}
+
+fn is_literal(value: &str) -> bool {
+    referenced(value).is_none() && !value.contains(OPENING) && !value.starts_with("$(")
+}
+
+/// The names of the placeholders in a text.
+pub(super) fn placeholders(text: &str) -> BTreeSet<&str> {
+    text.split(OPENING)
+        .skip(1)
+        .filter_map(|part| Some(part.split_once('}')?.0))
+        .collect()
+}
+
+impl Values {
+    /// Adds the secrets of these texts. The same texts give the same names, wherever they are read.
+    pub fn collect(&mut self, texts: &[(Role, String)]) {
+        for (role, text) in texts {
+            for secret in named::find(role, text) {
+                if is_literal(&text[secret.range.clone()]) {
+                    self.add(&secret.name, &text[secret.range]);
+                }
+            }
+        }
+    }
+
+    /// One value has one name, so that a client and its server still agree if it is replaced by a stand-in.
+    pub fn add(&mut self, name: &str, value: &str) {
+        if self.name_of(value).is_none() {
+            let mut names = [name.to_owned()]
+                .into_iter()
+                .chain((2..).map(|number| format!("{name}_{number}")));
+            let name = names
+                .find(|name| !self.0.contains_key(name))
+                .expect("there are enough numbers");
+            self.0.insert(name, value.to_owned());
+        }
+    }
+
+    fn name_of(&self, value: &str) -> Option<&String> {
+        self.0.iter().find(|(_, known)| *known == value).map(|(name, _)| name)
+    }
+
+    /// Replaces each value where it is named as a secret, and also elsewhere unless it is an ordinary word.
+    pub fn conceal(&self, role: &Role, text: &str) -> String {
+        let mut ranges: Vec<_> = named::find(role, text).into_iter().map(|secret| secret.range).collect();
+        for value in self.0.values().filter(|value| !is_ordinary_word(value)) {
+            ranges.extend(text.match_indices(value).map(|(start, _)| start..start + value.len()));
+        }
+        ranges.sort_by_key(|range| (range.start, Reverse(range.end)));
+        let mut concealed = String::new();
+        let mut position = 0;
+        for range in ranges {
+            if range.start >= position
+                && let Some(name) = self.name_of(&text[range.clone()])
+            {
+                concealed.extend([&text[position..range.start], OPENING, name, "}"]);
+                position = range.end;
+            }
+        }
+        concealed + &text[position..]
+    }
+
+    pub fn reveal(&self, text: &str) -> String {
+        let mut parts = text.split(OPENING);
+        let mut revealed = parts.next().unwrap_or_default().to_owned();
+        for part in parts {
+            let known = part
+                .split_once('}')
+                .and_then(|(name, rest)| Some([self.0.get(name)?.as_str(), rest]));
+            revealed.extend(known.unwrap_or([OPENING, part]));
+        }
+        revealed
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn concealed(script: &str) -> String {
+        let mut values = Values::default();
+        values.collect(&[(Role::Script, script.to_owned())]);
+        let concealed = values.conceal(&Role::Script, script);
+        assert_eq!(values.reveal(&concealed), script);
+        concealed
+    }
+
+    #[test]
+    fn a_value_is_replaced_everywhere_unless_it_is_an_ordinary_word() {
+        assert_eq!(
+            concealed("a --pass=shop shop --pass=s3cr3t-42 -ps3cr3t-42 --pass=$PW"),
+            "a --pass=${secret:PASS} shop --pass=${secret:PASS_2} -p${secret:PASS_2} --pass=$PW"
+        );
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn any_script_is_restored_exactly(script in r#"(--token|PASS|x://|[ =:@'"\\${}é;]|abcd1234){0,14}"#) {
+            concealed(&script);
+        }
+    }
+}
