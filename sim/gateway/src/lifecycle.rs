@@ -31,6 +31,8 @@ pub(crate) trait Backend {
 
 pub(crate) struct Lifecycle {
     pub commands: Vec<Option<Command>>,
+    /// A path that differs between runs, and what the world is told in its place, since that goes into the digest.
+    pub renamed: Option<(String, &'static str)>,
     clients: Vec<Client>,
     addresses: Addresses,
     seed: u64,
@@ -75,6 +77,7 @@ impl Lifecycle {
             addresses,
             seed,
             state,
+            renamed: None,
             early: Some(Vec::new()),
             exits: Vec::new(),
         }
@@ -211,6 +214,9 @@ impl Lifecycle {
             ..
         } in self.exits.extract_if(.., is_due)
         {
+            if let Some((from, to)) = &self.renamed {
+                run.tails.iter().for_each(|tail| tail.replace(from, to));
+            }
             match &self.commands[client] {
                 Some(command) => arrivals.extend(command.exit(client, run.number, failure, code, &run.tails)),
                 None => arrivals.push(Arrival::Exited {

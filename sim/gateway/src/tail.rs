@@ -57,6 +57,14 @@ impl Tail {
         }
     }
 
+    pub fn replace(&self, from: &str, to: &str) {
+        let mut bytes = self.lock();
+        let chunks = bytes.utf8_chunks();
+        *bytes = chunks
+            .flat_map(|chunk| [chunk.valid().replace(from, to).as_bytes(), chunk.invalid()].concat())
+            .collect();
+    }
+
     /// Whether nobody is going to add to it.
     pub fn is_complete(&self) -> bool {
         Arc::strong_count(&self.bytes) == 1

@@ -123,9 +123,12 @@ fn file(document: &Document, outcome: &Outcome, signature: &str, (name, original
         digest,
         version,
         programs,
+        project,
         ..
     } = outcome.failure(signature);
-    let programs = programs.map(|programs| format!("programs = \"{programs}\"\n"));
+    let programs = programs
+        .zip(project)
+        .map(|(programs, project)| format!("programs = \"{programs}\"\nproject = \"{project}\"\n"));
     let teaches = quoted(&format!("Shrunk from {name}, seed {original_seed}."));
     // A range cannot end after the largest seed.
     let seeds = seed.checked_add(1).map(|end| format!("seeds = \"{seed}..{end}\"\n"));

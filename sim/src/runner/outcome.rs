@@ -97,7 +97,9 @@ pub struct Outcome {
 pub struct ProgramFiles {
     /// Of their contents.
     pub digest: String,
-    /// The one that was modified last.
+    /// Of the contents of those that belong to the user's project.
+    pub project: String,
+    /// The one of the project's that was modified last.
     pub newest: Option<PathBuf>,
 }
 
@@ -179,6 +181,7 @@ impl Outcome {
             digest: format!("{:016x}", self.digest),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             programs: self.programs.as_ref().map(|files| files.digest.clone()),
+            project: self.programs.as_ref().map(|files| files.project.clone()),
         }
     }
 

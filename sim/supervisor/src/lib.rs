@@ -28,6 +28,6 @@ mod timers;
 
 pub use clock::{Clock, Clocks, Nanos};
 pub use journal::{Difference, Journal};
-pub use kernel::launcher::{Launch, on_isolated_thread};
+pub use kernel::launcher::{Launch, MOUNT_POINT, on_isolated_thread, survey};
 pub use network::{Attachment, ConnectionId, Delivery, Host, HostId, Refusal, Side, Topology, Traffic};
 pub use supervisor::{Account, Event, FileUse, Options, ProgramId, Supervisor};

@@ -21,7 +21,7 @@ use std::{fs, io};
 use broker_core::digest::digest_of;
 use sim_history::history::{Printed, SimTime};
 use sim_security::Realm;
-pub use sim_supervisor::{Account, on_isolated_thread};
+pub use sim_supervisor::{Account, on_isolated_thread, survey};
 pub use sim_supervisor::{Attachment, Host, HostId, Refusal, Topology};
 use sim_supervisor::{ConnectionId, Event, Supervisor};
 use sim_world::world::external::{Arrival, Emission, Gateway};
@@ -134,9 +134,15 @@ impl Supervised {
             server.sockets.realm = Some(realm);
         }
         let state = supervisor.inner_folder().join(programs::STATE);
+        let streams = Streams::new(&options.commands, &options.captured)?;
+        let mut lifecycle = Lifecycle::new(options.commands, addresses.clone(), options.seed, state);
+        lifecycle.renamed = Some((
+            supervisor.folder().to_string_lossy().into_owned(),
+            sim_supervisor::MOUNT_POINT,
+        ));
         Ok(Supervised {
-            streams: Streams::new(&options.commands, &options.captured)?,
-            lifecycle: Lifecycle::new(options.commands, addresses.clone(), options.seed, state),
+            streams,
+            lifecycle,
             programs: Programs::new(supervisor, server.registry().try_clone()?, options.seed)?,
             server,
             addresses,

@@ -20,4 +20,6 @@ section! {
         key("version", String, Required, "the version of Trial that ran it; other versions may give other digests");
     programs: Option<String>,
         key("programs", String, Words("none"), "a digest of the files that its real programs executed and read");
+    project: Option<String>,
+        key("project", String, Words("none"), "a digest of those files without the system's, installed packages and caches");
 }

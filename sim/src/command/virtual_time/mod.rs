@@ -1,6 +1,8 @@
 //! The executor of real programs in virtual time.
 
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod escapes;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod fingerprint;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod hosts;
@@ -15,6 +17,10 @@ mod trial {
         Err(io::Error::other(
             "virtual time needs Linux on x86-64\n  hint: use `trial exec` in real time, or a Linux virtual machine",
         ))
+    }
+
+    pub fn survey() -> Vec<(&'static str, bool, io::Result<()>)> {
+        vec![("Linux on x86-64", true, probe())]
     }
 
     pub(super) fn execute(_: &VirtualTime, _: &Scenario, _: u64, _: Wanted<'_>) -> io::Result<Finished> {
@@ -33,6 +39,7 @@ use super::plan::PlanError;
 use crate::runner::Wanted;
 use crate::scenario::Scenario;
 use crate::sweep::executor::{Executor, Finished};
+pub use trial::survey;
 
 /// Whether this build has virtual time.
 pub const IS_SUPPORTED: bool = cfg!(all(target_os = "linux", target_arch = "x86_64"));

@@ -6,13 +6,14 @@ use std::path::Path;
 use std::sync::{Arc, PoisonError};
 
 use reports::escape::terminal;
+pub use sim_gateway::virtual_time::survey;
 use sim_gateway::virtual_time::{Account, HOST, Options, Supervised, on_isolated_thread};
 use sim_gateway::{Echo, Entropy, Header, Realm, Recorder};
 
-use super::{Rerun, VirtualTime, fingerprint, hosts};
+use super::{Rerun, VirtualTime, escapes, fingerprint, hosts};
 use crate::command::recording::RECORDING;
 use crate::command::wall::Stopwatch;
-use crate::command::{databases, identity, programs};
+use crate::command::{databases, identity, portable, programs};
 use crate::history::SimTime;
 use crate::observers::observation::Refused;
 use crate::panics;
@@ -25,12 +26,26 @@ use crate::world::external::Site;
 
 /// The default of `limits.busy`.
 const BUSY_LIMIT: Duration = Duration::from_secs(10);
+/// How many runs after the second may be spent on waiting for the programs' caches to settle.
+const SETTLING_RUNS: u32 = 2;
 
 struct Run {
     finished: Finished,
     account: Account,
-    /// A signal or the watchdog ended it.
+    /// A signal, the watchdog or the wall-time limit ended it.
     is_aborted: bool,
+    started: escapes::Timestamp,
+}
+
+impl Run {
+    fn trial(&self) -> (u64, u64) {
+        (self.finished.outcome.digest, self.finished.outcome.events)
+    }
+
+    fn verdict(&self) -> (Word, Option<&String>) {
+        let judgement = &self.finished.outcome.judgement;
+        (judgement.word, judgement.signature.as_ref())
+    }
 }
 
 pub(super) fn probe() -> io::Result<()> {
@@ -60,22 +75,20 @@ pub(super) fn execute(
     seed: u64,
     wanted: Wanted<'_>,
 ) -> io::Result<Finished> {
-    let Run {
-        mut finished,
-        account,
-        is_aborted,
-    } = run(executor, scenario, seed, wanted, executor.echo)?;
-    for warning in account.warnings.iter().filter(|_| !executor.is_exploring) {
-        if executor
-            .warned
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .insert(warning.clone())
-        {
-            // The trial counts even if nobody reads this.
-            let _ = io::stderr().write_all(format!("warning: {}\n", terminal(warning)).as_bytes());
-        }
+    let mut first = run(executor, scenario, seed, wanted, executor.echo)?;
+    let judgement = &first.finished.outcome.judgement;
+    let is_whole = !first.is_aborted && judgement.word != Word::Error;
+    if is_whole && (executor.rerun == Rerun::All || executor.rerun == Rerun::Failures && judgement.failure().is_some())
+    {
+        first = verify(executor, scenario, wanted, first)?;
     }
+    let Run {
+        mut finished, account, ..
+    } = first;
+    for warning in account.warnings.iter().filter(|_| !executor.is_exploring) {
+        warn_once(executor, warning);
+    }
+    let is_repeatable = finished.difference().is_none();
     let outcome = &mut finished.outcome;
     if let Some(observation) = &mut outcome.observation {
         observation
@@ -100,44 +113,79 @@ pub(super) fn execute(
             inputs.remove(&server.template);
             inputs.extend(server.scripts);
         }
-        outcome.programs = Some(fingerprint::of(&inputs));
+        let attached = portable::attach(scenario);
+        let directory = attached
+            .command
+            .and_then(|command| command.directory)
+            .or(attached.directory);
+        outcome.programs = Some(fingerprint::of(&inputs, Path::new(&directory.unwrap_or_default())));
     }
-    if is_aborted || outcome.judgement.word == Word::Error || wanted.gauge.is_some_and(|gauge| gauge.reason().is_some())
-    {
-        return Ok(finished);
-    }
-    let failure = outcome.judgement.failure().map(ToString::to_string);
-    if let Some(scratch) = &mut finished.scratch {
-        scratch.scenario.failure = failure.as_ref().map(|signature| outcome.failure(signature));
-    }
-    if executor.rerun == Rerun::All || executor.rerun == Rerun::Failures && failure.is_some() {
-        let second = run(executor, scenario, seed, Wanted::default(), Echo::No)?;
-        finished.is_verified = !second.is_aborted;
-        if let Some(difference) = difference(outcome, &account, &second).filter(|_| !second.is_aborted) {
-            let name = terminal(&scenario.name);
-            finished.troubles.push(Trouble::NotDeterministic(format!(
-                "{name}, seed {seed} is not deterministic: {difference}"
-            )));
-            // Its seed does not repeat it.
-            finished
-                .scratch
-                .iter_mut()
-                .for_each(|scratch| scratch.scenario.failure = None);
-        }
+    if is_whole && let Some(scratch) = &mut finished.scratch {
+        let failure = outcome.judgement.failure().filter(|_| is_repeatable);
+        scratch.scenario.failure = failure.map(|signature| outcome.failure(&signature.to_string()));
     }
     Ok(finished)
 }
 
-fn difference(first: &Outcome, account: &Account, second: &Run) -> Option<String> {
-    let again = &second.finished.outcome;
-    if (first.digest, first.events) == (again.digest, again.events) {
-        return None;
+fn warn_once(executor: &VirtualTime, warning: &str) {
+    let mut warned = executor.warned.lock().unwrap_or_else(PoisonError::into_inner);
+    if warned.insert(warning.to_owned()) {
+        // The trial counts even if nobody reads this.
+        let _ = io::stderr().write_all(format!("warning: {}\n", terminal(warning)).as_bytes());
     }
+}
+
+/// Runs a trial again, and returns the run that counts. If the first has filled a cache, that is a later one with the
+/// same verdict, which the seed repeats from now on.
+fn verify(executor: &VirtualTime, scenario: &Scenario, wanted: Wanted<'_>, mut first: Run) -> io::Result<Run> {
+    let seed = first.finished.outcome.seed;
+    let second = run(executor, scenario, seed, Wanted::default(), Echo::No)?;
+    first.finished.is_verified = !second.is_aborted;
+    if second.is_aborted || second.trial() == first.trial() {
+        return Ok(first);
+    }
+    let changed = escapes::changed_files(&first.account, &second.account, first.started);
+    // A trace of the first run has been printed by now.
+    if !changed.is_empty() && !wanted.trace && second.verdict() == first.verdict() {
+        let mut previous = second.trial();
+        for _ in 0..SETTLING_RUNS {
+            let mut next = run(executor, scenario, seed, wanted, Echo::No)?;
+            if next.is_aborted || next.verdict() != first.verdict() {
+                break;
+            }
+            if next.trial() == previous {
+                let files = escapes::list(&changed);
+                warn_once(
+                    executor,
+                    &format!("a first run changed {files}; the later runs agree, and are the ones reported"),
+                );
+                next.finished.is_verified = true;
+                return Ok(next);
+            }
+            previous = next.trial();
+        }
+    }
+    let mut lines = difference(scenario, &first, &second);
+    lines.extend(escapes::hints(&changed, &second.account));
+    first
+        .finished
+        .troubles
+        .push(Trouble::NotDeterministic(lines.join("\n  ")));
+    Ok(first)
+}
+
+fn difference(scenario: &Scenario, first: &Run, second: &Run) -> Vec<String> {
+    let [one, other] = [first, second].map(|run| &run.finished.outcome);
     let mut lines = vec![format!(
-        "digest {:016x} ({}), then {:016x} ({}); only its recording repeats it",
-        first.digest, first.judgement.word, again.digest, again.judgement.word
+        "{}, seed {} is not deterministic: digest {:016x} ({}), then {:016x} ({}); only its recording repeats it",
+        terminal(&scenario.name),
+        one.seed,
+        one.digest,
+        one.judgement.word,
+        other.digest,
+        other.judgement.word
     )];
-    if let Some(difference) = account.journal.first_difference(&second.account.journal) {
+    if let Some(difference) = first.account.journal.first_difference(&second.account.journal) {
         lines.push("the first difference:".to_owned());
         lines.extend(
             difference
@@ -146,12 +194,7 @@ fn difference(first: &Outcome, account: &Account, second: &Run) -> Option<String
                 .map(|line| format!("  {}", terminal(line))),
         );
     }
-    lines.push(
-        "hint: a program depends on something outside the trial, such as hardware randomness (`rdrand`) or a file that \
-         an earlier run wrote; keep such files in $TRIAL_STATE"
-            .to_owned(),
-    );
-    Some(lines.join("\n  "))
+    lines
 }
 
 fn run(executor: &VirtualTime, scenario: &Scenario, seed: u64, wanted: Wanted<'_>, echo: Echo) -> io::Result<Run> {
@@ -160,6 +203,7 @@ fn run(executor: &VirtualTime, scenario: &Scenario, seed: u64, wanted: Wanted<'_
         folder: tempfile::Builder::new().prefix("trial-files-").tempdir()?.keep(),
         scenario: Box::new(scenario.case(seed).into_owned()),
     };
+    let started = escapes::changed_at(&scratch.folder).unwrap_or_default();
     programs::raise_limits(&mut scratch.scenario);
     let Scratch { folder, scenario } = &scratch;
     let options = Options {
@@ -202,6 +246,7 @@ fn run(executor: &VirtualTime, scenario: &Scenario, seed: u64, wanted: Wanted<'_
     Ok(Run {
         finished,
         account,
-        is_aborted,
+        is_aborted: is_aborted || wanted.gauge.is_some_and(|gauge| gauge.reason().is_some()),
+        started,
     })
 }

@@ -24,11 +24,57 @@ use super::tracee::{Injector, Tracee, Tracer};
 use crate::network::HostId;
 
 /// Where programs in namespaces have their trial's folder. Their POSIX shared memory thus stays within the trial too.
-const MOUNT_POINT: &str = "/dev/shm";
+pub const MOUNT_POINT: &str = "/dev/shm";
 /// Room for the arguments of an injected call. `execve` takes less by default.
 const SCRATCH_SIZE: u64 = 8 << 20;
 
 const IN_DOCKER: &str = "in Docker, add `--cap-add SYS_PTRACE --security-opt seccomp=unconfined`";
+
+const WITHOUT_NAMESPACES: &str = "\
+trials still repeat, unless a program sends the path of TRIAL_STATE or TMPDIR, or lists /proc; no program can change \
+its user, as PostgreSQL must under root
+  hint: on Ubuntu 24.04, `sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0`; in Docker, `--cap-add SYS_ADMIN \
+--security-opt apparmor=unconfined`; elsewhere raise `user.max_user_namespaces`";
+
+type Restriction = fn(&Launcher, &mut Tracer) -> io::Result<()>;
+
+/// These give the parent the state that programs inherit. A host may refuse each.
+const RESTRICTIONS: [(&str, Restriction); 4] = [
+    ("pidfd_getfd", Launcher::check_borrowing),
+    ("fixed addresses (personality)", Launcher::fix_addresses),
+    ("trapping rdtsc", Launcher::trap_counter),
+    ("seccomp filters", Launcher::install_filter),
+];
+
+/// Tries each feature that virtual time uses, and returns its name, whether it is required, and the host's refusal with
+/// the remedy.
+#[must_use]
+pub fn survey() -> Vec<(&'static str, bool, io::Result<()>)> {
+    let isolation = on_isolated_thread(thread::Builder::new(), || Ok(()));
+    let mut results = vec![("close_range", true, isolation)];
+    let mut tracer = Tracer::default();
+    let mut attempt = |step: &dyn Fn(&mut Launcher, &mut Tracer) -> io::Result<()>| {
+        let mut launcher = Launcher::spawn(&mut tracer, &env::temp_dir())?;
+        let result = step(&mut launcher, &mut tracer);
+        launcher.stop(&mut tracer);
+        result
+    };
+    let ptrace = attempt(&|_, _| Ok(()));
+    let can_trace = ptrace.is_ok();
+    results.push(("ptrace", true, ptrace));
+    if can_trace {
+        for (name, restrict) in RESTRICTIONS {
+            results.push((name, true, attempt(&|launcher, tracer| restrict(launcher, tracer))));
+        }
+        let explain = |cause| io::Error::other(format!("{cause}\n  {WITHOUT_NAMESPACES}"));
+        results.push((
+            "user namespaces",
+            false,
+            attempt(&Launcher::enter_namespaces).map_err(explain),
+        ));
+    }
+    results
+}
 
 thread_local! {
     static IS_ISOLATED: Cell<bool> = const { Cell::new(false) };
@@ -126,7 +172,9 @@ impl Launcher {
             launcher.stop(tracer);
             launcher = Launcher::spawn(tracer, folder)?;
         }
-        launcher.restrict(tracer).inspect_err(|_| launcher.stop(tracer))?;
+        for (_, restrict) in RESTRICTIONS {
+            restrict(&launcher, tracer).inspect_err(|_| launcher.stop(tracer))?;
+        }
         Ok(launcher)
     }
 
@@ -222,25 +270,37 @@ impl Launcher {
         Ok(())
     }
 
-    /// Gives the parent the state that programs inherit.
-    fn restrict(&self, tracer: &mut Tracer) -> io::Result<()> {
-        let parent = self.parent();
+    fn check_borrowing(&self, _: &mut Tracer) -> io::Result<()> {
         let remedy = format!("{IN_DOCKER}; it needs Linux 5.6 or newer");
-        borrow(parent, 0).map_err(forbidden("pidfd_getfd", &remedy))?;
+        borrow(self.parent(), 0)
+            .map(drop)
+            .map_err(forbidden("pidfd_getfd", &remedy))
+    }
 
-        let mut injector = Injector::new(tracer, parent)?;
-        let mut arguments = Arguments(parent, self.scratch);
+    fn fix_addresses(&self, tracer: &mut Tracer) -> io::Result<()> {
+        let mut injector = Injector::new(tracer, self.parent())?;
         let personality = injector.call(libc::SYS_personality, &[libc::ADDR_NO_RANDOMIZE as u64]);
         personality.map_err(forbidden(
             "to turn address randomisation off with personality",
             IN_DOCKER,
         ))?;
+        Ok(injector.suspend()?)
+    }
+
+    fn trap_counter(&self, tracer: &mut Tracer) -> io::Result<()> {
+        let mut injector = Injector::new(tracer, self.parent())?;
         let tsc = injector.call(libc::SYS_prctl, &[libc::PR_SET_TSC as u64, libc::PR_TSC_SIGSEGV as u64]);
         tsc.map_err(forbidden(
             "to trap rdtsc with prctl",
             "run on an x86-64 Linux kernel, without emulation",
         ))?;
+        Ok(injector.suspend()?)
+    }
 
+    fn install_filter(&self, tracer: &mut Tracer) -> io::Result<()> {
+        let parent = self.parent();
+        let mut injector = Injector::new(tracer, parent)?;
+        let mut arguments = Arguments(parent, self.scratch);
         // What the user's shell ignores must not matter. Orphans come to the parent.
         let (ignored, default) = (Status::of(parent).signals("SigIgn"), arguments.words(&[0; 4])?);
         for signal in (1..=64).filter(|signal| ignored >> (signal - 1) & 1 == 1) {

@@ -82,6 +82,12 @@ pub struct Account {
     pub journal: Journal,
     /// The files that they executed, or opened only for reading. Some may not exist.
     pub inputs: BTreeSet<PathBuf>,
+    /// The files outside the trial's folder that they opened for reading, the kernel's and those they wrote included.
+    pub read: BTreeSet<PathBuf>,
+    /// Those that they opened for writing, created, renamed or removed.
+    pub written: BTreeSet<PathBuf>,
+    /// Whether they ran in namespaces of their own.
+    pub has_namespaces: bool,
     /// What each did with lasting files, by its name. One that wrote none may be missing.
     pub file_use: BTreeMap<String, FileUse>,
     /// What they were refused, a sentence each.
@@ -291,7 +297,11 @@ impl Supervisor {
         for refusal in &refused {
             self.warn(calls::describe_refusal(refusal));
         }
+        let [read, written] = self.files.used_outside(&self.launcher.folder);
         Account {
+            read,
+            written,
+            has_namespaces: self.launcher.has_namespaces,
             refused,
             journal: std::mem::take(&mut self.journal),
             file_use: self.files.take_use(),

@@ -229,7 +229,13 @@ fn change_entries(supervisor: &mut Supervisor, call: &mut Call, entries: &[At], 
     call.is_local = true;
     supervisor.make(call, call.args)?;
     for entry in entries {
-        let path = entry.locate(call)?;
+        let At(directory, name) = *entry;
+        let name = call.tracee().read_path(name)?;
+        supervisor
+            .files
+            .outputs
+            .extend(procfs::absolute(call.tracee(), directory, &name));
+        let path = procfs::locate(call.tracee(), directory, &name);
         supervisor.stamp_parent(call, &path);
         if let Ok(file) = lstat(&path) {
             supervisor.stamp(call, &file, change);

@@ -27,7 +27,7 @@ pub(in crate::supervisor) struct Files {
     /// By the name of the program.
     pub(super) writers: BTreeMap<String, Writer>,
     inputs: BTreeSet<PathBuf>,
-    outputs: BTreeSet<PathBuf>,
+    pub(super) outputs: BTreeSet<PathBuf>,
 }
 
 impl Files {
@@ -51,6 +51,12 @@ impl Files {
             .into_iter()
             .map(|(name, writer)| (name, writer.summary))
             .collect()
+    }
+
+    /// The files outside the trial's folder that were read, and those that were written.
+    pub fn used_outside(&self, folder: &Path) -> [BTreeSet<PathBuf>; 2] {
+        [&self.inputs, &self.outputs]
+            .map(|paths| paths.iter().filter(|path| !path.starts_with(folder)).cloned().collect())
     }
 
     /// The files that were only read, outside of the trial's folder and the kernel's.
@@ -113,6 +119,9 @@ pub(super) fn open(
             supervisor.files.inputs.insert(path);
         }
         return Ok(Step::Pass);
+    }
+    if flags & (libc::O_ACCMODE | libc::O_TRUNC) == libc::O_RDWR && kind == Ok(FileType::RegularFile) {
+        supervisor.files.inputs.insert(path.clone());
     }
     supervisor.files.outputs.insert(path.clone());
     let fd = supervisor.make(call, call.args)?;
