@@ -21,6 +21,7 @@ mod lint;
 mod live;
 mod meanings;
 mod merge;
+mod nearby;
 mod overrides;
 mod plan;
 mod portable;

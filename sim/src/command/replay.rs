@@ -10,7 +10,8 @@ use super::args::ReplayArgs;
 use super::exit::Exit;
 use super::identity;
 use super::line::TrialLine;
-use super::plan::{PlanError, load_simulated, needs_exec, one_seed};
+use super::nearby::Nearby;
+use super::plan::{PlanError, load_simulated, needs_exec, one_seed, threads};
 use super::progress::Progress;
 use super::recorded;
 use super::recording::{Recording, trial_to_exec};
@@ -85,6 +86,15 @@ fn open_and_run(args: &ReplayArgs, host: &Host, voice: &mut Voice) -> Result<Exi
         recording,
     };
     Ok(replay.run(voice))
+}
+
+/// The line of `--json`.
+#[derive(serde::Serialize)]
+struct JsonLine<'a> {
+    #[serde(flatten)]
+    trial: &'a TrialLine,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    nearby: Option<&'a Nearby>,
 }
 
 struct Replay<'a> {
@@ -174,12 +184,49 @@ impl Replay<'_> {
             _ => {}
         }
         let line = TrialLine::of(&scenario, outcome, stopwatch.elapsed());
-        voice.json(&line);
-        let mut exit = self.report(&scenario, &finished, voice);
+        let nearby = if is_cut_off {
+            None
+        } else {
+            self.try_nearby(outcome, voice)
+        };
+        voice.json(&JsonLine {
+            trial: &line,
+            nearby: nearby.as_ref(),
+        });
+        let mut exit = self.report(&scenario, &finished, nearby.as_ref(), voice);
         if self.args.verify {
             exit = exit.or_worse(self.verify(&line, &finished, voice));
         }
         exit
+    }
+
+    /// Tries more seeds if a finding's programs have given another trial than the recorded one.
+    fn try_nearby(&self, outcome: &Outcome, voice: &mut Voice) -> Option<Nearby> {
+        let scenario = &self.loaded.scenario;
+        let failure = scenario.failure.as_ref().filter(|failure| failure.seed == self.seed)?;
+        if !self.args.exec || outcome.judgement.word == Word::Error || recorded::is_same_trial(failure, outcome) {
+            return None;
+        }
+        let count = self.args.nearby;
+        voice.remark(format!(
+            "the digest is not the recorded one; nearby seeds to try: {count}"
+        ));
+        voice.flush();
+        let executor = self.executor;
+        let watchdog = Watchdog::new(self.args.wall_limit);
+        let trial = |seed: &u64| {
+            let watched = watchdog.watch(scenario, *seed, false);
+            executor.outcome(
+                scenario,
+                *seed,
+                Wanted {
+                    gauge: Some(&watched.gauge),
+                    ..Wanted::default()
+                },
+            )
+        };
+        let hidden = Mutex::new(Progress::new(None, false, true));
+        Some(watchdog.patrolled(&hidden, || Nearby::run(failure, count, threads(None), trial)))
     }
 
     /// Runs the trial, and prints the trace or the journey that the flags ask for. Also returns whether the wall-time
@@ -240,7 +287,7 @@ impl Replay<'_> {
         Ok(())
     }
 
-    fn report(&self, scenario: &Scenario, finished: &Finished, voice: &mut Voice) -> Exit {
+    fn report(&self, scenario: &Scenario, finished: &Finished, nearby: Option<&Nearby>, voice: &mut Voice) -> Exit {
         let outcome = &finished.outcome;
         let is_whole = outcome.judgement.word != Word::Error;
         if is_whole {
@@ -271,7 +318,7 @@ impl Replay<'_> {
             voice.say(verdict_text(scenario, outcome, Occasion::Replay));
             return exit.or_worse(Exit::of(outcome.judgement.word));
         };
-        let (comparison, compared) = recorded::compare(failure, outcome);
+        let (comparison, compared) = recorded::compare(failure, outcome, nearby);
         voice.say(verdict_text(scenario, outcome, Occasion::First));
         voice.say(comparison);
         exit.or_worse(compared)

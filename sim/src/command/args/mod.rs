@@ -383,6 +383,9 @@ pub struct ReplayArgs {
     pub no_plots: bool,
     #[command(flatten)]
     pub overrides: Overrides,
+    /// How many more seeds to try if a finding's programs no longer give the recorded trial
+    #[arg(long, value_name = "N", default_value_t = 8, requires = "exec")]
+    pub nearby: u16,
     /// Run the trial in a second process too, and compare the two
     #[arg(long)]
     pub verify: bool,

@@ -129,13 +129,14 @@ fn a_changed_program_is_reported_as_changed(place: &Place) {
     place
         .real("shrink job.toml --seed 0 --exec --to small/job.toml --out out")
         .ended(1);
-    assert!(place.text("small/job.toml").contains("directory = \"..\""));
+    assert!(place.text("small/job.toml").contains("origin = \"job.toml\""));
     let replay = || place.real("replay small/job.toml --exec");
     replay().ended(1).prints("reproduced: the same signature and digest");
     place.write("job.sh", "sleep 1; exit 0");
     replay()
         .ended(0)
-        .prints("fixed for this seed: the programs have changed")
+        .prints("probably fixed: the programs have changed")
+        .prints("0 of 8 nearby seeds")
         .prints("job.sh");
 }
 
@@ -144,6 +145,7 @@ fn a_failure_that_differs_in_a_second_run_claims_no_seed(place: &Place) {
     let said = exec(place, ONE_BROKER, &script("runs")).ended(3);
     said.prints("is not deterministic")
         .prints("the first difference")
+        .prints("changed between the runs: runs")
         .prints("command-failed");
     assert!(!said.out.contains("--seed"), "{}", said.out);
     place.real("replay out/scenario/0").ended(1);
