@@ -10,6 +10,7 @@ mod catalogue;
 mod columns;
 mod databases;
 mod diagnose;
+mod doctor;
 mod exit;
 mod explain;
 mod filter;
@@ -131,6 +132,7 @@ pub fn main_with(runner: Runner) -> ExitCode {
             Err(_) => Exit::Internal,
         },
         Verb::Explain { name } => explain::explain(name),
+        Verb::Doctor { json } => doctor::doctor(*json),
         Verb::Schema => catalogue::schema(),
         Verb::Quirks(args) => quirks::quirks(args, &host),
         Verb::Capacity(args) => capacity::capacity(args, &host),

@@ -118,6 +118,12 @@ pub enum Verb {
     Merge(MergeArgs),
     /// Draw the reports of a stored run or trial again, and export its series and its trace
     Report(ReportArgs),
+    /// Check what this host allows for real programs, and print the remedies
+    Doctor {
+        /// Print one JSON object to stdout; all else goes to stderr
+        #[arg(long)]
+        json: bool,
+    },
     /// Print shell completions
     Completions {
         /// The shell
