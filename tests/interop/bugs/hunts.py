@@ -9,7 +9,7 @@ import sys
 import time
 from pathlib import Path
 
-from harness import INSTALLED, ROOT, TRIAL
+from harness import INSTALLED, ROOT, TRIAL, eventually
 
 COLLECTION = ROOT / "scenarios/programs/bugs"
 SCRIPTED = sorted(path.stem for path in COLLECTION.glob("*-scripted.toml"))
@@ -38,6 +38,8 @@ def hunt(path: Path, name: str, budget: float, flags: list[str]) -> set[str]:
             if process.poll() is not None:
                 sys.exit(log.read_text())
             used = cpu_seconds(process.pid)
+        if '"verdict":"violation"' in results.read_text():
+            eventually(lambda: any((OUT / name).glob("findings/**/*.toml")))
     finally:
         process.kill()
         process.wait()

@@ -80,6 +80,8 @@ fn main() -> ExitCode {
         live::faults::TESTS,
         live::findings::TESTS,
         live::limits::TESTS,
+        #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+        live::portable::TESTS,
         live::recorded::TESTS,
         live::routes::TESTS,
         live::rskafka::TESTS,

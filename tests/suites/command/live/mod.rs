@@ -8,6 +8,8 @@ pub mod faults;
 pub mod findings;
 pub mod limits;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+pub mod portable;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 pub mod progress;
 pub mod recorded;
 pub mod routes;

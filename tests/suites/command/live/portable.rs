@@ -1,0 +1,259 @@
+//! Findings that leave their machine: other paths, other hosts, and no secrets.
+
+use std::fs;
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use super::real;
+use crate::Test;
+use crate::place::{Place, Said};
+
+pub const TESTS: &[(&str, Test)] = tests![
+    a_finding_replays_from_anywhere_in_another_clone,
+    a_finding_replays_in_a_copy_without_a_repository,
+    a_finding_replays_its_own_origin_and_not_a_namesake,
+    a_failure_that_moves_to_another_seed_is_not_fixed,
+    a_change_outside_the_project_is_not_a_fix,
+    a_cache_of_the_first_run_is_named_and_tolerated,
+    a_failure_repeats_without_namespaces,
+    the_doctor_names_each_refusal,
+    no_file_has_a_secret_and_the_finding_still_gets_them,
+    a_secret_of_the_command_line_comes_from_a_variable,
+    a_managed_server_prints_only_generated_passwords,
+];
+
+const SHORT: &str = "duration = \"2s\"\ncluster = { brokers = 1 }\n";
+const SAME: &str = "reproduced: the same signature and digest";
+
+fn run_in(place: &Place, folder: &str, line: &str) -> Said {
+    Said::by(real(place, line).current_dir(place.0.join(folder)))
+}
+
+fn rename(place: &Place, from: &str, to: &str) {
+    fs::rename(place.0.join(from), place.0.join(to)).unwrap();
+}
+
+fn denying(place: &Place, calls: &str, line: &str) -> Said {
+    place.write("deny.c", include_str!("deny.c"));
+    Said::by(Command::new("cc").args(["-o", "deny", "deny.c"]).current_dir(&place.0)).ended(0);
+    let trial = real(place, line);
+    let mut command = Command::new(place.0.join("deny"));
+    command.arg(calls).arg(trial.get_program()).args(trial.get_args());
+    Said::by(command.current_dir(&place.0).env("TRIAL_STAND_IN", "real"))
+}
+
+/// Writes `job.toml`, whose command is this script.
+fn job(place: &Place, script: &str) {
+    place.write("job.sh", script);
+    place.write("job.toml", &format!("{SHORT}command = {{ run = \"sh job.sh\" }}"));
+}
+
+fn shrink_job(place: &Place, script: &str) {
+    job(place, script);
+    place
+        .real("shrink job.toml --seed 0 --exec --to small.toml --out out")
+        .ended(1);
+}
+
+fn assert_absent(folder: &Path, text: &str) {
+    for path in fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()) {
+        if path.is_dir() {
+            assert_absent(&path, text);
+        } else {
+            assert!(
+                !String::from_utf8_lossy(&fs::read(&path).unwrap()).contains(text),
+                "{}",
+                path.display()
+            );
+        }
+    }
+}
+
+/// Hunts in the project `ci`, moves that to `my laptop`, and returns the finding.
+fn hunt_and_move(place: &Place, script: &str) -> String {
+    place.write("ci/src/job.sh", "echo broken; exit 1");
+    let programs = format!("programs = [{{ name = \"job\", command = [\"sh\", {script:?}] }}]");
+    place.write(
+        "ci/tests/scenario.toml",
+        &format!("{SHORT}{programs}\n[nemesis]\nstart = \"1s\""),
+    );
+    run_in(
+        place,
+        "ci",
+        "hunt tests/scenario.toml --exec --trials 1 --out ../download",
+    )
+    .ended(1);
+    assert_absent(&place.0.join("download"), place.0.to_str().unwrap());
+    rename(place, "ci", "my laptop");
+    let finding = fs::read_dir(place.0.join("download/findings")).unwrap().next().unwrap();
+    fs::read_to_string(finding.unwrap().path()).unwrap()
+}
+
+fn a_finding_replays_from_anywhere_in_another_clone(place: &Place) {
+    place.write("ci/.git/HEAD", "");
+    let finding = hunt_and_move(place, place.0.join("ci/src/job.sh").to_str().unwrap());
+    place.write("download/bug.toml", &finding);
+    place.write("my laptop/a/b/scenario.toml", &finding);
+    run_in(place, "my laptop/src", "replay ../../download/bug.toml --exec")
+        .ended(1)
+        .prints(SAME);
+    place
+        .real("replay download/bug.toml --exec")
+        .ended(64)
+        .prints("run this in a clone");
+    let committed = || Said::by(real(place, "replay --exec").arg("my laptop/a/b/scenario.toml")).ended(1);
+    committed().prints(SAME);
+    rename(place, "my laptop/tests/scenario.toml", "my laptop/tests/renamed.toml");
+    committed().prints(SAME).prints("`tests/scenario.toml` was not found");
+}
+
+fn a_finding_replays_in_a_copy_without_a_repository(place: &Place) {
+    place.write("my laptop/a/b/bug.toml", &hunt_and_move(place, "../src/job.sh"));
+    run_in(place, "my laptop/a", "replay b/bug.toml --exec")
+        .ended(1)
+        .prints(SAME);
+    run_in(place, "my laptop/a", "exec b/bug.toml --real-time")
+        .ended(1)
+        .prints("broken");
+}
+
+fn a_finding_replays_its_own_origin_and_not_a_namesake(place: &Place) {
+    for (folder, script) in [("here", "exit 0"), ("there", "exit 1")] {
+        place.write(&format!("{folder}/job.sh"), script);
+        place.write(
+            &format!("{folder}/scenario.toml"),
+            &format!("{SHORT}command.run = \"sh job.sh\""),
+        );
+    }
+    run_in(place, "here", "exec ../there/scenario.toml --virtual-time --out out").ended(1);
+    run_in(place, "here", "replay out/scenario/0 --exec")
+        .ended(1)
+        .prints(SAME);
+}
+
+fn a_failure_that_moves_to_another_seed_is_not_fixed(place: &Place) {
+    shrink_job(place, "exit 1");
+    job(place, "[ $((TRIAL_SEED % 4)) != 3 ]");
+    let said = place.real("replay small.toml --exec --json").ended(1);
+    said.prints("reproduced with other seeds: 2 of 8 nearby seeds")
+        .prints("--seed 3");
+    assert_eq!(said.json()[0]["nearby"]["reproduced"], serde_json::json!([3, 7]));
+    place
+        .real("replay small.toml --exec --nearby 2")
+        .ended(0)
+        .prints("not reproduced");
+}
+
+fn a_change_outside_the_project_is_not_a_fix(place: &Place) {
+    place.write("venv/pyvenv.cfg", "");
+    place.write("venv/library.sh", "exit 1");
+    shrink_job(place, ". venv/library.sh");
+    place.write("venv/library.sh", "exit 0");
+    let said = place.real("replay small.toml --exec").ended(0);
+    said.prints("not reproduced")
+        .prints("the project's files have not changed");
+}
+
+fn a_cache_of_the_first_run_is_named_and_tolerated(place: &Place) {
+    let exec = || place.real("exec job.toml --virtual-time --out out");
+    job(place, "cat .tool-cache || { sleep 1; echo warm >.tool-cache; }; exit 1");
+    exec()
+        .ended(1)
+        .prints("a first run changed .tool-cache")
+        .prints("--seed 0 --exec");
+    place.real("replay out/job/0 --exec").ended(1).prints(SAME);
+    // Here the later runs agree too, but they would hide the failure.
+    job(place, "[ -d marker ] || { mkdir marker; exit 1; }");
+    exec().ended(3).prints("changed between the runs: marker");
+}
+
+fn a_failure_repeats_without_namespaces(place: &Place) {
+    job(place, "sleep 9 & echo $$ $! $TMPDIR; kill $! && wait; exit 1");
+    denying(place, "unshare", "exec job.toml --virtual-time --out out").ended(1);
+    denying(place, "unshare", "replay out/job/0 --exec")
+        .ended(1)
+        .prints(SAME);
+    job(place, "echo $TMPDIR | cksum; exit 1");
+    denying(place, "unshare", "exec job.toml --virtual-time --out out")
+        .ended(3)
+        .prints("refuses user namespaces");
+}
+
+fn the_doctor_names_each_refusal(place: &Place) {
+    let said = denying(place, "unshare", "doctor").ended(0);
+    said.prints("limited user namespaces")
+        .prints("apparmor_restrict_unprivileged_userns");
+    let said = denying(place, "unshare,personality", "doctor --json").ended(64);
+    said.prints("refused fixed addresses")
+        .prints("seccomp=unconfined")
+        .prints("ok seccomp filters");
+    assert_eq!(said.json()[0]["virtual_time"], false);
+}
+
+fn no_file_has_a_secret_and_the_finding_still_gets_them(place: &Place) {
+    place.write(
+        "job.sh",
+        r#"echo "$API_TOKEN $DB_URL $*"; [ "$DB_URL $2" != "db://me:madeup-url@db madeup flag" ]"#,
+    );
+    // A drawn value makes each seed read the file's text again.
+    let text = r#"
+        duration = ["2s", "3s"]
+        cluster.brokers = 1
+        [[programs]]
+        name = "job"
+        command = "sh job.sh --password 'madeup flag'"
+        env = { DB_URL = "db://me:madeup-url@db" }
+    "#;
+    place.write("job.toml", text);
+    for line in [
+        "exec job.toml --profile ci --out out/real",
+        "exec job.toml --profile ci --virtual-time --out out/virtual",
+        "shrink job.toml --exec --seed 0 --out out/shrink --to out/small.toml",
+    ] {
+        let said = Said::by(real(place, line).env("API_TOKEN", "madeup-inherited")).ended(1);
+        said.prints("[redacted] db://me:[redacted]@db --password [redacted]");
+        place.write("out/terminal", &(said.out + &said.err));
+        assert_absent(&place.0.join("out"), "madeup");
+    }
+    Said::by(real(place, "replay out/small.toml --exec").env("API_TOKEN", "another-token"))
+        .ended(1)
+        .prints(SAME);
+    place.real("replay out/real/job/0").ended(1);
+}
+
+fn a_secret_of_the_command_line_comes_from_a_variable(place: &Place) {
+    job(place, r#"echo "$1"; [ "$1" != --api-key=madeup-key ]"#);
+    let mut exec = real(place, "exec job.toml --virtual-time --out out -- sh -c");
+    Said::by(exec.arg("sh job.sh --api-key=madeup-key")).ended(1);
+    assert_absent(&place.0.join("out"), "madeup");
+    let replay = || real(place, "replay out/job/0 --exec --nearby 0");
+    Said::by(replay().env("API_KEY", "madeup-key")).ended(1).prints(SAME);
+    Said::by(replay().env_remove("API_KEY"))
+        .ended(0)
+        .prints("set $API_KEY")
+        .prints("not reproduced");
+    Said::by(replay().env("API_KEY", "a; b"))
+        .ended(64)
+        .prints("would take for code");
+}
+
+fn a_managed_server_prints_only_generated_passwords(place: &Place) {
+    let users = r#"users = [{ name = "a", password_env = "GIVEN" }, { name = "b", password_env = "GENERATED" }]"#;
+    place.write(
+        "sasl.toml",
+        &format!("[security]\nprotocol = \"SASL_PLAINTEXT\"\nmechanisms = [\"PLAIN\"]\n{users}"),
+    );
+    let mut serve = real(place, "serve sasl.toml --managed --port 0 --no-verdict");
+    serve
+        .env("GIVEN", "madeup-password")
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped());
+    let mut server = serve.spawn().unwrap();
+    let line = super::line(server.stdout.as_mut().unwrap());
+    server.wait().unwrap();
+    assert!(
+        line.contains(r#""GENERATED":"#) && line.contains(r#""inherited":["GIVEN"]"#),
+        "{line}"
+    );
+    assert!(!line.contains("madeup"), "{line}");
+}
