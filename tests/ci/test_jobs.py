@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 import yaml
-from harness import ROOT
 
+ROOT = Path(__file__).resolve().parents[2]
 PACKAGE = ROOT / "sim/packages/ci"
 ACTION = yaml.safe_load((PACKAGE / "action.yml").read_text())
 JOB = yaml.safe_load((PACKAGE / "gitlab.yml").read_text())[".trial-hunt"]
