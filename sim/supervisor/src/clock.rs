@@ -117,6 +117,16 @@ impl Clocks {
         deadline.reading.saturating_sub(self.read(deadline.clock, now))
     }
 
+    /// The same clocks from `now` on, with the monotonic one ahead by `lead` nanoseconds.
+    pub(crate) fn with_monotonic_lead(self, lead: i64, now: Nanos) -> Clocks {
+        let monotonic = Clock {
+            since: now,
+            reading: self.monotonic.at(now).saturating_add_signed(lead),
+            ..self.monotonic
+        };
+        Clocks { monotonic, ..self }
+    }
+
     /// Changes to `new` at `now`. A program may have read its clock after the moment of the change, so the monotonic
     /// clock keeps what it has gained since.
     pub(crate) fn change(&mut self, new: Clocks, now: Nanos) {

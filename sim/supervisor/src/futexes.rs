@@ -35,6 +35,14 @@ impl Futexes {
         self.waiters.iter().any(|waiter| waiter.thread == thread)
     }
 
+    /// The thread, the address and the bits of each waiter on private memory, in their order.
+    pub fn private_waiters(&self) -> impl Iterator<Item = (ThreadId, u64, u32)> {
+        self.waiters.iter().filter_map(|waiter| match waiter.key {
+            Key::Private { address, .. } => Some((waiter.thread, address, waiter.bits)),
+            Key::Shared { .. } => None,
+        })
+    }
+
     pub fn cancel(&mut self, thread: ThreadId) {
         self.waiters.retain(|waiter| waiter.thread != thread);
     }

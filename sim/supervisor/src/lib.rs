@@ -10,7 +10,8 @@
 //! | `clock`, `scheduler`, `futexes`, `timers`, `process_ids`, `journal` | pure state: no system calls |
 //! | `kernel` | ptrace, the filter, the vDSO, namespaces and the watchdog; `kernel::sys` has the only `unsafe` code |
 //! | `network` | hosts, their names and ports, and the relay between TCP sockets |
-//! | `supervisor` | the loop, and in `calls` what becomes of each system call |
+//! | `snapshot` | saving and restoring the memory, descriptors and threads of processes |
+//! | `supervisor` | the loop, in `calls` what becomes of each system call, and in `images` starts from snapshots |
 //!
 //! It is not a security sandbox. Internal to Trial: depend on `sim`, which re-exports what is stable.
 #![cfg(all(target_os = "linux", target_arch = "x86_64"))]
@@ -23,6 +24,7 @@ mod kernel;
 mod network;
 mod process_ids;
 mod scheduler;
+mod snapshot;
 mod supervisor;
 mod timers;
 
@@ -30,4 +32,4 @@ pub use clock::{Clock, Clocks, Nanos};
 pub use journal::{Difference, Journal};
 pub use kernel::launcher::{Launch, MOUNT_POINT, on_isolated_thread, survey};
 pub use network::{Attachment, ConnectionId, Delivery, Host, HostId, Refusal, Side, Topology, Traffic};
-pub use supervisor::{Account, Event, FileUse, Options, ProgramId, Supervisor};
+pub use supervisor::{Account, Event, FileUse, Images, Options, ProgramId, Supervisor, TEMPORARY};

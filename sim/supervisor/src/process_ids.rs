@@ -34,6 +34,10 @@ impl ProcessIds {
         }
     }
 
+    pub fn continue_after(&mut self, shown: i32) {
+        self.last = shown;
+    }
+
     pub fn assign(&mut self, real: i32, shown: i32) {
         if let Some(previous) = self.shown.insert(real, shown) {
             self.real.remove(&previous);

@@ -47,8 +47,28 @@ const WITH_IDS: &[c_long] = &[
     SYS_capset, SYS_readlink, SYS_readlinkat, SYS_access, SYS_faccessat, SYS_faccessat2,
 ];
 
+/// Those of the rest that name or list files, or change what an image does not hold.
+#[rustfmt::skip]
+pub const REHEARSED: &[c_long] = &[
+    SYS_chdir, SYS_execve, SYS_execveat, SYS_statfs, SYS_getdents, SYS_getdents64, SYS_getxattr, SYS_lgetxattr,
+    SYS_listxattr, SYS_llistxattr, SYS_setxattr, SYS_lsetxattr, SYS_fsetxattr, SYS_removexattr, SYS_lremovexattr,
+    SYS_fremovexattr, SYS_chown, SYS_fchown, SYS_lchown, SYS_fchownat, SYS_inotify_init, SYS_inotify_init1,
+    SYS_signalfd, SYS_signalfd4, SYS_pkey_alloc, SYS_setuid, SYS_setgid, SYS_setreuid, SYS_setregid, SYS_setresuid,
+    SYS_setresgid, SYS_setgroups,
+];
+
+/// Which of the harmless calls stop their thread all the same. Each level includes those before it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Traps {
+    None,
+    /// Process ids are translated.
+    Ids,
+    /// A program runs to make an image.
+    Contacts,
+}
+
 /// The filter, as the bytes of its instructions.
-pub fn program(traps_ids: bool) -> Vec<u8> {
+pub fn program(traps: Traps) -> Vec<u8> {
     use SeccompCmpOp::{Eq, MaskedEq, Ne};
     let flag = |argument: u8, flag: c_int| (argument, MaskedEq(flag as u64), flag);
     // A call is harmless if all conditions of one of its rows hold: an argument, a comparison and a value each.
@@ -72,7 +92,8 @@ pub fn program(traps_ids: bool) -> Vec<u8> {
     };
     let compile = || {
         let mut rules: BTreeMap<_, _> = HARMLESS.iter().map(|number| (*number, Vec::new())).collect();
-        rules.retain(|number, _| !traps_ids || !WITH_IDS.contains(number));
+        rules.retain(|number, _| traps < Traps::Ids || !WITH_IDS.contains(number));
+        rules.retain(|number, _| traps < Traps::Contacts || !REHEARSED.contains(number));
         for (number, conditions) in conditional {
             rules.entry(number).or_default().push(rule(conditions)?);
         }

@@ -17,7 +17,7 @@ use std::{env, fs, io, thread};
 use rustix::io::Errno;
 use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, getegid, geteuid, pidfd_getfd, pidfd_open};
 
-use super::filter;
+use super::filter::{self, Traps};
 use super::procfs::Status;
 use super::sys::{self, Request};
 use super::tracee::{Injector, Tracee, Tracer};
@@ -99,7 +99,7 @@ pub fn on_isolated_thread<T: Send>(
 }
 
 /// What to run.
-#[derive(Clone, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Launch {
     /// What messages call the program.
     pub name: String,
@@ -123,6 +123,7 @@ pub struct Launcher {
     pub folder: PathBuf,
     /// Whether programs see only each other, under ids that are the same in every run.
     pub has_namespaces: bool,
+    pub traps: Traps,
     /// In a user namespace, the only user and group that are mapped.
     mapped_owner: Option<(u32, u32)>,
 }
@@ -162,7 +163,7 @@ impl Arguments {
 
 impl Launcher {
     /// Starts the parent. This is also the probe of the host.
-    pub fn start(tracer: &mut Tracer, folder: &Path, wants_namespaces: bool) -> io::Result<Launcher> {
+    pub fn start(tracer: &mut Tracer, folder: &Path, wants_namespaces: bool, traps: Traps) -> io::Result<Launcher> {
         assert!(
             IS_ISOLATED.replace(false),
             "each supervisor needs a thread from `on_isolated_thread`"
@@ -172,6 +173,11 @@ impl Launcher {
             launcher.stop(tracer);
             launcher = Launcher::spawn(tracer, folder)?;
         }
+        launcher.traps = if launcher.has_namespaces {
+            traps
+        } else {
+            traps.max(Traps::Ids)
+        };
         for (_, restrict) in RESTRICTIONS {
             restrict(&launcher, tracer).inspect_err(|_| launcher.stop(tracer))?;
         }
@@ -201,6 +207,7 @@ impl Launcher {
             scratch: 0,
             folder: folder.to_owned(),
             has_namespaces: false,
+            traps: Traps::None,
             mapped_owner: None,
         };
         let mut prepare = || {
@@ -308,7 +315,7 @@ impl Launcher {
         }
         injector.call(libc::SYS_prctl, &[libc::PR_SET_CHILD_SUBREAPER as u64, 1])?;
 
-        let program = filter::program(!self.has_namespaces);
+        let program = filter::program(self.traps);
         let instructions = arguments.bytes(&program)?;
         let program = arguments.words(&[program.len() as u64 / 8, instructions])?;
         injector.call(libc::SYS_prctl, &[libc::PR_SET_NO_NEW_PRIVS as u64, 1])?;
@@ -397,7 +404,7 @@ impl Launcher {
 }
 
 /// The paths that the executable may have, as `execvp` tries them.
-fn candidates(launch: &Launch) -> Vec<PathBuf> {
+pub fn candidates(launch: &Launch) -> Vec<PathBuf> {
     let name = launch.argv.first().map_or(OsStr::new(""), OsString::as_os_str);
     if name.as_bytes().contains(&b'/') {
         return vec![name.into()];
@@ -407,7 +414,7 @@ fn candidates(launch: &Launch) -> Vec<PathBuf> {
     folders.map(|folder| folder.join(name)).collect()
 }
 
-fn borrow(process: Tracee, fd: i32) -> rustix::io::Result<OwnedFd> {
+pub fn borrow(process: Tracee, fd: i32) -> rustix::io::Result<OwnedFd> {
     let pidfd = pidfd_open(Pid::from_raw(process.0).ok_or(Errno::SRCH)?, PidfdFlags::empty())?;
     pidfd_getfd(pidfd, fd, PidfdGetfdFlags::empty())
 }

@@ -3,6 +3,7 @@
 
 use core::arch::x86_64::{__cpuid_count, CpuidResult};
 use core::mem::MaybeUninit;
+use core::ops::{Deref, DerefMut};
 use core::ptr::null_mut;
 use core::sync::atomic::AtomicU64;
 use std::io;
@@ -14,7 +15,7 @@ use std::thread;
 
 use libc::{c_int, c_long, c_uint, c_void, iovec, pid_t};
 use rustix::io::{Errno, Result};
-use rustix::mm::{MapFlags, ProtFlags, mmap, munmap};
+use rustix::mm::{Advice, MapFlags, ProtFlags, madvise, mmap, mmap_anonymous, munmap};
 
 use crate::clock::{Clock, ClockKind};
 
@@ -77,6 +78,24 @@ pub fn float_registers(tid: pid_t) -> Result<[u64; 64]> {
     // SAFETY: the request writes a `user_fpregs_struct`.
     check(unsafe { libc::ptrace(libc::PTRACE_GETFPREGS, tid, 0_u64, &raw mut registers) })?;
     Ok(registers)
+}
+
+const NT_X86_XSTATE: u64 = 0x202;
+
+/// All registers but the general ones, in the processor's XSAVE format.
+pub fn extended_registers(tid: pid_t) -> Result<Vec<u8>> {
+    let mut bytes = vec![0; 16 << 10];
+    let (mut vector, _) = vectors(bytes.as_mut_ptr(), 0, bytes.len());
+    // SAFETY: the request writes at most the vector's length to the buffer, and then that length.
+    check(unsafe { libc::ptrace(libc::PTRACE_GETREGSET, tid, NT_X86_XSTATE, &raw mut vector) })?;
+    bytes.truncate(vector.iov_len);
+    Ok(bytes)
+}
+
+pub fn set_extended_registers(tid: pid_t, bytes: &[u8]) -> Result<()> {
+    let (mut vector, _) = vectors(bytes.as_ptr().cast_mut(), 0, bytes.len());
+    // SAFETY: the request only reads the buffer, and writes the vector's length.
+    check(unsafe { libc::ptrace(libc::PTRACE_SETREGSET, tid, NT_X86_XSTATE, &raw mut vector) }).map(drop)
 }
 
 /// The signals that a thread blocks.
@@ -301,6 +320,67 @@ pub fn cpuid(leaf: u32, subleaf: u32) -> CpuidResult {
     // SAFETY: every x86-64 processor has the instruction.
     unsafe {
         __cpuid_count(leaf, subleaf)
+    }
+}
+
+/// The offset at which a pattern first occurs.
+pub fn find(bytes: &[u8], pattern: &[u8]) -> Option<usize> {
+    // SAFETY: the function only reads the two slices.
+    let found = unsafe {
+        libc::memmem(
+            bytes.as_ptr().cast(),
+            bytes.len(),
+            pattern.as_ptr().cast(),
+            pattern.len(),
+        )
+    };
+    (!found.is_null()).then(|| found.addr() - bytes.as_ptr().addr())
+}
+
+/// Zeroed memory that is in no core dump and in no child. Each trial forks, which would copy its page tables.
+pub struct PrivateBytes(*mut c_void, usize);
+
+// SAFETY: it owns its mapping, as a `Box<[u8]>` does.
+unsafe impl Send for PrivateBytes {}
+// SAFETY: a shared reference can only read.
+unsafe impl Sync for PrivateBytes {}
+
+impl PrivateBytes {
+    pub fn new(length: usize) -> Result<PrivateBytes> {
+        let protection = ProtFlags::READ | ProtFlags::WRITE;
+        // SAFETY: the kernel chooses an address that is not in use, and the advice changes no contents.
+        unsafe {
+            let bytes = PrivateBytes(
+                mmap_anonymous(null_mut(), length, protection, MapFlags::PRIVATE)?,
+                length,
+            );
+            madvise(bytes.0, length, Advice::LinuxDontFork)?;
+            madvise(bytes.0, length, Advice::LinuxDontDump)?;
+            Ok(bytes)
+        }
+    }
+}
+
+impl Deref for PrivateBytes {
+    type Target = [u8];
+
+    fn deref(&self) -> &[u8] {
+        // SAFETY: the mapping has this length, and lives as long as `self`.
+        unsafe { core::slice::from_raw_parts(self.0.cast(), self.1) }
+    }
+}
+
+impl DerefMut for PrivateBytes {
+    fn deref_mut(&mut self) -> &mut [u8] {
+        // SAFETY: as above, and `self` is borrowed exclusively.
+        unsafe { core::slice::from_raw_parts_mut(self.0.cast(), self.1) }
+    }
+}
+
+impl Drop for PrivateBytes {
+    fn drop(&mut self) {
+        // SAFETY: no reference to the bytes outlives `self`.
+        let _ = unsafe { munmap(self.0, self.1) };
     }
 }
 

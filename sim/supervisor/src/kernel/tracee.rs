@@ -98,9 +98,7 @@ impl Tracer {
 
     /// Takes a thread back to the trap of a call that it has completed. No signal with a handler may be pending.
     pub fn rewind(&mut self, tracee: Tracee, trapped: &Registers) -> Result<()> {
-        let mut registers = *trapped;
-        (registers.rip, registers.rax, registers.orig_rax) = (trapped.rip - 2, trapped.orig_rax, u64::MAX);
-        sys::set_registers(tracee.0, &registers)?;
+        sys::set_registers(tracee.0, &before_call(trapped))?;
         loop {
             match self.resume(tracee, Request::Continue(0)) {
                 Stop::Trapped => return Ok(()),
@@ -136,6 +134,16 @@ fn result(rax: u64) -> Result<u64> {
     }
 }
 
+/// The registers with which a thread makes a trapped call again.
+pub fn before_call(trapped: &Registers) -> Registers {
+    Registers {
+        rip: trapped.rip - 2,
+        rax: trapped.orig_rax,
+        orig_rax: u64::MAX,
+        ..*trapped
+    }
+}
+
 pub fn arguments(registers: &Registers) -> [u64; 6] {
     [
         registers.rdi,
@@ -166,7 +174,7 @@ impl Tracee {
     }
 }
 
-/// Makes system calls in a process that is stopped outside of one, and has one thread.
+/// Makes system calls in a thread that is stopped outside of one, while no other thread of its process runs.
 pub struct Injector<'a> {
     tracer: &'a mut Tracer,
     tracee: Tracee,
@@ -217,7 +225,12 @@ impl<'a> Injector<'a> {
 
     /// Forks, and returns the stopped child.
     pub fn fork(&mut self) -> Result<Tracee> {
-        self.call(libc::SYS_fork, &[])?;
+        self.create(libc::SIGCHLD)
+    }
+
+    /// The same for any kind of process or thread.
+    pub fn create(&mut self, clone_flags: i32) -> Result<Tracee> {
+        self.call(libc::SYS_clone, &[clone_flags as u64])?;
         let child = self.created.take().ok_or(Errno::CHILD)?;
         self.tracer.wait(child);
         sys::set_registers(child.0, &self.saved)?;

@@ -16,6 +16,10 @@ use super::tracee::{Injector, Tracee, Tracer};
 use crate::clock::{Clock, Clocks, Nanos};
 
 const IMAGE_ADDRESS: u64 = 0x6f00_0000_0000;
+/// Where its two mappings begin.
+pub const ADDRESSES: [u64; 2] = [IMAGE_ADDRESS, PAGE_ADDRESS];
+/// Executable memory that no program uses.
+pub const SPARE_CODE_ADDRESS: u64 = IMAGE_ADDRESS + 0xf00;
 /// The functions of `vdso.s`, which are this many bytes apart.
 const FUNCTIONS: [&str; 4] = [
     "__vdso_clock_gettime",

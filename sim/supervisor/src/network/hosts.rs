@@ -13,7 +13,7 @@ const MAX_NAMES: usize = 60_000;
 pub struct HostId(pub usize);
 
 /// A place where programs run. It has all ports to itself.
-#[derive(Clone, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Host {
     /// What `gethostname` returns.
     pub name: String,
@@ -37,7 +37,7 @@ pub enum Attachment {
 }
 
 /// The network that programs see.
-#[derive(Clone, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Topology {
     /// The hosts.
     pub hosts: Vec<Host>,
@@ -86,6 +86,10 @@ impl Hosts {
         names.sort();
         names.dedup();
         Hosts { topology, names }
+    }
+
+    pub fn topology(&self) -> &Topology {
+        &self.topology
     }
 
     pub fn get(&self, host: HostId) -> &Host {

@@ -39,6 +39,11 @@ impl Network {
         self.abstract_name(&port.to_string())
     }
 
+    /// Leaves out the next ephemeral ports.
+    pub fn skip_ports(&mut self, count: usize) {
+        self.ports.ephemeral_count += count;
+    }
+
     pub fn bind(&mut self, socket: &OwnedFd, inode: u64, host: HostId, mut address: SocketAddrV4) -> Result<()> {
         let host = self.hosts.home(host);
         if self.socket(inode).local.is_some() {

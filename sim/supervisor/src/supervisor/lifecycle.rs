@@ -26,6 +26,8 @@ pub(super) struct Program {
     pub name: String,
     pub host: HostId,
     pub clocks: Clocks,
+    /// How far its monotonic clock is ahead of its host's. That of an image goes on from where it was saved.
+    pub monotonic_lead: i64,
     /// What its wall clock showed when it started.
     pub started: Nanos,
     /// Each program has its own stream, so that a change to one disturbs the others little.
@@ -88,6 +90,7 @@ impl Supervisor {
     /// Ends a program at once. Its exit is not reported.
     pub fn kill(&mut self, program: ProgramId) {
         self.programs[program.0].root = None;
+        self.starts.remove(&program);
         self.kill_where(|process| process.program == program);
     }
 
@@ -99,7 +102,9 @@ impl Supervisor {
 
     pub(super) fn apply_pauses(&mut self) {
         for Thread { caller, .. } in self.threads.values() {
-            let is_paused = self.programs[caller.program.0].is_paused || self.processes[&caller.process].is_stopped;
+            let is_paused = self.programs[caller.program.0].is_paused
+                || self.processes[&caller.process].is_stopped
+                || self.starts.contains_key(&caller.program);
             self.scheduler.set_paused(caller.thread, is_paused);
         }
     }
@@ -195,6 +200,9 @@ impl Supervisor {
         self.thread(id).clear_tid = with_flag(libc::CLONE_CHILD_CLEARTID).map_or(0, |registers| registers.r10);
         // C libraries keep the kernel's ids for threads, and programs get theirs from `gettid`.
         self.thread(parent.thread).is_in_clone = with_flag(libc::CLONE_THREAD).is_none();
+        if let Some(registers) = &clone {
+            self.store_shown_id(id, registers);
+        }
         if is_vfork {
             self.thread(parent.thread).vfork_child = Some(id);
             self.scheduler.wait(parent.thread, self.now, NEVER);

@@ -4,6 +4,7 @@ mod arguments;
 mod call;
 mod calls;
 mod connections;
+mod images;
 mod lifecycle;
 mod slice;
 mod spins;
@@ -18,6 +19,7 @@ use std::os::fd::{BorrowedFd, OwnedFd};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
+use std::sync::Arc;
 
 use rand_chacha::ChaCha8Rng;
 use rand_core::SeedableRng;
@@ -27,6 +29,7 @@ use crate::clock::{Clocks, Nanos};
 use crate::futexes::Futexes;
 use crate::journal::Journal;
 use crate::kernel::cpu::{Cpuid, Pinned};
+use crate::kernel::filter::Traps;
 use crate::kernel::launcher::{Launch, Launcher};
 use crate::kernel::tracee::Tracer;
 use crate::kernel::vdso::Page;
@@ -37,6 +40,7 @@ use crate::scheduler::{Scheduler, ThreadId};
 use crate::timers::Timers;
 pub use calls::FileUse;
 use calls::Files;
+pub use images::{Images, TEMPORARY};
 use lifecycle::{Process, Program, Thread};
 
 /// Descriptors are looked at when no thread is due, and after this many slices even if some are.
@@ -117,6 +121,12 @@ pub struct Supervisor {
     network: Network,
     files: Files,
     segments: calls::Segments,
+    /// Only a warm supervisor has them.
+    images: Option<Arc<Images>>,
+    /// The restored programs that do not run yet.
+    starts: BTreeMap<ProgramId, images::Start>,
+    /// It is set if the only program runs to make an image.
+    rehearsal: Option<images::Rehearsal>,
     events: VecDeque<Event>,
     warnings: Vec<String>,
     /// How many slices have run since descriptors were looked at. Whatever else may make one ready counts too.
@@ -141,6 +151,10 @@ impl Supervisor {
     /// # Errors
     /// Of the kind `Unsupported` if the host forbids something. The message names it, and the remedy.
     pub fn start(options: &Options) -> io::Result<Supervisor> {
+        Supervisor::start_trapping(options, Traps::None)
+    }
+
+    fn start_trapping(options: &Options, traps: Traps) -> io::Result<Supervisor> {
         let watchdog = Watchdog::start(options.busy_limit)?;
         let pinned = Pinned::new();
         // Programs may change their user, so the inner folder is open to all. The outer one keeps other users out.
@@ -155,7 +169,7 @@ impl Supervisor {
         let page = Page::create(&folder.join(PAGE))?;
         let files = Files::new(&folder)?;
         let mut tracer = Tracer::default();
-        let launcher = Launcher::start(&mut tracer, &folder, options.namespaces)?;
+        let launcher = Launcher::start(&mut tracer, &folder, options.namespaces, traps)?;
         Ok(Supervisor {
             now: 0,
             scheduler: Scheduler::new(options.seed),
@@ -169,10 +183,13 @@ impl Supervisor {
             network: Network::new(temporary.path().file_name().unwrap_or_default()),
             files,
             segments: calls::Segments::default(),
+            images: None,
+            starts: BTreeMap::new(),
+            rehearsal: None,
             events: VecDeque::new(),
             warnings: Vec::new(),
             unpolled: 0,
-            ids: ProcessIds::new(!launcher.has_namespaces),
+            ids: ProcessIds::new(launcher.traps >= Traps::Ids),
             launcher,
             tracer,
             page,
@@ -209,12 +226,21 @@ impl Supervisor {
     /// When it cannot be executed.
     pub fn spawn(&mut self, launch: &Launch, seed: u64, clocks: Clocks) -> io::Result<(ProgramId, [OwnedFd; 2])> {
         let (tracee, pipes) = self.launcher.launch(&mut self.tracer, launch)?;
+        let program = self.add_program(launch, seed, clocks);
+        let root = self.adopt(tracee, program, None);
+        self.programs[program.0].root = Some(root);
+        self.prepare_executable(root);
+        Ok((program, pipes))
+    }
+
+    fn add_program(&mut self, launch: &Launch, seed: u64, clocks: Clocks) -> ProgramId {
         let program = ProgramId(self.programs.len());
         self.journal.add_program(&launch.name);
         self.programs.push(Program {
             name: launch.name.clone(),
             host: launch.host,
             clocks,
+            monotonic_lead: 0,
             started: clocks.wall.at(self.now),
             entropy: ChaCha8Rng::seed_from_u64(seed),
             root: None,
@@ -222,10 +248,7 @@ impl Supervisor {
             is_stopping: false,
             temporary: launch.environment.get(OsStr::new("TMPDIR")).map(PathBuf::from),
         });
-        let root = self.adopt(tracee, program, None);
-        self.programs[program.0].root = Some(root);
-        self.prepare_executable(root);
-        Ok((program, pipes))
+        program
     }
 
     /// Lets time pass without running anything.
@@ -240,6 +263,7 @@ impl Supervisor {
 
     /// Sets a program's clocks. Its timeouts follow them.
     pub fn set_clocks(&mut self, program: ProgramId, clocks: Clocks) {
+        let clocks = clocks.with_monotonic_lead(self.programs[program.0].monotonic_lead, self.now);
         self.programs[program.0].clocks.change(clocks, self.now);
         self.timers
             .reschedule(|process| self.programs[self.processes[&process].program.0].clocks);
@@ -269,7 +293,8 @@ impl Supervisor {
                 return Event::Time;
             }
             self.fire_timers();
-            let due = self.scheduler.next_due();
+            let next_start = self.finish_starts();
+            let due = self.scheduler.next_due().min(next_start);
             let must_poll = self.unpolled >= SLICES_PER_POLL || (self.unpolled > 0 && due > self.now);
             if must_poll {
                 self.relay();

@@ -140,7 +140,12 @@ impl Supervisor {
             self.thread(thread).empty_polls = 0;
         }
         let name = calls::name(call.number);
-        let step = calls::handle(self, &mut call).unwrap_or_else(|error| Step::Return(-error.raw_os_error() as u64));
+        let handled = if self.rehearsal.is_some() {
+            self.rehearse_call(&mut call)
+        } else {
+            calls::handle(self, &mut call)
+        };
+        let step = handled.unwrap_or_else(|error| Step::Return(-error.raw_os_error() as u64));
         if !call.is_local && !std::mem::replace(&mut call.is_counted, true) {
             self.journal.call(self.now, thread, name, calls::size(&call));
             if step != Step::Gone {

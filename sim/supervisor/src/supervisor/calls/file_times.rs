@@ -115,6 +115,10 @@ impl FileTimes {
         })
     }
 
+    pub fn forget(&mut self, file: &Stat) {
+        self.files.remove(&FileId::of(file));
+    }
+
     fn get(&self, file: FileId) -> Times {
         self.files.get(&file).copied().unwrap_or_default()
     }

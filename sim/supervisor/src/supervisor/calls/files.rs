@@ -41,6 +41,11 @@ impl Files {
         })
     }
 
+    /// The supervisor has created a file, whose inode may have been that of another.
+    pub fn forget_times(&mut self, file: &rustix::fs::Stat) {
+        self.times.forget(file);
+    }
+
     pub fn note_input(&mut self, path: PathBuf) {
         self.inputs.insert(path);
     }

@@ -29,10 +29,14 @@ const HIDDEN: [&str; 8] = [
     "/tmp/hsperfdata_",
 ];
 
+pub(in crate::supervisor) fn is_hidden(path: &str) -> bool {
+    HIDDEN.iter().any(|hidden| path.starts_with(hidden))
+}
+
 /// The contents that stand in for a file: `Some(None)` if it does not exist, and `None` if the real file is used.
 pub(super) fn substitute(supervisor: &mut Supervisor, call: &Call, path: &Path) -> Option<Option<String>> {
     let path = path.to_str()?;
-    if HIDDEN.iter().any(|hidden| path.starts_with(hidden)) {
+    if is_hidden(path) {
         return Some(None);
     }
     if let Some(contents) = network_file(supervisor, call, path) {

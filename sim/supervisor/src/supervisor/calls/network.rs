@@ -138,6 +138,23 @@ pub(super) fn connect(
     }
 }
 
+/// Whether the result of a `connect` depends on what else is in the trial.
+pub(in crate::supervisor) fn reaches_trial(
+    supervisor: &Supervisor,
+    call: &Call,
+    fd: RawFd,
+    name: Ptr<u8>,
+    length: u32,
+) -> bool {
+    match read_address(call, name, length) {
+        Ok(Address::Inet(_)) => tcp_inode(supervisor, call, fd) != Ok(None),
+        Ok(Address::Unix(name)) => !OPTIONAL_DAEMONS
+            .iter()
+            .any(|daemon| name.starts_with(daemon.as_bytes())),
+        Ok(Address::Other) | Err(_) => false,
+    }
+}
+
 fn connect_tcp(
     supervisor: &mut Supervisor,
     call: &mut Call,

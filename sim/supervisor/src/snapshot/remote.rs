@@ -1,0 +1,89 @@
+//! System calls in a thread whose memory is being replaced. They use only the two pages of the substitute vDSO.
+
+use std::os::fd::{OwnedFd, RawFd};
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
+
+use rustix::io::{Errno, Result};
+
+use crate::kernel::launcher::borrow;
+use crate::kernel::pointer::Ptr;
+use crate::kernel::sys::{self, Plain};
+use crate::kernel::tracee::{Injector, Tracee, Tracer};
+use crate::kernel::vdso::{SCRATCH_ADDRESS, SPARE_CODE_ADDRESS};
+
+pub struct Remote<'a> {
+    pub tracee: Tracee,
+    injector: Injector<'a>,
+}
+
+impl<'a> Remote<'a> {
+    /// Takes a thread that is stopped outside of a call.
+    pub fn new(tracer: &'a mut Tracer, tracee: Tracee) -> Result<Remote<'a>> {
+        let mut registers = sys::registers(tracee.0)?;
+        registers.rip = SPARE_CODE_ADDRESS;
+        // `sigaltstack` looks at which stack the thread is on.
+        registers.rsp = 0;
+        sys::set_registers(tracee.0, &registers)?;
+        let injector = Injector::new(tracer, tracee)?;
+        Ok(Remote { tracee, injector })
+    }
+
+    /// Takes a thread in any stop. The call that it is trapped in is not made.
+    pub fn seize(tracer: &'a mut Tracer, tracee: Tracee) -> Result<Remote<'a>> {
+        let mut trapped = *Remote::new(tracer, tracee)?.injector.registers();
+        trapped.rip += 2;
+        trapped.orig_rax = libc::SYS_getcpu as u64;
+        trapped.rdi = 0;
+        trapped.rsi = 0;
+        tracer.rewind(tracee, &trapped)?;
+        tracer.complete(tracee)?;
+        Remote::new(tracer, tracee)
+    }
+
+    pub fn call(&mut self, number: i64, arguments: &[u64]) -> Result<u64> {
+        self.injector.call(number, arguments)
+    }
+
+    /// Makes a call that writes its result to [`SCRATCH_ADDRESS`].
+    pub fn query<T: Plain>(&mut self, number: i64, arguments: &[u64]) -> Result<T> {
+        self.call(number, arguments)?;
+        Ptr::new(SCRATCH_ADDRESS).read(self.tracee)
+    }
+
+    /// The address of a copy of `values`, until the next copy replaces it.
+    pub fn put<T: Plain>(&self, values: &[T]) -> Result<u64> {
+        Ptr::new(SCRATCH_ADDRESS).write_many(self.tracee, values)?;
+        Ok(SCRATCH_ADDRESS)
+    }
+
+    pub fn put_path(&self, path: &Path) -> Result<u64> {
+        self.put(&[path.as_os_str().as_bytes(), &[0]].concat())
+    }
+
+    pub fn open(&mut self, path: &Path, flags: i32) -> Result<u64> {
+        self.call(libc::SYS_open, &[self.put_path(path)?, flags as u64])
+    }
+
+    /// Executes a file, with its path as the only argument.
+    pub fn execute(mut self, path: &Path) -> Result<()> {
+        let text = SCRATCH_ADDRESS + 16;
+        let argv = self.put(&[text, 0])?;
+        self.tracee.write(text, &[path.as_os_str().as_bytes(), &[0]].concat())?;
+        self.call(libc::SYS_execve, &[text, argv]).map(drop)
+    }
+
+    pub fn close_from(&mut self, first: u64) -> Result<()> {
+        self.call(libc::SYS_close_range, &[first, u32::MAX.into()]).map(drop)
+    }
+
+    /// The supervisor's copy of a descriptor. The thread must be a main thread.
+    pub fn borrow(&self, fd: u64) -> Result<OwnedFd> {
+        borrow(self.tracee, RawFd::try_from(fd).map_err(|_| Errno::BADF)?)
+    }
+
+    /// Creates a stopped thread or process.
+    pub fn create(&mut self, clone_flags: i32) -> Result<Tracee> {
+        self.injector.create(clone_flags)
+    }
+}

@@ -1,0 +1,140 @@
+//! Runs a program alone, up to the moment at which it is saved.
+
+use core::time::Duration;
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::os::fd::AsFd;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::thread;
+
+use super::contacts::Rehearsal;
+use super::image::{Image, Recipe, Rehearsed};
+use super::{TEMPORARY, placeholder, renamed};
+use crate::clock::{Clock, Clocks, MILLISECOND, Nanos, SECOND};
+use crate::kernel::filter::Traps;
+use crate::kernel::launcher::{candidates, on_isolated_thread};
+use crate::kernel::sys;
+use crate::snapshot::folder::Renaming;
+use crate::snapshot::sources::Sources;
+use crate::supervisor::{Event, Options, Supervisor};
+
+/// A server may never make a contact of its own. It is saved once it has used no file in this many steps.
+const IDLE_STEPS: usize = 10;
+const STEP: Nanos = 25 * MILLISECOND;
+const MAX_STEPS: u64 = 200;
+/// A program is saved once it has printed this much, which has to fit into a pipe when it is restored.
+const MAX_OUTPUT: usize = 256 << 10;
+/// A start with fewer calls on files costs about as much as restoring it. CPU time would differ between runs.
+const MIN_FILE_CALLS: usize = 400;
+/// Larger files are not searched for the seed's variable. They are runtimes, such as the JDK's modules.
+const MAX_SEARCHED: u64 = 32 << 20;
+/// Each image has its own range of process ids, above those of cold programs, and of ephemeral ports.
+const FIRST_ID: usize = 10_000_000;
+const IDS_PER_IMAGE: usize = 10_000;
+const FIRST_PORT_OFFSET: usize = 16_000;
+const PORTS_PER_IMAGE: usize = 16;
+const UPTIME: Nanos = 1_000 * SECOND;
+
+pub(super) fn rehearse(recipe: &Recipe) -> Rehearsed {
+    let options = Options {
+        seed: recipe.number as u64,
+        busy_limit: Duration::from_nanos(recipe.busy_limit),
+        namespaces: recipe.has_namespaces,
+    };
+    let mut sources = Sources::default();
+    let image = on_isolated_thread(thread::Builder::new().name("rehearsal".to_owned()), || {
+        let mut supervisor = Supervisor::start_trapping(&options, Traps::Contacts)?;
+        supervisor.rehearsal = Some(Rehearsal::default());
+        let image = supervisor.make_image(recipe);
+        sources = std::mem::take(&mut supervisor.rehearsal().sources);
+        image
+    });
+    Rehearsed { image, sources }
+}
+
+impl Supervisor {
+    fn make_image(&mut self, recipe: &Recipe) -> io::Result<Image> {
+        fs::create_dir(self.folder.join(TEMPORARY))?;
+        self.set_topology(recipe.topology.clone());
+        self.ids
+            .continue_after((FIRST_ID + recipe.number * IDS_PER_IMAGE) as i32);
+        self.network
+            .skip_ports(FIRST_PORT_OFFSET + recipe.number * PORTS_PER_IMAGE);
+        let new = self.folder_name();
+        let launch = renamed(
+            &recipe.launch,
+            &Renaming {
+                old: &placeholder(new),
+                new,
+            },
+        );
+        for executable in candidates(&launch) {
+            let directory = launch.directory.as_deref().unwrap_or(Path::new("."));
+            self.rehearsal().sources.add(&directory.join(executable));
+        }
+        let clocks = Clocks {
+            monotonic: Clock::starting_at(UPTIME + recipe.number as u64 * SECOND),
+            wall: Clock::starting_at(recipe.wall),
+        };
+        let (_, pipes) = self.spawn(&launch, recipe.number as u64, clocks)?;
+        let pipes = pipes.map(File::from);
+        let output = self.run_to_contact(&pipes)?;
+        let rehearsal = self.rehearsal();
+        if rehearsal.file_calls < MIN_FILE_CALLS {
+            let contact = rehearsal.contact.as_deref().unwrap_or("waits");
+            return Err(io::Error::other(format!(
+                "it does too little before it {contact} to gain from an image"
+            )));
+        }
+        let inodes = [pipes[0].metadata()?.ino(), pipes[1].metadata()?.ino()];
+        let image = self.save(output, inodes, recipe.max_size)?;
+        for file in image.processes.iter().flat_map(|process| process.memory.files()) {
+            if !file.starts_with(&self.launcher.folder) {
+                self.rehearsal().sources.add(&file);
+            }
+        }
+        match image.inputs.iter().find(|file| mentions(file, recipe.seed_variable)) {
+            Some(file) => Err(io::Error::other(format!(
+                "{} uses {}",
+                file.display(),
+                recipe.seed_variable
+            ))),
+            None => Ok(image),
+        }
+    }
+
+    /// Returns what the program has printed.
+    fn run_to_contact(&mut self, pipes: &[File; 2]) -> io::Result<[Vec<u8>; 2]> {
+        let (never_readable, _writer) = io::pipe()?;
+        pipes
+            .iter()
+            .try_for_each(|pipe| rustix::io::ioctl_fionbio(pipe, true))?;
+        let mut output = [Vec::new(), Vec::new()];
+        let mut idle_steps = 0;
+        for step in 1..=MAX_STEPS {
+            let calls_before = self.rehearsal().file_calls;
+            match self.run(step * STEP, never_readable.as_fd()) {
+                Event::Exited(..) => return Err(io::Error::other("it exits without touching the trial")),
+                Event::Stuck(reason) => return Err(io::Error::other(reason)),
+                Event::Time | Event::Readable | Event::Traffic => {}
+            }
+            for (mut pipe, printed) in pipes.iter().zip(&mut output) {
+                // An error only means that the pipe is empty now.
+                let _ = pipe.read_to_end(printed);
+            }
+            self.touch();
+            idle_steps += usize::from(self.rehearsal().file_calls == calls_before);
+            let is_verbose = output.iter().any(|printed| printed.len() > MAX_OUTPUT);
+            if self.rehearsal().contact.is_some() || idle_steps == IDLE_STEPS || is_verbose {
+                break;
+            }
+        }
+        Ok(output)
+    }
+}
+
+fn mentions(file: &Path, word: &str) -> bool {
+    fs::metadata(file).is_ok_and(|metadata| metadata.len() <= MAX_SEARCHED)
+        && fs::read(file).is_ok_and(|bytes| sys::find(&bytes, word.as_bytes()).is_some())
+}

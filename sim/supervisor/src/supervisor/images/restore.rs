@@ -1,0 +1,238 @@
+//! Starts a program from its image: each process executes its real file, and gets everything else by injected calls.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, Write};
+use std::os::fd::OwnedFd;
+
+use rustix::fs::{fstat, lstat};
+
+use super::TEMPORARY;
+use super::image::{Image, SavedProcess, SavedWait};
+use crate::clock::{ClockKind, Clocks, Deadline, NEVER, Nanos};
+use crate::futexes::Key;
+use crate::kernel::launcher::Launch;
+use crate::kernel::sys::{self, Registers};
+use crate::kernel::tracee::Tracee;
+use crate::kernel::vdso;
+use crate::network::{BACKLOG, HostId, Socket, State};
+use crate::scheduler::ThreadId;
+use crate::snapshot::folder::Renaming;
+use crate::snapshot::remote::Remote;
+use crate::supervisor::call::{Call, Descriptor, Wait};
+use crate::supervisor::{PAGE, ProgramId, Supervisor};
+
+const THREAD: i32 = libc::CLONE_VM
+    | libc::CLONE_FS
+    | libc::CLONE_FILES
+    | libc::CLONE_SIGHAND
+    | libc::CLONE_THREAD
+    | libc::CLONE_SYSVSEM;
+const DEFAULT_PIPE_SIZE: usize = 64 << 10;
+
+/// A restored program stays frozen for as long as its start took, so that it meets the trial when a cold one would.
+/// Only then does it print and listen.
+pub(in crate::supervisor) struct Start {
+    ends: Deadline,
+    output: Vec<(File, Vec<u8>)>,
+    /// Each with its inode.
+    listeners: Vec<(OwnedFd, u64)>,
+}
+
+/// The threads of each process that has been created so far. The supervisor's tables do not have them yet.
+type Created = Vec<Vec<Tracee>>;
+
+impl Supervisor {
+    /// Leaves nothing behind if it fails, so that the program can start cold.
+    pub(super) fn restore(
+        &mut self,
+        image: &Image,
+        launch: &Launch,
+        seed: u64,
+        clocks: Clocks,
+    ) -> io::Result<(ProgramId, [OwnedFd; 2])> {
+        let temporary = self.folder.join(TEMPORARY);
+        if let Some(name) = image
+            .temporary_names
+            .iter()
+            .find(|name| lstat(temporary.join(name)).is_ok())
+        {
+            return Err(io::Error::other(format!(
+                "it was saved without `{}` in TMPDIR",
+                name.display()
+            )));
+        }
+        let mut created = Created::new();
+        let (start, pipes) = self.rebuild(image, launch, &mut created).inspect_err(|_| {
+            for threads in created.iter().rev() {
+                let _ = sys::kill(threads[0].0, libc::SIGKILL);
+                for thread in threads.iter().rev() {
+                    self.tracer.reap(*thread);
+                }
+            }
+            image.temporary_files.remove(&temporary);
+        })?;
+
+        let lead = image.started.wrapping_sub(clocks.monotonic.at(self.now)) as i64;
+        let program = self.add_program(launch, seed, clocks.with_monotonic_lead(lead, self.now));
+        self.programs[program.0].monotonic_lead = lead;
+        let mut ids = BTreeMap::new();
+        for (saved, threads) in image.processes.iter().zip(created) {
+            self.adopt_restored(program, saved, &threads, &mut ids);
+        }
+        for &(id, address, bits) in &image.futex_waiters {
+            let process = self.thread(ids[&id]).caller.process;
+            self.futexes.wait(ids[&id], Key::Private { process, address }, bits);
+        }
+        image.inputs.iter().for_each(|path| self.files.note_input(path.clone()));
+        image.warnings.iter().for_each(|warning| self.warn(warning.clone()));
+        self.starts.insert(program, start);
+        self.apply_pauses();
+        Ok((program, pipes))
+    }
+
+    fn rebuild(&mut self, image: &Image, launch: &Launch, created: &mut Created) -> io::Result<(Start, [OwnedFd; 2])> {
+        let folder_name = self.folder_name().to_vec();
+        let renaming = Renaming {
+            old: &image.folder_name,
+            new: &folder_name,
+        };
+        for path in image.temporary_files.restore(&self.folder.join(TEMPORARY), &renaming)? {
+            self.files.forget_times(&lstat(path)?);
+        }
+        let bare = Launch {
+            argv: vec![renaming.path(&image.processes[0].state.executable).into()],
+            environment: BTreeMap::new(),
+            ..launch.clone()
+        };
+        let page = self.launcher.folder.join(PAGE);
+        let (root, pipes) = self.launcher.launch(&mut self.tracer, &bare)?;
+        created.push(vec![root]);
+        vdso::install(&mut self.tracer, root, &page, [0; 16])?;
+
+        let mut remote = Remote::new(&mut self.tracer, root)?;
+        let mut output = Vec::new();
+        for (fd, printed) in (1..).zip(&image.output) {
+            if printed.len() > DEFAULT_PIPE_SIZE {
+                remote.call(libc::SYS_fcntl, &[fd, libc::F_SETPIPE_SZ as u64, printed.len() as u64])?;
+            }
+            output.push((remote.borrow(fd)?.into(), renaming.bytes(printed)));
+        }
+        let sockets = image.descriptors.open(&mut remote, &renaming)?;
+        let start = Start {
+            ends: Deadline {
+                clock: ClockKind::Monotonic,
+                reading: image.saved,
+            },
+            output,
+            listeners: self.bind_restored(sockets, launch.host)?,
+        };
+
+        for saved in &image.processes {
+            if let Some(parent) = saved.parent {
+                let child = Remote::new(&mut self.tracer, created[parent][0])?.create(libc::SIGCHLD)?;
+                created.push(vec![child]);
+                Remote::new(&mut self.tracer, child)?.execute(&renaming.path(&saved.state.executable))?;
+                vdso::install(&mut self.tracer, child, &page, [0; 16])?;
+            }
+        }
+        for (index, (saved, threads)) in image.processes.iter().zip(created).enumerate() {
+            let mut remote = Remote::new(&mut self.tracer, threads[0])?;
+            saved.memory.restore(&mut remote, &renaming)?;
+            image.descriptors.assign(&mut remote, index)?;
+            saved.state.restore(&mut remote, &renaming)?;
+            while threads.len() < saved.threads.len() {
+                threads.push(remote.create(THREAD)?);
+            }
+            for (thread, tracee) in saved.threads.iter().zip(threads) {
+                thread.state.restore(&mut self.tracer, *tracee, thread.clear_tid)?;
+            }
+        }
+        Ok((start, pipes))
+    }
+
+    /// Makes TCP sockets known to the network, and returns the listeners among them.
+    fn bind_restored(&mut self, sockets: Vec<(OwnedFd, &Socket)>, host: HostId) -> io::Result<Vec<(OwnedFd, u64)>> {
+        let mut listeners = Vec::new();
+        for (socket, saved) in sockets {
+            let inode = fstat(&socket)?.st_ino;
+            self.network.disguise(&socket)?;
+            self.network.socket(inode).options.clone_from(&saved.options);
+            if let Some(address) = saved.local {
+                self.network.bind(&socket, inode, host, address)?;
+            }
+            if saved.state == State::Listening {
+                rustix::net::listen(&socket, BACKLOG)?;
+                listeners.push((socket, inode));
+            }
+        }
+        Ok(listeners)
+    }
+
+    /// Adds the threads to `ids`, by the ids that the program knows.
+    fn adopt_restored(
+        &mut self,
+        program: ProgramId,
+        saved: &SavedProcess,
+        tracees: &[Tracee],
+        ids: &mut BTreeMap<i32, ThreadId>,
+    ) {
+        let mut process = None;
+        for (thread, tracee) in saved.threads.iter().zip(tracees) {
+            let id = self.adopt(*tracee, program, process);
+            self.process(*process.get_or_insert(id)).cpu.reading = saved.cpu_time;
+            self.programs[program.0].root.get_or_insert(id);
+            self.ids.assign(self.threads[&id].inner_id, thread.id);
+            self.thread(id).clear_tid = thread.clear_tid;
+            self.thread(id).call = thread
+                .wait
+                .as_ref()
+                .map(|wait| self.restore_call(id, wait, thread.state.registers));
+            ids.insert(thread.id, id);
+        }
+    }
+
+    fn restore_call(&self, thread: ThreadId, saved: &SavedWait, registers: Registers) -> Box<Call> {
+        let mut call = Call::new(self.threads[&thread].caller, registers);
+        call.transferred = saved.transferred;
+        let descriptors = saved.descriptors.iter().map(|&(number, events)| {
+            let copy = self.descriptor(&call, number).ok()?;
+            Some(Descriptor { number, copy, events })
+        });
+        // If another thread has closed a descriptor meanwhile, the call begins again and reports that.
+        call.wait = descriptors.collect::<Option<_>>().map(|descriptors| Wait {
+            descriptors,
+            mask: saved.mask,
+            signals: saved.signals,
+            ends_with_process: saved.ends_with_process,
+            ..Wait::until(saved.deadline)
+        });
+        Box::new(call)
+    }
+
+    /// Lets the programs run whose starts are over, and returns when the next one is.
+    pub(in crate::supervisor) fn finish_starts(&mut self) -> Nanos {
+        loop {
+            let running = self.starts.iter().filter(|(id, _)| !self.programs[id.0].is_paused);
+            let ends = running.map(|(id, start)| (self.programs[id.0].clocks.when(start.ends), *id));
+            let program = match ends.min() {
+                None => return NEVER,
+                Some((time, _)) if time > self.now => return time,
+                Some((_, program)) => program,
+            };
+            let start = self.starts.remove(&program).expect("it was just found");
+            for (mut pipe, printed) in start.output {
+                // The pipe is empty and large enough, so this fails only if nobody reads it.
+                let _ = pipe.write_all(&printed);
+            }
+            for (socket, inode) in start.listeners {
+                let host = self.programs[program.0].host;
+                self.network
+                    .listen(&socket, inode, host)
+                    .expect("the socket is bound and unused");
+            }
+            self.apply_pauses();
+            self.touch();
+        }
+    }
+}
