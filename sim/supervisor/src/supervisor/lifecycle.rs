@@ -74,6 +74,8 @@ pub(super) struct Thread {
     pub may_have_signal: bool,
     /// How many of its latest trapped calls were polls with a zero timeout that found nothing.
     pub empty_polls: u32,
+    /// How many of them were calls of `epoll_wait` that timed out after a millisecond.
+    pub idle_ticks: u32,
     pub spinning: Spinning,
 }
 
@@ -180,6 +182,7 @@ impl Supervisor {
             vfork_child: None,
             may_have_signal: false,
             empty_polls: 0,
+            idle_ticks: 0,
             spinning: Spinning::default(),
         };
         self.threads.insert(id, thread);

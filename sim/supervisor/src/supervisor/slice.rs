@@ -139,6 +139,12 @@ impl Supervisor {
         if call.number != libc::SYS_poll {
             self.thread(thread).empty_polls = 0;
         }
+        if !matches!(
+            call.number,
+            libc::SYS_epoll_wait | libc::SYS_epoll_pwait | libc::SYS_epoll_pwait2
+        ) {
+            self.thread(thread).idle_ticks = 0;
+        }
         let name = calls::name(call.number);
         let handled = if self.rehearsal.is_some() {
             self.rehearse_call(&mut call)

@@ -17,6 +17,8 @@ use crate::supervisor::waits::Wake;
 const MAX_DESCRIPTORS: usize = 1 << 20;
 /// A thread spins if this many polls in a row find nothing, and do not wait.
 const SPINNING: u32 = 4;
+/// A timer is slowed once it has fired this many times in a row without an effect.
+const TICKING: u32 = 2;
 
 pub(super) fn epoll_pwait2(
     supervisor: &mut Supervisor,
@@ -36,14 +38,33 @@ pub(super) fn epoll_wait(
     timeout: Option<Nanos>,
     mask: Ptr<u64>,
 ) -> Result<Step> {
+    let thread = call.caller.thread;
+    let is_tick = supervisor.images.is_some() && timeout == Some(MILLISECOND);
     if call.wait.is_none() {
+        let timeout = if is_tick {
+            Some(tick_delay(supervisor.thread(thread).idle_ticks))
+        } else {
+            timeout
+        };
         begin(supervisor, call, [(fd, PollFlags::IN)], timeout, mask)?;
     }
-    Ok(match supervisor.wake_reason(call) {
-        None => Step::Wait,
-        Some(Wake::TimedOut) => Step::Return(0),
-        Some(Wake::Ready | Wake::Interrupted) => Step::Pass,
-    })
+    let Some(reason) = supervisor.wake_reason(call) else {
+        return Ok(Step::Wait);
+    };
+    let has_timed_out = reason == Wake::TimedOut;
+    let ticks = &mut supervisor.thread(thread).idle_ticks;
+    *ticks = if is_tick && has_timed_out {
+        ticks.saturating_add(1)
+    } else {
+        0
+    };
+    Ok(if has_timed_out { Step::Return(0) } else { Step::Pass })
+}
+
+/// How long a wait of one millisecond lasts in a warm trial. KafkaJS rearms such a timer for ever, which would be most
+/// of its cost. Cold trials keep exact timers, so no finding rests on a late one.
+fn tick_delay(idle_ticks: u32) -> Nanos {
+    MILLISECOND << idle_ticks.saturating_sub(TICKING - 1).min(5)
 }
 
 pub(super) fn ppoll(
