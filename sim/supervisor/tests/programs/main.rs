@@ -10,12 +10,18 @@ mod cases;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod harness;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod images;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod programs;
 
 fn main() {
     #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
     match &std::env::args().skip(1).collect::<Vec<_>>()[..] {
         [flag, name, arguments @ ..] if flag == "--program" => programs::run(name, arguments),
-        _ => libtest_mimic::run(&libtest_mimic::Arguments::from_args(), cases::all()).exit(),
+        [flag, name, arguments @ ..] if flag == "--service" => images::services::run(name, arguments),
+        _ => {
+            let tests = cases::all().into_iter().chain(images::all()).collect();
+            libtest_mimic::run(&libtest_mimic::Arguments::from_args(), tests).exit()
+        }
     }
 }
