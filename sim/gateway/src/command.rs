@@ -14,6 +14,8 @@ use sim_world::world::external::Arrival;
 use crate::expand::expand;
 use crate::tail::{Tail, last_lines};
 
+/// The variable in which a program gets its trial's seed.
+pub const SEED_VARIABLE: &str = "TRIAL_SEED";
 /// Output beyond this size of its file is not kept.
 pub(crate) const MAX_LOG: u64 = 64 << 20;
 /// The most that a source or a sink may print.
@@ -41,6 +43,8 @@ pub struct Command {
     pub watch: Watch,
     /// The values that are kept out of its output.
     pub redacted: Vec<String>,
+    /// Whether it starts from an image in a trial that has images.
+    pub wants_image: bool,
     /// What it needs to log in. The gateway fills it in.
     pub secrets: Option<Secrets>,
 }
@@ -181,7 +185,7 @@ impl Command {
                 "SCHEMA_REGISTRY_URL",
                 inherited.unwrap_or_else(|| addresses.registry.clone().into()),
             ),
-            ("TRIAL_SEED", seed.to_string().into()),
+            (SEED_VARIABLE, seed.to_string().into()),
             ("TRIAL_STATE", state.into()),
         ];
         let secrets = self.secrets.iter().flat_map(|secrets| secrets.variables.clone());

@@ -25,7 +25,7 @@ mod tail;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 pub mod virtual_time;
 
-pub use command::{Addresses, Command, Echo, Secrets, Watch};
+pub use command::{Addresses, Command, Echo, SEED_VARIABLE, Secrets, Watch};
 pub use expand::expand;
 pub use pacing::Paced;
 pub use reactor::{Options, Reactor, Stop};

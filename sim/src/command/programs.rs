@@ -103,6 +103,7 @@ pub fn commands(scenario: &Scenario, base: &Path, logs: &Path, echo: Echo) -> io
         echo: Echo::No,
         watch,
         redacted: redacted.clone(),
+        wants_image: false,
         secrets: None,
     };
     let names: Vec<(String, String)> = scenario
@@ -124,6 +125,8 @@ pub fn commands(scenario: &Scenario, base: &Path, logs: &Path, echo: Echo) -> io
                 _ => Watch::Failure,
             };
             let mut command = of(name, log, &group.command, watch);
+            // A database opens its files at once.
+            command.wants_image = group.database.is_none();
             command.env.clone_from(&group.env);
             if let Some((_, server)) = servers.iter().find(|(name, _)| *name == group.name) {
                 command.argv.clone_from(&server.argv);
@@ -171,6 +174,7 @@ pub fn main_command(argv: Vec<OsString>, directory: Option<PathBuf>, logs: &Path
         echo,
         watch: Watch::Failure,
         redacted: Vec::new(),
+        wants_image: true,
         secrets: None,
     }
 }

@@ -22,7 +22,7 @@ use broker_core::digest::digest_of;
 use sim_history::history::{Printed, SimTime};
 use sim_security::Realm;
 pub use sim_supervisor::{Account, on_isolated_thread, survey};
-pub use sim_supervisor::{Attachment, Host, HostId, Refusal, Topology};
+pub use sim_supervisor::{Attachment, Host, HostId, Images, Refusal, Topology};
 use sim_supervisor::{ConnectionId, Event, Supervisor};
 use sim_world::world::external::{Arrival, Emission, Gateway};
 use socket2::SockAddr;
@@ -66,6 +66,8 @@ pub struct Options {
     pub busy_limit: Duration,
     /// What secures the brokers' ports.
     pub realm: Option<Realm>,
+    /// Without them, every program starts cold.
+    pub images: Option<Arc<Images>>,
     /// Set when the trial has to end at once.
     pub interrupted: Arc<AtomicBool>,
 }
@@ -92,11 +94,15 @@ impl Supervised {
     /// Of the kind `Unsupported` if the host does not allow virtual time.
     pub fn start(mut options: Options) -> io::Result<Supervised> {
         raise_file_limit();
-        let mut supervisor = Supervisor::start(&sim_supervisor::Options {
+        let supervision = sim_supervisor::Options {
             seed: options.seed,
             busy_limit: options.busy_limit,
             namespaces: true,
-        })?;
+        };
+        let mut supervisor = match &options.images {
+            Some(images) => Supervisor::start_warm(&supervision, Arc::clone(images))?,
+            None => Supervisor::start(&supervision)?,
+        };
         let first_ports = (0..options.commands.len() as u16).map(|client| CONTROL_PORT + 1 + client * PORTS_PER_CLIENT);
         let addresses = Addresses {
             host: HOST.to_owned(),
@@ -143,7 +149,7 @@ impl Supervised {
         Ok(Supervised {
             streams,
             lifecycle,
-            programs: Programs::new(supervisor, server.registry().try_clone()?, options.seed)?,
+            programs: Programs::new(supervisor, server.registry().try_clone()?, options.seed, options.images)?,
             server,
             addresses,
             origin: Instant::now(),

@@ -5,23 +5,23 @@ use std::ffi::OsString;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::ExitStatus;
+use std::sync::Arc;
 use std::{env, fs, io};
 
 use broker_core::random::Random;
 use mio::Registry;
 use sim_history::clocks::{EPOCH, FRACTION_BITS, NodeClocks};
 use sim_history::history::{Printed, SimTime};
-use sim_supervisor::{Clock, Clocks, HostId, Launch, ProgramId, Supervisor};
+use sim_supervisor::{Clock, Clocks, HostId, Images, Launch, ProgramId, Supervisor, TEMPORARY};
 
 use super::output::Stream;
-use crate::command::{Command, Invocation};
+use crate::command::{Command, Invocation, SEED_VARIABLE};
 use crate::lifecycle::Backend;
 use crate::lines::Lines;
 use crate::tail::Tail;
 
-/// The folders of `TRIAL_STATE` and `TMPDIR`, in the supervisor's.
+/// The folder of `TRIAL_STATE`, in the supervisor's.
 pub(super) const STATE: &str = "state";
-const TEMPORARY: &str = "tmp";
 /// What a monotonic clock shows at time 0, in nanoseconds. It is far from the wall clock, as on a real host.
 const UPTIME: u64 = 1_000_000_000_000;
 /// These differ between two shells, or between the verbs of one, and would move everything in a program's memory.
@@ -49,6 +49,7 @@ pub(super) struct Programs {
     running: BTreeMap<usize, Run>,
     seed: u64,
     lines: Lines,
+    images: Option<Arc<Images>>,
 }
 
 struct Run {
@@ -82,7 +83,12 @@ fn add_java_options(variables: &mut BTreeMap<OsString, OsString>, folder: &Path)
 
 impl Programs {
     /// The programs' output is registered with `registry`.
-    pub fn new(supervisor: Supervisor, registry: Registry, seed: u64) -> io::Result<Programs> {
+    pub fn new(
+        supervisor: Supervisor,
+        registry: Registry,
+        seed: u64,
+        images: Option<Arc<Images>>,
+    ) -> io::Result<Programs> {
         for folder in [STATE, TEMPORARY].map(|name| supervisor.folder().join(name)) {
             fs::create_dir(&folder)?;
             fs::set_permissions(&folder, PermissionsExt::from_mode(0o1777))?;
@@ -95,6 +101,7 @@ impl Programs {
             running: BTreeMap::new(),
             seed,
             lines: Lines::default(),
+            images,
         })
     }
 
@@ -131,6 +138,21 @@ impl Programs {
         }
     }
 
+    fn may_use_image(&self, command: &Command) -> bool {
+        let Some(images) = self.images.as_ref().filter(|_| command.wants_image) else {
+            return false;
+        };
+        let uses_seed = command
+            .argv
+            .iter()
+            .any(|word| word.to_string_lossy().contains(SEED_VARIABLE))
+            || command.env.iter().any(|(_, value)| value.contains(SEED_VARIABLE));
+        if uses_seed {
+            images.note_cold(&command.name, &format!("its command uses {SEED_VARIABLE}"));
+        }
+        !uses_seed
+    }
+
     /// Ends all programs, and returns their lines.
     pub fn take_lines(&mut self) -> Vec<Printed> {
         while let Some(&client) = self.running.keys().next() {
@@ -161,7 +183,11 @@ impl Backend for Programs {
         });
         let [stdout_lines, stderr_lines] = self.lines.splitters(command);
         let [stdout_sink, stderr_sink] = command.sinks()?;
-        let (program, [stdout, stderr]) = self.supervisor.spawn(&launch, seed, clocks)?;
+        let (program, [stdout, stderr]) = if self.may_use_image(command) {
+            self.supervisor.spawn_warm(&launch, seed, clocks)?
+        } else {
+            self.supervisor.spawn(&launch, seed, clocks)?
+        };
         let streams = [
             Stream::new(stdout, stdout_sink, stdout_lines, client, &self.registry)?,
             Stream::new(stderr, stderr_sink, stderr_lines, client, &self.registry)?,

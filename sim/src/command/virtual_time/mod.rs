@@ -7,6 +7,8 @@ mod fingerprint;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod hosts;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod images;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod trial;
 
 #[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
@@ -54,6 +56,7 @@ pub struct VirtualTime {
     /// Where the command's output is shown.
     pub echo: Echo,
     pub rerun: Rerun,
+    is_warm: bool,
     /// Whether the scenario is still incomplete. Every host name then resolves, so that a refusal tells the port, and
     /// no warnings are printed.
     pub is_exploring: bool,
@@ -80,10 +83,19 @@ impl VirtualTime {
         Ok(VirtualTime {
             echo: Echo::No,
             rerun: Rerun::None,
+            is_warm: false,
             is_exploring: false,
             interrupted: Arc::default(),
             warned: Arc::default(),
         })
+    }
+
+    /// The same executor, but its programs start from images. A seed then gives another trial than it does cold.
+    pub fn warm(&self) -> VirtualTime {
+        VirtualTime {
+            is_warm: true,
+            ..self.clone()
+        }
     }
 
     pub fn rerunning(&self, rerun: Rerun) -> VirtualTime {

@@ -10,7 +10,7 @@ pub use sim_gateway::virtual_time::survey;
 use sim_gateway::virtual_time::{Account, HOST, Options, Supervised, on_isolated_thread};
 use sim_gateway::{Echo, Entropy, Header, Realm, Recorder};
 
-use super::{Rerun, VirtualTime, escapes, fingerprint, hosts};
+use super::{Rerun, VirtualTime, escapes, fingerprint, hosts, images};
 use crate::command::recording::RECORDING;
 use crate::command::wall::Stopwatch;
 use crate::command::{databases, identity, portable, programs};
@@ -59,6 +59,7 @@ pub(super) fn probe() -> io::Result<()> {
         seed: 0,
         busy_limit: BUSY_LIMIT,
         realm: None,
+        images: None,
         interrupted: Arc::default(),
     };
     on_supervisor_thread(|| Supervised::start(options).map(drop))
@@ -206,6 +207,8 @@ fn run(executor: &VirtualTime, scenario: &Scenario, seed: u64, wanted: Wanted<'_
     let started = escapes::changed_at(&scratch.folder).unwrap_or_default();
     programs::raise_limits(&mut scratch.scenario);
     let Scratch { folder, scenario } = &scratch;
+    // An image holds its passwords, so all warm trials have the same.
+    let entropy = Entropy::from_seed(if executor.is_warm { 0 } else { seed });
     let options = Options {
         brokers: scenario.cluster.all_brokers(),
         spare_brokers: scenario.cluster.spare_brokers,
@@ -215,7 +218,8 @@ fn run(executor: &VirtualTime, scenario: &Scenario, seed: u64, wanted: Wanted<'_
         topology: hosts::topology(scenario, executor.is_exploring),
         captured: hosts::captured(scenario),
         busy_limit: scenario.limits.busy.unwrap_or(BUSY_LIMIT),
-        realm: Realm::of(scenario, HOST, Entropy::from_seed(seed), |name| std::env::var_os(name))?,
+        realm: Realm::of(scenario, HOST, entropy, |name| std::env::var_os(name))?,
+        images: executor.is_warm.then(images::shared),
         interrupted: Arc::clone(&executor.interrupted),
     };
     let version = identity::build().to_owned();
@@ -239,6 +243,7 @@ fn run(executor: &VirtualTime, scenario: &Scenario, seed: u64, wanted: Wanted<'_
         let outcome = ran.unwrap_or_else(|panic| Outcome::of_internal_error(seed, &panic));
         Ok((outcome, supervised.is_aborted(), supervised.finish(&folder.join(STATE))))
     })?;
+    images::print_notes();
     let finished = Finished {
         scratch: Some(scratch),
         ..Finished::new(outcome, stopwatch.elapsed())

@@ -1,0 +1,25 @@
+//! The images that all warm trials of this process share.
+
+use std::io::{self, Write as _};
+use std::sync::{Arc, LazyLock};
+
+use reports::escape::terminal;
+use sim_gateway::SEED_VARIABLE;
+use sim_gateway::virtual_time::Images;
+
+/// Enough for about ten images of a Spring service.
+const CAPACITY: usize = 1_536 << 20;
+
+static IMAGES: LazyLock<Arc<Images>> = LazyLock::new(|| Arc::new(Images::new(CAPACITY, SEED_VARIABLE)));
+
+pub(super) fn shared() -> Arc<Images> {
+    Arc::clone(&IMAGES)
+}
+
+/// Says which programs have started cold, and why. Each is named once.
+pub(super) fn print_notes() {
+    for note in IMAGES.take_notes() {
+        // The trial counts even if nobody reads this.
+        let _ = io::stderr().write_all(format!("note: {}\n", terminal(&note)).as_bytes());
+    }
+}
