@@ -1,7 +1,7 @@
 //! Runs a trial's programs under the supervisor.
 
 use std::collections::BTreeMap;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::ExitStatus;
@@ -22,6 +22,16 @@ use crate::tail::Tail;
 
 /// The folder of `TRIAL_STATE`, in the supervisor's.
 pub(super) const STATE: &str = "state";
+/// The JVM's second compiler costs more CPU time than it saves in a trial, where computing takes no virtual time.
+const QUICK_COMPILER: &str = " -XX:TieredStopAtLevel=1";
+/// The options with which a user chooses the JVM's compilers.
+const COMPILER_OPTIONS: [&str; 4] = [
+    "TieredStopAtLevel",
+    "TieredCompilation",
+    "CompilationMode",
+    "UseJVMCICompiler",
+];
+const JAVA_VARIABLES: [&str; 4] = ["JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", "_JAVA_OPTIONS", "JAVA_OPTS"];
 /// What a monotonic clock shows at time 0, in nanoseconds. It is far from the wall clock, as on a real host.
 const UPTIME: u64 = 1_000_000_000_000;
 /// These differ between two shells, or between the verbs of one, and would move everything in a program's memory.
@@ -72,9 +82,18 @@ fn environment(folder: &Path) -> BTreeMap<OsString, OsString> {
 }
 
 /// The JVM ignores `TMPDIR`. The user's options come last, so that they prevail.
-fn add_java_options(variables: &mut BTreeMap<OsString, OsString>, folder: &Path) {
+fn add_java_options(variables: &mut BTreeMap<OsString, OsString>, argv: &[OsString], folder: &Path) {
     let name = OsString::from("JAVA_TOOL_OPTIONS");
     let mut options = OsString::from(format!("-Djava.io.tmpdir=\"{}\"", folder.join(TEMPORARY).display()));
+    let chooses_compiler = |text: &OsString| {
+        COMPILER_OPTIONS
+            .iter()
+            .any(|option| text.to_string_lossy().contains(option))
+    };
+    let inherited = JAVA_VARIABLES.iter().filter_map(|name| variables.get(OsStr::new(name)));
+    if !inherited.chain(argv).any(chooses_compiler) {
+        options.push(QUICK_COMPILER);
+    }
     if let Some(given) = variables.remove(&name) {
         options.extend([" ".into(), given]);
     }
@@ -167,7 +186,7 @@ impl Backend for Programs {
         let mut environment = self.environment.clone();
         environment.insert("HOSTNAME".into(), self.supervisor.host_name(HostId(client)).into());
         environment.extend(invocation.variables);
-        add_java_options(&mut environment, self.supervisor.inner_folder());
+        add_java_options(&mut environment, &invocation.argv, self.supervisor.inner_folder());
         let launch = Launch {
             name: command.name.clone(),
             argv: invocation.argv,
