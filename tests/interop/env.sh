@@ -88,3 +88,12 @@ install_databases() {
     fi
     require mongod mongodb 8
 }
+
+# Builds the Spring service with Tomcat of images/.
+install_web_service() {
+    local built=$installed/images
+    maven --file "$interop/images/pom.xml" -DoutputDirectory="$built" \
+        org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies
+    javac -Xlint:all,-classfile -Werror -proc:none -cp "$built/*" -d "$built" \
+        "$interop/images/WebInvoicer.java" "$root/scenarios/programs/spring/Invoicer.java"
+}
