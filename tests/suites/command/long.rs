@@ -1,6 +1,7 @@
 //! The tests that take seconds of CPU time each. They run with the [long suites](tests::is_full).
 
 pub const NAMES: &[&str] = &[
+    "a_backlog_is_shrunk_and_explained_like_a_fault",
     "a_budget_of_trials_gives_one_hunt_on_any_number_of_threads",
     "a_hot_key_limits_a_group",
     "a_hunt_derives_the_fault_that_shows_a_bug",
