@@ -10,6 +10,7 @@
 //! | [`escape`] | users' text, made safe for each output format |
 //! | [`details`] | what explains a verdict: errors with their causes, compression, what was not tested |
 //! | [`diagnosis`] | what shrinking and `trial why` found: the file `diagnosis.json` |
+//! | [`faults`] | which of a hunt's derived faults were tried |
 //! | [`latency`] | how long records take: distributions that add up |
 //! | [`numbers`] | numbers as people read them |
 //! | `plot` | throughput, lag and groups over time, as SVG and PNG (feature `plots`) |
@@ -26,6 +27,7 @@ pub mod capacity;
 pub mod details;
 pub mod diagnosis;
 pub mod escape;
+pub mod faults;
 pub mod latency;
 pub mod numbers;
 #[cfg(feature = "plots")]

@@ -274,6 +274,11 @@ impl RunSummary {
                 let _ = writeln!(text, "  {}", escape::markdown_code(replay));
             }
         }
+        for ScenarioSummary { row, .. } in &self.scenarios {
+            if let Some(table) = &row.derived {
+                let _ = writeln!(text, "\n**{}:** {}", escape::markdown(&row.scenario), table.markdown());
+            }
+        }
         text
     }
 

@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use crate::details::{Coverage, Details};
+use crate::faults::FaultTable;
 use crate::latency::{self, Latencies};
 use crate::record::{GroupTotals, Measured};
 use crate::verdict::Word;
@@ -165,6 +166,9 @@ pub struct SummaryRow {
     /// What was not put to the test.
     #[serde(default, skip_serializing_if = "Coverage::is_empty")]
     pub coverage: Coverage,
+    /// The faults that a hunt has derived, and which of them were tried.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub derived: Option<FaultTable>,
     /// Notes on the scenario, why requests failed, and how records were compressed.
     #[serde(flatten)]
     pub details: Details,
@@ -193,6 +197,7 @@ impl SummaryRow {
             expected: Vec::new(),
             important_notes: Vec::new(),
             coverage: Coverage::default(),
+            derived: None,
             details: Details::default(),
         }
     }
@@ -241,6 +246,9 @@ impl SummaryRow {
             }
         }
         self.coverage.merge(other.coverage);
+        if let Some(table) = other.derived {
+            self.derived.get_or_insert_default().merge(table);
+        }
         self.details.merge(other.details);
         latency::add(&mut self.latencies, &other.latencies);
         for (measure, range) in other.measures {

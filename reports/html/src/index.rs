@@ -44,10 +44,14 @@ pub fn draw(folder: &Path, summary: &RunSummary) -> Result<PathBuf, Error> {
         .collect();
     let body = format!(
         "<header>\n<h1>{title}</h1>\n<p class=\"note\">{trials}, {simulated} of simulated time, Trial {}</p>\n\
-         {errors}</header>\n<main>\n{}{}{}</main>\n",
+         {errors}</header>\n<main>\n{}{}{}{}</main>\n",
         xml(page::version(&summary.build)),
         section("Failures", &failures(folder, scenarios)),
         section("Scenarios", &verdicts(folder, scenarios)?),
+        section(
+            "Derived faults",
+            &scenarios.iter().filter_map(derived_faults).collect::<String>()
+        ),
         section("Comparisons", &comparisons(folder)?),
     );
     write(folder.join(FILE), &page::index(&title, &body))
@@ -155,6 +159,27 @@ fn verdicts(folder: &Path, scenarios: &[ScenarioSummary]) -> Result<String, Erro
     let head = "<th>Verdict</th><th>Scenario</th><th class=\"number\">Trials</th><th class=\"number\">Records</th>\
                 <th>Reports</th>";
     Ok(table(head, &rows.collect::<Result<String, Error>>()?))
+}
+
+/// The table of steps by faults, if a hunt has derived any for the scenario.
+fn derived_faults(ScenarioSummary { row, .. }: &ScenarioSummary) -> Option<String> {
+    let derived = row.derived.as_ref()?;
+    let cells = |tag: &str, texts: &[String]| {
+        let counts = texts[1..]
+            .iter()
+            .map(|text| format!("<{tag} class=\"number\">{}</{tag}>", xml(text)));
+        format!("<{tag}>{}</{tag}>{}", xml(&texts[0]), counts.collect::<String>())
+    };
+    let rows = derived.rows();
+    let (head, steps) = rows.split_first()?;
+    let steps = steps.iter().map(|step| format!("<tr>{}</tr>\n", cells("td", step)));
+    Some(format!(
+        "<p><strong>{}</strong>: {}</p>\n{}{}",
+        xml(&row.scenario),
+        xml(&derived.headline()),
+        derived.notes().iter().map(|line| note(line)).collect::<String>(),
+        table(&cells("th", head), &steps.collect::<String>()),
+    ))
 }
 
 fn details(row: &SummaryRow) -> Vec<String> {
