@@ -12,18 +12,20 @@ use serde::Serialize;
 
 use super::Host;
 use super::args::diagnose::{FailedArgs, ShrinkArgs, WhyArgs};
+use super::backend::{Backend, Clients};
 use super::exit::Exit;
 use super::line::TrialLine;
 use super::plan::{PlanError, load_simulated, needs_exec, one_seed, threads};
 use super::progress::Reporting;
 use super::recording::{Recording, trial_to_exec};
+use super::signals::interruption;
 use super::summary::command;
 use super::verdict::{Occasion, verdict_text};
-use super::virtual_time::{Rerun, VirtualTime};
+use super::virtual_time::VirtualTime;
 use super::voice::Voice;
 use super::wall::{self, Stopwatch};
 use super::{identity, programs};
-use crate::diagnose::{self, DiagnoseError, PROGRAM_RERUNS, RERUNS, Shrinking, Trials, files, text};
+use crate::diagnose::{self, DiagnoseError, PROGRAM_RERUNS, RERUNS, Trials, files, text};
 use crate::runner::Outcome;
 use crate::scenario::Scenario;
 use crate::scenario::parse::parse;
@@ -73,7 +75,10 @@ pub fn shrink(args: &ShrinkArgs, host: &Host) -> Exit {
         if let Some(to) = &args.to {
             check_target(to, &args.failed.file)?;
         }
-        let (shrinking, wall) = shrink_for(failed.trials, failed.scenario, failed.outcome().seed, args.time)?;
+        let stopwatch = Stopwatch::start();
+        let backend = failed.backend.stopped_by(interruption());
+        let shrinking = backend.shrink(failed.scenario, failed.outcome(), args.time, voice)?;
+        let wall = stopwatch.elapsed();
         voice.remark(format!("\n{}", text::shrunk(&shrinking.shrunk)));
         if let Some(to) = &args.to {
             let written = whole::write(to, shrinking.shrunk.scenario.as_bytes());
@@ -111,7 +116,13 @@ pub fn why(args: &WhyArgs, host: &Host) -> Exit {
         let reruns = args
             .reruns
             .unwrap_or(if args.failed.exec { PROGRAM_RERUNS } else { RERUNS });
-        let (signature, why) = diagnose::why(failed.trials, failed.scenario, failed.outcome().seed, reruns)?;
+        let warm = failed.backend.warm();
+        let warm = Reporting::new(&*warm, "leaving out parts", voice);
+        let trials = Trials {
+            quick: failed.backend.is_warm().then_some(&warm),
+            ..failed.trials
+        };
+        let (signature, why) = diagnose::why_outcome(trials, failed.scenario, failed.outcome(), reruns)?;
         let wall = stopwatch.elapsed();
         voice.say(format!("\n{}", text::why(&why)));
         let folder = failed.folder()?;
@@ -129,21 +140,10 @@ pub fn why(args: &WhyArgs, host: &Host) -> Exit {
 pub(super) fn with_trials<T>(executor: &dyn Executor, threads: usize, work: impl FnOnce(Trials<'_>) -> T) -> T {
     work(Trials {
         executor,
+        quick: None,
         programs: &[],
         threads,
     })
-}
-
-/// Shrinks for at most `time`, and returns the time taken too.
-pub(super) fn shrink_for(
-    trials: Trials<'_>,
-    scenario: &Scenario,
-    seed: u64,
-    time: Duration,
-) -> Result<(Shrinking, Duration), DiagnoseError> {
-    let stopwatch = Stopwatch::start();
-    let shrinking = diagnose::shrink(trials, scenario, seed, &|_| stopwatch.elapsed() < time)?;
-    Ok((shrinking, stopwatch.elapsed()))
 }
 
 /// A trial that has been run once.
@@ -152,6 +152,7 @@ struct Failed<'a> {
     scenario: &'a Scenario,
     finished: Finished,
     trials: Trials<'a>,
+    backend: &'a Backend<'a>,
     store: Store,
 }
 
@@ -194,39 +195,42 @@ fn with_failure(
             terminal(&scenario.name)
         ));
         let programs = args.exec.then(VirtualTime::new).transpose()?;
-        let finished = match &programs {
-            Some(programs) => programs
-                .rerunning(Rerun::Failures)
-                .finished(&scenario, seed, files::wanted()),
-            None => host.simulator.finished(&scenario, seed, files::wanted()),
+        let backend = Backend {
+            clients: programs.map_or(Clients::Simulated(host.simulator), Clients::VirtualTime),
+            allows_images: !args.no_images,
+            threads: threads(args.jobs),
+            stop: Default::default(),
         };
-        let reporting = programs.as_ref().map(|programs| Reporting::new(programs, &voice));
-        let executor = reporting
-            .as_ref()
-            .map_or(&host.simulator as &dyn Executor, |reporting| reporting);
-        with_trials(executor, threads(args.jobs), |trials| {
-            let failed = Failed {
-                args,
-                scenario: &scenario,
-                finished,
-                trials,
-                store,
-            };
-            let judgement = &failed.outcome().judgement;
-            voice.say(verdict_text(&scenario, failed.outcome(), Occasion::Replay));
-            voice.flush();
-            if let Some(difference) = failed.finished.difference() {
-                return Err(Error::NotDeterministic(format!(
-                    "{difference}\n  files: {}",
-                    shown(&failed.folder()?)
-                )));
-            }
-            match judgement.cause {
-                Some(_) => work(&failed, &mut voice)?,
-                None => _ = voice.json(&failed.line(Duration::ZERO, None)),
-            }
-            Ok(Exit::of(judgement.word))
-        })
+        let finished = backend.checking().finished(&scenario, seed, files::wanted());
+        let cold = backend.cold();
+        with_trials(
+            &Reporting::new(&*cold, "rerunning", &voice),
+            backend.threads,
+            |trials| {
+                let failed = Failed {
+                    args,
+                    scenario: &scenario,
+                    finished,
+                    trials,
+                    backend: &backend,
+                    store,
+                };
+                let judgement = &failed.outcome().judgement;
+                voice.say(verdict_text(&scenario, failed.outcome(), Occasion::Replay));
+                voice.flush();
+                if let Some(difference) = failed.finished.difference() {
+                    return Err(Error::NotDeterministic(format!(
+                        "{difference}\n  files: {}",
+                        shown(&failed.folder()?)
+                    )));
+                }
+                match judgement.cause {
+                    Some(_) => work(&failed, &mut voice)?,
+                    None => _ = voice.json(&failed.line(Duration::ZERO, None)),
+                }
+                Ok(Exit::of(judgement.word))
+            },
+        )
     });
     let exit = done.unwrap_or_else(|error| {
         voice.report(match &error {

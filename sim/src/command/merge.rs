@@ -55,7 +55,8 @@ pub fn merge(args: &MergeArgs, host: &Host) -> Exit {
         voice.report(format!("error: {message}"));
     }
     voice.say(summary::results(whole, args.verbose, &voice));
-    let of_hunts = hunt::merge(&parts.folders, args.out.as_deref(), &mut voice);
+    let of_hunts = hunt::merge(&parts.folders, &mut parts.whole, args.out.as_deref(), &mut voice);
+    let whole = &parts.whole;
     let failures = Failures::of(&whole.scenarios);
     let text = failures.text(|scenario, seed| kept.get(&(scenario.to_owned(), seed)).cloned());
     if !text.is_empty() {

@@ -5,6 +5,7 @@
 //! remembers what is done. Each verb has a file: [`run`], [`replay`], [`catalogue`] (list and schema), [`explain`], [`quirks`], [`capacity`], [`lint`].
 
 mod args;
+mod backend;
 mod capacity;
 mod catalogue;
 mod columns;
@@ -37,6 +38,7 @@ mod report;
 mod resume;
 mod run;
 mod shard;
+mod signals;
 mod summary;
 mod trial;
 mod vary;

@@ -21,6 +21,8 @@ const LINE_EVERY: Duration = Duration::from_secs(10);
 /// The progress of one run.
 pub struct Progress {
     shown: Shown,
+    /// Begins each line.
+    prefix: String,
     stopwatch: Stopwatch,
     /// Unknown if only the time ends the run.
     total: Option<u64>,
@@ -60,6 +62,7 @@ impl Progress {
         };
         Progress {
             shown,
+            prefix: String::new(),
             stopwatch: Stopwatch::start(),
             total,
             done: 0,
@@ -94,13 +97,21 @@ impl Progress {
                         Some(total) => format!("{}/{} trials", show_count(self.done), show_count(total)),
                         None => counted(self.done, "trial"),
                     };
-                    eprintln!("{trials}, {message}");
+                    eprintln!("{}{trials}, {message}", self.prefix);
                 }
             }
             Shown::Bar(bar) => {
                 bar.set_message(message);
                 bar.set_position(self.done);
             }
+        }
+    }
+
+    /// Hides the bar while `print` writes.
+    pub fn suspend<T>(&self, print: impl FnOnce() -> T) -> T {
+        match &self.shown {
+            Shown::Bar(bar) => bar.suspend(print),
+            Shown::Nothing | Shown::Lines { .. } => print(),
         }
     }
 
@@ -127,15 +138,18 @@ impl Progress {
 /// An executor that shows how many trials another has run. It writes lines, since results come in between.
 pub struct Reporting<'a> {
     inner: &'a dyn Executor,
+    /// What the trials are for.
+    activity: &'static str,
     is_quiet: bool,
     /// Starts with the first trial, which may be long after this was made.
     progress: Mutex<Option<Progress>>,
 }
 
 impl<'a> Reporting<'a> {
-    pub fn new(inner: &'a dyn Executor, voice: &Voice) -> Reporting<'a> {
+    pub fn new(inner: &'a dyn Executor, activity: &'static str, voice: &Voice) -> Reporting<'a> {
         Reporting {
             inner,
+            activity,
             is_quiet: voice.is_quiet(),
             progress: Mutex::new(None),
         }
@@ -143,7 +157,10 @@ impl<'a> Reporting<'a> {
 
     fn with_progress(&self, update: impl FnOnce(&mut Progress)) {
         let mut progress = self.progress.lock().unwrap_or_else(PoisonError::into_inner);
-        update(progress.get_or_insert_with(|| Progress::new(None, false, self.is_quiet)));
+        update(progress.get_or_insert_with(|| Progress {
+            prefix: format!("{}: ", self.activity),
+            ..Progress::new(None, false, self.is_quiet)
+        }));
     }
 }
 

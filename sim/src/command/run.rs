@@ -201,7 +201,8 @@ impl<'a> Run<'a> {
             per_signature: Group::SEEDS,
             at_most: usize::try_from(plan.keep_at_most).unwrap_or(usize::MAX),
             keeps_expected: keeps_first,
-            fail_fast: plan.fail_fast,
+            keeps_all: self.executor.runs_programs(),
+            is_last: &|_, outcome| plan.fail_fast && !outcome.judgement.word.is_as_expected(),
         };
         let trials = (0..).zip(order(plan.mode, &todo));
         let trials = trials.take_while(|(index, _)| *index == 0 || !self.is_interrupted());

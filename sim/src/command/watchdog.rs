@@ -1,6 +1,7 @@
 //! Monitors running trials: shows their progress, and aborts those over the wall-time limit.
 
 use core::time::Duration;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 
@@ -22,6 +23,8 @@ const GRACE: Duration = Duration::from_secs(10);
 /// What runs, and how long it may.
 pub struct Watchdog {
     limit: Option<Duration>,
+    /// Cuts off all trials once it is set.
+    pub interrupted: Arc<AtomicBool>,
     state: Mutex<State>,
     ended: Condvar,
 }
@@ -59,6 +62,7 @@ impl Watchdog {
     pub fn new(limit: Option<Duration>) -> Watchdog {
         Watchdog {
             limit,
+            interrupted: Arc::default(),
             state: Mutex::new(State::default()),
             ended: Condvar::new(),
         }
@@ -96,6 +100,11 @@ impl Watchdog {
             state = waited.unwrap_or_else(PoisonError::into_inner).0;
             if state.has_ended {
                 return;
+            }
+            if self.interrupted.load(Ordering::Relaxed) {
+                for running in &state.running {
+                    running.gauge.cut_off("it was interrupted".to_owned());
+                }
             }
             if let Some(limit) = self.limit {
                 let over = |running: &&Running| !running.again && running.since.elapsed() > limit;

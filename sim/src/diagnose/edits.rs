@@ -56,6 +56,8 @@ pub(super) enum Edit {
     EndAt(Duration),
     /// Cuts a span out of the timeline, so that everything after it happens earlier.
     Cut(Duration, Duration),
+    /// Makes several edits, one after another.
+    All(Vec<Edit>),
 }
 
 /// Proposes edits of a document whose trial failed at the given time.
@@ -77,6 +79,7 @@ impl Edit {
                 edited = Edit::Remove(later.map(|(path, _)| path).collect()).apply(document);
                 retime(&mut edited, |time| time.min(*end));
             }
+            Edit::All(edits) => edited = edits.iter().fold(edited, |edited, edit| edit.apply(&edited)),
             Edit::Cut(from, to) => retime(&mut edited, |time| time - (time.clamp(*from, *to) - *from)),
         }
         edited
@@ -195,6 +198,28 @@ pub(super) fn gaps(document: &Document, _: Duration) -> Vec<Edit> {
     cuts.collect()
 }
 
+/// Those of the [`gaps`] that shorten the trial by a fifth and by a second, the longest first.
+pub(super) fn long_gaps(document: &Document, failed_at: Duration) -> Vec<Edit> {
+    let least = (length(document, "duration") / 5).max(Duration::from_secs(1));
+    let saving = |edit: &Edit| match edit {
+        Edit::Cut(from, to) => *to - *from,
+        _ => Duration::ZERO,
+    };
+    let mut cuts = gaps(document, failed_at);
+    cuts.retain(|cut| saving(cut) >= least);
+    cuts.sort_by_key(|cut| core::cmp::Reverse(saving(cut)));
+    cuts
+}
+
+/// One edit that moves every moment to the next tenth of a second.
+pub(super) fn round_moments(document: &Document, _: Duration) -> Vec<Edit> {
+    let round = |time: Duration| Duration::from_millis((time.as_millis() as u64).next_multiple_of(100));
+    let changes = retimed(document, round).into_iter();
+    vec![Edit::All(
+        changes.map(|(path, time)| Edit::Set(path, show(time))).collect(),
+    )]
+}
+
 /// Times and numbers with fewer significant digits.
 pub(super) fn roundings(document: &Document, _: Duration) -> Vec<Edit> {
     let mut edits = Vec::new();
@@ -274,7 +299,14 @@ fn mentions(value: &Value, name: &str) -> bool {
 }
 
 /// Maps every moment of the timeline, the ends of faults included.
-fn retime(document: &mut Document, mut map: impl FnMut(Duration) -> Duration) {
+fn retime(document: &mut Document, map: impl FnMut(Duration) -> Duration) {
+    for (path, time) in retimed(document, map) {
+        set(document, &path, show(time));
+    }
+}
+
+/// The values that [`retime`] sets.
+fn retimed(document: &Document, mut map: impl FnMut(Duration) -> Duration) -> Vec<(Path, Duration)> {
     let mut changes = Vec::new();
     for (path, value) in editable(document) {
         let is_moment = path == Path::top("duration") || path.key().is_some_and(|key| MOMENTS.contains(&key));
@@ -286,9 +318,7 @@ fn retime(document: &mut Document, mut map: impl FnMut(Duration) -> Duration) {
             changes.push((path.key_of("for"), length));
         }
     }
-    for (path, time) in changes {
-        set(document, &path, show(time));
-    }
+    changes
 }
 
 fn set(document: &mut Document, path: &Path, value: Value) {
@@ -297,7 +327,7 @@ fn set(document: &mut Document, path: &Path, value: Value) {
     }
 }
 
-fn length(document: &Document, key: &str) -> Duration {
+pub(super) fn length(document: &Document, key: &str) -> Duration {
     document.get(&Path::top(key)).and_then(duration).unwrap_or_default()
 }
 
@@ -335,6 +365,23 @@ mod tests {
         };
         let cut = Edit::Cut(Duration::from_secs(4), Duration::from_secs(9));
         assert_eq!(cut.apply(&timeline(20, 10, 10)), timeline(15, 5, 5));
+    }
+
+    #[test]
+    fn each_episode_before_the_failure_is_tried_alone() {
+        let timeline = |end: u64, starts: &[u64]| {
+            let faults = starts
+                .iter()
+                .map(|at| format!("{{ at = '{at}s', for = '2s', pause = 'broker 1' }}"));
+            document(&format!(
+                "duration = '{end}s'\nfaults = [{}]",
+                Vec::from_iter(faults).join(", ")
+            ))
+        };
+        let whole = timeline(30, &[2, 10, 13, 20]);
+        let edits = crate::diagnose::episodes::alone(&whole, Duration::from_secs(18));
+        let texts = Vec::from_iter(edits.iter().map(|edit| edit.apply(&whole).text()));
+        assert_eq!(texts, [timeline(12, &[2, 5]).text(), timeline(10, &[2]).text()]);
     }
 
     #[test]

@@ -45,12 +45,7 @@ pub(crate) fn keep_shrunk(
         ..
     } = shrinking;
     let inner = folder.join(SHRUNK_FOLDER);
-    keep_finished_in(
-        &inner,
-        scenario,
-        &trials.executor.finished(scenario, shrunk.seed, wanted()),
-        with_plots,
-    )?;
+    keep_finished_in(&inner, scenario, &shrinking.finished, with_plots)?;
     write(&inner.join(SCENARIO), &shrunk.scenario)?;
     let is_small = shrunk.is_minimal && shrunk.after.events <= MOST_EVENTS_TO_EXPLAIN;
     let is_small = is_small && !trials.executor.runs_programs();

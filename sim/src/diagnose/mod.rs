@@ -5,6 +5,7 @@
 
 mod document;
 mod edits;
+mod episodes;
 mod events;
 pub(crate) mod files;
 mod safeguards;
@@ -25,8 +26,12 @@ use crate::scenario::Scenario;
 use crate::sweep::executor::Executor;
 use crate::verdict::{Finding, Word};
 
+#[cfg(feature = "command")]
+pub(crate) use shrink::shrink_outcome;
 pub(crate) use shrink::{Shrinking, shrink};
 pub(crate) use why::why;
+#[cfg(feature = "command")]
+pub(crate) use why::why_outcome;
 
 /// The number of trials from which [`why`] estimates each chance, by default.
 pub(crate) const RERUNS: u32 = 32;
@@ -39,6 +44,8 @@ pub(crate) const PROGRAM_RERUNS: u32 = 6;
 pub(crate) struct Trials<'a> {
     /// It must be deterministic.
     pub executor: &'a dyn Executor,
+    /// A cheaper executor for the many trials of a search. A seed may give another trial with it.
+    pub quick: Option<&'a dyn Executor>,
     /// The user-defined programs that take part, by name and number of instances.
     pub programs: &'a [(String, u32)],
     /// Results do not depend on it.

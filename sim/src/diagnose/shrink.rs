@@ -1,5 +1,7 @@
 //! The search for a smaller scenario. An edit counts only if a trial of the edited file fails with the same signature.
 
+mod programs;
+
 use core::ops::ControlFlow;
 use core::time::Duration;
 use std::collections::BTreeSet;
@@ -10,10 +12,11 @@ use reports::diagnosis::{Kept, Shrunk};
 use super::document::{self, Document, Path};
 use super::edits::{self, Pass};
 use super::safeguards::{Control, Scope, has_settled};
-use super::{DiagnoseError, Symptom, Trials, explicit, size};
+use super::{DiagnoseError, Symptom, Trials, explicit, files, size};
 use crate::runner::{Outcome, Wanted};
 use crate::scenario::{Failure, Scenario};
-use crate::sweep::pool::in_order;
+use crate::sweep::executor::Finished;
+use crate::sweep::pool::in_order_until;
 use crate::toml_file::writer::quoted;
 
 /// How many seeds an edit gets in each round. An edit changes the timing, so that the failure may move to another seed.
@@ -35,17 +38,14 @@ const FINE: [Pass; 2] = [edits::settings, edits::keys];
 /// Rounding and the fine passes get no more seeds than this.
 const FINE_SEEDS: u64 = 4;
 
-/// Trials of real programs take a second or more, so they get fewer seeds, and the passes that remove the most. Their
-/// topics, settings and records stay: a program may fail without those for another reason.
-const PROGRAM_SEEDS: [u64; 2] = [1, 3];
-const PROGRAM_PASSES: [Pass; 4] = [edits::faults, edits::bursts, edits::endings, edits::gaps];
-
 /// The result of [`shrink`].
 pub(crate) struct Shrinking {
     pub signature: String,
     pub shrunk: Shrunk,
     /// What its file reads as.
     pub scenario: Scenario,
+    /// Its trial, with what its files need.
+    pub finished: Finished,
     /// The bursts of input that are left, in words.
     #[cfg(feature = "command")]
     pub bursts: Vec<String>,
@@ -60,7 +60,19 @@ pub(crate) fn shrink(
     goes_on: &dyn Fn(u64) -> bool,
 ) -> Result<Shrinking, DiagnoseError> {
     let original = trials.executor.outcome(scenario, seed, Wanted::default());
-    let symptom = Symptom::of(&original)?;
+    shrink_outcome(trials, scenario, &original, goes_on)
+}
+
+/// Like [`shrink`], for a trial that has already run.
+pub(crate) fn shrink_outcome(
+    trials: Trials<'_>,
+    scenario: &Scenario,
+    original: &Outcome,
+    goes_on: &dyn Fn(u64) -> bool,
+) -> Result<Shrinking, DiagnoseError> {
+    let seed = original.seed;
+    let symptom = Symptom::of(original)?;
+    let runs_programs = trials.executor.runs_programs();
     let mut document = Document::of(&explicit(scenario, seed))?;
     document.remove_defaults(trials.programs, edits::is_lowered);
     let mut judge = Judge {
@@ -71,10 +83,15 @@ pub(crate) fn shrink(
         scope: Scope::Everything,
         control: None,
         must_settle: false,
+        memory: runs_programs.then(programs::Memory::default),
     };
     let read = document.read(&scenario.name, trials.programs);
     let read = read.map_err(|error| DiagnoseError::NotWritable(error.render(false)))?;
-    let outcome = judge.fails(&read, seed).ok_or(DiagnoseError::NotDeterministic)?;
+    let outcome = if runs_programs {
+        original.clone()
+    } else {
+        judge.fails(&read, seed).ok_or(DiagnoseError::NotDeterministic)?
+    };
     judge.choose_safeguards(&read, &outcome);
     let parts = document.parts();
     let mut search = Search {
@@ -82,11 +99,18 @@ pub(crate) fn shrink(
         goes_on,
         fewest_events: outcome.events,
         best: Case { document, outcome },
+        larger: Vec::new(),
         tried: BTreeSet::new(),
         count: 0,
         is_cut_off: false,
     };
-    search.run();
+    let confirmed = if runs_programs {
+        search.run_for_programs();
+        Some(search.confirm()?)
+    } else {
+        search.run();
+        None
+    };
 
     let Case { mut document, outcome } = search.best;
     let shown = [Path::top("duration"), Path::top("cluster").key_of("brokers")];
@@ -99,15 +123,17 @@ pub(crate) fn shrink(
     let signature = search.judge.symptom.signature;
     let text = file(&document, &outcome, &signature, (&scenario.name, seed));
     let read = document::read(&scenario.name, &text, trials.programs);
+    let read = read.map_err(|error| DiagnoseError::NotWritable(error.render(false)))?;
     Ok(Shrinking {
-        scenario: read.map_err(|error| DiagnoseError::NotWritable(error.render(false)))?,
+        finished: confirmed.unwrap_or_else(|| trials.executor.finished(&read, outcome.seed, files::wanted())),
+        scenario: read,
         signature,
         #[cfg(feature = "command")]
         bursts: document.bursts().into_iter().map(|burst| burst.part.text).collect(),
         shrunk: Shrunk {
             scenario: text,
             seed: outcome.seed,
-            before: size(&original),
+            before: size(original),
             after: size(&outcome),
             parts: parts.collect(),
             trials: search.count,
@@ -159,13 +185,19 @@ struct Judge<'a> {
     control: Option<Control>,
     /// The original settles. A candidate that does not would still fail once the bug is fixed.
     must_settle: bool,
+    /// Only trials of real programs are worth remembering.
+    memory: Option<programs::Memory>,
 }
 
 impl Judge<'_> {
     fn run(&self, mut scenario: Scenario, seed: u64) -> Option<Outcome> {
         let is_capped = self.most_events < scenario.limits.events;
         scenario.limits.events = scenario.limits.events.min(self.most_events);
-        let outcome = self.trials.executor.outcome(&scenario, seed, Wanted::default());
+        let executor = self.trials.quick.unwrap_or(self.trials.executor);
+        let outcome = match &self.memory {
+            Some(memory) => memory.outcome(executor, &scenario, seed),
+            None => executor.outcome(&scenario, seed, Wanted::default()),
+        };
         (!is_capped || outcome.events < self.most_events).then_some(outcome)
     }
 
@@ -200,10 +232,15 @@ impl Judge<'_> {
         let Ok(scenario) = document::read(self.name, text, self.trials.programs) else {
             return (None, 0);
         };
+        if self.control.is_some_and(|control| control.apply(&scenario).is_none()) {
+            return (None, 0);
+        }
+        // With real programs, only the result is compared with its control.
+        let control = self.control.filter(|_| !self.trials.executor.runs_programs());
         for (count, &seed) in (1..).zip(seeds) {
             let outcome = self.fails(&scenario, seed).filter(|of| of.events <= most_events);
             let outcome = outcome.filter(|outcome| !self.must_settle || has_settled(&scenario, outcome));
-            if outcome.is_some() && self.control.is_none_or(|control| self.passes(control, &scenario, seed)) {
+            if outcome.is_some() && control.is_none_or(|control| self.passes(control, &scenario, seed)) {
                 return (outcome, count);
             }
         }
@@ -215,6 +252,8 @@ struct Search<'a> {
     judge: Judge<'a>,
     goes_on: &'a dyn Fn(u64) -> bool,
     best: Case,
+    /// The documents and seeds that were the best before, from the original on.
+    larger: Vec<(Document, u64)>,
     /// The size of the smallest trial since a fault was last removed.
     fewest_events: u64,
     /// The candidates that did not fail, by the digest of their text and their seed.
@@ -225,9 +264,6 @@ struct Search<'a> {
 
 impl Search<'_> {
     fn run(&mut self) {
-        if self.judge.trials.executor.runs_programs() {
-            return self.run_for_programs();
-        }
         let (mut coarse, fine): (Vec<Pass>, &[Pass]) = match self.judge.scope {
             Scope::Everything => (COARSE.to_vec(), &FINE),
             Scope::Timeline => (vec![edits::endings, edits::faults, edits::gaps], &[]),
@@ -245,20 +281,6 @@ impl Search<'_> {
         // Rounding comes last because it may add time. It may also make a fault unnecessary.
         if self.judge.scope == Scope::Everything {
             self.repeat(&[(edits::roundings, FINE_SEEDS), (edits::faults, FINE_SEEDS)]);
-        }
-    }
-
-    fn run_for_programs(&mut self) {
-        let passes = match self.judge.scope {
-            Scope::Removals => &PROGRAM_PASSES[..1],
-            Scope::Everything | Scope::Timeline => &PROGRAM_PASSES,
-        };
-        let [first, more] = PROGRAM_SEEDS;
-        let with_one_seed: Vec<_> = passes.iter().map(|pass| (*pass, first)).collect();
-        self.repeat(&with_one_seed);
-        self.repeat(&[&[(edits::faults as Pass, more)], &with_one_seed[..]].concat());
-        if self.judge.scope == Scope::Everything {
-            self.repeat(&[(edits::roundings, first)]);
         }
     }
 
@@ -308,10 +330,11 @@ impl Search<'_> {
         };
         let (mut found, mut failed) = (None, Vec::new());
         let (count, is_cut_off, goes_on) = (&mut self.count, &mut self.is_cut_off, self.goes_on);
-        in_order(
+        in_order_until(
             judge.trials.threads,
             start..edits.len(),
             try_edit,
+            |(_, _, _, failure, _)| failure.is_some(),
             |index, (document, key, seeds, failure, trials)| {
                 *is_cut_off = *is_cut_off || !goes_on(*count);
                 *count += trials;
@@ -331,7 +354,8 @@ impl Search<'_> {
             true => case.outcome.events,
             false => self.fewest_events.min(case.outcome.events),
         };
-        self.best = case;
+        let previous = core::mem::replace(&mut self.best, case);
+        self.larger.push((previous.document, previous.outcome.seed));
         Some(index).filter(|_| !self.is_cut_off)
     }
 }

@@ -10,6 +10,7 @@ use crate::scenario::parse::quirk_set;
 
 const TRIALS: Trials<'static> = Trials {
     executor: &run,
+    quick: None,
     programs: &[],
     threads: 2,
 };

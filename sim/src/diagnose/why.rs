@@ -9,9 +9,9 @@ use reports::diagnosis::{Chance, Jump, Moment, Need, Why};
 
 use super::document::{Document, Located};
 use super::{DiagnoseError, Symptom, Trials, events, explicit};
-use crate::runner::Wanted;
+use crate::runner::{Outcome, Wanted};
 use crate::scenario::{Fork, Scenario};
-use crate::sweep::pool::in_order;
+use crate::sweep::pool::in_order_until;
 
 /// The timeline starts with this many equal spans.
 const SPANS: u32 = 8;
@@ -35,10 +35,25 @@ pub(crate) fn why(
     seed: u64,
     count: u32,
 ) -> Result<(String, Why), DiagnoseError> {
+    why_outcome(
+        trials,
+        scenario,
+        &trials.executor.outcome(scenario, seed, Wanted::default()),
+        count,
+    )
+}
+
+/// Like [`why`], for a trial that has already run.
+pub(crate) fn why_outcome(
+    trials: Trials<'_>,
+    scenario: &Scenario,
+    outcome: &Outcome,
+    count: u32,
+) -> Result<(String, Why), DiagnoseError> {
+    let seed = outcome.seed;
     let scenario = &explicit(scenario, seed);
-    let outcome = trials.executor.outcome(scenario, seed, Wanted::default());
-    let symptom = Symptom::of(&outcome)?;
-    let failed_at = symptom.time(&outcome);
+    let symptom = Symptom::of(outcome)?;
+    let failed_at = symptom.time(outcome);
     let reruns = Reruns {
         trials,
         seed,
@@ -47,10 +62,20 @@ pub(crate) fn why(
         most_events: outcome.events.saturating_mul(4) + 100_000,
     };
     let document = Document::of(scenario)?;
-    let baseline = reruns.chance(count, false, |turn| forked(scenario, Duration::ZERO, turn));
+    let baseline = |reruns: &Reruns<'_>| reruns.chance(count, false, |turn| forked(scenario, Duration::ZERO, turn));
+    // The timeline is of this very trial, but any executor under which it fails can tell which parts it needs.
+    let quick = trials.quick.map(|executor| Reruns {
+        trials: Trials { executor, ..trials },
+        ..reruns.clone()
+    });
+    let (baseline, sampler) = quick
+        .as_ref()
+        .map(|quick| (baseline(quick), quick))
+        .filter(|(chance, _)| chance.failed > 0)
+        .unwrap_or_else(|| (baseline(&reruns), &reruns));
     let most = (count * EXPECTED_FAILURES / baseline.failed.max(1)).clamp(count, count * EXPECTED_FAILURES);
     let needs = document.parts().into_iter();
-    let parts = needs.filter_map(|part| reruns.without(&scenario.name, &document, part, most));
+    let parts = needs.filter_map(|part| sampler.without(&scenario.name, &document, part, most));
     let mut why = Why {
         baseline,
         parts: parts.collect(),
@@ -81,6 +106,7 @@ pub(crate) fn why(
     Ok((reruns.symptom.signature, why))
 }
 
+#[derive(Clone)]
 struct Reruns<'a> {
     trials: Trials<'a>,
     seed: u64,
@@ -100,7 +126,8 @@ impl Reruns<'_> {
             self.symptom.is_shown_by(&outcome)
         };
         let mut chance = Chance::default();
-        in_order(self.trials.threads, 0..count, fails, |_, has_failed| {
+        let is_last = |has_failed: &bool| *has_failed && stops_at_failure;
+        in_order_until(self.trials.threads, 0..count, fails, is_last, |_, has_failed| {
             chance.trials += 1;
             chance.failed += u32::from(has_failed);
             match has_failed && stops_at_failure {

@@ -37,6 +37,7 @@ impl Trial {
         };
         let trials = Trials {
             executor: &run_trial,
+            quick: None,
             programs: &self.program_counts(),
             threads: std::thread::available_parallelism().map_or(1, usize::from),
         };

@@ -125,7 +125,8 @@ impl Trial {
             per_signature: KEPT,
             at_most: if self.keep == Keep::Failures { usize::MAX } else { 0 },
             keeps_expected: false,
-            fail_fast: false,
+            keeps_all: false,
+            is_last: &|_, _| false,
         };
         let jobs = [first].into_iter().chain(seeds.skip(1)).map(|seed| Job {
             seed,

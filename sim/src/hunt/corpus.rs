@@ -10,9 +10,12 @@ use serde::{Deserialize, Serialize};
 
 use super::coverage::{Coverage, Moment};
 use super::envelope::Envelope;
+use super::schedule::Searched;
+use crate::runner::Outcome;
 use crate::scenario::Scenario;
 use crate::scenario::parse::parse;
 use crate::scenario::write::to_toml;
+use crate::sweep::story;
 use crate::sweep::tally::Tally;
 
 /// The name of the file in a hunt's folder.
@@ -42,11 +45,14 @@ pub struct Hunted {
     pub(crate) tally: Tally,
     /// The first failure of each signature.
     pub findings: BTreeMap<String, Finding>,
-    /// The findings of other builds, quirks or texts of the scenario. They are never dropped.
+    /// The findings of other hunts, builds, quirks or texts of the scenario. They are never dropped.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub earlier: Vec<Earlier>,
     /// The cases that reached something new.
     pub cases: Vec<Case>,
+    /// Its derived faults. Like the cases, they outlast changes of the build and of the programs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) derived: Option<Searched>,
 }
 
 /// A finding from before the hunt's build, quirks or scenario changed.
@@ -58,6 +64,9 @@ pub struct Earlier {
     pub source: String,
     /// The trial.
     pub finding: Finding,
+    /// Whether it has been run again without failing, with nearby seeds too.
+    #[serde(default)]
+    pub is_dormant: bool,
 }
 
 /// A failed trial.
@@ -147,6 +156,7 @@ impl Corpus {
         if hunted.source != source {
             let moments = hunted.cases.drain(..).flat_map(|case| case.moments);
             moments.for_each(|moment| self.coverage.forget(moment.order));
+            hunted.derived = None;
         }
         if hunted.key != key {
             hunted.retire_results();
@@ -189,28 +199,32 @@ impl Corpus {
 }
 
 impl Hunted {
-    /// Keeps only the cases.
-    pub fn forget_results(&mut self) {
-        (self.tally, self.findings, self.earlier) = Default::default();
+    /// Prepares it for another hunt: drops the tally, and moves the findings to the earlier ones.
+    pub fn retire_results(&mut self) {
+        self.tally = Tally::default();
+        self.retire_findings();
+        if let Some(searched) = &mut self.derived {
+            searched.schedule = None;
+            searched.table.begin_next_hunt();
+        }
     }
 
-    /// Drops the counts, and moves the findings to the earlier ones.
-    fn retire_results(&mut self) {
-        self.tally = Tally::default();
+    /// Moves the findings to the earlier ones.
+    pub(crate) fn retire_findings(&mut self) {
         for (signature, finding) in core::mem::take(&mut self.findings) {
-            let source = self.source.clone();
             self.remember(Earlier {
                 signature,
-                source,
+                source: self.source.clone(),
                 finding,
+                is_dormant: false,
             });
         }
     }
 
     fn remember(&mut self, earlier: Earlier) {
-        if !self.earlier.contains(&earlier) {
-            self.earlier.push(earlier);
-        }
+        let texts = [earlier.finding.text(), &earlier.finding.scenario];
+        self.earlier.retain(|known| !texts.contains(&known.finding.text()));
+        self.earlier.push(earlier);
     }
 
     fn merge(&mut self, mut other: Hunted) {
@@ -219,12 +233,44 @@ impl Hunted {
         }
         if self.source == other.source {
             self.cases.extend(other.cases);
+            if let Some(searched) = other.derived {
+                self.derived.get_or_insert_default().merge(searched);
+            }
         }
         self.tally.merge(other.tally);
         for (signature, finding) in other.findings {
-            self.findings.entry(signature).or_insert(finding);
+            // A merged summary names the lowest seed too.
+            if self
+                .findings
+                .get(&signature)
+                .is_none_or(|known| finding.seed < known.seed)
+            {
+                self.findings.insert(signature, finding);
+            }
         }
         other.earlier.into_iter().for_each(|earlier| self.remember(earlier));
+    }
+}
+
+impl Finding {
+    pub(crate) fn new(scenario: &Scenario, outcome: &Outcome, signature: &str) -> Finding {
+        let seed = outcome.seed;
+        let scenario = Scenario {
+            seeds: seed..seed.saturating_add(1),
+            failure: Some(outcome.failure(signature)),
+            ..scenario.case(seed).into_owned()
+        };
+        Finding {
+            seed,
+            evidence: story::evidence(outcome),
+            scenario: to_toml(&scenario),
+            shrunk: None,
+        }
+    }
+
+    /// The text of its smallest file.
+    pub(crate) fn text(&self) -> &str {
+        self.shrunk.as_ref().unwrap_or(&self.scenario)
     }
 }
 

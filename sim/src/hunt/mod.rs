@@ -1,8 +1,9 @@
 //! The search for failures.
 //!
-//! A hunt runs in rounds. Each trial of a round is either *drawn* (a new seed of a scenario, as in a sweep) or *mutated*
-//! from a case in the [`Corpus`]. A case enters the corpus if it reaches an order of events that no other case has
-//! ([`coverage`]), and [`mutate`] changes its faults around the moment of that order.
+//! A hunt plans rounds of trials for the sweep engine. Each trial is *drawn* (a new seed of a scenario, as in a sweep),
+//! *derived* from the traffic of real programs, or *mutated* from a case in the [`Corpus`]. A case enters the corpus if
+//! it reaches an order of events that no other case has ([`coverage`]), and [`mutate`] changes its faults around the
+//! moment of that order.
 //!
 //! Only a guided hunt mutates. Over seconds, new seeds find defects sooner (`docs/hunting.md`), so that is not the default.
 //!
@@ -15,8 +16,8 @@ pub mod coverage;
 pub mod derived;
 mod envelope;
 mod mutate;
+mod schedule;
 
-use core::ops::ControlFlow;
 use core::time::Duration;
 use std::collections::VecDeque;
 
@@ -30,13 +31,11 @@ use envelope::Envelope;
 use mutate::Mutation;
 
 use crate::faults::PlannedFault;
-use crate::runner::{self, Outcome, Wanted, on_fresh_thread};
-use crate::scenario::write::to_toml;
+use crate::runner::Outcome;
 use crate::scenario::{Scenario, cost};
-use crate::sweep::pool::in_order;
 use crate::sweep::story;
 use crate::sweep::tally::Tally;
-use crate::{panics, world};
+use crate::world;
 
 /// The share of trials that are mutated, once their scenario has a case in the corpus.
 const MUTATED: f64 = 0.5;
@@ -48,6 +47,8 @@ const START_COST: u64 = 1_000;
 const TOURNAMENT: usize = 6;
 /// How many recently drawn faults of a scenario are kept for mutations to insert.
 const DONORS: usize = 256;
+/// Derived trials learn nothing from each other, and threads idle at the end of a round, so their rounds are long.
+const DERIVED_ROUND: u64 = 256;
 /// Drawn seeds are below this, so that people can type them.
 const SEEDS: u64 = 1_000_000_000;
 
@@ -58,21 +59,14 @@ pub struct Options {
     pub seed: u64,
     /// Hunts with one seed and different shards run different trials.
     pub shard: u64,
-    /// How many trials run at once.
-    pub threads: usize,
     /// Whether cases are mutated, and scenarios that reach something new get more time. The corpus grows either way.
     pub is_guided: bool,
 }
 
-/// Runs one trial, and says how long that took.
-pub type RunTrial<'a> = &'a (dyn Fn(&Scenario, u64, Wanted<'_>) -> (Outcome, Duration) + Sync);
-
-/// A search in progress. Call [`Hunt::round`] until the budget is spent.
+/// A search in progress. [`Hunt::plan`] a round, run it, and [`Hunt::absorb`] its trials in their order.
 pub struct Hunt<'a> {
     sources: Vec<Source<'a>>,
     options: Options,
-    /// Shards take turns at the trials of a search.
-    shard: (u64, u64),
     /// What it has learned and found.
     pub corpus: Corpus,
 }
@@ -86,31 +80,22 @@ struct Source<'a> {
     charged: u64,
     donors: VecDeque<PlannedFault>,
     /// With it, every trial is derived.
-    search: Option<&'a Search>,
+    search: Option<Search>,
 }
 
-/// A trial of a hunt.
-pub struct Ran {
-    /// What ran. It leaves nothing to the seed but the nemesis.
-    pub scenario: Scenario,
-    /// How it came out.
-    pub outcome: Outcome,
-    /// How long it took.
-    pub wall: Duration,
-    /// False if the seed gives the same trial with the scenario's own file.
-    pub is_mutated: bool,
-    /// Its faults, if a search has derived them.
-    #[doc(hidden)]
-    pub derived: Option<Derived>,
-    source: usize,
-    envelope: Envelope,
+/// A trial to run.
+pub struct Planned {
+    /// The index of its scenario.
+    pub source: usize,
+    /// Its seed.
+    pub seed: u64,
+    origin: Origin,
 }
 
-/// Runs a trial. A panic is an outcome.
-#[must_use]
-pub fn run_caught(scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> Outcome {
-    let ran = on_fresh_thread(|| panics::catch(|| runner::run(scenario, seed, wanted)));
-    ran.unwrap_or_else(|panic| Outcome::of_internal_error(seed, &panic))
+enum Origin {
+    Drawn,
+    Mutated(Box<Scenario>, Envelope),
+    Derived(Box<Derived>),
 }
 
 impl<'a> Hunt<'a> {
@@ -130,52 +115,45 @@ impl<'a> Hunt<'a> {
         Hunt {
             sources: scenarios.into_iter().map(source).collect(),
             options,
-            shard: (0, 1),
             corpus,
         }
     }
 
-    /// Takes the trials of each scenario from its search, if it has one. This hunt is `shard` m of n, with m from 0.
-    #[doc(hidden)]
-    pub fn derive(&mut self, searches: &'a [Option<Search>], shard: (u64, u64)) {
-        self.shard = shard;
-        for (source, search) in self.sources.iter_mut().zip(searches) {
-            source.search = search.as_ref();
-        }
+    /// Takes the trials of a scenario from `search`. `programs` is their fingerprint, and this hunt is `shard` m of n,
+    /// with m from 0.
+    pub fn derive(&mut self, source: usize, mut search: Search, programs: Option<String>, shard: (u64, u64)) {
+        let source = &mut self.sources[source];
+        let hunted = self.corpus.scenarios.entry(source.scenario.name.clone()).or_default();
+        hunted
+            .derived
+            .get_or_insert_default()
+            .resume(&mut search, programs, self.options.seed, shard);
+        source.search = Some(search);
     }
 
-    /// Runs a round of trials, and adds them to the corpus. `each` gets them in a fixed order, and may end the round: the
-    /// trial at which it does so is the last that counts.
-    pub fn round<B>(&mut self, run: RunTrial<'_>, mut each: impl FnMut(&Ran) -> ControlFlow<B>) -> ControlFlow<B> {
-        let (mut done, mut end) = (Vec::new(), ControlFlow::Continue(()));
-        let trials = |source: &Source<'_>| self.corpus.scenarios[&source.scenario.name].tally.trials;
-        let mut numbers: Vec<u64> = self.sources.iter().map(trials).collect();
-        let numbered = |source: usize| {
-            numbers[source] += 1;
-            (source, numbers[source] - 1)
+    /// The next round.
+    #[must_use]
+    pub fn plan(&self) -> Vec<Planned> {
+        let mut counts = vec![0; self.sources.len()];
+        let plan = |(source, position): (usize, u64)| {
+            counts[source] += 1;
+            self.plan_derived(source, counts[source] - 1)
+                .unwrap_or_else(|| self.plan_drawn(source, position))
         };
-        let jobs: Vec<_> = self
-            .schedule()
+        self.schedule()
             .into_iter()
-            .map(numbered)
             .zip(self.corpus.position..)
-            .collect();
-        let work = |((source, number), position): &((usize, u64), u64)| self.run(*source, *number, *position, run);
-        in_order(self.options.threads, jobs.into_iter(), work, |_, ran| {
-            end = each(&ran);
-            done.push(ran);
-            match end {
-                ControlFlow::Continue(()) => ControlFlow::Continue(()),
-                ControlFlow::Break(_) => ControlFlow::Break(()),
-            }
-        });
-        done.into_iter().for_each(|ran| self.absorb(ran));
-        end
+            .map(plan)
+            .collect()
     }
 
     /// The scenario of each trial of the next round. Early rounds are short, because they learn the most.
     fn schedule(&self) -> Vec<usize> {
-        let size = (self.corpus.position / 8).clamp(8, 512);
+        let size = if self.sources.iter().all(|source| source.search.is_some()) {
+            DERIVED_ROUND
+        } else {
+            (self.corpus.position / 8).clamp(8, 512)
+        };
         let due = |source: &Source<'_>| source.charged.saturating_add(source.estimate);
         let mut due: Vec<u64> = self.sources.iter().map(due).collect();
         let next = |_| {
@@ -187,39 +165,33 @@ impl<'a> Hunt<'a> {
         (0..size).map(next).collect()
     }
 
-    /// The trial is the `number`th of its scenario, and at `position` in the whole hunt.
-    fn run(&self, source: usize, number: u64, position: u64, run: RunTrial<'_>) -> Ran {
-        let Options { seed, shard, .. } = self.options;
-        let mut random = Random::new(seed, &format!("hunt {shard} {position}"));
-        let drawn_seed = random.below(SEEDS);
-        let search = self.sources[source].search;
-        let derived = search.map(|search| search.trial(number * self.shard.1 + self.shard.0, &mut random));
-        let mutated = search
-            .is_none()
-            .then(|| self.mutate(&self.sources[source], &mut random));
-        let (scenario, seed, envelope) = match (&derived, mutated.flatten()) {
-            (Some(derived), _) => (derived.scenario.clone(), drawn_seed, None),
-            (None, Some((scenario, seed, envelope))) => (scenario, seed, Some(envelope)),
-            (None, None) => (
-                self.sources[source].scenario.case(drawn_seed).into_owned(),
-                drawn_seed,
-                None,
-            ),
-        };
-        let wanted = Wanted {
-            reached: true,
-            ..Wanted::default()
-        };
-        let (outcome, wall) = run(&scenario, seed, wanted);
-        Ran {
-            is_mutated: envelope.is_some() || derived.is_some(),
-            derived,
-            envelope: envelope.unwrap_or_else(|| Envelope::of(&scenario, &outcome.plan)),
-            scenario,
-            outcome,
-            wall,
+    /// A derived trial is the same whichever shard runs it.
+    fn plan_derived(&self, source: usize, ahead: u64) -> Option<Planned> {
+        let search = self.sources[source].search.as_ref()?;
+        let searched = self.corpus.scenarios[&self.sources[source].scenario.name]
+            .derived
+            .as_ref()?;
+        let (number, stream) = searched.upcoming(ahead);
+        let mut random = self.random(0, stream);
+        Some(Planned {
             source,
-        }
+            seed: random.below(SEEDS),
+            origin: Origin::Derived(Box::new(search.trial(number, &mut random))),
+        })
+    }
+
+    fn plan_drawn(&self, source: usize, position: u64) -> Planned {
+        let mut random = self.random(self.options.shard, position);
+        let drawn_seed = random.below(SEEDS);
+        let (seed, origin) = match self.mutate(&self.sources[source], &mut random) {
+            Some((scenario, seed, envelope)) => (seed, Origin::Mutated(Box::new(scenario), envelope)),
+            None => (drawn_seed, Origin::Drawn),
+        };
+        Planned { source, seed, origin }
+    }
+
+    fn random(&self, shard: u64, stream: u64) -> Random {
+        Random::new(self.options.seed, &format!("hunt {shard} {stream}"))
     }
 
     /// A mutated case with its seed, unless this trial is to be drawn.
@@ -244,78 +216,84 @@ impl<'a> Hunt<'a> {
         Some((scenario, seed, case.envelope))
     }
 
-    fn absorb(&mut self, ran: Ran) {
-        let source = &mut self.sources[ran.source];
-        let new = self.corpus.coverage.add(&ran.outcome.reached);
-        let cost = ran.outcome.events + START_COST;
+    /// Adds a trial to the corpus. `scenario` is what ran, and `outcome` has [`Outcome::reached`].
+    pub fn absorb(&mut self, planned: &Planned, scenario: &Scenario, outcome: &Outcome, wall: Duration) {
+        let source = &mut self.sources[planned.source];
+        let new = self.corpus.coverage.add(&outcome.reached);
+        let cost = outcome.events + START_COST;
         let is_discounted = self.options.is_guided && !new.is_empty();
         source.charged += if is_discounted { cost / DISCOUNT } else { cost };
-        if !ran.is_mutated {
-            source.donors.extend(ran.outcome.plan.iter().cloned());
+        let mut tally = Tally::of(outcome, wall, story::evidence);
+        if planned.case().is_some() {
+            // With the scenario's own file, this seed gives another trial.
+            tally.allowed.values_mut().for_each(|allowed| allowed.first_seed = None);
+        } else {
+            source.donors.extend(outcome.plan.iter().cloned());
             source.donors.drain(..source.donors.len().saturating_sub(DONORS));
         }
         self.corpus.position += 1;
         let hunted = self.corpus.scenarios.get_mut(&source.scenario.name);
         let hunted = hunted.expect("every scenario got an entry at the start");
-        hunted.tally.merge(ran.tally());
+        hunted.tally.merge(tally);
+        if let Some((derived, searched)) = planned.derived().zip(hunted.derived.as_mut()) {
+            derived.count_in(&mut searched.table, outcome);
+            searched.advance();
+        }
         // The mutations of a failed case would mostly fail in the same way.
-        if let Some(signature) = ran.signature() {
+        if let Some(signature) = signature(outcome) {
             let finding = hunted.findings.entry(signature.to_owned());
-            finding.or_insert_with(|| ran.finding(signature));
-        } else if !new.is_empty() && ran.derived.is_none() {
-            hunted.cases.push(ran.into_case(new));
+            finding.or_insert_with(|| Finding::new(scenario, outcome, signature));
+        } else if !new.is_empty() && planned.derived().is_none() {
+            hunted.cases.push(planned.to_case(scenario, outcome, new));
         }
     }
 }
 
-impl Ran {
-    /// The signature of its failure, if it failed.
+/// The signature of a trial's failure, if it failed.
+pub(crate) fn signature(Outcome { judgement, .. }: &Outcome) -> Option<&str> {
+    judgement
+        .signature
+        .as_deref()
+        .filter(|_| !judgement.word.is_as_expected())
+}
+
+impl Planned {
+    /// What to run, unless that is the scenario's own file.
     #[must_use]
-    pub fn signature(&self) -> Option<&str> {
-        let judgement = &self.outcome.judgement;
-        judgement
-            .signature
-            .as_deref()
-            .filter(|_| !judgement.word.is_as_expected())
-    }
-
-    fn tally(&self) -> Tally {
-        let mut tally = Tally::of(&self.outcome, self.wall, story::evidence);
-        if self.is_mutated {
-            // With the scenario's own file, this seed gives another trial.
-            tally.allowed.values_mut().for_each(|allowed| allowed.first_seed = None);
+    pub fn case(&self) -> Option<&Scenario> {
+        match &self.origin {
+            Origin::Drawn => None,
+            Origin::Mutated(scenario, _) => Some(scenario),
+            Origin::Derived(derived) => Some(&derived.scenario),
         }
-        tally
     }
 
-    fn finding(&self, signature: &str) -> Finding {
-        let seed = self.outcome.seed;
-        let scenario = Scenario {
-            seeds: seed..seed + 1,
-            failure: Some(self.outcome.failure(signature)),
-            ..self.scenario.clone()
+    /// Its faults, if a search has derived them.
+    #[must_use]
+    pub fn derived(&self) -> Option<&Derived> {
+        match &self.origin {
+            Origin::Derived(derived) => Some(derived),
+            Origin::Drawn | Origin::Mutated(..) => None,
+        }
+    }
+
+    fn to_case(&self, scenario: &Scenario, outcome: &Outcome, new: Vec<coverage::NewOrder>) -> Case {
+        let scenario = scenario.case(outcome.seed).into_owned();
+        let envelope = match self.origin {
+            Origin::Mutated(_, envelope) => envelope,
+            Origin::Drawn | Origin::Derived(_) => Envelope::of(&scenario, &outcome.plan),
         };
-        Finding {
-            seed,
-            evidence: story::evidence(&self.outcome),
-            scenario: to_toml(&scenario),
-            shrunk: None,
-        }
-    }
-
-    fn into_case(self, new: Vec<coverage::NewOrder>) -> Case {
-        let names = world::names(&self.scenario);
+        let names = world::names(&scenario);
         let moment = |(order, time, node): coverage::NewOrder| Moment {
             order,
             nanos: time.0,
             node: names.get(&node).cloned().unwrap_or_default(),
         };
         let scenario = Scenario {
-            faults: self.outcome.plan,
+            faults: outcome.plan.clone(),
             nemesis: None,
-            ..self.scenario
+            ..scenario
         };
-        let moments = new.into_iter().map(moment).collect();
-        Case::new(scenario, self.outcome.seed, self.envelope, moments)
+        Case::new(scenario, outcome.seed, envelope, new.into_iter().map(moment).collect())
     }
 }

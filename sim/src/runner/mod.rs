@@ -57,6 +57,8 @@ pub struct Wanted<'a> {
     pub trace: bool,
     /// What it reaches: [`Outcome::reached`].
     pub reached: bool,
+    /// The fingerprint of its real programs, even if it passes.
+    pub fingerprint: bool,
     /// Shows how far the trial is, and can cut it off.
     pub gauge: Option<&'a Gauge>,
 }

@@ -4,7 +4,7 @@
 //! run a second time, which also tests that it is deterministic. The first failure of each signature is rerun at once,
 //! so that a long sweep has something to look at; the others follow at the end.
 //!
-//! If the executor runs real programs, every trial keeps its files, and the engine runs none twice.
+//! If the executor runs real programs, the engine runs no trial twice.
 
 use core::iter;
 use core::ops::ControlFlow;
@@ -43,8 +43,10 @@ pub struct Engine<'a> {
     pub at_most: usize,
     /// Whether the first trial that shows each expected anomaly is rerun for its files too.
     pub keeps_expected: bool,
-    /// Whether the first failure ends the sweep.
-    pub fail_fast: bool,
+    /// Whether every trial keeps its files.
+    pub keeps_all: bool,
+    /// Whether a trial ends the sweep.
+    pub is_last: &'a (dyn Fn(&Job, &Outcome) -> bool + Sync),
 }
 
 /// Has the executor run a job.
@@ -147,12 +149,12 @@ impl Engine<'_> {
             let rerun = urgent().pop_front();
             rerun.or_else(|| jobs.next().filter(|_| !is_ending.load(Ordering::Relaxed)))
         });
-        let is_last = |finished: &Finished| self.fail_fast && !finished.outcome.judgement.word.is_as_expected();
+        let is_last = |job: &Job, finished: &Finished| !job.is_rerun && (self.is_last)(job, &finished.outcome);
         let work = |job: &Job| {
             let mut finished = self
                 .execute(job)
                 .inspect_err(|_| is_ending.store(true, Ordering::Relaxed))?;
-            is_ending.fetch_or(is_last(&finished), Ordering::Relaxed);
+            is_ending.fetch_or(is_last(job, &finished), Ordering::Relaxed);
             if job.is_rerun || !has_ended.load(Ordering::SeqCst) {
                 self.keep(job, &mut finished);
             }
@@ -175,7 +177,7 @@ impl Engine<'_> {
             swept.tallies[job.scenario].merge(tally.clone());
             let rerun = self.note_failure(&job, &finished, &mut reruns, &swept);
             urgent().extend(rerun);
-            let flow = if is_last(&finished) {
+            let flow = if is_last(&job, &finished) {
                 end()
             } else {
                 ControlFlow::Continue(())
@@ -207,7 +209,7 @@ impl Engine<'_> {
     }
 
     fn keeps(&self, job: &Job) -> bool {
-        job.keep || self.executor.runs_programs()
+        job.keep || self.keeps_all
     }
 
     fn execute(&self, job: &Job) -> io::Result<Finished> {

@@ -1,6 +1,7 @@
 //! Runs trials in parallel, and returns their results in plan order.
 
 use core::ops::ControlFlow;
+use core::sync::atomic::{AtomicBool, Ordering};
 use std::collections::BTreeMap;
 use std::panic::resume_unwind;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError, mpsc};
@@ -62,6 +63,29 @@ pub fn in_order<J: Send, R: Send>(
             worker.join().unwrap_or_else(|panic| resume_unwind(panic));
         }
     });
+}
+
+/// Like [`in_order`], but begins no job once a result `is_last`. A thread would otherwise begin its next job before
+/// `each` has seen that result.
+pub fn in_order_until<J: Send, R: Send>(
+    threads: usize,
+    jobs: impl Iterator<Item = J> + Send,
+    work: impl Fn(&J) -> R + Sync,
+    is_last: impl Fn(&R) -> bool + Sync,
+    each: impl FnMut(J, R) -> ControlFlow<()>,
+) {
+    let is_ending = AtomicBool::new(false);
+    let work = |job: &J| {
+        let result = work(job);
+        is_ending.fetch_or(is_last(&result), Ordering::Relaxed);
+        result
+    };
+    in_order(
+        threads,
+        jobs.take_while(|_| !is_ending.load(Ordering::Relaxed)),
+        work,
+        each,
+    );
 }
 
 /// Where the threads get their jobs.

@@ -2,14 +2,13 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::ops::ControlFlow;
 use std::time::Duration;
 
 use serde_json::Value;
-use sim::hunt::{Corpus, Hunt, Options, run_caught};
+use sim::hunt::{Corpus, Hunt, Options};
 use sim::scenario::parse::parse;
 use sim::scenario::write::to_toml;
-use sim::trial::Wanted;
+use sim::trial::{Wanted, run};
 
 use crate::Test;
 use crate::place::{Place, Said, without_wall};
@@ -86,23 +85,28 @@ fn mutated_cases_are_ordinary_files_within_the_limits_of_their_nemesis(_: &Place
     let options = Options {
         seed: 0,
         shard: 0,
-        threads: 1,
         is_guided: true,
     };
     let mut hunt = Hunt::new(vec![&scenario], Corpus::default(), options);
     let mut mutated = Vec::new();
     for _ in 0..10 {
-        let _: ControlFlow<()> = hunt.round(
-            &|case, seed, wanted| (run_caught(case, seed, wanted), Duration::ZERO),
-            |ran| {
-                mutated.extend(ran.is_mutated.then(|| (to_toml(&ran.scenario), ran.outcome.clone())));
-                ControlFlow::Continue(())
-            },
-        );
+        for planned in hunt.plan() {
+            let case = planned.case().unwrap_or(&scenario);
+            let outcome = run(
+                case,
+                planned.seed,
+                Wanted {
+                    reached: true,
+                    ..Wanted::default()
+                },
+            );
+            hunt.absorb(&planned, case, &outcome, Duration::ZERO);
+            mutated.extend(planned.case().map(|case| (to_toml(case), outcome)));
+        }
     }
     assert!(mutated.len() >= 20, "only {} of 80 were mutated", mutated.len());
     for (text, outcome) in mutated {
-        let again = run_caught(&read(&text), outcome.seed, Wanted::default());
+        let again = run(&read(&text), outcome.seed, Wanted::default());
         assert_eq!(again.digest, outcome.digest, "{text}");
         let mut free_from = Duration::from_secs(2);
         for fault in &outcome.plan {

@@ -20,6 +20,9 @@ pub struct FailedArgs {
     /// run
     #[arg(long)]
     pub exec: bool,
+    /// Start the programs afresh in every trial, instead of from images of their start
+    #[arg(long, requires = "exec")]
+    pub no_images: bool,
     /// Do not draw the SVG and PNG plots of kept trials, which takes longer than most trials. Reports are still written
     #[arg(long)]
     pub no_plots: bool,

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use clap::{ArgGroup, Args};
 
-use super::{PublishArgs, Seed, time};
+use super::{Profile, PublishArgs, Seed, time};
 use crate::command::filter::Filter;
 use crate::command::overrides::Overrides;
 use crate::command::shard::Shard;
@@ -25,6 +25,9 @@ pub struct HuntArgs {
     /// derived from the programs' traffic. Without this flag, no command of a file is run
     #[arg(long)]
     pub exec: bool,
+    /// Start the programs afresh in every trial, instead of from images of their start
+    #[arg(long, requires = "exec")]
+    pub no_images: bool,
     /// Run the programs on the host's clock. A failure is then rerun several times instead of shrunk
     #[arg(long, requires = "exec")]
     pub real_time: bool,
@@ -55,7 +58,7 @@ pub struct HuntArgs {
     /// Output folder. If it has a corpus, that hunt is resumed [default: trial-runs/TIME]
     #[arg(long, value_name = "DIR")]
     pub out: Option<PathBuf>,
-    /// Start from the cases and the coverage of the hunt in this folder, which is left as it is
+    /// Continue the hunt in this folder, which is left as it is: rerun its findings, then try what it has not
     #[arg(long, value_name = "DIR")]
     pub corpus: Option<PathBuf>,
     /// How long shrinking may take after the search, for all signatures together
@@ -71,6 +74,10 @@ pub struct HuntArgs {
     pub overrides: Overrides,
     #[command(flatten)]
     pub publish: PublishArgs,
+    /// Output style: `ci` writes results and `junit.xml` to `trial-runs/ci` (or `--out`), prints lines instead of a
+    /// progress bar, and on GitHub Actions adds annotations and a job summary
+    #[arg(long, value_name = "NAME", value_enum)]
+    pub profile: Option<Profile>,
     /// Print one JSON object per trial to stdout; all else goes to stderr
     #[arg(long)]
     pub json: bool,

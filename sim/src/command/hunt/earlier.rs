@@ -1,26 +1,156 @@
-//! What becomes of a resumed hunt's findings when its build, quirks or scenario have changed.
+//! Runs the findings of earlier hunts again, before anything else.
 
-use core::time::Duration;
+use std::collections::BTreeMap;
 
+use reports::escape::terminal;
+
+use super::findings::{Findings, file, write};
+use super::search::Line;
+use crate::command::backend::Backend;
+use crate::command::line::TrialLine;
+use crate::command::voice::Voice;
+use crate::diagnose::files;
 use crate::hunt::corpus::{Earlier, Finding, Hunted};
-use crate::runner::{Outcome, Wanted};
+use crate::hunt::{Corpus, signature};
 use crate::scenario::Scenario;
 use crate::scenario::parse::parse;
-use crate::sweep::executor::Executor;
+use crate::sweep::executor::Finished;
+use crate::sweep::keep::KeepError;
 use crate::sweep::story;
 use crate::sweep::tally::Tally;
+use crate::verdict::{Word, readable};
 
-/// Runs an earlier finding again. If it still fails in the same way, it becomes a finding of this hunt.
+/// Any change to a program changes its schedule, so its finding gets this many seeds before it becomes dormant.
+const PROGRAM_SEEDS: u64 = 4;
+
+/// An earlier finding that still fails.
+struct Reproduced {
+    scenario: Scenario,
+    finished: Finished,
+    finding: Finding,
+    has_same_digest: bool,
+}
+
+impl Findings<'_> {
+    /// Those that still fail become findings of this hunt. Each other gets a file of its own, and a warning. Returns
+    /// whether a violation came back.
+    pub fn recheck_earlier(
+        &mut self,
+        corpus: &mut Corpus,
+        backend: &Backend<'_>,
+        voice: &mut Voice,
+    ) -> Result<bool, KeepError> {
+        let mut has_violation = false;
+        for loaded in self.scenarios {
+            let hunted = corpus
+                .scenarios
+                .get_mut(&loaded.scenario.name)
+                .expect("the corpus was rebased");
+            has_violation |= self.recheck(&loaded.scenario, hunted, backend, voice)?;
+        }
+        self.write_new(corpus, voice)?;
+        Ok(has_violation)
+    }
+
+    fn recheck(
+        &mut self,
+        current: &Scenario,
+        hunted: &mut Hunted,
+        backend: &Backend<'_>,
+        voice: &mut Voice,
+    ) -> Result<bool, KeepError> {
+        let name = &current.name;
+        let mut counted = BTreeMap::new();
+        // The key of a resumed hunt does not cover its programs, which may have been fixed since.
+        if backend.runs_programs() {
+            hunted.retire_findings();
+            counted = core::mem::take(&mut hunted.tally.failures);
+        }
+        let mut has_violation = false;
+        for earlier in hunted.earlier.iter_mut().rev() {
+            if hunted.findings.contains_key(&earlier.signature) {
+                continue;
+            }
+            voice.remark(terminal(&format!(
+                "{name}: checking an earlier finding: {}",
+                readable(&earlier.signature)
+            )));
+            voice.flush();
+            let Reproduced {
+                scenario,
+                finished,
+                mut finding,
+                has_same_digest,
+            } = match reproduce(earlier, current, &hunted.source, backend) {
+                Ok(reproduced) => reproduced,
+                Err(reason) => {
+                    earlier.is_dormant |= !backend.is_stopped();
+                    self.set_aside(name, earlier, reason)?;
+                    continue;
+                }
+            };
+            let outcome = &finished.outcome;
+            has_violation |= outcome.judgement.word == Word::Violation;
+            if let Some((signature, group)) = outcome
+                .judgement
+                .failure()
+                .and_then(|failure| counted.remove_entry(failure))
+            {
+                hunted.tally.failures.insert(signature, group);
+            } else {
+                hunted.tally.merge(Tally::of(outcome, finished.wall, story::evidence));
+                voice.json(&Line {
+                    trial: TrialLine::of(&scenario, outcome, finished.wall),
+                    mutated: true,
+                    derived: None,
+                    warm: false,
+                    earlier: true,
+                });
+            }
+            if has_same_digest && finding.shrunk.is_some() && self.kept(name, earlier.finding.seed).is_some() {
+                finding = earlier.finding.clone();
+            } else {
+                self.keep(&scenario, finished, has_same_digest)?;
+            }
+            hunted.findings.insert(earlier.signature.clone(), finding);
+        }
+        Ok(has_violation)
+    }
+
+    fn set_aside(
+        &mut self,
+        name: &str,
+        Earlier { signature, finding, .. }: &Earlier,
+        reason: &str,
+    ) -> Result<(), KeepError> {
+        // Several may have one signature, so the file is named after its text.
+        let kept = write(self.folder, &format!("earlier/{name}"), &finding.scenario, finding)?;
+        // Only a resumed hunt has this file.
+        let _ = std::fs::remove_file(file(self.folder, name, signature));
+        let title = readable(signature);
+        self.warn(
+            name,
+            format!(
+                "found earlier with seed {}: {title}; {reason}; kept as {}",
+                finding.seed,
+                kept.display()
+            ),
+        );
+        Ok(())
+    }
+}
+
+/// Runs the smallest file of a finding, and then its original. `source` is that of the `current` scenario.
 ///
 /// # Errors
-/// Why it does not.
-pub fn recheck(
+/// Why neither fails as it did.
+fn reproduce(
     earlier: &Earlier,
     current: &Scenario,
-    hunted: &mut Hunted,
-    executor: &dyn Executor,
-) -> Result<(), &'static str> {
-    let rerun = |text: &str| -> Result<Outcome, &'static str> {
+    source: &str,
+    backend: &Backend<'_>,
+) -> Result<Reproduced, &'static str> {
+    let rerun = |text: &str, seeds: u64| {
         const UNREADABLE: &str = "this build cannot read its scenario";
         let mut scenario = parse(&current.name, &current.name, text)
             .map_err(|_| UNREADABLE)?
@@ -30,34 +160,49 @@ pub fn recheck(
             return Err("it was found with other quirks");
         }
         // A user who edits a scenario may have fixed it. Shipped ones also change with the release.
-        if earlier.source != hunted.source && failure.version == env!("CARGO_PKG_VERSION") {
+        if earlier.source != source && failure.version == env!("CARGO_PKG_VERSION") {
             return Err("the scenario has changed since");
         }
+        let command = |scenario: &Scenario| scenario.command.as_ref().map(|command| command.run.clone());
+        if command(&scenario) != command(current) {
+            return Err("it was found with another command");
+        }
         scenario.allow.extend_from_slice(&current.allow);
-        let outcome = executor.outcome(&scenario, failure.seed, Wanted::default());
-        match outcome.judgement.failure() {
-            Some(signature) if signature.to_string() == earlier.signature => Ok(outcome),
-            Some(_) => Err("its trial now fails differently"),
-            None => Err("its seed no longer reproduces it"),
+        let mut reason = "its seed no longer reproduces it";
+        for offset in 0..seeds {
+            let finished = backend
+                .cold()
+                .finished(&scenario, failure.seed.wrapping_add(offset), files::wanted());
+            let outcome = &finished.outcome;
+            match signature(outcome) {
+                _ if backend.is_stopped() => return Err("the hunt was interrupted before it was checked"),
+                None => {}
+                Some(other) if other != earlier.signature => reason = "its trial now fails differently",
+                Some(signature) => {
+                    let mut finding = Finding::new(&scenario, outcome, signature);
+                    if offset == 0 {
+                        text.clone_into(&mut finding.scenario);
+                    }
+                    finding.shrunk =
+                        (earlier.finding.shrunk.as_deref() == Some(text)).then(|| finding.scenario.clone());
+                    let has_same_digest = outcome.failure(signature).digest == failure.digest;
+                    return Ok(Reproduced {
+                        scenario,
+                        finished,
+                        finding,
+                        has_same_digest,
+                    });
+                }
+            }
         }
+        Err(reason)
     };
-    let shrunk = earlier
-        .finding
-        .shrunk
-        .as_ref()
-        .and_then(|text| Some((text, rerun(text).ok()?)));
-    let (text, outcome) = match rerun(&earlier.finding.scenario) {
-        Ok(outcome) => (&earlier.finding.scenario, outcome),
-        Err(why) => shrunk.clone().ok_or(why)?,
-    };
-    hunted.findings.entry(earlier.signature.clone()).or_insert_with(|| {
-        hunted.tally.merge(Tally::of(&outcome, Duration::ZERO, story::evidence));
-        Finding {
-            seed: outcome.seed,
-            evidence: story::evidence(&outcome),
-            scenario: text.clone(),
-            shrunk: shrunk.map(|(text, _)| text.clone()),
-        }
-    });
-    Ok(())
+    let finding = &earlier.finding;
+    if backend.runs_programs() && earlier.is_dormant {
+        return rerun(finding.text(), 1);
+    }
+    match rerun(finding.text(), if backend.runs_programs() { PROGRAM_SEEDS } else { 1 }) {
+        Err(_) if finding.text() != finding.scenario => rerun(&finding.scenario, 1),
+        result => result,
+    }
 }

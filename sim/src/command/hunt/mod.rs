@@ -1,50 +1,41 @@
-//! `trial hunt`: runs a [`Hunt`] within its budget, saves its corpus, and reports.
+//! `trial hunt`: reruns `earlier` findings, `observe`s the programs, gives the trials of a [`Hunt`] to the sweep engine
+//! (`search`), `confirm`s and shrinks its `findings`, and reports.
 
+mod confirm;
 mod earlier;
 mod findings;
 mod observe;
-mod unrepeatable;
+mod report;
+mod search;
+mod shrink;
 
-use core::ops::ControlFlow;
-use core::time::Duration;
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
 
 use reports::escape::terminal;
-use reports::numbers::{counted, thousands};
-use reports::run::{RunSummary, ScenarioSummary};
-use serde::Serialize;
+use reports::numbers::counted;
+use reports::run::RunSummary;
 
 use super::args::hunt::HuntArgs;
+use super::backend::{Backend, Clients};
 use super::exit::Exit;
-use super::line::TrialLine;
-use super::live::RealTime;
-use super::plan::{PlanError, load_all, needs_exec, selected, threads, variable_seed};
-use super::progress::{Progress, Reporting};
+use super::plan::{CI_FOLDER, PlanError, load_all, needs_exec, selected, threads, variable_seed};
 use super::publish::{Publish, PublishError};
+use super::run::report_error;
 use super::shard::Shard;
-use super::virtual_time::{self, Rerun, VirtualTime};
+use super::signals::interruption;
+use super::virtual_time::{self, VirtualTime};
 use super::voice::Voice;
 use super::wall::{self, Stopwatch};
-use super::watchdog::Watchdog;
 use super::{Host, identity, programs, summary};
 use crate::hunt::corpus::{CorpusError, FILE, Hunted};
-use crate::hunt::derived::{Search, Table};
-use crate::hunt::{Corpus, Hunt, Options, Ran};
+use crate::hunt::{Corpus, Hunt, Options};
 use crate::load::files::{self, Loaded};
-use crate::runner::Wanted;
-use crate::scenario::{Scenario, Time};
-use crate::sweep::executor::Executor;
+use crate::scenario::Time;
 use crate::sweep::failures::Failures;
 use crate::sweep::keep::{KeepError, Store};
-use crate::verdict::Word;
 use findings::Findings;
 use observe::{Observed, observe};
-use unrepeatable::Unrepeatable;
-
-/// How much work an interrupted hunt loses at most, besides its last round.
-const SAVE_EVERY: Duration = Duration::from_secs(30);
+use search::Search;
 
 #[derive(Debug, thiserror::Error)]
 enum Error {
@@ -60,18 +51,6 @@ enum Error {
     Publish(#[from] PublishError),
 }
 
-/// The line of `--json`.
-#[derive(Serialize)]
-struct Line {
-    #[serde(flatten)]
-    trial: TrialLine,
-    /// If true, the seed does not give this trial with the scenario's own file.
-    mutated: bool,
-    /// The names of its derived faults.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    derived: Option<Vec<String>>,
-}
-
 /// Hunts as the command line asks.
 pub fn hunt(args: &HuntArgs, host: &Host) -> Exit {
     let mut voice = Voice::new(args.json, args.quiet);
@@ -79,18 +58,24 @@ pub fn hunt(args: &HuntArgs, host: &Host) -> Exit {
     voice.end(exit)
 }
 
-/// The part of `trial merge` for hunts: merges the corpora in `folders`, if there are any, and reports their coverage.
-pub fn merge(folders: &[PathBuf], out: Option<&Path>, voice: &mut Voice) -> Exit {
+/// The part of `trial merge` for hunts: merges the corpora in `folders`, if there are any, and says what was tried.
+pub fn merge(folders: &[PathBuf], whole: &mut RunSummary, out: Option<&Path>, voice: &mut Voice) -> Exit {
     let mut merged = || {
-        let mut whole: Option<Corpus> = None;
+        let mut corpus: Option<Corpus> = None;
         for folder in folders.iter().filter(|folder| folder.join(FILE).exists()) {
-            whole
+            corpus
                 .get_or_insert_default()
                 .merge(Corpus::load(folder).map_err(Error::Load)?);
         }
-        if let Some(whole) = whole {
-            report_coverage(&whole, voice);
-            out.map(|out| whole.save(out)).transpose()?;
+        if let Some(corpus) = corpus {
+            if whole.scenarios.iter().all(|scenario| scenario.row.derived.is_none()) {
+                report::coverage(&corpus, voice);
+            }
+            report::tried(whole, voice);
+            if let Some(out) = out {
+                corpus.save(out)?;
+                findings::write_merged(&corpus, whole, out)?;
+            }
         }
         Ok(Exit::AsExpected)
     };
@@ -111,18 +96,27 @@ fn run(args: &HuntArgs, host: &Host, voice: &mut Voice) -> Result<Exit, Error> {
     let options = Options {
         seed: seed.map_or(0, |seed| seed.0),
         shard: args.shard.map_or(0, |shard| shard.unending(0).start),
-        // A trial in real time mostly waits.
-        threads: threads(args.jobs) * if is_real_time && args.jobs.is_none() { 4 } else { 1 },
         is_guided: args.guided,
     };
-    let programs = (args.exec && !is_real_time).then(VirtualTime::new).transpose()?;
-    let mut corpus = open(args, &scenarios, voice)?;
-    let store = args
-        .out
-        .as_deref()
+    let out = args.out.as_deref().or(args.profile.map(|_| Path::new(CI_FOLDER)));
+    let store = out
         .map_or(Store::by_time(wall::now), Store::at)
         .indexed()
         .with_plots(!args.no_plots);
+    let mut backend = Backend {
+        clients: if is_real_time {
+            Clients::RealTime(&store)
+        } else if args.exec {
+            Clients::VirtualTime(VirtualTime::new()?)
+        } else {
+            Clients::Simulated(host.simulator)
+        },
+        allows_images: !args.no_images,
+        // A trial in real time mostly waits.
+        threads: threads(args.jobs) * if is_real_time && args.jobs.is_none() { 4 } else { 1 },
+        stop: interruption(),
+    };
+    let mut corpus = open(args, out, &scenarios, voice)?;
     store.prepare().map_err(PlanError::from)?;
     let folder = store.folder()?;
     voice.remark(format!(
@@ -134,70 +128,112 @@ fn run(args: &HuntArgs, host: &Host, voice: &mut Voice) -> Result<Exit, Error> {
     ));
     voice.flush();
 
-    let unrepeatable = Unrepeatable::new(&store);
-    let mut findings = Findings::new(&scenarios, &store, &folder, &unrepeatable);
-    let checking = programs.as_ref().map(|programs| programs.rerunning(Rerun::Failures));
-    let reporting = programs.as_ref().map(|programs| Reporting::new(programs, voice));
-    let real_time = RealTime::quiet(&store);
-    let (searcher, executor): (&dyn Executor, &dyn Executor) = match checking.as_ref().zip(reporting.as_ref()) {
-        Some((checking, reporting)) => (checking, reporting),
-        None if is_real_time => (&real_time, &real_time),
-        None => (&host.simulator, &host.simulator),
-    };
-    findings.recheck_earlier(&mut corpus, executor)?;
-    let (started, mut fails_as_it_is) = (Stopwatch::start(), true);
-    let searches: Vec<Option<Search>> = Vec::from_iter(scenarios.iter().map(|loaded| {
-        let observed = args
-            .exec
-            .then(|| observe(&loaded.scenario, executor, args, options.seed, voice));
-        fails_as_it_is &= matches!(observed, Some(Observed::Failure));
-        match observed? {
-            Observed::Search(search) => Some(*search),
-            Observed::Nothing | Observed::Failure => None,
+    let mut findings = Findings::new(&scenarios, &store, &folder);
+    let has_regression = findings.recheck_earlier(&mut corpus, &backend, voice)?;
+    let mut hunt = Hunt::new(
+        scenarios.iter().map(|loaded| &loaded.scenario).collect(),
+        corpus,
+        options,
+    );
+    let mut exit = Exit::AsExpected;
+    if !(has_regression && args.fail_fast) {
+        let started = Stopwatch::start();
+        let fails_without_faults = args.exec && derive(&mut hunt, &scenarios, &mut backend, args, options.seed, voice);
+        let search = Search {
+            args,
+            backend: &backend,
+            started,
+            ends_at_failure: args.fail_fast || fails_without_faults,
+        };
+        if let Some(error) = search.run(&mut hunt, &mut findings, voice)? {
+            exit = report_error(&error, voice);
         }
-    }));
-    let mut hunt = Hunt::new(scenarios.iter().map(|of| &of.scenario).collect(), corpus, options);
-    let (shard, shards) = args.shard.unwrap_or(Shard::WHOLE).numbers();
-    hunt.derive(&searches, (u64::from(shard) - 1, u64::from(shards)));
-    let budget = Budget {
-        started,
-        ends_at_failure: args.fail_fast || fails_as_it_is,
-    };
-    let tables = search(args, budget, searcher, &mut hunt, &mut findings, voice)?;
+    }
+    let is_unfinished = backend.is_stopped() || exit != Exit::AsExpected;
     let mut corpus = hunt.corpus;
-    let shrink_for = (!args.no_shrink).then_some(args.shrink_for);
-    let folders = findings.keep(&mut corpus, executor, options.threads, shrink_for, voice)?;
     corpus.save(&folder)?;
+    findings.shrink(
+        &mut corpus,
+        &backend,
+        (!args.no_shrink).then_some(args.shrink_for),
+        voice,
+    )?;
 
-    let whole = findings.summary(&corpus, args.shard);
+    let mut whole = findings.summary(&corpus, args.shard);
+    if is_unfinished {
+        exit = exit.or_worse(Exit::Inconclusive);
+        for scenario in &mut whole.scenarios {
+            scenario
+                .row
+                .important_notes
+                .push("the hunt was interrupted before its budget was spent".to_owned());
+        }
+    }
     let failures = Failures::of(&whole.scenarios);
     // The coverage of a search that was cut short says nothing.
     if !args.fail_fast || failures.first().is_none() {
-        report_scenarios(&whole, &corpus, voice);
-        // It is that of the cluster, which says little about a program.
+        report::scenarios(&whole, &corpus, voice);
+        // The coverage is that of the cluster, which says little about a program.
         if !args.exec {
-            report_coverage(&corpus, voice);
+            report::coverage(&corpus, voice);
         }
     }
-    for (loaded, search) in scenarios.iter().zip(&searches).filter(|_| failures.first().is_none()) {
-        if let (Some(search), Some(table)) = (search, tables.get(&loaded.scenario.name)) {
-            voice.say(format!("\n{}\n{}", terminal(&loaded.scenario.name), table.text(search)));
-        }
-    }
-    report_warnings(&whole, voice);
+    report::tried(&whole, voice);
+    report::warnings(&whole, voice);
     for difference in &whole.not_deterministic {
         voice.report(format!("error: {difference}"));
     }
-    let text = failures.text(|name, seed| folders.get(&(name.to_owned(), seed)).cloned());
+    let text = failures.text(|name, seed| findings.kept(name, seed));
     if !text.is_empty() {
         voice.say(format!("\n{text}"));
     }
-    let publish = Publish::new(&args.publish, Some(&folder), None, host);
+    // `trial merge` takes a shard with a summary for a finished one.
+    let has_summary = !is_unfinished || args.shard.is_none();
+    let publish = Publish::new(&args.publish, has_summary.then_some(&*folder), args.profile, host);
     let replay = failures.first().map(|(_, first)| terminal(&first.replay));
     let ending: Vec<String> = publish.index_line().into_iter().chain(replay).collect();
     voice.say(format!("\n{}", ending.join("\n")));
     publish.write(&whole, voice)?;
-    Ok(summary::exit(&whole))
+    Ok(exit.or_worse(summary::exit(&whole)))
+}
+
+/// Derives faults for the scenarios that have none. Returns whether every scenario fails without any.
+fn derive(
+    hunt: &mut Hunt<'_>,
+    scenarios: &[Loaded],
+    backend: &mut Backend<'_>,
+    args: &HuntArgs,
+    seed: u64,
+    voice: &mut Voice,
+) -> bool {
+    let (shard, shards) = args.shard.unwrap_or(Shard::WHOLE).numbers();
+    let mut failed = 0;
+    for (index, Loaded { scenario, .. }) in scenarios.iter().enumerate() {
+        let name = terminal(&scenario.name);
+        let mut observed = observe(scenario, &*backend.warm(), args, seed, voice);
+        if backend.is_warm() && matches!(observed, Observed::Failure(_)) {
+            observed = observe(scenario, &*backend.cold(), args, seed, voice);
+            if !matches!(observed, Observed::Failure(_)) {
+                voice.remark(format!(
+                    "note: {name} failed when it was started from images, so this hunt uses none"
+                ));
+                backend.allows_images = false;
+            }
+        }
+        match observed {
+            _ if backend.is_stopped() => break,
+            Observed::Nothing => {}
+            Observed::Failure(headline) => {
+                voice.remark(format!("{name}: it fails without faults: {}", terminal(&headline)));
+                failed += 1;
+            }
+            Observed::Search(search, programs) => {
+                hunt.derive(index, *search, programs, (u64::from(shard) - 1, u64::from(shards)))
+            }
+        }
+        voice.flush();
+    }
+    failed == scenarios.len()
 }
 
 /// The selected scenarios, by name.
@@ -236,13 +272,14 @@ fn load_programs(args: &HuntArgs, host: &Host) -> Result<Vec<Loaded>, PlanError>
     Ok(all)
 }
 
-/// The corpus of `--out`, or else the cases of `--corpus`, or else an empty one.
-fn open(args: &HuntArgs, scenarios: &[Loaded], voice: &mut Voice) -> Result<Corpus, Error> {
-    let resumed = args.out.as_deref().filter(|out| out.join(FILE).exists());
+/// The corpus of `--out`, or else that of `--corpus`, or else an empty one.
+fn open(args: &HuntArgs, out: Option<&Path>, scenarios: &[Loaded], voice: &mut Voice) -> Result<Corpus, Error> {
+    // The folder of a profile may be left from any hunt, so `--corpus` takes precedence over it.
+    let resumed = out.filter(|out| out.join(FILE).exists() && (args.out.is_some() || args.corpus.is_none()));
     let stored = resumed.or(args.corpus.as_deref()).map(Corpus::load);
     let mut corpus = stored.transpose().map_err(Error::Load)?.unwrap_or_default();
     if resumed.is_none() {
-        corpus.scenarios.values_mut().for_each(Hunted::forget_results);
+        corpus.scenarios.values_mut().for_each(Hunted::retire_results);
     }
     let (stored_cases, stored_trials) = (corpus.cases(), corpus.trials());
     for loaded in scenarios {
@@ -261,123 +298,6 @@ fn open(args: &HuntArgs, scenarios: &[Loaded], voice: &mut Voice) -> Result<Corp
             .remark("note: cases of changed scenarios are dropped, and so are counts of another build or other quirks");
     }
     Ok(corpus)
-}
-
-/// What ends a search, besides the arguments.
-struct Budget {
-    started: Stopwatch,
-    ends_at_failure: bool,
-}
-
-/// Runs rounds until the budget is spent. Findings are written as they come, so that they can be read during a long hunt.
-/// Returns what was tried of each scenario's derived faults.
-fn search(
-    args: &HuntArgs,
-    Budget {
-        started,
-        ends_at_failure,
-    }: Budget,
-    executor: &dyn Executor,
-    hunt: &mut Hunt<'_>,
-    findings: &mut Findings<'_>,
-    voice: &mut Voice,
-) -> Result<BTreeMap<String, Table>, Error> {
-    let progress = Mutex::new(Progress::new(args.trials, voice.terminal, voice.is_quiet()));
-    let (watchdog, unrepeatable) = (Watchdog::new(None), findings.unrepeatable);
-    let trial = |scenario: &Scenario, seed, wanted: Wanted<'_>| {
-        let (watched, stopwatch) = (watchdog.watch(scenario, seed, false), Stopwatch::start());
-        let gauge = Some(&*watched.gauge);
-        // A trial of real programs may turn out not to repeat, so what its files need is collected the first time.
-        let (record, timeline) = (executor.runs_programs(), executor.runs_programs());
-        let mut finished = executor.finished(
-            scenario,
-            seed,
-            Wanted {
-                gauge,
-                record,
-                timeline,
-                ..wanted
-            },
-        );
-        unrepeatable.keep(scenario, &finished, executor.is_deterministic());
-        (finished.outcome.record, finished.outcome.timeline) = (None, None);
-        (finished.outcome, stopwatch.elapsed())
-    };
-    let (mut tables, mut saved, mut trials) = (BTreeMap::<String, Table>::new(), Stopwatch::start(), 0);
-    let searched = watchdog.patrolled(&progress, || {
-        loop {
-            let round = hunt.round(&trial, |ran: &Ran| {
-                let mut progress = progress.lock().expect("progress does not panic");
-                progress.trial(&ran.scenario.name, &ran.outcome, ran.wall);
-                if args.json {
-                    let trial = TrialLine::of(&ran.scenario, &ran.outcome, ran.wall);
-                    let mutated = ran.is_mutated;
-                    let derived = ran.derived.as_ref().map(|derived| derived.names.clone());
-                    voice.json(&Line {
-                        trial,
-                        mutated,
-                        derived,
-                    });
-                }
-                if let Some(derived) = &ran.derived {
-                    tables
-                        .entry(ran.scenario.name.clone())
-                        .or_default()
-                        .add(derived, &ran.outcome);
-                }
-                trials += 1;
-                let is_spent = args.trials == Some(trials) || args.time.is_some_and(|time| started.elapsed() >= time);
-                // Under derived faults, a bug that makes one trial inconclusive often gives a later one a violation.
-                let is_open = ran.derived.is_some() && ran.outcome.judgement.word == Word::Inconclusive;
-                match is_spent || ends_at_failure && ran.signature().is_some() && !is_open {
-                    true => ControlFlow::Break(()),
-                    false => ControlFlow::Continue(()),
-                }
-            });
-            let has_new = findings.write_new(&hunt.corpus, voice)?;
-            if round.is_break() || has_new || saved.elapsed() >= SAVE_EVERY {
-                hunt.corpus.save(findings.folder)?;
-                saved = Stopwatch::start();
-            }
-            if round.is_break() {
-                return Ok(());
-            }
-        }
-    });
-    progress.into_inner().expect("progress does not panic").end();
-    searched.map(|()| tables)
-}
-
-/// A line for each scenario. What the contract allowed is left to `summary.md`: a hunt provokes nearly all of it.
-fn report_scenarios(whole: &RunSummary, corpus: &Corpus, voice: &mut Voice) {
-    let names = whole.scenarios.iter().map(|of| terminal(&of.row.scenario));
-    let width = names
-        .map(|name| name.chars().count())
-        .fold("scenario".len(), usize::max);
-    voice.say(format!("{:<width$}  verdict          trials   cases", "scenario"));
-    for ScenarioSummary { row, .. } in &whole.scenarios {
-        let (name, verdict, trials) = (terminal(&row.scenario), row.verdict.to_string(), thousands(row.trials));
-        let cases = thousands(corpus.scenarios[&row.scenario].cases.len() as u64);
-        voice.say(format!("{name:<width$}  {verdict:<12} {trials:>10} {cases:>7}"));
-    }
-}
-
-/// Earlier findings, and what a scenario forbids in vain. Random trials often have idle faults, so those are left out.
-fn report_warnings(whole: &RunSummary, voice: &mut Voice) {
-    for ScenarioSummary { row, .. } in &whole.scenarios {
-        for warning in row.important_notes.iter().chain(row.coverage.unenforced.keys()) {
-            voice.say(terminal(&format!("warning: {}: {warning}", row.scenario)));
-        }
-    }
-}
-
-fn report_coverage(corpus: &Corpus, voice: &mut Voice) {
-    let cases = counted(corpus.cases(), "case");
-    voice.say(format!("\n{}\nthe corpus has {cases}", corpus.coverage));
-    let never = corpus.coverage.never_reached();
-    if !never.is_empty() {
-        voice.remark(format!("never reached:\n  {}", never.join("\n  ")));
-    }
 }
 
 impl Error {

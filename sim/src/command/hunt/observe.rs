@@ -19,8 +19,9 @@ pub enum Observed {
     /// The scenario has faults of its own, or nothing to derive any from.
     Nothing,
     /// It fails as it is, so faults would show nothing more.
-    Failure,
-    Search(Box<Search>),
+    Failure(String),
+    /// The search, and the fingerprint of the programs.
+    Search(Box<Search>, Option<String>),
 }
 
 pub fn observe(
@@ -46,10 +47,16 @@ pub fn observe(
         }
         return Observed::Nothing;
     }
-    let outcome = executor.outcome(&base, seed, Wanted::default());
+    let outcome = executor.outcome(
+        &base,
+        seed,
+        Wanted {
+            fingerprint: true,
+            ..Wanted::default()
+        },
+    );
     let (Some(observation), true) = (&outcome.observation, outcome.judgement.word.is_as_expected()) else {
-        remark(format!("it fails without faults: {}", outcome.judgement.headline()));
-        return Observed::Failure;
+        return Observed::Failure(outcome.judgement.headline());
     };
     let options = Options {
         seed: hunt_seed,
@@ -66,7 +73,7 @@ pub fn observe(
                 "derived {} from a run without any",
                 counted(search.single_faults() as u64, "fault")
             ));
-            Observed::Search(Box::new(search))
+            Observed::Search(Box::new(search), outcome.programs.map(|files| files.project))
         }
         None => {
             remark("no fault can be derived from what its programs do, so only the seeds differ".to_owned());

@@ -7,9 +7,7 @@ mod trial;
 mod unsupported;
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 
-use signal_hook::consts::{SIGINT, SIGTERM};
 use sim_gateway::Echo;
 
 use super::args::SweepArgs;
@@ -17,6 +15,7 @@ use super::args::live::{ExecArgs, LiveArgs, ServeArgs};
 use super::exit::Exit;
 use super::plan::{PlanError, RunPlan, plan_live, threads};
 use super::run::{Run, open};
+use super::signals::interruption;
 use super::virtual_time::{Rerun, VirtualTime};
 use super::voice::Voice;
 use super::{Host, databases, portable, programs};
@@ -194,15 +193,4 @@ fn warn(loaded: &Loaded, mode: Option<&Mode<'_>>, args: &LiveArgs, voice: &mut V
     for unenforced in Unenforced::all(&loaded.scenario, Guests::RealClients) {
         voice.report(format!("warning: {unenforced}"));
     }
-}
-
-/// A flag that the first SIGINT or SIGTERM sets. A second one ends the process, and with it its children.
-fn interruption() -> Arc<AtomicBool> {
-    let flag = Arc::new(AtomicBool::new(false));
-    for signal in [SIGINT, SIGTERM] {
-        signal_hook::flag::register_conditional_default(signal, Arc::clone(&flag))
-            .and_then(|_| signal_hook::flag::register(signal, Arc::clone(&flag)))
-            .expect("these signals can be handled");
-    }
-    flag
 }

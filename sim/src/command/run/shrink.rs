@@ -9,10 +9,11 @@ use reports::run::FailureSummary;
 use reports_html::trial::REPORT;
 
 use super::Run;
-use crate::command::diagnose::{shrink_for, with_trials};
+use crate::command::diagnose::with_trials;
 use crate::command::summary::command;
 use crate::command::voice::Voice;
 use crate::command::wall::Stopwatch;
+use crate::diagnose;
 use crate::diagnose::files::{SCENARIO, keep_shrunk};
 use crate::scenario::Scenario;
 use crate::sweep::engine::Swept;
@@ -53,7 +54,8 @@ impl Run<'_> {
         time: Duration,
     ) -> Result<Vec<String>, Box<dyn core::error::Error>> {
         with_trials(self.executor, self.plan.jobs, |trials| {
-            let (shrinking, _) = shrink_for(trials, scenario, first.seed, time)?;
+            let stopwatch = Stopwatch::start();
+            let shrinking = diagnose::shrink(trials, scenario, first.seed, &|_| stopwatch.elapsed() < time)?;
             let files = keep_shrunk(trials, folder, &shrinking, self.store.has_plots())?;
             let (before, after) = (shrinking.shrunk.before, shrinking.shrunk.after);
             let unfinished = if shrinking.shrunk.is_minimal {

@@ -29,7 +29,7 @@ impl Search {
         let mut faults = Vec::new();
         let mut next = self.subjects.begin;
         let mut end = next;
-        let mut settle = self.subjects.patience() + SETTLE;
+        let mut settle = Duration::ZERO;
         for group in &groups {
             let mut at = next + below(seconds(1).min(self.room.to_begin / 4), random);
             for &index in group {
@@ -43,6 +43,25 @@ impl Search {
                 at += below(attempt.length.min(self.room.to_begin), random);
             }
         }
+        let duration = self.fit(&mut scenario, end, settle);
+        faults.retain(|(fault, _)| fault.at < duration);
+        faults.sort_by_key(|(fault, _)| fault.at);
+        for (fault, _) in &mut faults {
+            fault.until = fault.until.map(|until| until.min(duration));
+        }
+        let (faults, owners) = faults.into_iter().unzip();
+        let name =
+            |group: &Vec<usize>| Vec::from_iter(group.iter().map(|index| self.attempts[*index].name())).join(" + ");
+        Derived {
+            scenario: Scenario { faults, ..scenario },
+            names: groups.iter().map(name).collect(),
+            owners,
+            groups,
+        }
+    }
+
+    /// Makes a scenario last beyond faults that are over at `end`, if its command allows that. Returns its duration.
+    pub(super) fn fit(&self, scenario: &mut Scenario, end: Duration, extra_settle: Duration) -> Duration {
         let duration = match (self.subjects.command, &mut scenario.command) {
             (Some(run), Some(command)) if run.is_load => {
                 command.ends_trial = Some(false);
@@ -51,23 +70,8 @@ impl Search {
             (Some(_), _) => scenario.duration,
             (None, _) => end + TAIL,
         };
-        resize(&mut scenario, duration, settle);
-        faults.retain(|(fault, _)| fault.at < duration);
-        faults.sort_by_key(|(fault, _)| fault.at);
-        for (fault, _) in &mut faults {
-            fault.until = fault.until.map(|until| until.min(duration));
-        }
-        let (faults, owners) = faults.into_iter().unzip();
-        Derived {
-            scenario: Scenario { faults, ..scenario },
-            names: groups
-                .iter()
-                .flatten()
-                .map(|index| self.attempts[*index].name())
-                .collect(),
-            owners,
-            groups,
-        }
+        resize(scenario, duration, self.subjects.patience() + SETTLE + extra_settle);
+        duration
     }
 }
 

@@ -9,6 +9,7 @@ mod attempt;
 mod catalog;
 mod kinds;
 mod layout;
+mod nemesis;
 mod odd;
 mod order;
 mod subjects;
@@ -20,16 +21,16 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::random::Random;
+use reports::faults::FaultTable;
 
 use crate::observers::observation::Observation;
 use crate::scenario::{Restart, Scenario};
 use attempt::Attempt;
 use kinds::Area;
 pub use odd::Odd;
-use order::{Order, PACKED_SPAN, Room};
+use order::{Order, PACKED_SPAN, Room, Turn};
 use subjects::Subjects;
 pub use subjects::{single_instance_reasons, with_second_instances};
-pub use table::Table;
 
 /// What shapes a search besides the scenario.
 #[derive(Clone, Debug, Default)]
@@ -61,11 +62,11 @@ pub struct Search {
 pub struct Derived {
     /// An ordinary scenario with fixed faults.
     pub scenario: Scenario,
-    /// The stable names of the derived faults in it.
+    /// The stable name of each derived fault in it, or of each combination.
     pub names: Vec<String>,
     /// The attempt that each of the scenario's faults belongs to.
     owners: Vec<usize>,
-    /// The attempts that overlap, in groups.
+    /// The attempts that overlap, in groups. A trial of the nemesis has none.
     groups: Vec<Vec<usize>>,
 }
 
@@ -89,7 +90,7 @@ impl Search {
         }
         (!attempts.is_empty()).then(|| Search {
             base: scenario.clone(),
-            order: Order::new(&attempts, room, options.seed),
+            order: Order::new(&attempts, room, options.seed, &vec![0; attempts.len()], false),
             scalable: attempts.iter().filter_map(|attempt| attempt.doubled.clone()).collect(),
             room,
             subjects,
@@ -104,17 +105,25 @@ impl Search {
         self.attempts.len()
     }
 
-    /// The trial with this number. After the first pass, every other one has attempts that overlap. `random` draws
-    /// those, and moves all faults a little.
+    /// Puts first what the earlier hunts of `table` have tried least.
+    pub(super) fn continue_from(&mut self, table: &FaultTable, seed: u64, repeats_opening: bool) {
+        let tried = Vec::from_iter(
+            self.attempts
+                .iter()
+                .map(|attempt| table.faults[&attempt.name()].tried.earlier),
+        );
+        self.order = Order::new(&self.attempts, self.room, seed, &tried, repeats_opening);
+    }
+
+    /// The trial with this number. `random` draws the faults of some trials, and moves those of the others a little.
     pub fn trial(&self, number: u64, random: &mut Random) -> Derived {
-        let first_pass = self.order.first_pass as u64;
-        let position = match number.checked_sub(first_pass) {
-            None => Some(number),
-            Some(later) => later.is_multiple_of(2).then_some(first_pass + later / 2),
-        };
-        let groups = match position.and_then(|position| self.order.trials.get(position as usize)) {
-            Some(attempts) => attempts.iter().map(|attempt| vec![*attempt]).collect(),
-            None => self.draw_groups(random),
+        let groups = match self.order.turn(number) {
+            Turn::Listed(attempts) => attempts.iter().map(|attempt| vec![*attempt]).collect(),
+            Turn::Overlaps => self.draw_groups(random),
+            Turn::Nemesis => match self.draw_nemesis(random) {
+                Some(derived) => return derived,
+                None => self.draw_groups(random),
+            },
         };
         self.lay_out(groups, random)
     }

@@ -2,9 +2,10 @@
 //!
 //! The first pass has every kind of fault, however long, so that a short hunt misses none. The rest follows by its
 //! promise. The seed orders all but the opening trials, so that hunts with different seeds try different faults.
+//! A hunt that continues others begins with what they have tried least.
 
 use core::time::Duration;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::random::Random;
 
@@ -17,6 +18,10 @@ pub(super) const OPENING: usize = 4;
 /// A trial takes attempts until it has this many, or lasts this long.
 const PACKED: usize = 4;
 pub(super) const PACKED_SPAN: Duration = seconds(40);
+/// After the first pass, a trial takes this many if none of them restarts a program.
+const PACKED_LATER: usize = 16;
+/// The first pass has a trial of drawn faults after each so many of its own.
+const FIRST_PASS_STRETCH: u64 = 8;
 /// How many of the latest trials an attempt may join.
 const OPEN_TRIALS: usize = 32;
 /// How many targets a classic kind gets in the first pass.
@@ -34,6 +39,14 @@ pub(super) struct Order {
     pub first_pass: usize,
 }
 
+/// Where the faults of a trial come from.
+pub(super) enum Turn<'a> {
+    /// These attempts, one after another.
+    Listed(&'a [usize]),
+    Overlaps,
+    Nemesis,
+}
+
 /// The time that one trial has for attempts.
 #[derive(Clone, Copy)]
 pub(super) struct Room {
@@ -43,28 +56,61 @@ pub(super) struct Room {
 }
 
 impl Order {
-    pub fn new(attempts: &[Attempt], room: Room, seed: u64) -> Order {
+    /// `tried` says how often earlier hunts have tried each attempt. With `repeats_opening`, the opening trials run
+    /// even so, in turn with the first others.
+    pub fn new(attempts: &[Attempt], room: Room, seed: u64, tried: &[u64], repeats_opening: bool) -> Order {
+        let all = || 0..attempts.len();
+        let is_due = |index: &usize| Some(&tried[*index]) == tried.iter().min();
         let no_luck = vec![1.0; attempts.len()];
-        let mut trials = packed(attempts, &first_pass(attempts, &[], &no_luck), room);
-        trials.truncate(OPENING);
+        let opening = packed(attempts, &first_pass(attempts, &[], &no_luck), room, PACKED)
+            .into_iter()
+            .take(OPENING);
+        let (mut trials, mut repeated): (Vec<_>, Vec<_>) = opening.partition(|trial| trial.iter().all(is_due));
+        if !repeats_opening {
+            repeated.clear();
+        }
 
         // An attempt's luck depends on its name, so a new step in a program does not reshuffle the others.
         let luck = |spread: f64| {
             let draws = attempts.iter().map(|attempt| Random::new(seed, &attempt.name()).unit());
             Vec::from_iter(draws.map(|draw| 1.0 + draw * (spread - 1.0)))
         };
-        let rest_of_pass = first_pass(attempts, &trials.concat(), &luck(FIRST_PASS_SPREAD));
-        trials.extend(packed(attempts, &rest_of_pass, room));
-        let first_pass = trials.len();
+        let placed = [trials.concat(), repeated.concat()].concat();
+        let taken = Vec::from_iter(all().filter(|index| !is_due(index) || placed.contains(index)));
+        let rest_of_pass = first_pass(attempts, &taken, &luck(FIRST_PASS_SPREAD));
+        trials.extend(packed(attempts, &rest_of_pass, room, PACKED));
+        let first_pass = trials.len() + repeated.len();
 
-        let taken = trials.concat();
-        let later = (0..attempts.len()).filter(|index| !taken.contains(index)).collect();
-        trials.extend(packed(
-            attempts,
-            &ranked(attempts, later, &taken, &luck(LATER_SPREAD)),
-            room,
-        ));
+        let later_luck = luck(LATER_SPREAD);
+        for count in BTreeSet::from_iter(tried) {
+            let (later, others): (Vec<_>, Vec<_>) = all()
+                .partition(|index| tried[*index] == *count && !placed.contains(index) && !rest_of_pass.contains(index));
+            trials.extend(packed(
+                attempts,
+                &ranked(attempts, later, &others, &later_luck),
+                room,
+                PACKED_LATER,
+            ));
+        }
+        for (place, trial) in repeated.into_iter().enumerate() {
+            trials.insert((2 * place).min(trials.len()), trial);
+        }
         Order { trials, first_pass }
+    }
+
+    /// A few trials of the first pass are drawn, then every other one, and all once the list is used up.
+    pub fn turn(&self, number: u64) -> Turn<'_> {
+        let period = FIRST_PASS_STRETCH + 1;
+        let early_draws = self.first_pass as u64 / FIRST_PASS_STRETCH;
+        let (is_drawn, draws) = match number.checked_sub(self.first_pass as u64 + early_draws) {
+            None => (number % period == FIRST_PASS_STRETCH, number / period),
+            Some(later) => (later % 2 == 1, early_draws + later / 2),
+        };
+        match self.trials.get((number - draws) as usize) {
+            Some(attempts) if !is_drawn => Turn::Listed(attempts),
+            _ if draws % 3 == 1 => Turn::Nemesis,
+            _ => Turn::Overlaps,
+        }
     }
 }
 
@@ -111,13 +157,15 @@ fn counts_by_kind(attempts: &[Attempt], indexes: &[usize]) -> BTreeMap<Kind, usi
 }
 
 /// Shares attempts out among trials, keeping their order as far as that allows.
-fn packed(attempts: &[Attempt], indexes: &[usize], room: Room) -> Vec<Vec<usize>> {
+fn packed(attempts: &[Attempt], indexes: &[usize], room: Room, most_without_restarts: usize) -> Vec<Vec<usize>> {
     let mut trials: Vec<Vec<usize>> = Vec::new();
     for &index in indexes {
         let attempt = &attempts[index];
         let fits = |trial: &&mut Vec<usize>| {
             let start: Duration = trial.iter().map(|index| attempts[*index].span()).sum();
-            trial.len() < PACKED
+            let has_restart = trial.iter().any(|index| attempts[*index].restarted().next().is_some());
+            let most = if has_restart { PACKED } else { most_without_restarts };
+            trial.len() < most
                 && start < room.to_begin
                 && start + attempt.length <= room.to_end
                 && trial.iter().all(|earlier| may_follow(&attempts[*earlier], attempt))

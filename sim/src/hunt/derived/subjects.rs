@@ -237,7 +237,7 @@ impl Subject {
     }
 }
 
-fn instances(group: &ProgramGroup) -> Vec<String> {
+pub(super) fn instances(group: &ProgramGroup) -> Vec<String> {
     (1..=group.count)
         .map(|number| format!("{}/{number}", group.name))
         .collect()

@@ -265,3 +265,58 @@ fn a_trial_that_replaces_a_broker_has_a_spare_one() {
     assert_eq!(scenario.cluster.spare_brokers, 1);
     assert!(to_toml(&scenario).contains("drain = 2"));
 }
+
+/// Runs `count` trials of a hunt that continues `table`, and returns their single faults.
+fn continued(table: &mut FaultTable, seed: u64, count: usize, repeats_opening: bool) -> Vec<String> {
+    let mut search = seeded(seed);
+    search.list_in(table);
+    table.begin_next_hunt();
+    search.continue_from(table, seed, repeats_opening);
+    let mut names: Vec<String> = trials(&search).take(count).flat_map(|derived| derived.names).collect();
+    names.retain(|name| table.faults.contains_key(name));
+    for name in &names {
+        table.faults.get_mut(name).unwrap().tried.now += 1;
+    }
+    names
+}
+
+#[test]
+fn hunts_on_one_table_try_every_fault_before_any_twice() {
+    let mut table = FaultTable::default();
+    let total = seeded(0).attempts.len();
+    let hunts = (0..).flat_map(|seed| continued(&mut table, seed, 19, false));
+    let names: Vec<String> = hunts.take(2 * total).collect();
+    for pass in names.chunks(total) {
+        assert_eq!(BTreeSet::from_iter(pass).len(), total);
+    }
+}
+
+#[test]
+fn changed_programs_get_the_opening_again_and_nothing_else() {
+    let mut table = FaultTable::default();
+    let opening = continued(&mut table, 0, order::OPENING, false);
+    let tried = [opening.clone(), continued(&mut table, 1, 10, false)].concat();
+    let mut repeated = continued(&mut table, 2, 12, true);
+    repeated.retain(|name| tried.contains(name));
+    assert_eq!(repeated, opening);
+}
+
+#[test]
+fn the_first_pass_has_overlaps_and_a_nemesis_that_spares_dependencies() {
+    let search = seeded(0);
+    let early: Vec<Derived> = trials(&search).take(search.order.first_pass).collect();
+    assert!(
+        early
+            .iter()
+            .flat_map(|derived| &derived.groups)
+            .any(|group| group.len() > 1)
+    );
+    assert!(early.iter().any(|derived| derived.groups.is_empty()));
+    for derived in trials(&search).filter(|derived| derived.groups.is_empty()) {
+        let text = to_toml(&derived.scenario);
+        assert!(
+            text.contains("client billing/") && !text.contains("client db/"),
+            "{text}"
+        );
+    }
+}
