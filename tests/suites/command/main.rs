@@ -97,6 +97,8 @@ fn main() -> ExitCode {
         live::sequences::TESTS,
         #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
         live::services::TESTS,
+        #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+        live::hunts::TESTS,
     ];
     let tests = rooms.into_iter().flatten();
     let selected = tests.filter(|(name, _)| tests::is_full() || !long::NAMES.contains(name));

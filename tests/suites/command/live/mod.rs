@@ -6,6 +6,8 @@ mod client;
 pub mod exec;
 pub mod faults;
 pub mod findings;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+pub mod hunts;
 pub mod limits;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 pub mod portable;
