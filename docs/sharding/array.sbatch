@@ -3,6 +3,7 @@
 #
 #   sbatch --array=1-8 array.sbatch 8 results run scenarios --seeds 0..10000
 #   sbatch --array=1-8 array.sbatch 8 results hunt scenarios/swarm --for 30m
+#   sbatch --array=1-8 array.sbatch 8 results hunt billing.toml --exec --for 30m --corpus yesterday/merged
 #
 # The arguments are the number of shards, a folder that all nodes share, and the arguments of `trial`. To repeat some
 # shards, change only the array: --array=3,7. TRIAL names the binary, if it is not on the PATH.
@@ -20,8 +21,10 @@ if [ $# -lt 3 ] || [ -z "${SLURM_ARRAY_TASK_ID:-}" ]; then
 fi
 shards=$1
 out=$2/shard-$SLURM_ARRAY_TASK_ID
-shift 2
+verb=$3
+shift 3
 
 # If this task does not finish, the summary of an earlier one must not count in its place.
 rm -f -- "$out/summary.json"
-exec "${TRIAL:-trial}" "$@" --shard "$SLURM_ARRAY_TASK_ID/$shards" --jobs "${SLURM_CPUS_PER_TASK:-1}" --out "$out"
+# The arguments come last, because they may end in `-- COMMAND`.
+exec "${TRIAL:-trial}" "$verb" --shard "$SLURM_ARRAY_TASK_ID/$shards" --jobs "${SLURM_CPUS_PER_TASK:-1}" --out "$out" "$@"

@@ -27,6 +27,7 @@ spec:
         - name: trial
           image: registry.example.com/trial:VERSION # Built from sim/packages/Dockerfile.
           # For a hunt: [hunt, "shipped:swarm", --for, 30m]
+          # For a service in the image: [hunt, /app/billing.toml, --exec, --for, 30m, --corpus, /results/old/merged]
           args: [run, "shipped:swarm", --seeds, 0..1000]
           command:
             - /bin/sh
@@ -38,7 +39,10 @@ spec:
               rm -f -- "$out/summary.json"
               # An eviction signals only this shell, which as process 1 would ignore it until it is killed.
               trap 'kill -TERM $!; wait; exit 143' TERM
-              trial "$@" --shard "$shard/$SHARDS" --jobs "$CPUS" --out "$out" &
+              # The arguments come last, because they may end in `-- COMMAND`.
+              verb=$1
+              shift
+              trial "$verb" --shard "$shard/$SHARDS" --jobs "$CPUS" --out "$out" "$@" &
               wait $!
               code=$?
               # These are verdicts. A retry would only repeat them, and `trial merge` reports them.

@@ -1,8 +1,10 @@
 """Validates the Kubernetes manifests of docs/sharding, and runs their commands as a kubelet would."""
 
+import json
 import os
 import signal
 import subprocess
+import sys
 import time
 from contextlib import suppress
 from pathlib import Path
@@ -81,6 +83,28 @@ def test_the_pods_of_a_sweep_make_one_report(tmp_path: Path) -> None:
     run_pod("job.yaml", tmp_path, last, sweep)
     code, log = run_pod("merge.yaml", tmp_path)
     assert (code, "in 8 trials" in log, "missing" in log) == (1, True, False), log
+
+
+def test_the_pods_of_a_hunt_split_its_faults(tmp_path: Path) -> None:
+    programs = Path(__file__).parents[2] / "scenarios/programs"
+    command = json.dumps([sys.executable, str(programs / "python/forwarder.py")])
+    cluster = json.dumps(str(programs / "bugs/cluster.toml"))
+    (tmp_path / "service.toml").write_text(
+        f"include = {cluster}\nworkers = []\nprograms = [{{ name = 'billing', command = {command} }}]"
+    )
+    for index in range(2):
+        code, log = run_pod("job.yaml", tmp_path, index, ["hunt", "service.toml", "--exec", "--trials", "1"])
+        assert code == 0, log
+    _, log = run_pod("merge.yaml", tmp_path)
+    assert "took effect/tried" in log and "shards 3-8 of 8 are missing" in log, log
+
+    def tried(folder: str) -> set[str]:
+        table = json.loads((tmp_path / folder / "summary.json").read_text())["scenarios"][0]["row"]["derived"]
+        return {name for name, fault in table["faults"].items() if fault["tried"]["now"]}
+
+    first, second = tried("shard-1"), tried("shard-2")
+    assert first and second and first.isdisjoint(second)
+    assert tried("merged") == first | second
 
 
 def test_a_usage_error_fails_the_job(tmp_path: Path) -> None:
