@@ -219,7 +219,12 @@ impl<F: Future> Gateway for Executor<'_, F> {
             Emission::Close { connection, .. } => drop(shared.connections.remove(&connection)),
             Emission::Reply(reply) => shared.replies.push(reply),
             Emission::LoginStep { .. } | Emission::Revoked { .. } => unreachable!("nobody logs in"),
-            Emission::Ready | Emission::Process { .. } | Emission::Clocks { .. } | Emission::Fork(_) => {}
+            Emission::Ready
+            | Emission::Process { .. }
+            | Emission::Clocks { .. }
+            | Emission::Fork(_)
+            | Emission::Input { .. }
+            | Emission::Stream { .. } => {}
         }
     }
 }
