@@ -31,8 +31,11 @@ pub(crate) fn read(sources: &[Source], options: Options<'_>) -> Result<Found, Ve
     sorted.read(options).map_err(|error| vec![error])
 }
 
+/// YAML documents, each with its file.
+type Documents<'a> = Vec<(&'a Source, Node)>;
+
 /// The documents of Compose files, and the variables of the `.env` files among them.
-pub(crate) fn compose_files(sources: &[Source]) -> Result<(Vec<(&Source, Node)>, Variables), Message> {
+pub(crate) fn compose_files(sources: &[Source]) -> Result<(Documents<'_>, Variables), Message> {
     let refusal = |source: &Source| {
         Message::new(
             &source.path,
