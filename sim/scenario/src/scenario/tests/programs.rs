@@ -199,7 +199,7 @@ fn messages_about_programs_and_pipelines() {
         pipeline("json:a..b"),
         "[[pipelines]]\ninput = \"a\"\noutputs = []\nmatch = \"key\"\nguarantee = \"exactly_once\"".to_owned(),
         "[[pipelines]]\ninput = \"a\"\noutputs = [\"a\", \"b\", \"b\", \"c d\"]\nmatch = \"key\"".to_owned(),
-        format!("{TOPIC}{PRODUCER}value = \"${{uuid}}\"\nheader_values = {{ price = \"5$\" }}"),
+        format!("{TOPIC}{PRODUCER}value = \"${{guid}}\"\nheader_values = {{ price = \"5$\" }}"),
         "wall_clock = 7258118400001".to_owned(),
     ];
     let files: Vec<&str> = files.iter().map(String::as_str).collect();
