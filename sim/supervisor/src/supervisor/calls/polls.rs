@@ -17,8 +17,9 @@ use crate::supervisor::waits::Wake;
 const MAX_DESCRIPTORS: usize = 1 << 20;
 /// A thread spins if this many polls in a row find nothing, and do not wait.
 const SPINNING: u32 = 4;
-/// A timer is slowed once it has fired this many times in a row without an effect.
-const TICKING: u32 = 2;
+/// A timer's period doubles each time that it has fired this often in a row without an effect. The event loop's other
+/// timers are then late by at most a quarter, so that a handler which sleeps keeps about its speed.
+const TICKING: u32 = 4;
 
 pub(super) fn epoll_pwait2(
     supervisor: &mut Supervisor,
@@ -64,7 +65,7 @@ pub(super) fn epoll_wait(
 /// How long a wait of one millisecond lasts in a warm trial. KafkaJS rearms such a timer for ever, which would be most
 /// of its cost. Cold trials keep exact timers, so no finding rests on a late one.
 fn tick_delay(idle_ticks: u32) -> Nanos {
-    MILLISECOND << idle_ticks.saturating_sub(TICKING - 1).min(5)
+    MILLISECOND << (idle_ticks / TICKING).min(5)
 }
 
 pub(super) fn ppoll(

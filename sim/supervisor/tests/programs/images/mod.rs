@@ -302,6 +302,6 @@ fn only_a_warm_trial_slows_rapid_timers(hunt: &Hunt) {
             .parse()
             .unwrap()
     };
-    assert!((30..40).contains(&hunt.trial(0, wakeups)));
+    assert!((45..50).contains(&hunt.trial(0, wakeups)));
     assert!(hunt.trial_with(Supervisor::start, 0, wakeups) > 900);
 }
