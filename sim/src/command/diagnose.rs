@@ -20,16 +20,17 @@ use super::progress::Reporting;
 use super::recording::{Recording, trial_to_exec};
 use super::signals::interruption;
 use super::summary::command;
+use super::trial::with_trials;
 use super::verdict::{Occasion, verdict_text};
 use super::virtual_time::VirtualTime;
 use super::voice::Voice;
 use super::wall::{self, Stopwatch};
 use super::{identity, programs};
 use crate::diagnose::{self, DiagnoseError, PROGRAM_RERUNS, RERUNS, Trials, files, text};
-use crate::runner::Outcome;
+use crate::runner::{Outcome, Wanted};
 use crate::scenario::Scenario;
 use crate::scenario::parse::parse;
-use crate::sweep::executor::{Executor, Finished};
+use crate::sweep::executor::Finished;
 use crate::sweep::keep::{KeepError, Store};
 
 /// With more events than this in the trial, `why` takes minutes.
@@ -136,16 +137,6 @@ pub fn why(args: &WhyArgs, host: &Host) -> Exit {
     })
 }
 
-/// Calls `work` with what runs the trials of a diagnosis.
-pub(super) fn with_trials<T>(executor: &dyn Executor, threads: usize, work: impl FnOnce(Trials<'_>) -> T) -> T {
-    work(Trials {
-        executor,
-        quick: None,
-        programs: &[],
-        threads,
-    })
-}
-
 /// A trial that has been run once.
 struct Failed<'a> {
     args: &'a FailedArgs,
@@ -201,7 +192,7 @@ fn with_failure(
             threads: threads(args.jobs),
             stop: Default::default(),
         };
-        let finished = backend.checking().finished(&scenario, seed, files::wanted());
+        let finished = backend.checking().finished(&scenario, seed, Wanted::files());
         let cold = backend.cold();
         with_trials(
             &Reporting::new(&*cold, "rerunning", &voice),

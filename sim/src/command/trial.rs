@@ -3,6 +3,7 @@
 use std::io;
 
 use super::wall::Stopwatch;
+use crate::diagnose::Trials;
 use crate::panics;
 use crate::runner::{Outcome, Wanted, on_fresh_thread};
 use crate::scenario::Scenario;
@@ -31,4 +32,14 @@ pub fn timed(seed: u64, trial: impl FnOnce() -> Outcome + Send) -> Finished {
     let ran = on_fresh_thread(|| panics::catch(trial));
     let outcome = ran.unwrap_or_else(|panic| Outcome::of_internal_error(seed, &panic));
     Finished::new(outcome, stopwatch.elapsed())
+}
+
+/// Calls `work` with what runs the trials of a diagnosis.
+pub(super) fn with_trials<T>(executor: &dyn Executor, threads: usize, work: impl FnOnce(Trials<'_>) -> T) -> T {
+    work(Trials {
+        executor,
+        quick: None,
+        programs: &[],
+        threads,
+    })
 }

@@ -6,7 +6,6 @@ use reports::diagnosis::{Diagnosis, FILE, FORMAT, SHRUNK_FOLDER, Why};
 use reports::whole;
 
 use super::{RERUNS, Shrinking, Trials, why};
-use crate::runner::Wanted;
 use crate::sweep::keep::{KeepError, keep_finished_in, redraw};
 
 /// A longer shrunk trial is not explained unasked, which takes about a thousand reruns.
@@ -20,15 +19,6 @@ pub(crate) struct ShrunkFiles {
     pub folder: PathBuf,
     /// What it needs, if it is small enough.
     pub why: Option<Why>,
-}
-
-/// What the files of a trial are made from.
-pub(crate) fn wanted() -> Wanted<'static> {
-    Wanted {
-        record: true,
-        timeline: true,
-        ..Wanted::default()
-    }
 }
 
 /// Keeps the shrunk trial, with what it needs, inside the folder of the original.

@@ -12,7 +12,7 @@ use reports::diagnosis::{Kept, Shrunk};
 use super::document::{self, Document, Path};
 use super::edits::{self, Pass};
 use super::safeguards::{Control, Scope, has_settled};
-use super::{DiagnoseError, Symptom, Trials, explicit, files, size};
+use super::{DiagnoseError, Symptom, Trials, explicit, size};
 use crate::runner::{Outcome, Wanted};
 use crate::scenario::{Failure, Scenario};
 use crate::sweep::executor::Finished;
@@ -125,7 +125,7 @@ pub(crate) fn shrink_outcome(
     let read = document::read(&scenario.name, &text, trials.programs);
     let read = read.map_err(|error| DiagnoseError::NotWritable(error.render(false)))?;
     Ok(Shrinking {
-        finished: confirmed.unwrap_or_else(|| trials.executor.finished(&read, outcome.seed, files::wanted())),
+        finished: confirmed.unwrap_or_else(|| trials.executor.finished(&read, outcome.seed, Wanted::files())),
         scenario: read,
         signature,
         #[cfg(feature = "command")]

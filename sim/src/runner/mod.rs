@@ -63,6 +63,17 @@ pub struct Wanted<'a> {
     pub gauge: Option<&'a Gauge>,
 }
 
+impl Wanted<'_> {
+    /// What the files of a trial are made from.
+    pub(crate) fn files() -> Wanted<'static> {
+        Wanted {
+            record: true,
+            timeline: true,
+            ..Wanted::default()
+        }
+    }
+}
+
 /// Runs one trial.
 #[must_use]
 pub fn run(scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> Outcome {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use crate::diagnose::{explicit, files};
+use crate::diagnose::explicit;
 use crate::hunt::signature;
 use crate::runner::Wanted;
 use crate::scenario::Scenario;
@@ -97,7 +97,7 @@ fn rerun(executor: &dyn Executor, scenario: &Scenario, warm: Finished) -> io::Re
             seed,
             Wanted {
                 reached: true,
-                ..files::wanted()
+                ..Wanted::files()
             },
         )
     };

@@ -9,9 +9,9 @@ use super::search::Line;
 use crate::command::backend::Backend;
 use crate::command::line::TrialLine;
 use crate::command::voice::Voice;
-use crate::diagnose::files;
 use crate::hunt::corpus::{Earlier, Finding, Hunted};
 use crate::hunt::{Corpus, signature};
+use crate::runner::Wanted;
 use crate::scenario::Scenario;
 use crate::scenario::parse::parse;
 use crate::sweep::executor::Finished;
@@ -172,7 +172,7 @@ fn reproduce(
         for offset in 0..seeds {
             let finished = backend
                 .cold()
-                .finished(&scenario, failure.seed.wrapping_add(offset), files::wanted());
+                .finished(&scenario, failure.seed.wrapping_add(offset), Wanted::files());
             let outcome = &finished.outcome;
             match signature(outcome) {
                 _ if backend.is_stopped() => return Err("the hunt was interrupted before it was checked"),

@@ -8,7 +8,7 @@ use reports::escape::terminal;
 use super::Error;
 use super::findings::{Findings, Kept, write};
 use crate::command::backend::Backend;
-use crate::command::diagnose::with_trials;
+use crate::command::trial::with_trials;
 use crate::command::voice::Voice;
 use crate::command::wall::Stopwatch;
 use crate::diagnose::{Shrinking, files};
@@ -74,7 +74,7 @@ impl Findings<'_> {
         let seed = finding.seed;
         let first = match self.trials.get_mut(&key) {
             None if backend.runs_programs() && backend.is_stopped() => return Ok(()),
-            None => return self.keep(scenario, backend.cold().finished(scenario, seed, files::wanted()), true),
+            None => return self.keep(scenario, backend.cold().finished(scenario, seed, Wanted::files()), true),
             Some(first) if first.has_repeated || backend.is_stopped() => return Ok(()),
             Some(first) => first,
         };
@@ -84,7 +84,7 @@ impl Findings<'_> {
             return Ok(());
         }
         // Further runs tell a cache that the first has filled from something that escapes the seed.
-        let checked = backend.checking().finished(scenario, seed, files::wanted());
+        let checked = backend.checking().finished(scenario, seed, Wanted::files());
         let difference = match checked.difference() {
             _ if backend.is_stopped() => return Ok(()),
             Some(difference) => difference.to_owned(),

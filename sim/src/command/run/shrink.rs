@@ -9,8 +9,8 @@ use reports::run::FailureSummary;
 use reports_html::trial::REPORT;
 
 use super::Run;
-use crate::command::diagnose::with_trials;
 use crate::command::summary::command;
+use crate::command::trial::with_trials;
 use crate::command::voice::Voice;
 use crate::command::wall::Stopwatch;
 use crate::diagnose;

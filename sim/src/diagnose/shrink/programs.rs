@@ -9,7 +9,7 @@ use std::sync::{Mutex, PoisonError};
 use super::{Case, Search};
 use crate::diagnose::document::Document;
 use crate::diagnose::safeguards::Scope;
-use crate::diagnose::{DiagnoseError, edits, episodes, files};
+use crate::diagnose::{DiagnoseError, edits, episodes};
 use crate::runner::{Outcome, Wanted};
 use crate::scenario::Scenario;
 use crate::scenario::write::to_toml;
@@ -104,7 +104,7 @@ impl Search<'_> {
             judge
                 .trials
                 .executor
-                .finished(&scenario, seed.wrapping_add(offset), files::wanted())
+                .finished(&scenario, seed.wrapping_add(offset), Wanted::files())
         };
         (0..SEEDS)
             .map(run)
