@@ -35,7 +35,7 @@ fn edit(place: &Place, old: &str, new: &str) {
     place.write("billing.toml", &text.replace(old, new));
 }
 
-/// The printed lines that begin with a time.
+/// The first run of printed lines that begin with a time. A hunt repeats them in its summary.
 fn steps(said: &Said) -> Vec<String> {
     let is_step = |line: &&str| {
         line.split_once(" s ")
@@ -44,7 +44,8 @@ fn steps(said: &Said) -> Vec<String> {
     said.out
         .lines()
         .map(str::trim)
-        .filter(is_step)
+        .skip_while(|line| !is_step(line))
+        .take_while(is_step)
         .map(str::to_owned)
         .collect()
 }
