@@ -181,13 +181,20 @@ def test_a_password_sent_to_a_plaintext_listener_is_not_recorded(tmp_path):
 
 
 @pytest.mark.parametrize("secret", [PASSWORD, TOKEN], ids=["password", "token"])
-def test_a_secret_in_the_command_is_not_kept(secret, tmp_path):
+def test_a_secret_in_the_command_is_not_kept(secret, tmp_path, monkeypatch):
+    monkeypatch.delenv("KAFKA_TOKEN")
     file = scenario(tmp_path, SECURE)
     output = trial("exec", file, "--virtual-time", "--out", tmp_path / "out", "--", "echo", secret, code=64)
     assert "occurs in the scenario or its command" in output
     # In real time the command does not become part of the scenario.
     output = trial("exec", file, "--no-plots", "--out", "real", "--", "sh", "-c", f"echo {secret}; exit 1", code=1)
     assert "[redacted]" in output
+    assert_no_secret_in(tmp_path)
+
+
+def test_a_token_that_a_variable_has_is_kept_by_its_name(tmp_path):
+    trial("exec", scenario(tmp_path, SECURE), "--virtual-time", "--out", tmp_path / "out", "--", "echo", TOKEN)
+    assert "${secret:KAFKA_TOKEN}" in (tmp_path / "out/secure/0/scenario.toml").read_text()
     assert_no_secret_in(tmp_path)
 
 
