@@ -1,6 +1,7 @@
 //! Runs a server and its tools in a temporary folder, to create the data of a template.
 //!
-//! Every command runs in the data folder. The server listens only on a Unix socket there, which no other user can reach.
+//! Every command runs in the data folder. The server listens only on a Unix socket there, which no other user can
+//! reach.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;

@@ -787,7 +787,8 @@ pub trait Observer {
         Err("has no records to read".to_owned())
     }
 
-    /// [`Observer::settled`] without the reasons. This is asked ten times a simulated second, and for the reasons only when time is up.
+    /// [`Observer::settled`] without the reasons. This is asked ten times a simulated second, and for the reasons
+    /// only when time is up.
     fn is_settled(&self, now: At) -> bool {
         self.settled(now).is_ok()
     }

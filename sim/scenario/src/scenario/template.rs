@@ -7,7 +7,8 @@ use crate::toml_file::reader::Value;
 use crate::toml_file::section::Field;
 use crate::toml_file::{keys::Type, writer};
 
-/// Text with placeholders: `${id}`, `${id:WIDTH}`, `${uuid}`, `${key}`, `${time}` and `${random}`. `$$` is a dollar sign.
+/// Text with placeholders: `${id}`, `${id:WIDTH}`, `${uuid}`, `${key}`, `${time}` and `${random}`.
+/// `$$` is a dollar sign.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Template(Vec<Part>);
 

@@ -2,7 +2,9 @@
 //!
 //! An application's bugs lie between two of its own steps, so random faults of the cluster rarely reach them. A
 //! [`Search`] starts from one good run and takes away what the programs relied on in it, as in lineage-driven fault
-//! injection. `subjects` says what that was, `catalog` lists an attempt for each of the `kinds` of fault at each target,
+//! injection.
+//!
+//! `subjects` says what that was, `catalog` lists an attempt for each of the `kinds` of fault at each target,
 //! `order` shares them out among trials, and `layout` makes ordinary scenarios of those.
 
 mod attempt;
