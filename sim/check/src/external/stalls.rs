@@ -129,7 +129,7 @@ impl Stalls {
             )
         };
         let overdue = tasks.into_iter().find(|task| {
-            // Whoever runs the command may stop polling at will.
+            // The command may stop polling at any time.
             let Some(node) = task.node.filter(|node| model.contract.is_service(*node)) else {
                 return false;
             };

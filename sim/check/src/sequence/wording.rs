@@ -38,7 +38,7 @@ impl Wording<'_> {
         }
     }
 
-    /// The result, with what the server had done if the client never learnt it.
+    /// The result, with what the server had done if the client never found out.
     pub fn outcome(self, call: &Call) -> String {
         let waited = show_seconds(call.duration());
         let result = match call.ending {

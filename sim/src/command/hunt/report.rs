@@ -9,7 +9,7 @@ use crate::hunt::Corpus;
 
 /// A line for each scenario. What the contract allowed is left to `summary.md`: a hunt provokes nearly all of it.
 pub fn scenarios(whole: &RunSummary, corpus: &Corpus, voice: &mut Voice) {
-    let names = whole.scenarios.iter().map(|of| terminal(&of.row.scenario));
+    let names = whole.scenarios.iter().map(|summary| terminal(&summary.row.scenario));
     let width = names
         .map(|name| name.chars().count())
         .fold("scenario".len(), usize::max);

@@ -119,7 +119,7 @@ impl Hosts {
                 learn("POSTGRES_DB", &server_output, "FATAL:  database \"");
             } else if database.kind == DatabaseKind::Mysql {
                 learn("MYSQL_DATABASE", &service_output, "Unknown database '");
-                // The password cannot be learnt. MariaDB can do without it, but MySQL then stops listening.
+                // The password is unknown. MariaDB can do without it, but MySQL then stops listening.
                 if server_output.contains("MariaDB") && server_output.contains("Access denied for user") {
                     database.args.push("--skip-grant-tables".to_owned());
                 }
