@@ -1,5 +1,5 @@
-//! Situations from public bug reports, one test a file: the verdict and the words of each, as a user reads them. The
-//! first line of a file has its source and what is right; what Trial does not model yet must say so. A verdict of `pass`
+//! Situations that Kafka's users meet, most of them from public bug reports. Each file is one test, whose snapshot has
+//! what a user reads. A file's first line gives its source, if it has one, and the right result. A verdict of `pass`
 //! cannot show that the situation came about, so [`occurrence`] checks that.
 
 mod occurrence;
