@@ -1,0 +1,87 @@
+"""The README and the manual show what the wheel's `trial` really does."""
+
+import os
+import re
+import shutil
+import subprocess
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from pages import NUMBERS, ROOT, Reader, blocks, first_missing_line
+
+README = (ROOT / "README.md").read_text()
+
+
+@pytest.fixture(scope="session")
+def environment(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, str]]:
+    """The variables of a shell in which the first commands of install.md have installed the wheel."""
+    folder = tmp_path_factory.mktemp("install")
+    subprocess.run(["strip", "-o", folder / "trial", os.environ["TRIAL"]], check=True)
+    subprocess.run([ROOT / "sim/packages/build", folder / "trial", folder, "wheel"], check=True)
+    ignored = ("TRIAL", "GITHUB_", "PYTHON", "COLUMNS")
+    variables = {name: value for name, value in os.environ.items() if not name.startswith(ignored)}
+    variables["PIP_CONSTRAINT"] = (ROOT / "tests/interop/requirements.txt").as_uri()
+    variables["XDG_CACHE_HOME"] = str(folder / "cache")
+    Reader(folder, variables).run(next(blocks("docs/install.md")).text)
+    yield variables | {"PATH": f"{folder}/.venv/bin:{variables['PATH']}"}
+    shutil.rmtree(folder)
+
+
+def test_readme(tmp_path: Path, environment: dict[str, str]) -> None:
+    shutil.copytree(ROOT / "scenarios", tmp_path / "scenarios")
+    Reader(tmp_path, environment).follow("README.md")
+
+
+def test_cluster_tutorial(tmp_path: Path, environment: dict[str, str]) -> None:
+    Reader(tmp_path, environment).follow("docs/tutorial-cluster.md")
+    plot = tmp_path / "results/orders/0/throughput.svg"
+    [digest] = set(re.findall(r"digest \w{16}", plot.read_text()))
+    assert digest in (ROOT / "docs/throughput.svg").read_text(), f"the plot is of another trial: copy {plot} to docs/"
+
+
+def test_service_tutorial(tmp_path: Path, environment: dict[str, str]) -> None:
+    reader = Reader(tmp_path, environment, varying=NUMBERS)
+    reader.follow("docs/tutorial-service.md")
+    reader.run("check-jsonschema --builtin-schema vendor.github-workflows .github/workflows/trial.yml")
+
+
+def test_shrinking_example(tmp_path: Path, environment: dict[str, str]) -> None:
+    Reader(tmp_path, environment).follow("docs/hunting.md")
+
+
+def test_the_readme_is_short() -> None:
+    lines = README.splitlines()
+    assert len(lines) <= 130
+    assert [line for line in lines if len(line) > 120] == []
+
+
+def test_each_figure_of_the_readme_is_where_it_links_to() -> None:
+    figures = re.findall(r"(?<!!)\[([^]\n]*\d[^]\n]*)\]\(([^)#]+)#?([^)]*)\)", README)
+    assert figures
+    for figure, page, anchor in figures:
+        text = (ROOT / page).read_text().lower()
+        if anchor:
+            text = text.split(f"\n## {anchor.replace('-', ' ')}\n")[1].split("\n## ")[0]
+        assert f" {figure} " in " ".join(text.split()), f"{page} does not say `{figure}`"
+
+
+def test_the_index_and_the_book_list_every_page() -> None:
+    def listed(name: str) -> list[str]:
+        return re.findall(r"(?m)^- \[.*?\]\((.*?)\)", (ROOT / "docs" / name).read_text())
+
+    assert listed("README.md") == listed("SUMMARY.md")
+    assert {*listed("SUMMARY.md"), "README.md", "SUMMARY.md"} == {page.name for page in ROOT.glob("docs/*.md")}
+
+
+@pytest.mark.parametrize(
+    ("shown", "missing"),
+    [
+        ("orders pass 120 s 9.9 s\n…\nlost …", None),
+        ("orders pass 121 s 1.5 s", "orders pass 121 s 1.5 s"),
+        ("lost 3", "lost 3"),
+        ("lost 3 records\nnote", "note"),
+    ],
+)
+def test_shown_output_may_be_abridged_but_not_wrong(shown: str, missing: str | None) -> None:
+    assert first_missing_line(shown, "orders  pass  120 s  1.5 s\nnote\nlost 3 records") == missing
