@@ -63,27 +63,12 @@
 //! `command` (default) builds the `trial` binary. `plots` draws the files of kept trials as SVG and PNG.
 #![forbid(unsafe_code)]
 
-// Each layer uses only those below it: `command`, `harness`, `diagnose` and `follow`, `sweep`, `runner`, `observers`.
-// `load` reads files.
-#[cfg(feature = "command")]
-#[doc(hidden)]
-pub mod command;
-mod diagnose;
-mod follow;
-mod harness;
-#[cfg(feature = "command")]
-#[doc(hidden)]
-pub mod hunt;
-mod load;
-mod observers;
-mod runner;
-#[doc(hidden)]
-pub mod sweep;
-
-pub use harness::{Keep, Run, Sweep, Trial};
 #[doc(inline)]
 pub use reports::verdict::Word;
-pub use runner::{Happened, History, Judgement, Outcome, Verdict, View};
+#[doc(inline)]
+pub use sim_engine::runner::{Happened, History, Judgement, Outcome, Verdict, View};
+#[doc(inline)]
+pub use sim_engine::{Keep, Run, Sweep, Trial};
 #[doc(inline)]
 pub use sim_history::verdict::{Check, Finding, Findings, Ruling};
 #[doc(inline)]
@@ -98,36 +83,39 @@ pub use sim_world::program::{
 /// Trials, their outcomes, and the history that user-defined checks read.
 pub mod trial {
     #[doc(inline)]
+    pub use sim_engine::runner::{
+        Happened, History, HistoryEvent, Judgement, Outcome, Partition, Read, Sent, Verdict, View, Wanted, Word,
+        Worked, run,
+    };
+    #[doc(hidden)]
+    pub use sim_engine::runner::{follow, run_with_leak};
+    #[doc(inline)]
+    pub use sim_engine::{Keep, Run, Sweep, Trial};
+    #[doc(inline)]
     pub use sim_history::history::{
         At, Decision, Environment, ProcessOutcome, SimTime, TransactionNumber, TransactionStep, Uid,
     };
     #[doc(inline)]
     pub use sim_history::verdict::{Clause, Unit};
-
-    pub use crate::harness::{Keep, Run, Sweep, Trial};
-    pub use crate::runner::{
-        Happened, History, HistoryEvent, Judgement, Outcome, Partition, Read, Sent, Verdict, View, Wanted, Word,
-        Worked, run,
-    };
-    #[doc(hidden)]
-    pub use crate::runner::{follow, run_with_leak};
 }
 
 // Internals. They keep the paths under which they were released.
+
+#[cfg(feature = "command")]
 #[doc(hidden)]
-pub use observers::{journey, metrics, observation, reached};
+pub use sim_command::{self as command, search as hunt};
 #[doc(hidden)]
-pub use runner::outcome;
+pub use sim_engine::observers::{journey, metrics, observation, reached};
+#[doc(hidden)]
+pub use sim_engine::runner::outcome;
+#[doc(hidden)]
+pub use sim_engine::sweep::{self, capacity};
 #[doc(hidden)]
 pub use sim_history::{history, units, verdict};
-use sim_history::{mark, words};
 #[doc(hidden)]
 pub use sim_scenario::{faults, nearest, nemesis, toml_file};
-use sim_world::traced;
 #[doc(hidden)]
 pub use sim_world::{gauge, panics, world};
-#[doc(hidden)]
-pub use sweep::capacity;
 
 #[doc(hidden)]
 pub mod check {
@@ -136,6 +124,7 @@ pub mod check {
 
 #[doc(hidden)]
 pub mod scenario {
+    pub use sim_engine::load::files;
     pub use sim_scenario::scenario::{
         Aggregate, Aggregation, Backpressure, Bounds, Cases, ClientAuth, Cluster, Command, CommitMode, ConsumerGroup,
         ConsumerStep, Database, DatabaseKind, Evidence, Expectation, Failure, Filter, Fork, Guarantee, Hardware,
@@ -147,5 +136,13 @@ pub mod scenario {
         validate, write,
     };
 
-    pub use crate::load::{files, shipped};
+    pub mod shipped {
+        pub use sim_engine::load::shipped::path;
+        #[cfg(feature = "command")]
+        pub use sim_shipped::SHIPPED;
+
+        /// The library without the command has no scenarios.
+        #[cfg(not(feature = "command"))]
+        pub const SHIPPED: &[(&str, &str)] = &[];
+    }
 }

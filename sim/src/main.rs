@@ -1,4 +1,4 @@
-//! The `trial` command. What it does is in [`sim::command`].
+//! The `trial` command. Its verbs are in the crate `sim-command`.
 
 use core::ffi::{c_int, c_long};
 

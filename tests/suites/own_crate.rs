@@ -61,7 +61,7 @@ fn a_crate_made_by_the_steps_of_the_guide_passes_its_test() {
 
     // Unoptimised, trials are about 30 times slower.
     let calls = fs::read_to_string(place.target.join("rustc-calls")).expect("the wrapper has written it");
-    for name in ["broker_core", "sim_world", "sim_check", "sim"] {
+    for name in ["broker_core", "sim_world", "sim_check", "sim_engine"] {
         let mut builds = calls
             .lines()
             .filter(|call| call.contains(&format!("--crate-name {name} ")));

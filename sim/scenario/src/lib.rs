@@ -11,3 +11,8 @@ pub mod scenario;
 pub mod toml_file;
 
 use sim_history::{history, units, verdict};
+
+/// Scenario files that are linked into the executable: the name and text of each, sorted by name.
+pub struct Embedded(pub &'static [(&'static str, &'static str)]);
+
+inventory::collect!(Embedded);

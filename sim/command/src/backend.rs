@@ -1,0 +1,115 @@
+//! The executors of `hunt`, `shrink` and `why`, which search with warm trials and confirm with cold ones.
+
+use core::time::Duration;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use sim_engine::diagnose::{self, DiagnoseError, Shrinking, Trials};
+use sim_engine::runner::Outcome;
+use sim_engine::sweep::executor::Executor;
+use sim_engine::sweep::keep::Store;
+use sim_scenario::scenario::Scenario;
+
+use super::live::RealTime;
+use super::progress::Reporting;
+use super::trial::Simulator;
+use super::virtual_time::{Rerun, VirtualTime};
+use super::voice::Voice;
+use super::wall::Stopwatch;
+
+/// What runs a command's trials.
+#[derive(Clone)]
+pub struct Backend<'a> {
+    pub clients: Clients<'a>,
+    /// Whether programs in virtual time may start from images.
+    pub allows_images: bool,
+    pub threads: usize,
+    /// Aborts the trials of real programs.
+    pub stop: Arc<AtomicBool>,
+}
+
+#[derive(Clone)]
+pub enum Clients<'a> {
+    Simulated(Simulator),
+    VirtualTime(VirtualTime),
+    RealTime(&'a Store),
+}
+
+impl<'a> Backend<'a> {
+    /// Runs trials as `trial replay` does.
+    pub fn cold(&self) -> Box<dyn Executor + 'a> {
+        self.executor(VirtualTime::clone)
+    }
+
+    /// Starts programs from images, if that is allowed.
+    pub fn warm(&self) -> Box<dyn Executor + 'a> {
+        if self.is_warm() {
+            self.executor(VirtualTime::warm)
+        } else {
+            self.cold()
+        }
+    }
+
+    /// Runs a failure of programs twice, and says how the runs differ.
+    pub fn checking(&self) -> Box<dyn Executor + 'a> {
+        self.executor(|programs| programs.rerunning(Rerun::Failures))
+    }
+
+    fn executor(&self, form: fn(&VirtualTime) -> VirtualTime) -> Box<dyn Executor + 'a> {
+        let interrupted = Arc::clone(&self.stop);
+        match &self.clients {
+            Clients::Simulated(simulator) => Box::new(*simulator),
+            Clients::RealTime(store) => Box::new(RealTime {
+                interrupted,
+                ..RealTime::quiet(store)
+            }),
+            Clients::VirtualTime(programs) => {
+                let mut programs = form(programs);
+                programs.interrupted = interrupted;
+                Box::new(programs)
+            }
+        }
+    }
+
+    pub fn is_warm(&self) -> bool {
+        self.allows_images && matches!(self.clients, Clients::VirtualTime(_))
+    }
+
+    pub fn runs_programs(&self) -> bool {
+        !matches!(self.clients, Clients::Simulated(_))
+    }
+
+    pub fn is_real_time(&self) -> bool {
+        matches!(self.clients, Clients::RealTime(_))
+    }
+
+    pub fn is_stopped(&self) -> bool {
+        self.stop.load(Ordering::Relaxed)
+    }
+
+    pub fn stopped_by(&self, stop: Arc<AtomicBool>) -> Backend<'a> {
+        Backend { stop, ..self.clone() }
+    }
+
+    /// Shrinks a cold trial until `time` is up or the backend is stopped. The result is confirmed even then.
+    pub fn shrink(
+        &self,
+        scenario: &Scenario,
+        outcome: &Outcome,
+        time: Duration,
+        voice: &Voice,
+    ) -> Result<Shrinking, DiagnoseError> {
+        let cold = self.stopped_by(Arc::default()).cold();
+        let warm = self.warm();
+        let trials = Trials {
+            executor: &*cold,
+            quick: Some(&Reporting::new(&*warm, "shrinking", voice)),
+            programs: &[],
+            threads: self.threads,
+        };
+        let stopwatch = Stopwatch::start();
+        diagnose::shrink_outcome(trials, scenario, outcome, &|_| {
+            stopwatch.elapsed() < time && !self.is_stopped()
+        })
+    }
+}

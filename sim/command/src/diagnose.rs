@@ -1,0 +1,286 @@
+//! `trial shrink` and `trial why`.
+
+use core::time::Duration;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use reports::diagnosis::{Shrunk, Why};
+use reports::escape::{printable, terminal};
+use reports::{record, whole};
+use reports_html::trial::REPORT;
+use serde::Serialize;
+use sim_engine::diagnose::{self, DiagnoseError, PROGRAM_RERUNS, RERUNS, Trials, files, text};
+use sim_engine::runner::{Outcome, Wanted};
+use sim_engine::sweep::executor::Finished;
+use sim_engine::sweep::keep::{KeepError, Store};
+use sim_scenario::scenario::Scenario;
+use sim_scenario::scenario::parse::parse;
+
+use super::Host;
+use super::args::diagnose::{FailedArgs, ShrinkArgs, WhyArgs};
+use super::backend::{Backend, Clients};
+use super::exit::Exit;
+use super::line::TrialLine;
+use super::plan::{PlanError, load_simulated, needs_exec, one_seed, threads};
+use super::progress::Reporting;
+use super::recording::{Recording, trial_to_exec};
+use super::signals::interruption;
+use super::summary::command;
+use super::trial::with_trials;
+use super::verdict::{Occasion, verdict_text};
+use super::virtual_time::VirtualTime;
+use super::voice::Voice;
+use super::wall::{self, Stopwatch};
+use super::{identity, programs};
+
+/// With more events than this in the trial, `why` takes minutes.
+const MANY_EVENTS: u64 = 50_000;
+
+#[derive(Debug, thiserror::Error)]
+enum Error {
+    #[error(transparent)]
+    Plan(#[from] PlanError),
+    #[error(
+        "a trial with real clients cannot be run again with changes, unless its programs run too\n  hint: add `--exec` to run \
+         them in virtual time, or read its report"
+    )]
+    Recorded,
+    #[error("{0}")]
+    NotDeterministic(String),
+    #[error("{0} exists and is not a shrunk file\n  hint: give `--to` a new file")]
+    WouldOverwrite(String),
+    #[error("failed to write {0}: {1}")]
+    To(String, io::Error),
+    #[error(transparent)]
+    Diagnose(#[from] DiagnoseError),
+    #[error("failed to {0}")]
+    Keep(#[from] KeepError),
+}
+
+/// The line of `--json`: that of the trial, and the result.
+#[derive(Serialize)]
+struct Line<'a> {
+    #[serde(flatten)]
+    trial: TrialLine,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    shrunk: Option<&'a Shrunk>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    why: Option<&'a Why>,
+    /// The folder with the trial's files.
+    folder: Option<&'a Path>,
+}
+
+/// Finds a smaller scenario that fails in the same way.
+pub fn shrink(args: &ShrinkArgs, host: &Host) -> Exit {
+    with_failure(&args.failed, host, |failed, voice| {
+        if let Some(to) = &args.to {
+            check_target(to, &args.failed.file)?;
+        }
+        let stopwatch = Stopwatch::start();
+        let backend = failed.backend.stopped_by(interruption());
+        let shrinking = backend.shrink(failed.scenario, failed.outcome(), args.time, voice)?;
+        let wall = stopwatch.elapsed();
+        voice.remark(format!("\n{}", text::shrunk(&shrinking.shrunk)));
+        if let Some(to) = &args.to {
+            let written = whole::write(to, shrinking.shrunk.scenario.as_bytes());
+            written.map_err(|cause| Error::To(shown(to), cause))?;
+        }
+        let folder = failed.folder()?;
+        let kept = files::keep_shrunk(failed.trials, &folder, &shrinking, failed.store.has_plots())?;
+        if let Some(why) = &kept.why {
+            voice.remark(format!("\n{}", text::why(why)));
+        }
+        voice.json(&Line {
+            shrunk: Some(&shrinking.shrunk),
+            ..failed.line(wall, Some(&folder))
+        });
+        voice.say(format!("\nreport to open: {}", shown(&kept.folder.join(REPORT))));
+        let file = args.to.clone().unwrap_or_else(|| kept.folder.join(files::SCENARIO));
+        voice.say(terminal(&command(
+            "replay",
+            &file,
+            programs::exec_flag(failed.scenario),
+            &[],
+        )));
+        Ok(())
+    })
+}
+
+/// Finds what a failure needs, and when it became likely.
+pub fn why(args: &WhyArgs, host: &Host) -> Exit {
+    with_failure(&args.failed, host, |failed, voice| {
+        if failed.outcome().events > MANY_EVENTS && !args.failed.exec {
+            voice.remark("note: this reruns the trial a thousand times or more; `trial shrink` may be quicker");
+            voice.flush();
+        }
+        let stopwatch = Stopwatch::start();
+        let reruns = args
+            .reruns
+            .unwrap_or(if args.failed.exec { PROGRAM_RERUNS } else { RERUNS });
+        let warm = failed.backend.warm();
+        let warm = Reporting::new(&*warm, "leaving out parts", voice);
+        let trials = Trials {
+            quick: failed.backend.is_warm().then_some(&warm),
+            ..failed.trials
+        };
+        let (signature, why) = diagnose::why_outcome(trials, failed.scenario, failed.outcome(), reruns)?;
+        let wall = stopwatch.elapsed();
+        voice.say(format!("\n{}", text::why(&why)));
+        let folder = failed.folder()?;
+        let report = files::keep_why(&folder, &signature, &why)?;
+        voice.json(&Line {
+            why: Some(&why),
+            ..failed.line(wall, Some(&folder))
+        });
+        voice.say(format!("\nreport to open: {}", shown(&report)));
+        Ok(())
+    })
+}
+
+/// A trial that has been run once.
+struct Failed<'a> {
+    args: &'a FailedArgs,
+    scenario: &'a Scenario,
+    finished: Finished,
+    trials: Trials<'a>,
+    backend: &'a Backend<'a>,
+    store: Store,
+}
+
+impl Failed<'_> {
+    fn outcome(&self) -> &Outcome {
+        &self.finished.outcome
+    }
+
+    /// The folder with its files, which are written now unless the scenario file is one of them.
+    fn folder(&self) -> Result<PathBuf, KeepError> {
+        let file = &*self.args.file;
+        let folder = if file.is_dir() { Some(file) } else { file.parent() }.filter(|_| self.args.out.is_none());
+        match folder.filter(|folder| is_folder_of(folder, self.outcome())) {
+            Some(folder) => Ok(Path::new(".").join(folder).components().collect()),
+            None => self.store.keep_finished(self.scenario, &self.finished, true),
+        }
+    }
+
+    fn line<'a>(&self, wall: Duration, folder: Option<&'a Path>) -> Line<'a> {
+        Line {
+            trial: TrialLine::of(self.scenario, self.outcome(), wall),
+            shrunk: None,
+            why: None,
+            folder,
+        }
+    }
+}
+
+/// Runs the trial, and does `work` if it has a signature. The exit code is that of the trial.
+fn with_failure(
+    args: &FailedArgs,
+    host: &Host,
+    work: impl FnOnce(&Failed<'_>, &mut Voice) -> Result<(), Error>,
+) -> Exit {
+    let mut voice = Voice::new(args.json, args.quiet);
+    let done = load(args, host).and_then(|(scenario, seed, store)| {
+        voice.remark(format!(
+            "trial {}: {}, seed {seed}",
+            identity::build(),
+            terminal(&scenario.name)
+        ));
+        let programs = args.exec.then(VirtualTime::new).transpose()?;
+        let backend = Backend {
+            clients: programs.map_or(Clients::Simulated(host.simulator), Clients::VirtualTime),
+            allows_images: !args.no_images,
+            threads: threads(args.jobs),
+            stop: Default::default(),
+        };
+        let finished = backend.checking().finished(&scenario, seed, Wanted::files());
+        let cold = backend.cold();
+        with_trials(
+            &Reporting::new(&*cold, "rerunning", &voice),
+            backend.threads,
+            |trials| {
+                let failed = Failed {
+                    args,
+                    scenario: &scenario,
+                    finished,
+                    trials,
+                    backend: &backend,
+                    store,
+                };
+                let judgement = &failed.outcome().judgement;
+                voice.say(verdict_text(&scenario, failed.outcome(), Occasion::Replay));
+                voice.flush();
+                if let Some(difference) = failed.finished.difference() {
+                    return Err(Error::NotDeterministic(format!(
+                        "{difference}\n  files: {}",
+                        shown(&failed.folder()?)
+                    )));
+                }
+                match judgement.cause {
+                    Some(_) => work(&failed, &mut voice)?,
+                    None => _ = voice.json(&failed.line(Duration::ZERO, None)),
+                }
+                Ok(Exit::of(judgement.word))
+            },
+        )
+    });
+    let exit = done.unwrap_or_else(|error| {
+        voice.report(match &error {
+            Error::Plan(error) => error.render(voice.terminal),
+            error => format!("error: {error}"),
+        });
+        match error {
+            Error::Plan(error) => error.exit(),
+            Error::Recorded | Error::WouldOverwrite(_) | Error::To(..) => Exit::Usage,
+            Error::NotDeterministic(_) | Error::Diagnose(DiagnoseError::NotDeterministic) => Exit::NotDeterministic,
+            Error::Diagnose(_) | Error::Keep(_) => Exit::Internal,
+        }
+    });
+    voice.end(exit)
+}
+
+fn load(args: &FailedArgs, host: &Host) -> Result<(Scenario, u64, Store), Error> {
+    let (scenario, seed) = if args.exec {
+        let (loaded, seed) = trial_to_exec(&args.file, args.seed, &args.overrides, host)?;
+        (loaded.scenario, seed)
+    } else {
+        if Recording::at(&args.file)?.is_some() {
+            return Err(Error::Recorded);
+        }
+        let scenario = load_simulated(&args.file, &args.overrides)?.scenario;
+        if needs_exec(&scenario) {
+            return Err(Error::Recorded);
+        }
+        let seed = one_seed(args.seed, host.seed_variable.as_deref(), &scenario)?;
+        (scenario, seed)
+    };
+    let store = args.out.as_deref().map_or(Store::by_time(wall::now), Store::at);
+    if args.out.is_some() {
+        store.prepare().map_err(PlanError::from)?;
+    }
+    Ok((scenario, seed, store.with_plots(!args.no_plots)))
+}
+
+/// Whether a folder has the files of this very trial.
+fn is_folder_of(folder: &Path, outcome: &Outcome) -> bool {
+    let (kept, record) = (record::load(&folder.join("record.json")), outcome.record.as_ref());
+    kept.is_ok_and(|kept| record.is_some_and(|record| (kept.seed, &kept.digest) == (record.seed, &record.digest)))
+}
+
+/// Refuses, before the search, a file that would be lost or cannot be written.
+fn check_target(to: &Path, source: &Path) -> Result<(), Error> {
+    if !to.exists() {
+        let folder = to.parent().unwrap_or(to);
+        return fs::create_dir_all(folder).map_err(|cause| Error::To(shown(to), cause));
+    }
+    let text = fs::read_to_string(to).map_err(|cause| Error::To(shown(to), cause))?;
+    let is_shrunk = parse("", "", &text).is_ok_and(|parsed| parsed.scenario.failure.is_some());
+    let is_source = fs::canonicalize(to).ok() == fs::canonicalize(source).ok();
+    match text.is_empty() || is_shrunk && !is_source {
+        true => Ok(()),
+        false => Err(Error::WouldOverwrite(shown(to))),
+    }
+}
+
+fn shown(path: &Path) -> String {
+    printable(&path.to_string_lossy()).to_string()
+}

@@ -1,0 +1,145 @@
+//! Kafka features that Trial does not have.
+
+use crate::columns::columns;
+
+/// One such feature.
+pub struct Absent {
+    /// The names that people ask for; the first is its title.
+    pub names: &'static [&'static str],
+    /// What is missing, and what a trial does instead.
+    pub consequence: &'static str,
+}
+
+/// All of them. `docs/limits.md` is generated from this list.
+pub const ABSENT: &[Absent] = &[
+    Absent {
+        names: &["two-phase commit", "2PC", "KIP-939"],
+        consequence: "a transaction cannot be prepared for an external coordinator",
+    },
+    Absent {
+        names: &["group configuration"],
+        consequence: "real admin clients can set a group's session timeout and heartbeat interval; scenario files cannot",
+    },
+    Absent {
+        names: &["admin client in Rust programs", "admin client", "admin"],
+        consequence: "`sim::program` has no admin API. Faults can add partitions, change topic settings, and delete records and topics. Real \
+            admin clients work",
+    },
+    Absent {
+        names: &["custom node ids", "broker 0"],
+        consequence: "brokers are numbered from 1",
+    },
+    Absent {
+        names: &["background pattern resolution"],
+        consequence: "a KIP-848 member gets the topics of its pattern with its first assignment, not in a later one",
+    },
+    Absent {
+        names: &["request quotas", "mutation quotas", "connection quotas"],
+        consequence: "brokers throttle clients only for the bytes that they produce and fetch",
+    },
+    Absent {
+        names: &["rack-aware assignment", "KIP-881"],
+        consequence: "the assignors of simulated consumers ignore `client.rack`",
+    },
+    Absent {
+        names: &["tiered storage", "remote storage", "KIP-405"],
+        consequence: "all segments stay on the brokers' disks",
+    },
+    Absent {
+        names: &["share groups", "share consumer", "queues", "ShareFetch", "KIP-932"],
+        consequence: "only consumer groups exist, with the classic or the consumer protocol",
+    },
+    Absent {
+        names: &[
+            "Kafka Streams",
+            "streams",
+            "streams groups",
+            "KIP-1071",
+            "ksql",
+            "ksqldb",
+        ],
+        consequence: "there are no streams groups, and scenarios have no topologies. Write the processing as a program",
+    },
+    Absent {
+        names: &[
+            "Kafka Connect",
+            "connect",
+            "MirrorMaker",
+            "mirrormaker2",
+            "mirroring",
+            "geo-replication",
+            "multi-cluster",
+        ],
+        consequence: "a trial has one cluster and no connectors",
+    },
+    Absent {
+        names: &["authorization", "acls"],
+        consequence: "every request of an authenticated client is authorized",
+    },
+    Absent {
+        names: &["Kerberos", "GSSAPI", "OIDC", "delegation tokens"],
+        consequence: "real clients log in with a password, an unsigned token or a certificate (`[security]`)",
+    },
+    Absent {
+        names: &["serializers", "deserializers", "interceptors"],
+        consequence: "simulated clients have no plugins; `schemas` gives their records a format",
+    },
+    Absent {
+        names: &["schema compatibility", "schema evolution"],
+        consequence: "the schema registry accepts every valid schema as a subject's next version",
+    },
+    Absent {
+        names: &["JBOD", "multiple log directories"],
+        consequence: "a broker has one log directory, and halts when it fails",
+    },
+    Absent {
+        names: &["metadata snapshots", "snapshots", "FetchSnapshot", "KIP-630"],
+        consequence: "a node replays the whole metadata log when it starts",
+    },
+    Absent {
+        names: &["dynamic quorum", "AddRaftVoter", "RemoveRaftVoter"],
+        consequence: "voters cannot be added or removed during a trial",
+    },
+    Absent {
+        names: &["ZooKeeper", "zk"],
+        consequence: "clusters use KRaft, as all of Kafka 4 does",
+    },
+    Absent {
+        names: &["version upgrades", "mixed versions", "metadata.version"],
+        consequence: "all nodes and clients behave as one version of Kafka",
+    },
+    Absent {
+        names: &["JMX", "client telemetry", "KIP-714"],
+        consequence: "Kafka's metrics are not exposed. `trial explain measures` lists Trial's",
+    },
+];
+
+/// Says that the feature of this name is absent. Case, punctuation and a plural `s` do not matter.
+pub fn named(name: &str) -> Option<String> {
+    let wanted = normalized(name);
+    let is_meant = |absent: &&Absent| absent.names.iter().any(|known| normalized(known) == wanted);
+    let absent = ABSENT.iter().find(is_meant)?;
+    Some(format!(
+        "{} (absent)\n  Trial does not have this Kafka feature: {}.\n  All absent features: trial explain absent\n",
+        absent.names[0], absent.consequence
+    ))
+}
+
+/// All names of absent features.
+pub fn names() -> impl Iterator<Item = &'static str> {
+    ABSENT.iter().flat_map(|absent| absent.names.iter().copied())
+}
+
+/// The list of absent features.
+pub fn all() -> String {
+    let rows: Vec<(&str, &str)> = ABSENT
+        .iter()
+        .map(|absent| (absent.names[0], absent.consequence))
+        .collect();
+    columns("absent: Kafka features that Trial does not have", &rows)
+}
+
+fn normalized(name: &str) -> String {
+    let name = name.to_lowercase().replace(|c: char| !c.is_alphanumeric(), "");
+    name.strip_suffix('s').unwrap_or(&name).to_owned()
+}

@@ -1,0 +1,208 @@
+//! Runs the findings of earlier hunts again, before anything else.
+
+use std::collections::BTreeMap;
+
+use reports::escape::terminal;
+use sim_engine::runner::Wanted;
+use sim_engine::sweep::executor::Finished;
+use sim_engine::sweep::keep::KeepError;
+use sim_engine::sweep::story;
+use sim_engine::sweep::tally::Tally;
+use sim_history::verdict::{Word, readable};
+use sim_scenario::scenario::Scenario;
+use sim_scenario::scenario::parse::parse;
+
+use super::findings::{Findings, file, write};
+use super::search::Line;
+use crate::backend::Backend;
+use crate::line::TrialLine;
+use crate::search::corpus::{Earlier, Finding, Hunted};
+use crate::search::{Corpus, signature};
+use crate::voice::Voice;
+
+/// Any change to a program changes its schedule, so its finding gets this many seeds before it becomes dormant.
+const PROGRAM_SEEDS: u64 = 4;
+
+/// An earlier finding that still fails.
+struct Reproduced {
+    scenario: Scenario,
+    finished: Finished,
+    finding: Finding,
+    has_same_digest: bool,
+}
+
+impl Findings<'_> {
+    /// Those that still fail become findings of this hunt. Each other gets a file of its own, and a warning. Returns
+    /// whether a violation came back.
+    pub fn recheck_earlier(
+        &mut self,
+        corpus: &mut Corpus,
+        backend: &Backend<'_>,
+        voice: &mut Voice,
+    ) -> Result<bool, KeepError> {
+        let mut has_violation = false;
+        for loaded in self.scenarios {
+            let hunted = corpus
+                .scenarios
+                .get_mut(&loaded.scenario.name)
+                .expect("the corpus was rebased");
+            has_violation |= self.recheck(&loaded.scenario, hunted, backend, voice)?;
+        }
+        self.write_new(corpus, voice)?;
+        Ok(has_violation)
+    }
+
+    fn recheck(
+        &mut self,
+        current: &Scenario,
+        hunted: &mut Hunted,
+        backend: &Backend<'_>,
+        voice: &mut Voice,
+    ) -> Result<bool, KeepError> {
+        let name = &current.name;
+        let mut counted = BTreeMap::new();
+        // The key of a resumed hunt does not cover its programs, which may have been fixed since.
+        if backend.runs_programs() {
+            hunted.retire_findings();
+            counted = core::mem::take(&mut hunted.tally.failures);
+        }
+        let mut has_violation = false;
+        for earlier in hunted.earlier.iter_mut().rev() {
+            if hunted.findings.contains_key(&earlier.signature) {
+                continue;
+            }
+            voice.remark(terminal(&format!(
+                "{name}: checking an earlier finding: {}",
+                readable(&earlier.signature)
+            )));
+            voice.flush();
+            let Reproduced {
+                scenario,
+                finished,
+                mut finding,
+                has_same_digest,
+            } = match reproduce(earlier, current, &hunted.source, backend) {
+                Ok(reproduced) => reproduced,
+                Err(reason) => {
+                    earlier.is_dormant |= !backend.is_stopped();
+                    self.set_aside(name, earlier, reason)?;
+                    continue;
+                }
+            };
+            let outcome = &finished.outcome;
+            has_violation |= outcome.judgement.word == Word::Violation;
+            if let Some((signature, group)) = outcome
+                .judgement
+                .failure()
+                .and_then(|failure| counted.remove_entry(failure))
+            {
+                hunted.tally.failures.insert(signature, group);
+            } else {
+                hunted.tally.merge(Tally::of(outcome, finished.wall, story::evidence));
+                voice.json(&Line {
+                    trial: TrialLine::of(&scenario, outcome, finished.wall),
+                    mutated: true,
+                    derived: None,
+                    warm: false,
+                    earlier: true,
+                });
+            }
+            if has_same_digest && finding.shrunk.is_some() && self.kept(name, earlier.finding.seed).is_some() {
+                finding = earlier.finding.clone();
+            } else {
+                self.keep(&scenario, finished, has_same_digest)?;
+            }
+            hunted.findings.insert(earlier.signature.clone(), finding);
+        }
+        Ok(has_violation)
+    }
+
+    fn set_aside(
+        &mut self,
+        name: &str,
+        Earlier { signature, finding, .. }: &Earlier,
+        reason: &str,
+    ) -> Result<(), KeepError> {
+        // Several may have one signature, so the file is named after its text.
+        let kept = write(self.folder, &format!("earlier/{name}"), &finding.scenario, finding)?;
+        // Only a resumed hunt has this file.
+        let _ = std::fs::remove_file(file(self.folder, name, signature));
+        let title = readable(signature);
+        self.warn(
+            name,
+            format!(
+                "found earlier with seed {}: {title}; {reason}; kept as {}",
+                finding.seed,
+                kept.display()
+            ),
+        );
+        Ok(())
+    }
+}
+
+/// Runs the smallest file of a finding, and then its original. `source` is that of the `current` scenario.
+///
+/// # Errors
+/// Why neither fails as it did.
+fn reproduce(
+    earlier: &Earlier,
+    current: &Scenario,
+    source: &str,
+    backend: &Backend<'_>,
+) -> Result<Reproduced, &'static str> {
+    let rerun = |text: &str, seeds: u64| {
+        const UNREADABLE: &str = "this build cannot read its scenario";
+        let mut scenario = parse(&current.name, &current.name, text)
+            .map_err(|_| UNREADABLE)?
+            .scenario;
+        let failure = scenario.failure.clone().ok_or(UNREADABLE)?;
+        if scenario.quirks.iter().any(|quirk| !current.quirks.contains(quirk)) {
+            return Err("it was found with other quirks");
+        }
+        // A user who edits a scenario may have fixed it. Shipped ones also change with the release.
+        if earlier.source != source && failure.version == env!("CARGO_PKG_VERSION") {
+            return Err("the scenario has changed since");
+        }
+        let command = |scenario: &Scenario| scenario.command.as_ref().map(|command| command.run.clone());
+        if command(&scenario) != command(current) {
+            return Err("it was found with another command");
+        }
+        scenario.allow.extend_from_slice(&current.allow);
+        let mut reason = "its seed no longer reproduces it";
+        for offset in 0..seeds {
+            let finished = backend
+                .cold()
+                .finished(&scenario, failure.seed.wrapping_add(offset), Wanted::files());
+            let outcome = &finished.outcome;
+            match signature(outcome) {
+                _ if backend.is_stopped() => return Err("the hunt was interrupted before it was checked"),
+                None => {}
+                Some(other) if other != earlier.signature => reason = "its trial now fails differently",
+                Some(signature) => {
+                    let mut finding = Finding::new(&scenario, outcome, signature);
+                    if offset == 0 {
+                        text.clone_into(&mut finding.scenario);
+                    }
+                    finding.shrunk =
+                        (earlier.finding.shrunk.as_deref() == Some(text)).then(|| finding.scenario.clone());
+                    let has_same_digest = outcome.failure(signature).digest == failure.digest;
+                    return Ok(Reproduced {
+                        scenario,
+                        finished,
+                        finding,
+                        has_same_digest,
+                    });
+                }
+            }
+        }
+        Err(reason)
+    };
+    let finding = &earlier.finding;
+    if backend.runs_programs() && earlier.is_dormant {
+        return rerun(finding.text(), 1);
+    }
+    match rerun(finding.text(), if backend.runs_programs() { PROGRAM_SEEDS } else { 1 }) {
+        Err(_) if finding.text() != finding.scenario => rerun(&finding.scenario, 1),
+        result => result,
+    }
+}

@@ -1,0 +1,313 @@
+//! `trial hunt`: reruns `earlier` findings, `observe`s the programs, gives the trials of a [`Hunt`] to the sweep engine
+//! (`search`), `confirm`s and shrinks its `findings`, and reports.
+
+mod confirm;
+mod earlier;
+mod findings;
+mod observe;
+mod report;
+mod search;
+mod shrink;
+
+use std::path::{Path, PathBuf};
+
+use reports::escape::terminal;
+use reports::numbers::counted;
+use reports::run::RunSummary;
+use sim_engine::load::files::{self, Loaded};
+use sim_engine::sweep::failures::Failures;
+use sim_engine::sweep::keep::{KeepError, Store};
+use sim_scenario::scenario::Time;
+
+use super::args::hunt::HuntArgs;
+use super::backend::{Backend, Clients};
+use super::exit::Exit;
+use super::plan::{CI_FOLDER, PlanError, load_all, needs_exec, selected, threads, variable_seed};
+use super::publish::{Publish, PublishError};
+use super::run::report_error;
+use super::shard::Shard;
+use super::signals::interruption;
+use super::virtual_time::{self, VirtualTime};
+use super::voice::Voice;
+use super::wall::{self, Stopwatch};
+use super::{Host, identity, programs, summary};
+use crate::search::corpus::{CorpusError, FILE, Hunted};
+use crate::search::{Corpus, Hunt, Options};
+use findings::Findings;
+use observe::{Observed, observe};
+use search::Search;
+
+#[derive(Debug, thiserror::Error)]
+enum Error {
+    #[error(transparent)]
+    Plan(#[from] PlanError),
+    #[error("{0}\n  hint: give a folder that `trial hunt` or `trial merge` of this version has written")]
+    Load(CorpusError),
+    #[error(transparent)]
+    Save(#[from] CorpusError),
+    #[error("failed to {0}")]
+    Keep(#[from] KeepError),
+    #[error(transparent)]
+    Publish(#[from] PublishError),
+}
+
+/// Hunts as the command line asks.
+pub fn hunt(args: &HuntArgs, host: &Host) -> Exit {
+    let mut voice = Voice::new(args.json, args.quiet);
+    let exit = run(args, host, &mut voice).unwrap_or_else(|error| error.report(&mut voice));
+    voice.end(exit)
+}
+
+/// The part of `trial merge` for hunts: merges the corpora in `folders`, if there are any, and says what was tried.
+pub fn merge(folders: &[PathBuf], whole: &mut RunSummary, out: Option<&Path>, voice: &mut Voice) -> Exit {
+    let mut merged = || {
+        let mut corpus: Option<Corpus> = None;
+        for folder in folders.iter().filter(|folder| folder.join(FILE).exists()) {
+            corpus
+                .get_or_insert_default()
+                .merge(Corpus::load(folder).map_err(Error::Load)?);
+        }
+        if let Some(corpus) = corpus {
+            if whole.scenarios.iter().all(|scenario| scenario.row.derived.is_none()) {
+                report::coverage(&corpus, voice);
+            }
+            report::tried(whole, voice);
+            if let Some(out) = out {
+                corpus.save(out)?;
+                findings::write_merged(&corpus, whole, out)?;
+            }
+        }
+        Ok(Exit::AsExpected)
+    };
+    merged().unwrap_or_else(|error: Error| error.report(voice))
+}
+
+fn run(args: &HuntArgs, host: &Host, voice: &mut Voice) -> Result<Exit, Error> {
+    let seed = match args.seed {
+        Some(seed) => Some(seed),
+        None => variable_seed(host.seed_variable.as_deref())?,
+    };
+    let scenarios = if args.exec {
+        load_programs(args, host)?
+    } else {
+        load(args, voice)?
+    };
+    let is_real_time = args.exec && scenarios.iter().any(|loaded| loaded.scenario.time == Some(Time::Real));
+    let options = Options {
+        seed: seed.map_or(0, |seed| seed.0),
+        shard: args.shard.map_or(0, |shard| shard.unending(0).start),
+        is_guided: args.guided,
+    };
+    let out = args.out.as_deref().or(args.profile.map(|_| Path::new(CI_FOLDER)));
+    let store = out
+        .map_or(Store::by_time(wall::now), Store::at)
+        .indexed()
+        .with_plots(!args.no_plots);
+    let mut backend = Backend {
+        clients: if is_real_time {
+            Clients::RealTime(&store)
+        } else if args.exec {
+            Clients::VirtualTime(VirtualTime::new()?)
+        } else {
+            Clients::Simulated(host.simulator)
+        },
+        allows_images: !args.no_images,
+        // A trial in real time mostly waits.
+        threads: threads(args.jobs) * if is_real_time && args.jobs.is_none() { 4 } else { 1 },
+        stop: interruption(),
+    };
+    let mut corpus = open(args, out, &scenarios, voice)?;
+    store.prepare().map_err(PlanError::from)?;
+    let folder = store.folder()?;
+    voice.remark(format!(
+        "trial {}: hunting in {}, seed {}{}",
+        identity::build(),
+        counted(scenarios.len() as u64, "scenario"),
+        options.seed,
+        args.shard.map_or(String::new(), |shard| format!(", shard {shard}")),
+    ));
+    voice.flush();
+
+    let mut findings = Findings::new(&scenarios, &store, &folder);
+    let has_regression = findings.recheck_earlier(&mut corpus, &backend, voice)?;
+    let mut hunt = Hunt::new(
+        scenarios.iter().map(|loaded| &loaded.scenario).collect(),
+        corpus,
+        options,
+    );
+    let mut exit = Exit::AsExpected;
+    if !(has_regression && args.fail_fast) {
+        let started = Stopwatch::start();
+        let fails_without_faults = args.exec && derive(&mut hunt, &scenarios, &mut backend, args, options.seed, voice);
+        let search = Search {
+            args,
+            backend: &backend,
+            started,
+            ends_at_failure: args.fail_fast || fails_without_faults,
+        };
+        if let Some(error) = search.run(&mut hunt, &mut findings, voice)? {
+            exit = report_error(&error, voice);
+        }
+    }
+    let is_unfinished = backend.is_stopped() || exit != Exit::AsExpected;
+    let mut corpus = hunt.corpus;
+    corpus.save(&folder)?;
+    findings.shrink(
+        &mut corpus,
+        &backend,
+        (!args.no_shrink).then_some(args.shrink_for),
+        voice,
+    )?;
+
+    let mut whole = findings.summary(&corpus, args.shard);
+    if is_unfinished {
+        exit = exit.or_worse(Exit::Inconclusive);
+        for scenario in &mut whole.scenarios {
+            scenario
+                .row
+                .important_notes
+                .push("the hunt was interrupted before its budget was spent".to_owned());
+        }
+    }
+    let failures = Failures::of(&whole.scenarios);
+    // The coverage of a search that was cut short says nothing.
+    if !args.fail_fast || failures.first().is_none() {
+        report::scenarios(&whole, &corpus, voice);
+        // The coverage is that of the cluster, which says little about a program.
+        if !args.exec {
+            report::coverage(&corpus, voice);
+        }
+    }
+    report::tried(&whole, voice);
+    report::warnings(&whole, voice);
+    for difference in &whole.not_deterministic {
+        voice.report(format!("error: {difference}"));
+    }
+    let text = failures.text(|name, seed| findings.kept(name, seed));
+    if !text.is_empty() {
+        voice.say(format!("\n{text}"));
+    }
+    // `trial merge` takes a shard with a summary for a finished one.
+    let has_summary = !is_unfinished || args.shard.is_none();
+    let publish = Publish::new(&args.publish, has_summary.then_some(&*folder), args.profile, host);
+    let replay = failures.first().map(|(_, first)| terminal(&first.replay));
+    let ending: Vec<String> = publish.index_line().into_iter().chain(replay).collect();
+    voice.say(format!("\n{}", ending.join("\n")));
+    publish.write(&whole, voice)?;
+    Ok(exit.or_worse(summary::exit(&whole)))
+}
+
+/// Derives faults for the scenarios that have none. Returns whether every scenario fails without any.
+fn derive(
+    hunt: &mut Hunt<'_>,
+    scenarios: &[Loaded],
+    backend: &mut Backend<'_>,
+    args: &HuntArgs,
+    seed: u64,
+    voice: &mut Voice,
+) -> bool {
+    let (shard, shards) = args.shard.unwrap_or(Shard::WHOLE).numbers();
+    let mut failed = 0;
+    for (index, Loaded { scenario, .. }) in scenarios.iter().enumerate() {
+        let name = terminal(&scenario.name);
+        let mut observed = observe(scenario, &*backend.warm(), args, seed, voice);
+        if backend.is_warm() && matches!(observed, Observed::Failure(_)) {
+            observed = observe(scenario, &*backend.cold(), args, seed, voice);
+            if !matches!(observed, Observed::Failure(_)) {
+                voice.remark(format!(
+                    "note: {name} failed when it was started from images, so this hunt uses none"
+                ));
+                backend.allows_images = false;
+            }
+        }
+        match observed {
+            _ if backend.is_stopped() => break,
+            Observed::Nothing => {}
+            Observed::Failure(headline) => {
+                voice.remark(format!("{name}: it fails without faults: {}", terminal(&headline)));
+                failed += 1;
+            }
+            Observed::Search(search, programs) => {
+                hunt.derive(index, *search, programs, (u64::from(shard) - 1, u64::from(shards)))
+            }
+        }
+        voice.flush();
+    }
+    failed == scenarios.len()
+}
+
+/// The selected scenarios, by name.
+fn load(args: &HuntArgs, voice: &mut Voice) -> Result<Vec<Loaded>, PlanError> {
+    let all = load_all(&args.paths, &args.overrides)?;
+    let mut all = selected(all, &args.filters)?;
+    let skipped: Vec<Loaded> = all.extract_if(.., |loaded| needs_exec(&loaded.scenario)).collect();
+    for Loaded { scenario, .. } in skipped {
+        let error = PlanError::NeedsExec(scenario.name);
+        if all.is_empty() {
+            return Err(error);
+        }
+        voice.remark(format!("skipped: {error}"));
+    }
+    all.sort_by(|one, other| one.scenario.name.cmp(&other.scenario.name));
+    Ok(all)
+}
+
+/// The same for `--exec`. If one file asks for real time, all get it.
+fn load_programs(args: &HuntArgs, host: &Host) -> Result<Vec<Loaded>, PlanError> {
+    let found = files::find(&args.paths)?;
+    let asks_for_real_time = found
+        .iter()
+        .any(|found| programs::time_of(&found.path) == Some(Time::Real));
+    let time = match args.real_time || asks_for_real_time || !virtual_time::IS_SUPPORTED {
+        true => Time::Real,
+        false => Time::Virtual,
+    };
+    let all = found.iter().map(|found| {
+        Ok(args
+            .overrides
+            .apply(programs::load_in(time, &found.path, &host.command)?)?)
+    });
+    let mut all = selected(all.collect::<Result<_, PlanError>>()?, &args.filters)?;
+    all.sort_by(|one, other| one.scenario.name.cmp(&other.scenario.name));
+    Ok(all)
+}
+
+/// The corpus of `--out`, or else that of `--corpus`, or else an empty one.
+fn open(args: &HuntArgs, out: Option<&Path>, scenarios: &[Loaded], voice: &mut Voice) -> Result<Corpus, Error> {
+    // The folder of a profile may be left from any hunt, so `--corpus` takes precedence over it.
+    let resumed = out.filter(|out| out.join(FILE).exists() && (args.out.is_some() || args.corpus.is_none()));
+    let stored = resumed.or(args.corpus.as_deref()).map(Corpus::load);
+    let mut corpus = stored.transpose().map_err(Error::Load)?.unwrap_or_default();
+    if resumed.is_none() {
+        corpus.scenarios.values_mut().for_each(Hunted::retire_results);
+    }
+    let (stored_cases, stored_trials) = (corpus.cases(), corpus.trials());
+    for loaded in scenarios {
+        let source = identity::source(&loaded.sources);
+        corpus.rebase(&loaded.scenario.name, source, identity::scenario_key(loaded));
+    }
+    if stored_cases > 0 {
+        let (cases, trials) = (
+            counted(corpus.cases(), "case"),
+            counted(corpus.trials(), "finished trial"),
+        );
+        voice.remark(format!("starting from {cases} and {trials}"));
+    }
+    if (corpus.cases(), corpus.trials()) != (stored_cases, stored_trials) {
+        voice
+            .remark("note: cases of changed scenarios are dropped, and so are counts of another build or other quirks");
+    }
+    Ok(corpus)
+}
+
+impl Error {
+    fn report(self, voice: &mut Voice) -> Exit {
+        let (text, exit) = match &self {
+            Error::Plan(error) => (error.render(voice.terminal), error.exit()),
+            Error::Load(_) => (format!("error: {self}"), Exit::Usage),
+            Error::Save(_) | Error::Keep(_) | Error::Publish(_) => (format!("error: {self}"), Exit::Internal),
+        };
+        voice.report(text);
+        exit
+    }
+}

@@ -1,0 +1,248 @@
+//! Gives the rounds of a hunt to the sweep engine until the budget is spent.
+
+use core::time::Duration;
+use std::io;
+use std::sync::{Arc, Mutex};
+
+use serde::Serialize;
+use sim_engine::runner::{Outcome, Wanted};
+use sim_engine::sweep::engine::{Engine, Execute, Job};
+use sim_engine::sweep::executor::Finished;
+use sim_engine::sweep::story;
+use sim_engine::sweep::tally::Tally;
+use sim_history::verdict::Word;
+use sim_scenario::scenario::Scenario;
+
+use super::Error;
+use super::confirm::{Suspect, Suspects};
+use super::findings::Findings;
+use crate::args::hunt::HuntArgs;
+use crate::backend::Backend;
+use crate::line::TrialLine;
+use crate::progress::Progress;
+use crate::search::{Hunt, Planned, signature};
+use crate::signals::set_by_signals;
+use crate::voice::Voice;
+use crate::wall::Stopwatch;
+use crate::watchdog::Watchdog;
+
+/// How much work a killed hunt of simulated clients loses at most. One of real programs saves after every trial.
+const SAVE_EVERY: Duration = Duration::from_secs(30);
+
+/// The line of `--json`.
+#[derive(Serialize)]
+pub struct Line<'a> {
+    #[serde(flatten)]
+    pub trial: TrialLine,
+    /// If true, the seed does not give this trial with the scenario's own file.
+    pub mutated: bool,
+    /// The names of its derived faults.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub derived: Option<&'a [String]>,
+    /// Whether its programs could start from images. A replay then has another digest.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub warm: bool,
+    /// Whether it is an earlier finding that still fails.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub earlier: bool,
+}
+
+pub struct Search<'a> {
+    pub args: &'a HuntArgs,
+    pub backend: &'a Backend<'a>,
+    /// `--for` counts from here.
+    pub started: Stopwatch,
+    pub ends_at_failure: bool,
+}
+
+/// Takes the trials in their order.
+struct Collector<'a, 'h, 'f> {
+    hunt: &'a mut Hunt<'h>,
+    findings: &'a mut Findings<'f>,
+    voice: &'a mut Voice,
+    progress: &'a Mutex<Progress>,
+    trials: u64,
+    saved: Stopwatch,
+    has_ended: bool,
+}
+
+impl Search<'_> {
+    /// Returns why a trial could not be run, if that ended the search.
+    pub fn run(
+        &self,
+        hunt: &mut Hunt<'_>,
+        findings: &mut Findings<'_>,
+        voice: &mut Voice,
+    ) -> Result<Option<io::Error>, Error> {
+        let has_bar = voice.terminal && self.args.profile.is_none();
+        let progress = Mutex::new(Progress::new(self.args.trials, has_bar, voice.is_quiet()));
+        let mut watchdog = Watchdog::new(None);
+        watchdog.interrupted = Arc::clone(&self.backend.stop);
+        // The engine cancels its executor at the last trial, which must not stop the shrinking.
+        let backend = self.backend.stopped_by(set_by_signals(Arc::default()));
+        let mut collector = Collector {
+            hunt,
+            findings,
+            voice,
+            progress: &progress,
+            trials: 0,
+            saved: Stopwatch::start(),
+            has_ended: false,
+        };
+        let searched = watchdog.patrolled(&progress, || {
+            while !collector.has_ended && self.allows(collector.trials) {
+                if let Some(error) = self.round(&backend, &watchdog, &mut collector)? {
+                    return Ok(Some(error));
+                }
+            }
+            Ok(None)
+        });
+        progress.into_inner().expect("progress does not panic").end();
+        searched
+    }
+
+    /// Whether the trial with this number may begin. However short the time, the first may.
+    fn allows(&self, number: u64) -> bool {
+        let has_time = number == 0 || self.args.time.is_none_or(|time| self.started.elapsed() < time);
+        has_time && self.args.trials.is_none_or(|trials| number < trials) && !self.backend.is_stopped()
+    }
+
+    /// Each planned trial is a scenario of the engine.
+    fn round(
+        &self,
+        backend: &Backend<'_>,
+        watchdog: &Watchdog,
+        collector: &mut Collector<'_, '_, '_>,
+    ) -> Result<Option<io::Error>, Error> {
+        let round = collector.hunt.plan();
+        let files = collector.findings.scenarios;
+        let cases = Vec::from_iter(
+            round
+                .iter()
+                .map(|planned| planned.case().unwrap_or(&files[planned.source].scenario)),
+        );
+        let executor = backend.warm();
+        let cold = backend.cold();
+        let suspects = Suspects::new(backend.is_warm().then_some(&*cold), collector.findings.known());
+        // A cold trial of real programs is not run again for its files.
+        let records = backend.runs_programs() && !backend.is_warm();
+        let around = |job: &Job, execute: Execute<'_>| {
+            let watched = watchdog.watch(cases[job.scenario], job.seed, false);
+            let finished = execute(Wanted {
+                record: records,
+                timeline: records,
+                reached: true,
+                gauge: Some(&watched.gauge),
+                ..Wanted::default()
+            })?;
+            drop(watched);
+            let mut finished = if backend.runs_programs() && !backend.is_stopped() {
+                suspects.examine(job.scenario, cases[job.scenario], finished)?
+            } else {
+                finished
+            };
+            finished.is_cut_off = self.backend.is_stopped() || backend.is_stopped();
+            Ok(finished)
+        };
+        let is_last = |job: &Job, outcome: &Outcome| {
+            // Under derived faults, a bug that makes one trial inconclusive often gives a later one a violation.
+            let is_open = round[job.scenario].derived().is_some() && outcome.judgement.word == Word::Inconclusive;
+            self.ends_at_failure && signature(outcome).is_some() && !is_open
+        };
+        let engine = Engine {
+            scenarios: cases.clone(),
+            executor: &*executor,
+            around: &around,
+            evidence: story::evidence,
+            threads: backend.threads,
+            store: collector.findings.store,
+            per_signature: 0,
+            at_most: 0,
+            keeps_expected: false,
+            keeps_all: false,
+            is_last: &is_last,
+        };
+        let first = collector.trials;
+        let jobs = round
+            .iter()
+            .enumerate()
+            .take_while(|(place, _)| self.allows(first + *place as u64) && !backend.is_stopped());
+        let jobs = jobs.map(|(scenario, planned)| Job {
+            scenario,
+            seed: planned.seed,
+            ..Job::default()
+        });
+        let mut collected = Ok(());
+        let swept = engine.sweep(vec![Tally::default(); round.len()], jobs, |job, finished, _| {
+            // A resumed hunt goes on after the last trial that counted, so none counts after a gap.
+            collector.has_ended |= finished.is_cut_off;
+            if collector.has_ended {
+                return;
+            }
+            collector.has_ended = is_last(job, &finished.outcome);
+            let place = job.scenario;
+            collected = collector.take(&round[place], cases[place], finished, suspects.take(place), backend);
+            if collected.is_err() {
+                collector.has_ended = true;
+                executor.cancel();
+            }
+        });
+        collected.map(|()| swept.error.filter(|_| !self.backend.is_stopped()))
+    }
+}
+
+impl Collector<'_, '_, '_> {
+    fn take(
+        &mut self,
+        planned: &Planned,
+        case: &Scenario,
+        mut finished: Finished,
+        mut suspect: Option<Suspect>,
+        backend: &Backend<'_>,
+    ) -> Result<(), Error> {
+        let name = &case.name;
+        // A trial before it may have confirmed the signature meanwhile. The result must not depend on that race.
+        let is_known = |suspect: &mut Suspect| {
+            !self
+                .findings
+                .is_new(name, &suspect.warm.as_ref().unwrap_or(&suspect.cold).outcome)
+        };
+        if let Some(known) = suspect.take_if(is_known) {
+            finished = known.warm.unwrap_or(known.cold);
+        }
+        let scenario = suspect.as_ref().map_or(case, |suspect| &suspect.scenario);
+        let Finished { outcome, wall, .. } = &finished;
+        self.trials += 1;
+        self.hunt.absorb(planned, scenario, outcome, *wall);
+        let mut progress = self.progress.lock().expect("progress does not panic");
+        progress.trial(name, outcome, *wall);
+        if self.voice.is_json() {
+            self.voice.json(&Line {
+                trial: TrialLine::of(scenario, outcome, *wall),
+                mutated: planned.case().is_some() || outcome.seed != planned.seed,
+                derived: planned.derived().map(|derived| &derived.names[..]),
+                warm: backend.is_warm() && suspect.is_none(),
+                earlier: false,
+            });
+        }
+        let is_new = self.findings.is_new(name, outcome);
+        if is_new || backend.runs_programs() || self.saved.elapsed() >= SAVE_EVERY {
+            self.hunt.corpus.save(self.findings.folder)?;
+            self.saved = Stopwatch::start();
+        }
+        if is_new {
+            progress.suspend(|| self.findings.write_new(&self.hunt.corpus, self.voice))?;
+        }
+        match suspect {
+            Some(Suspect { scenario, cold, warm }) if is_new => {
+                let has_repeated = warm.is_some_and(|warm| warm.outcome.digest == cold.outcome.digest);
+                self.findings.keep(&scenario, cold, has_repeated)?;
+            }
+            Some(Suspect { warm: Some(warm), .. }) if signature(outcome).is_none() => {
+                self.findings.keep_unconfirmed(case, &warm)?
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,211 @@
+//! What follows a search: the first finding of each signature is run a second time, and shrunk.
+
+use core::ops::ControlFlow;
+use core::time::Duration;
+
+use reports::escape::terminal;
+use sim_engine::diagnose::{Shrinking, files};
+use sim_engine::runner::Wanted;
+use sim_engine::sweep::keep::KeepError;
+use sim_engine::sweep::pool::in_order;
+use sim_engine::sweep::story;
+use sim_history::verdict::readable;
+use sim_scenario::scenario::Scenario;
+use sim_scenario::scenario::parse::parse;
+
+use super::Error;
+use super::findings::{Findings, Kept, write};
+use crate::backend::Backend;
+use crate::search::corpus::Finding;
+use crate::search::{self, Corpus};
+use crate::trial::with_trials;
+use crate::voice::Voice;
+use crate::wall::Stopwatch;
+
+const SHOWN_FAULTS: usize = 8;
+const REAL_TIME_RERUNS: u64 = 4;
+const RERUN_LINE: &str = "\nin real time, it came back in ";
+
+impl Findings<'_> {
+    /// Each finding gets an equal share of what is left of the `budget`. Without one, none is shrunk.
+    pub fn shrink(
+        &mut self,
+        corpus: &mut Corpus,
+        backend: &Backend<'_>,
+        budget: Option<Duration>,
+        voice: &mut Voice,
+    ) -> Result<(), Error> {
+        let mut first: Vec<(String, String)> = self.known().collect();
+        first.dedup_by(|(_, one), (_, other)| one == other);
+        let stopwatch = Stopwatch::start();
+        for (index, (name, signature)) in first.iter().enumerate() {
+            let finding = corpus
+                .scenarios
+                .get_mut(name)
+                .and_then(|hunted| hunted.findings.get_mut(signature));
+            let finding = finding.expect("it was written from the corpus");
+            let time = budget.map(|budget| budget.saturating_sub(stopwatch.elapsed()) / (first.len() - index) as u32);
+            match parse(name, name, &finding.scenario).map(|parsed| parsed.scenario) {
+                Err(error) => warn(name, &error.render(false), voice),
+                Ok(scenario) if backend.is_real_time() => count_reruns(backend, &scenario, signature, finding),
+                Ok(_) if finding.shrunk.is_some() && self.kept(name, finding.seed).is_some() => {}
+                Ok(scenario) => {
+                    self.repeat(backend, &scenario, signature, finding)?;
+                    if let Some(time) = time.filter(|_| finding.shrunk.is_none() && !backend.is_stopped()) {
+                        self.shrink_one(backend, &scenario, (signature, finding), time, voice)?;
+                    }
+                }
+            }
+            write(self.folder, name, signature, finding)?;
+            corpus.save(self.folder)?;
+        }
+        Ok(())
+    }
+
+    /// Runs a finding from its text: a simulated one for its files, and one of real programs to see that it repeats.
+    fn repeat(
+        &mut self,
+        backend: &Backend<'_>,
+        scenario: &Scenario,
+        signature: &str,
+        finding: &mut Finding,
+    ) -> Result<(), KeepError> {
+        let key = (scenario.name.clone(), signature.to_owned());
+        let seed = finding.seed;
+        let first = match self.trials.get_mut(&key) {
+            None if backend.runs_programs() && backend.is_stopped() => return Ok(()),
+            None => return self.keep(scenario, backend.cold().finished(scenario, seed, Wanted::files()), true),
+            Some(first) if first.has_repeated || backend.is_stopped() => return Ok(()),
+            Some(first) => first,
+        };
+        let second = backend.cold().outcome(scenario, seed, Wanted::default());
+        first.has_repeated = second.digest == first.outcome.digest;
+        if first.has_repeated {
+            return Ok(());
+        }
+        // Further runs tell a cache that the first has filled from something that escapes the seed.
+        let checked = backend.checking().finished(scenario, seed, Wanted::files());
+        let difference = match checked.difference() {
+            _ if backend.is_stopped() => return Ok(()),
+            Some(difference) => difference.to_owned(),
+            None if search::signature(&checked.outcome) == Some(signature) => {
+                *finding = Finding::new(scenario, &checked.outcome, signature);
+                self.trials.remove(&key);
+                return self.keep(scenario, checked, true);
+            }
+            None => format!(
+                "{}, seed {seed} is not deterministic: digest {:016x} ({}), then {:016x} ({}); only its recording \
+                 repeats it",
+                terminal(&scenario.name),
+                first.outcome.digest,
+                first.outcome.judgement.word,
+                second.digest,
+                second.judgement.word,
+            ),
+        };
+        self.differences.insert(key, difference);
+        Ok(())
+    }
+
+    fn shrink_one(
+        &self,
+        backend: &Backend<'_>,
+        scenario: &Scenario,
+        (signature, finding): (&str, &mut Finding),
+        time: Duration,
+        voice: &mut Voice,
+    ) -> Result<(), KeepError> {
+        let kept = self.trials.get(&(scenario.name.clone(), signature.to_owned()));
+        let Some(Kept { outcome, folder, .. }) = kept.filter(|kept| kept.has_repeated) else {
+            warn(&scenario.name, "its seed does not repeat it", voice);
+            return Ok(());
+        };
+        voice.remark(terminal(&format!(
+            "shrinking {}; Ctrl-C keeps the smallest file so far",
+            readable(signature)
+        )));
+        voice.flush();
+        let shrinking = match backend.shrink(scenario, outcome, time, voice) {
+            Ok(shrinking) => shrinking,
+            Err(error) => {
+                warn(&scenario.name, &error.to_string(), voice);
+                return Ok(());
+            }
+        };
+        if let Some(folder) = folder {
+            with_trials(&*backend.cold(), backend.threads, |trials| {
+                files::keep_shrunk(trials, folder, &shrinking, self.store.has_plots())
+            })?;
+        }
+        if !shrinking.shrunk.is_minimal {
+            voice.remark("the shrunk file may not be minimal; `trial shrink` can go on from it");
+        }
+        if backend.runs_programs() {
+            finding.evidence = describe(&shrinking);
+        }
+        finding.shrunk = Some(shrinking.shrunk.scenario);
+        Ok(())
+    }
+}
+
+fn warn(scenario: &str, reason: &str, voice: &mut Voice) {
+    voice.report(format!(
+        "warning: a finding in {} is not shrunk: {reason}",
+        terminal(scenario)
+    ));
+}
+
+/// Runs a failure of real time again, and adds to its evidence how often it came back.
+fn count_reruns(backend: &Backend<'_>, scenario: &Scenario, signature: &str, finding: &mut Finding) {
+    let executor = backend.cold();
+    // The files of a running trial are named after its seed, so each gets another.
+    let run = |offset: &u64| executor.outcome(scenario, finding.seed + offset, Wanted::default());
+    let mut count = 0;
+    in_order(backend.threads, 1..=REAL_TIME_RERUNS, run, |_, outcome| {
+        count += u64::from(search::signature(&outcome) == Some(signature));
+        ControlFlow::Continue(())
+    });
+    if !backend.is_stopped() {
+        let first = finding.evidence.split(RERUN_LINE).next().unwrap_or_default();
+        finding.evidence = format!("{first}{RERUN_LINE}{count} of {REAL_TIME_RERUNS} reruns");
+    }
+}
+
+/// The evidence of a shrunk trial and its faults, which is what the author of a program needs.
+fn describe(shrinking: &Shrinking) -> String {
+    let outcome = &shrinking.finished.outcome;
+    let mut lines = vec![story::evidence(outcome)];
+    if outcome.plan.is_empty() {
+        lines.push("it needs no fault".to_owned());
+    } else {
+        lines.push("faults and failures:".to_owned());
+        let bands = outcome
+            .record
+            .iter()
+            .flat_map(|record| &record.faults)
+            .take(SHOWN_FAULTS);
+        lines.extend(bands.map(|band| terminal(&format!("  {:.3} to {:.3} s  {}", band.from, band.to, band.name))));
+    }
+    lines.extend(
+        shrinking
+            .bursts
+            .iter()
+            .map(|burst| terminal(&format!("input: {burst}"))),
+    );
+    // The advice is about consumed records.
+    let has_source = shrinking
+        .scenario
+        .pipelines
+        .iter()
+        .any(|pipeline| pipeline.source.is_some());
+    let advice = outcome
+        .judgement
+        .failure()
+        .and_then(|failure| failure.check()?.way_out());
+    lines.extend(
+        advice
+            .filter(|advice| !has_source && !lines[0].contains(advice))
+            .map(|advice| format!("hint: {advice}")),
+    );
+    lines.join("\n")
+}

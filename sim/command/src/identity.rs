@@ -1,0 +1,72 @@
+//! What distinguishes one scenario, one sweep and one build of Trial from another.
+
+use std::fs::File;
+use std::io::{self, Read as _};
+use std::sync::OnceLock;
+
+use sim_engine::load::files::Loaded;
+use sim_scenario::toml_file::sources::Sources;
+use twox_hash::XxHash3_64;
+
+/// A hash of several texts as 16 hex digits, the same on every machine.
+#[must_use]
+pub fn hash<'a>(parts: impl IntoIterator<Item = &'a str>) -> String {
+    let hash = parts
+        .into_iter()
+        .fold(0, |hash, part| XxHash3_64::oneshot_with_seed(hash, part.as_bytes()));
+    format!("{hash:016x}")
+}
+
+/// Version of this executable and a fingerprint of its bytes: two builds of one version may behave differently.
+pub fn build() -> &'static str {
+    static BUILD: OnceLock<String> = OnceLock::new();
+    BUILD.get_or_init(|| {
+        let version = env!("CARGO_PKG_VERSION");
+        match std::env::current_exe().and_then(File::open).and_then(fingerprint) {
+            Ok(fingerprint) => format!("{version}+{:08x}", fingerprint >> 32),
+            // An executable that was removed while it runs still runs.
+            Err(_) => version.to_owned(),
+        }
+    })
+}
+
+/// A hash of a file's contents.
+pub fn fingerprint(mut file: File) -> io::Result<u64> {
+    const CHUNK: u64 = 1 << 16;
+    let (mut hash, mut chunk) = (0, Vec::new());
+    while (&mut file).take(CHUNK).read_to_end(&mut chunk)? > 0 {
+        hash = XxHash3_64::oneshot_with_seed(hash, &chunk);
+        chunk.clear();
+    }
+    Ok(hash)
+}
+
+/// What the results of a scenario's trials depend on, besides the seed.
+#[must_use]
+pub fn scenario_key(loaded: &Loaded) -> String {
+    let Loaded { scenario, sources, .. } = loaded;
+    let attachments = attachments(sources);
+    let overrides = scenario.quirks.iter().chain(&scenario.allow).map(String::as_str);
+    hash(
+        [build(), &scenario.name]
+            .into_iter()
+            .chain(sources.texts())
+            .chain(attachments.iter().map(String::as_str))
+            .chain(overrides),
+    )
+}
+
+/// A hash of all files of a scenario.
+pub fn source(sources: &Sources) -> String {
+    hash(sources.texts().chain(attachments(sources).iter().map(String::as_str)))
+}
+
+/// A hash of each file of data.
+fn attachments(sources: &Sources) -> Vec<String> {
+    let contents = sources
+        .attachments()
+        .filter_map(|attachment| attachment.content.as_ref().ok());
+    contents
+        .map(|content| format!("{:016x}", XxHash3_64::oneshot(content)))
+        .collect()
+}

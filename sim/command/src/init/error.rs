@@ -1,0 +1,38 @@
+//! Why `trial init --exec` writes no file.
+
+use std::io;
+use std::path::Path;
+
+use reports::escape::terminal;
+use sim_import::Message;
+
+use crate::plan::PlanError;
+
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Error {
+    #[error(transparent)]
+    Plan(#[from] PlanError),
+    #[error("{0}")]
+    Import(Message),
+    #[error("no command is given\n  hint: put it after `--`, as in `trial init --exec -- python3 billing.py`")]
+    NoCommand,
+    #[error("`{0}` is not the name of a topic\n  hint: use letters, digits, `.`, `_` and `-`")]
+    Topic(String),
+    #[error("`{0}` is not a host name and a command\n  hint: write `--program 'api=python3 api.py'`")]
+    Program(String),
+    #[error("{0}\n  hint: give `--service` one of [{1}]")]
+    Service(String, String),
+    #[error("cannot use {0}: {1}\n  hint: give a UTF-8 file with one JSON value a line")]
+    Records(String, String),
+    #[error("failed to {0} {1}: {2}")]
+    Io(&'static str, String, io::Error),
+    #[error(
+        "the service never reached the cluster: {0}\n  hint: it finds the brokers in the variable KAFKA_BOOTSTRAP_SERVERS"
+    )]
+    Silent(String),
+}
+
+pub(super) fn failed(what: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Error {
+    let path = terminal(&path.to_string_lossy());
+    move |cause| Error::Io(what, path, cause)
+}

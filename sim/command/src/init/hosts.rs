@@ -1,0 +1,291 @@
+//! The programs of a draft, and the addresses at which they find each other and the brokers.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use sim_import::{Program, is_host_name};
+use sim_scenario::scenario::{Command, Database, DatabaseKind};
+use sim_scenario::toml_file::writer::{inline, list, quoted};
+
+const LOCALHOST: &str = "localhost";
+/// The default of `[cluster] aliases`, which a list in the file replaces.
+const USUAL_BROKERS: [&str; 2] = ["localhost:9092", "kafka:9092"];
+
+#[derive(Clone, PartialEq, Default)]
+pub(super) struct Hosts {
+    /// The first is the service under test.
+    pub programs: Vec<Program>,
+    /// The command of each application. One without a command is written as a comment.
+    pub commands: BTreeMap<String, Command>,
+    /// The databases that are written as a comment, because their server is missing and nothing has asked for it.
+    pub uninstalled: BTreeSet<String>,
+    pub brokers: BTreeSet<(String, u16)>,
+    /// The user's scripts for SQL databases.
+    pub sql: Vec<String>,
+}
+
+impl Hosts {
+    pub fn service(&self) -> &Program {
+        &self.programs[0]
+    }
+
+    pub fn runs(&self, program: &Program) -> bool {
+        self.commands.contains_key(&program.name)
+            || program.database.is_some() && !self.uninstalled.contains(&program.name)
+    }
+
+    /// The databases that run.
+    pub fn databases(&self) -> impl Iterator<Item = (&Program, &Database)> {
+        let running = self.programs.iter().filter(|program| self.runs(program));
+        running.filter_map(|program| Some((program, program.database.as_ref()?)))
+    }
+
+    pub fn add_broker(&mut self, host: &str, port: u16) {
+        if is_host_name(host) && port > 0 {
+            self.brokers
+                .insert((if is_loopback(host) { LOCALHOST } else { host }.to_owned(), port));
+        }
+    }
+
+    /// Serves an address that `client` was refused at, if its name or its port says what belongs there.
+    pub fn serve(&mut self, client: &str, host: &str, port: u16) {
+        if !is_host_name(host) || port == 0 {
+            return;
+        }
+        if (9092..=9098).contains(&(port % 10_000)) {
+            return self.add_broker(host, port);
+        }
+        let is_meant = |program: &Program| {
+            let ports = [
+                program.published_port,
+                program.database.as_ref().map(|database| database.port),
+            ];
+            program.is_named(host) || is_loopback(host) && ports.contains(&Some(port))
+        };
+        let known = self.programs.iter().position(is_meant);
+        let Some(index) = known.or_else(|| self.add_database(host, port)) else {
+            return;
+        };
+        let server = self.programs[index].name.clone();
+        let Some(database) = &mut self.programs[index].database else {
+            return;
+        };
+        database.port = port;
+        self.uninstalled.remove(&server);
+        if let Some(client) = self
+            .programs
+            .iter_mut()
+            .find(|program| format!("{}/1", program.name) == client)
+        {
+            client.depends_on.insert(server);
+        }
+    }
+
+    fn add_database(&mut self, host: &str, port: u16) -> Option<usize> {
+        let kind = kind_at(host, port)?;
+        let is_name = !is_loopback(host) && !host.contains('.');
+        let mut name = if is_name { host } else { kind.word() }.to_owned();
+        if is_reserved(&name) || self.programs.iter().any(|program| program.is_named(&name)) {
+            name = format!("{name}{}", self.programs.len());
+        }
+        self.programs.push(Program {
+            aliases: BTreeSet::from_iter((!is_loopback(host) && host != name).then(|| host.to_owned())),
+            name,
+            database: Some(Database::new(kind)),
+            ..Program::default()
+        });
+        Some(self.programs.len() - 1)
+    }
+
+    /// Creates the users and databases that clients were turned away for. `output` gives what a program printed.
+    pub fn admit_clients(&mut self, output: impl Fn(&str) -> String) {
+        let service_output = output(&self.service().name);
+        for Program {
+            name, database, env, ..
+        } in &mut self.programs
+        {
+            let Some(database) = database else { continue };
+            let mut learn = |variable: &str, printed: &str, prefix: &str| {
+                let value = printed
+                    .split_once(prefix)
+                    .and_then(|(_, rest)| rest.split_once(['"', '\'']));
+                if let Some((value, _)) = value {
+                    env.entry(variable.to_owned()).or_insert_with(|| value.to_owned());
+                }
+            };
+            let server_output = output(name);
+            if database.kind == DatabaseKind::Postgresql {
+                learn("POSTGRES_USER", &server_output, "FATAL:  role \"");
+                learn("POSTGRES_DB", &server_output, "FATAL:  database \"");
+            } else if database.kind == DatabaseKind::Mysql {
+                learn("MYSQL_DATABASE", &service_output, "Unknown database '");
+                // The password is unknown. MariaDB can do without it, but MySQL then stops listening.
+                if server_output.contains("MariaDB") && server_output.contains("Access denied for user") {
+                    database.args.push("--skip-grant-tables".to_owned());
+                }
+            }
+        }
+    }
+
+    /// The `aliases` line of `[cluster]`, unless the default will do.
+    pub fn broker_aliases(&self) -> Option<String> {
+        let mut aliases = BTreeSet::from(USUAL_BROKERS.map(str::to_owned));
+        aliases.extend(self.brokers.iter().map(|(host, port)| format!("{host}:{port}")));
+        (aliases.len() > USUAL_BROKERS.len()).then(|| format!("aliases = {}\n", strings(&aliases)))
+    }
+
+    /// The `[[programs]]` table of a program. `is_consumer` says that it is ready once it fetches.
+    pub fn table(&self, program: &Program, is_consumer: bool) -> String {
+        let mut lines = vec!["[[programs]]".to_owned(), format!("name = {}", quoted(&program.name))];
+        let mut env = program.env.clone();
+        if let Some(mut database) = program.database.clone() {
+            if matches!(database.kind, DatabaseKind::Postgresql | DatabaseKind::Mysql) {
+                database.init.extend_from_slice(&self.sql);
+            }
+            // The scripts need a database to run in before the service has named its own.
+            let is_named = env.keys().any(|name| name.ends_with("_DATABASE"));
+            if database.kind == DatabaseKind::Mysql && !self.sql.is_empty() && !is_named {
+                env.insert("MYSQL_DATABASE".to_owned(), "test".to_owned());
+            }
+            lines.push(format!("database = {}", database.to_toml()));
+        } else {
+            lines.push(match self.commands.get(&program.name) {
+                Some(Command::Argv(argv)) => format!("command = {}", strings(argv)),
+                Some(Command::Shell(line)) => format!("command = {}", quoted(line)),
+                None => "command = \"COMMAND\"".to_owned(),
+            });
+            lines.push("restart = \"on-failure\"".to_owned());
+            lines.push(match program.port {
+                _ if is_consumer => "ready = { request = \"Fetch\" }".to_owned(),
+                _ if program.is_job => "ready = { exit = 0 }".to_owned(),
+                Some(port) => format!("ready = {{ port = {port} }}"),
+                None => "# ready = { output = \"Started\" }".to_owned(),
+            });
+        }
+        for (key, names) in [
+            ("aliases", &program.aliases),
+            ("depends_on", &self.dependencies(program)),
+        ] {
+            lines.extend((!names.is_empty()).then(|| format!("{key} = {}", strings(names))));
+        }
+        let variables = env
+            .iter()
+            .map(|(name, value)| format!("{} = {}", key(name), quoted(value)));
+        match env.len() {
+            0 => {}
+            1 | 2 => lines.push(format!("env = {}", inline(variables))),
+            _ => lines.extend(variables.map(|variable| format!("env.{variable}"))),
+        }
+        let prefix = if self.runs(program) { "" } else { "# " };
+        lines.join("\n").lines().flat_map(|line| [prefix, line, "\n"]).collect()
+    }
+
+    /// The running programs that `program` depends on, directly or through those that do not run.
+    fn dependencies(&self, program: &Program) -> BTreeSet<String> {
+        let mut running = BTreeSet::new();
+        let mut seen = BTreeSet::new();
+        let mut pending = Vec::from_iter(&program.depends_on);
+        while let Some(name) = pending.pop() {
+            match self.programs.iter().find(|other| other.name == *name) {
+                Some(other) if self.runs(other) => drop(running.insert(name.clone())),
+                Some(other) if seen.insert(name) => pending.extend(&other.depends_on),
+                _ => {}
+            }
+        }
+        running
+    }
+}
+
+/// Whether a client of Trial's own, or one of the draft's producers, may have this name.
+pub(super) fn is_reserved(name: &str) -> bool {
+    ["external", "admin", "probe"].contains(&name) || name.starts_with("input-")
+}
+
+fn is_loopback(host: &str) -> bool {
+    host == LOCALHOST || host.starts_with("127.")
+}
+
+/// The server that an address suggests. Beside 5432, people choose ports such as 5433, 15432 and 54320.
+fn kind_at(host: &str, port: u16) -> Option<DatabaseKind> {
+    let by_port = DatabaseKind::ALL.iter().copied().find(|kind| {
+        let near = kind.port()..kind.port() + 4;
+        [port, port % 10_000, port / 10].iter().any(|port| near.contains(port))
+    });
+    by_port.or_else(|| DatabaseKind::of_product(host.split('.').next()?.rsplit(['-', '_']).next()?))
+}
+
+fn strings<'a>(items: impl IntoIterator<Item = &'a String>) -> String {
+    list(items.into_iter().map(|item| quoted(item)))
+}
+
+fn key(name: &str) -> String {
+    if is_host_name(name) && !name.contains('.') {
+        name.to_owned()
+    } else {
+        quoted(name)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn scripts_move_to_the_database_that_the_service_names() {
+        let mut hosts = Hosts {
+            programs: vec![Program::default()],
+            sql: vec!["schema.sql".to_owned()],
+            ..Hosts::default()
+        };
+        hosts.serve("service/1", "db", 3306);
+        assert!(
+            hosts
+                .table(&hosts.programs[1], false)
+                .contains(r#"MYSQL_DATABASE = "test""#)
+        );
+        hosts.admit_clients(|_| "ERROR 1049: Unknown database 'sales'".to_owned());
+        assert!(
+            hosts
+                .table(&hosts.programs[1], false)
+                .contains(r#"MYSQL_DATABASE = "sales""#)
+        );
+    }
+
+    #[test]
+    fn a_refused_address_becomes_a_database_or_a_broker() {
+        for (host, port, expected) in [
+            ("db", 5432, r#"name = "db"; database = "postgresql""#),
+            (
+                "127.0.0.1",
+                13_306,
+                r#"name = "mysql"; database = { kind = "mysql", port = 13306 }"#,
+            ),
+            (
+                "shop-redis",
+                7000,
+                r#"name = "shop-redis"; database = { kind = "redis", port = 7000 }"#,
+            ),
+            (
+                "store.internal",
+                27_017,
+                r#"name = "mongodb"; database = "mongodb"; aliases = ["store.internal"]"#,
+            ),
+            (
+                "broker",
+                29_092,
+                r#"aliases = ["broker:29092", "kafka:9092", "localhost:9092"]"#,
+            ),
+            ("redis-exporter", 8080, ""),
+        ] {
+            let mut hosts = Hosts::default();
+            // The second refusal must not add a second server.
+            hosts.serve("service/1", host, port);
+            hosts.serve("service/1", host, port);
+            let tables = hosts.programs.iter().map(|program| hosts.table(program, false));
+            let text: String = tables.chain(hosts.broker_aliases()).collect();
+            assert_eq!(
+                text.trim_start_matches("[[programs]]").trim().replace('\n', "; "),
+                expected
+            );
+        }
+    }
+}

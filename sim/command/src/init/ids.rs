@@ -1,0 +1,75 @@
+//! The shape of the ids in sample records.
+
+use serde_json::Value;
+use sim_scenario::scenario::samples;
+
+pub(super) const UUID: &str = "${uuid}";
+const UUID_LENGTH: usize = 36;
+
+/// An `id_template` for ids like that of the first record, unless a bare number will do.
+pub(super) fn template(records: &str, field: &str) -> Option<String> {
+    let record: Value = serde_json::from_str(samples::lines(records).next()?.1).ok()?;
+    let id = field.split('.').try_fold(&record, |value, step| value.get(step))?;
+    Some(shape(id.as_str()?)).filter(|shape| shape != "${id}")
+}
+
+/// Replaces the part of an id that varies: a UUID, or else the last word with a digit, which keeps its length.
+fn shape(id: &str) -> String {
+    let around = |start: usize, placeholder: &str, end: usize| {
+        format!(
+            "{}{placeholder}{}",
+            id[..start].replace('$', "$$"),
+            id[end..].replace('$', "$$")
+        )
+    };
+    let bytes = id.as_bytes();
+    if let Some(start) = bytes.windows(UUID_LENGTH).position(is_uuid) {
+        return around(start, UUID, start + UUID_LENGTH);
+    }
+    let Some(digit) = bytes.iter().rposition(u8::is_ascii_digit) else {
+        let end = id.find('@').unwrap_or(id.len());
+        return around(end, "${id}", end);
+    };
+    let is_in_word = |byte: &&u8| byte.is_ascii_alphanumeric();
+    let word = digit - bytes[..digit].iter().rev().take_while(is_in_word).count();
+    let start = word
+        + bytes[word..]
+            .iter()
+            .take_while(|byte| byte.is_ascii_alphabetic())
+            .count();
+    let end = digit + bytes[digit..].iter().take_while(is_in_word).count();
+    // A service that reads a plain number would drop leading zeros, and its outputs would match no input.
+    let is_number = !id.starts_with('0') && id.parse::<u64>().is_ok();
+    match u8::try_from(end - start) {
+        Ok(width @ 2..) if !is_number => around(start, &format!("${{id:{width}}}"), end),
+        _ => around(start, "${id}", end),
+    }
+}
+
+fn is_uuid(bytes: &[u8]) -> bool {
+    bytes.iter().enumerate().all(|(index, byte)| match index {
+        8 | 13 | 18 | 23 => *byte == b'-',
+        _ => byte.is_ascii_hexdigit(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_id_keeps_its_prefix_and_its_length() {
+        for (id, expected) in [
+            ("urn:3f2b8c1e-7a4d-4e6b-9c0f-5d1a2b3c4d01", "urn:${uuid}"),
+            ("ORD-2024-000123", "ORD-2024-${id:6}"),
+            ("INV0042/é$", "INV${id:4}/é$$"),
+            ("507f1f77bcf86cd79943901a", "${id:24}"),
+            ("01ARZ3NDEKTSV4RRFFQ69G5FAV", "${id:26}"),
+            ("ada@example.org", "ada${id}@example.org"),
+            ("1234", "${id}"),
+            ("", "${id}"),
+        ] {
+            assert_eq!(shape(id), expected);
+        }
+    }
+}

@@ -1,0 +1,131 @@
+//! `trial init`: writes a scenario, and its schema. It is the starter, has the settings of a deployment, or
+//! describes a service that was watched.
+
+mod draft;
+mod error;
+mod hosts;
+mod ids;
+mod inference;
+mod rate;
+mod runs;
+mod service;
+mod sinks;
+mod sources;
+mod start;
+
+use std::fs::{self, File};
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+
+use reports::escape;
+use sim_import::{Options, import};
+
+pub use service::init_service;
+
+use sim_scenario::scenario::schema;
+use sim_scenario::toml_file::kafka_keys::librdkafka::Client;
+
+use super::args::SCENARIO_FILE;
+use super::exit::Exit;
+use super::voice::Voice;
+
+/// The schema's file name, as the first line of [`STARTER`] has it.
+const SCHEMA_FILE: &str = "trial.schema.json";
+
+const STARTER: &str = include_str!("starter.toml");
+
+const RUN: [&str; 2] = ["run", ""];
+
+/// Writes a scenario to `path`, or into it unless it ends in `.toml`. No existing file is replaced.
+pub fn init(path: &Path, from: &[PathBuf], client: Option<&str>, profiles: &[String]) -> Exit {
+    let mut voice = Voice::new(false, false);
+    if from.is_empty() {
+        let exit = write(path, STARTER, RUN, &mut voice);
+        return voice.end(exit);
+    }
+    let options = Options {
+        client: client.and_then(Client::named),
+        profiles,
+        read: &sources::read_file,
+    };
+    let imported = sources::read_all(from).map_err(|error| vec![error]);
+    let exit = match imported.and_then(|sources| import(&sources, options)) {
+        Ok(import) => {
+            import.summary.iter().for_each(|line| voice.say(escape::terminal(line)));
+            import
+                .warnings
+                .iter()
+                .for_each(|warning| voice.report(format!("warning: {warning}")));
+            write(path, &import.scenario, RUN, &mut voice)
+        }
+        Err(errors) => {
+            errors.iter().for_each(|error| voice.report(format!("error: {error}")));
+            Exit::Usage
+        }
+    };
+    voice.end(exit)
+}
+
+/// `usage` is the command to suggest, before and after the file.
+fn write(path: &Path, scenario_text: &str, usage: [&str; 2], voice: &mut Voice) -> Exit {
+    let show = |path: &Path| escape::terminal(&path.to_string_lossy());
+    let scenario = scenario_path(path);
+    let schema = scenario.with_file_name(SCHEMA_FILE);
+    let schema_text = format!("{:#}\n", schema::schema());
+
+    let files = [(&scenario, scenario_text), (&schema, &schema_text)];
+    for (file, text) in files {
+        match create(file, text) {
+            Ok(true) => voice.say(format!("wrote {}", show(file))),
+            Ok(false) if *file == scenario => return refuse_existing(file, voice),
+            Ok(false) if fs::read(file).is_ok_and(|old| old == text.as_bytes()) => {}
+            Ok(false) => voice.say(format!(
+                "kept {}, which differs from this version's schema; `trial schema` prints that",
+                show(file)
+            )),
+            Err(error) => {
+                voice.report(format!(
+                    "error: failed to write {}: {error}\n  hint: name a folder that you can write to",
+                    show(file)
+                ));
+                return Exit::Internal;
+            }
+        }
+    }
+    let word = scenario.to_string_lossy();
+    voice.say(format!(
+        "run it with: trial {} {}{}",
+        usage[0],
+        escape::shell_word(&word),
+        usage[1]
+    ));
+    Exit::AsExpected
+}
+
+fn refuse_existing(file: &Path, voice: &mut Voice) -> Exit {
+    let file = escape::terminal(&file.to_string_lossy());
+    voice.report(format!(
+        "error: {file} already exists\n  hint: name another file, as in `trial init other.toml`"
+    ));
+    Exit::Usage
+}
+
+fn scenario_path(path: &Path) -> PathBuf {
+    if path.extension().is_some_and(|extension| extension == "toml") && !path.is_dir() {
+        path.to_owned()
+    } else {
+        path.join(SCENARIO_FILE)
+    }
+}
+
+/// Creates a file and its folders. Returns `false` if the file exists.
+fn create(path: &Path, text: &str) -> io::Result<bool> {
+    if let Some(folder) = path.parent() {
+        fs::create_dir_all(folder)?;
+    }
+    match File::create_new(path) {
+        Ok(mut file) => file.write_all(text.as_bytes()).map(|()| true),
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(false),
+        Err(error) => Err(error),
+    }
+}

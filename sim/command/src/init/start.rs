@@ -1,0 +1,174 @@
+//! The first draft: what the command line and the Compose files say, before the service has run.
+
+use std::path::Path;
+
+use reports::escape::{file_name, terminal};
+use sim_import::{Options, Program, deployment, is_host_name};
+use sim_scenario::faults::valid_topic_name;
+use sim_scenario::scenario::Command;
+
+use super::draft::Draft;
+use super::error::Error;
+use super::hosts::{Hosts, is_reserved};
+use super::sources;
+use crate::args::InitArgs;
+use crate::voice::Voice;
+
+pub(super) fn draft(args: &InitArgs, command: Vec<String>, voice: &mut Voice) -> Result<Draft, Error> {
+    let name = program_name(&command).ok_or(Error::NoCommand)?;
+    if let Some(topic) = args.topic.iter().find(|topic| valid_topic_name(topic).is_err()) {
+        return Err(Error::Topic(terminal(topic)));
+    }
+    let options = Options {
+        client: None,
+        profiles: &args.profile,
+        read: &sources::read_file,
+    };
+    let deployment = sources::read_all(&args.from)
+        .and_then(|sources| deployment(&sources, options))
+        .map_err(Error::Import)?;
+    for warning in &deployment.warnings {
+        voice.report(format!("warning: {warning}"));
+    }
+    let mut hosts = Hosts {
+        programs: deployment.programs,
+        brokers: deployment.brokers,
+        sql: args.sql.clone(),
+        ..Hosts::default()
+    };
+    for argument in &args.program {
+        add_program(&mut hosts, argument)?;
+    }
+    check_databases(&mut hosts, voice);
+    let service = match chosen(&hosts, args.service.as_deref(), &name, &command)? {
+        Some(index) => hosts.programs.remove(index),
+        None => outside_compose(&mut hosts, name),
+    };
+    hosts.commands.insert(service.name.clone(), Command::Argv(command));
+    // Its port may be a debugger's, and the runs will show when it is ready.
+    hosts.programs.insert(0, Program { port: None, ..service });
+    let idle = applications(&hosts).map(|(_, program)| terminal(&program.name));
+    let idle = Vec::from_iter(idle).join(", ");
+    if !idle.is_empty() {
+        voice.report(format!(
+            "warning: images are not run, so these services are left as comments: {idle}\n  \
+             hint: start one with `--program 'NAME=COMMAND'`, or say with `--service NAME` that the command does"
+        ));
+    }
+    let topics = deployment.topics.into_iter().chain(args.topic.clone()).collect();
+    Ok(Draft {
+        hosts,
+        topics,
+        ..Draft::default()
+    })
+}
+
+/// The name of the script, class or executable.
+fn program_name(command: &[String]) -> Option<String> {
+    let mut files = command.iter().skip(1).filter(|word| Path::new(word).is_file());
+    let path = Path::new(files.next().or(command.first())?);
+    let name = file_name(&path.file_stem().unwrap_or_default().to_string_lossy());
+    let is_plain = name.starts_with(char::is_alphabetic) && is_host_name(&name) && !name.contains('.');
+    Some(if is_plain && !is_reserved(&name) {
+        name
+    } else {
+        "service".to_owned()
+    })
+}
+
+/// Takes `NAME=COMMAND`.
+fn add_program(hosts: &mut Hosts, argument: &str) -> Result<(), Error> {
+    let parts = argument
+        .split_once('=')
+        .filter(|(name, line)| is_host_name(name) && !is_reserved(name) && !line.trim().is_empty());
+    let (name, line) = parts.ok_or_else(|| Error::Program(terminal(argument)))?;
+    match hosts.programs.iter_mut().find(|program| program.name == name) {
+        Some(program) => program.database = None,
+        None => hosts.programs.push(Program {
+            name: name.to_owned(),
+            ..Program::default()
+        }),
+    }
+    hosts.commands.insert(name.to_owned(), Command::Shell(line.to_owned()));
+    Ok(())
+}
+
+/// Leaves out the servers and init scripts that cannot run here. The service may not need them.
+fn check_databases(hosts: &mut Hosts, voice: &mut Voice) {
+    for program in &mut hosts.programs {
+        let Some(database) = &mut program.database else {
+            continue;
+        };
+        let name = terminal(&program.name);
+        if let Err(error) = sim_databases::check_installed(database.kind) {
+            voice.report(format!("warning: the database `{name}` is left as a comment: {error}"));
+            hosts.uninstalled.insert(program.name.clone());
+        }
+        database.init.retain(|path| {
+            let checked = sim_databases::check_scripts(database.kind, path);
+            checked
+                .inspect_err(|error| {
+                    voice.report(format!("warning: `{name}` starts without {}: {error}", terminal(path)))
+                })
+                .is_ok()
+        });
+    }
+}
+
+/// The Compose services that have no command yet, with their indices.
+fn applications(hosts: &Hosts) -> impl Iterator<Item = (usize, &Program)> {
+    let programs = hosts.programs.iter().enumerate();
+    programs.filter(|(_, program)| program.database.is_none() && !hosts.runs(program))
+}
+
+/// The index of the Compose service that the command starts, if it is one.
+fn chosen(hosts: &Hosts, given: Option<&str>, name: &str, command: &[String]) -> Result<Option<usize>, Error> {
+    let matching = |test: &dyn Fn(&Program) -> bool| {
+        Vec::from_iter(
+            applications(hosts)
+                .filter(|(_, program)| test(program))
+                .map(|(index, _)| index),
+        )
+    };
+    let unclear = |why: String| {
+        let names = Vec::from_iter(applications(hosts).map(|(_, program)| terminal(&program.name)));
+        Error::Service(why, names.join(", "))
+    };
+    if let Some(given) = given {
+        let index = matching(&|program| program.name == given).pop();
+        return index
+            .map(Some)
+            .ok_or_else(|| unclear(format!("the files have no application `{}`", terminal(given))));
+    }
+    let runs_same_file = |word: &String| Path::new(word).file_stem().is_some_and(|stem| stem == name);
+    // From the strongest sign to the weakest.
+    let candidates = [
+        matching(&|program| command.len() > 1 && program.command.ends_with(&command[1..])),
+        matching(&|program| program.name == name),
+        matching(&|program| program.command.iter().any(runs_same_file)),
+        matching(&|program| program.is_built && !program.is_job),
+    ];
+    match candidates.iter().find(|indices| indices.len() == 1) {
+        Some(indices) => Ok(Some(indices[0])),
+        None if candidates.iter().all(Vec::is_empty) => Ok(None),
+        None => Err(unclear("it is unclear which service the command starts".to_owned())),
+    }
+}
+
+/// A service that runs beside the containers starts after all of them, and uses the ports that they publish.
+fn outside_compose(hosts: &mut Hosts, mut name: String) -> Program {
+    for program in &mut hosts.programs {
+        if let Some((database, port)) = program.database.as_mut().zip(program.published_port) {
+            database.port = port;
+        }
+    }
+    while hosts.programs.iter().any(|program| program.is_named(&name)) {
+        name += "-service";
+    }
+    let depends_on = hosts.programs.iter().map(|program| program.name.clone()).collect();
+    Program {
+        name,
+        depends_on,
+        ..Program::default()
+    }
+}

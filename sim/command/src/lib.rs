@@ -1,0 +1,146 @@
+//! The `trial` command.
+//!
+//! [`args`] parses the command line, and [`plan`] turns it into cases. Each verb has a module, which runs its cases on
+//! the sweep engine of `sim-engine`. `search` chooses the cases of a hunt.
+#![forbid(unsafe_code)]
+
+mod args;
+mod backend;
+mod capacity;
+mod catalogue;
+mod columns;
+mod databases;
+mod diagnose;
+mod doctor;
+mod exit;
+mod explain;
+mod filter;
+mod hunt;
+mod identity;
+mod init;
+mod line;
+mod lint;
+mod live;
+mod meanings;
+mod merge;
+mod nearby;
+mod overrides;
+mod plan;
+mod portable;
+mod programs;
+mod progress;
+mod publish;
+mod quirks;
+mod recorded;
+mod recording;
+mod replay;
+mod report;
+mod resume;
+mod run;
+#[doc(hidden)]
+pub mod search;
+mod shard;
+mod signals;
+mod summary;
+mod trial;
+mod vary;
+mod verdict;
+mod verify;
+mod virtual_time;
+mod voice;
+mod wall;
+mod watchdog;
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use clap::CommandFactory;
+use clap::error::ErrorKind;
+
+use args::{CommandLine, Verb};
+pub use exit::Exit;
+pub use line::TrialLine;
+pub use sim_engine::sweep::{Came, Ruled, judge};
+pub use sim_world::panics::Panic;
+pub use trial::Runner;
+use trial::Simulator;
+
+/// What the command has from its process.
+struct Host {
+    simulator: Simulator,
+    /// What follows `--exec` and `--`.
+    command: Vec<OsString>,
+    /// The value of `TRIAL_SEED`.
+    seed_variable: Option<String>,
+    /// Whether GitHub Actions runs it.
+    on_github: bool,
+    /// Where GitHub Actions takes the page of the job from.
+    job_page: Option<PathBuf>,
+}
+
+/// The whole command, with the process's arguments.
+#[must_use]
+pub fn main() -> ExitCode {
+    main_with(sim_engine::runner::run)
+}
+
+/// The command with another runner in the place of [`sim_engine::runner::run`].
+#[must_use]
+pub fn main_with(runner: Runner) -> ExitCode {
+    let (line, command) = match CommandLine::parse_with_command(&Vec::from_iter(std::env::args_os())) {
+        Ok(parsed) => parsed,
+        Err(error) => {
+            // Help and version are answers, not mistakes. Nobody may be left to read them.
+            let _ = error.print();
+            let asked = matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion);
+            return if asked {
+                Exit::AsExpected.into()
+            } else {
+                Exit::Usage.into()
+            };
+        }
+    };
+    let seed_variable = std::env::var_os("TRIAL_SEED").map(|seed| seed.to_string_lossy().into_owned());
+    let host = Host {
+        simulator: Simulator(runner),
+        command,
+        seed_variable,
+        on_github: std::env::var_os("GITHUB_ACTIONS").is_some_and(|value| value == "true"),
+        job_page: std::env::var_os("GITHUB_STEP_SUMMARY").map(PathBuf::from),
+    };
+    let exit = match &line.verb {
+        Verb::Init(args) if args.exec => init::init_service(args, &host.command),
+        Verb::Init(args) => init::init(&args.path, &args.from, args.client.as_deref(), &args.profile),
+        Verb::Run(args) => run::run(args, &host),
+        Verb::Replay(args) => replay::replay(args, &host),
+        Verb::Shrink(args) => diagnose::shrink(args, &host),
+        Verb::Why(args) => diagnose::why(args, &host),
+        Verb::Hunt(args) => hunt::hunt(args, &host),
+        Verb::Serve(args) => live::serve(args, &host),
+        Verb::Exec(args) => live::exec(args, &host),
+        Verb::Fault(args) => live::fault::fault(args),
+        Verb::List {
+            paths,
+            shipped,
+            filters,
+        } => catalogue::list(&args::places(paths, *shipped), filters),
+        Verb::Report(args) => report::report(args),
+        Verb::Merge(args) => merge::merge(args, &host),
+        Verb::Completions { shell } => {
+            clap_complete::generate(*shell, &mut CommandLine::command(), "trial", &mut std::io::stdout());
+            Exit::AsExpected
+        }
+        Verb::Man => match merge::manual() {
+            Ok(()) => Exit::AsExpected,
+            Err(_) => Exit::Internal,
+        },
+        Verb::Explain { name } => explain::explain(name),
+        Verb::Doctor { json } => doctor::doctor(*json),
+        Verb::Schema => catalogue::schema(),
+        Verb::Quirks(args) => quirks::quirks(args, &host),
+        Verb::Capacity(args) => capacity::capacity(args, &host),
+        Verb::Lint { paths } => lint::lint(paths),
+    };
+    exit.into()
+}

@@ -1,0 +1,196 @@
+//! `trial serve` and `trial exec`: trials with real clients.
+
+mod credentials;
+pub mod fault;
+mod serving;
+mod trial;
+mod unsupported;
+
+use std::sync::Arc;
+
+use sim_engine::load::files::{self, Loaded};
+use sim_engine::runner::outcome::{Guests, Unenforced};
+use sim_engine::sweep::executor::Executor;
+use sim_engine::sweep::keep::Store;
+use sim_engine::sweep::summary::Notes;
+use sim_gateway::Echo;
+use sim_scenario::scenario::{Security, Time};
+
+use super::args::SweepArgs;
+use super::args::live::{ExecArgs, LiveArgs, ServeArgs};
+use super::exit::Exit;
+use super::plan::{PlanError, RunPlan, plan_live, threads};
+use super::run::{Run, open};
+use super::signals::interruption;
+use super::virtual_time::{Rerun, VirtualTime};
+use super::voice::Voice;
+use super::{Host, databases, portable, programs};
+use trial::Mode;
+pub(super) use trial::RealTime;
+
+const BROKER_PORT: u16 = 9092;
+const CONTROL_PORT: u16 = 9091;
+
+/// The cluster of `trial serve` without a file: as fast as the host allows.
+const DEFAULT_SCENARIO: &str = r#"
+[cluster]
+brokers = 3
+network = { latency_min = "10us", latency_mean = "10us" }
+hardware = { cpu_per_request = "0s", cpu_per_byte = "0s", fsync = "0s", nic = "100GB/s", disk = "100GB/s" }
+"#;
+
+/// Serves a cluster until it is interrupted.
+pub fn serve(args: &ServeArgs, host: &Host) -> Exit {
+    let loaded = match &args.file {
+        Some(file) => files::load_for_real_clients(file, None),
+        None => files::text_for_real_clients("serve", DEFAULT_SCENARIO),
+    };
+    let default_control = if args.port == BROKER_PORT { CONTROL_PORT } else { 0 };
+    let control_bind = args
+        .control_bind
+        .map(|ip| serving::token().map(|token| (ip, token)))
+        .transpose();
+    let mode = Mode::Serve {
+        args,
+        control_port: args.control_port.unwrap_or(default_control),
+        control_bind: control_bind.as_ref().ok().cloned().flatten(),
+    };
+    let sweep = SweepArgs::default();
+    let plan = || {
+        let loaded = detached(loaded?)?;
+        control_bind.map_err(PlanError::Host)?;
+        serving::check_ports(args, loaded.scenario.cluster.all_brokers()).map_err(PlanError::Host)?;
+        plan_live(loaded, &args.common, &sweep, None, host.seed_variable.as_deref())
+    };
+    run(plan(), Some(mode), Echo::No, &args.common, &sweep, host)
+}
+
+/// Runs a command or the scenario's programs against a cluster.
+pub fn exec(args: &ExecArgs, host: &Host) -> Exit {
+    let is_sweep = args.seeds.is_some() || args.sweep.time.is_some();
+    let echo = match (is_sweep || args.sweep.quiet, args.common.json) {
+        (true, _) => Echo::No,
+        (false, true) => Echo::Stderr,
+        (false, false) => Echo::Alike,
+    };
+    let plan = |jobs_per_core: usize, loaded: Loaded| {
+        let (jobs, variable) = (
+            args.jobs.map_or_else(|| threads(None) * jobs_per_core, usize::from),
+            host.seed_variable.as_deref(),
+        );
+        let plan = plan_live(loaded, &args.common, &args.sweep, args.seeds.as_ref(), variable)?;
+        Ok(RunPlan {
+            jobs: if is_sweep { jobs } else { 1 },
+            ..plan
+        })
+    };
+    let time = programs::time_of(&args.file);
+    if args.virtual_time || time == Some(Time::Virtual) && !args.real_time {
+        let plan = programs::load_virtual(&args.file, &args.command).and_then(|loaded| plan(1, loaded));
+        return run(plan, None, echo, &args.common, &args.sweep, host);
+    }
+    // Its kept scenario must not claim that a seed repeats it.
+    let loaded = files::load_for_real_clients(&args.file, time.map(|_| Time::Real));
+    let plan = loaded
+        .map_err(PlanError::from)
+        .and_then(detached)
+        .and_then(|loaded| match &loaded.scenario {
+            scenario if args.command.is_empty() && scenario.programs.is_empty() && scenario.command.is_none() => {
+                Err(PlanError::NothingToExec)
+            }
+            scenario => {
+                databases::prepare(scenario, &programs::base(&args.file)).map_err(PlanError::Host)?;
+                drop(databases::reserve_ports(scenario).map_err(PlanError::Host)?);
+                // A trial in real time mostly waits.
+                plan(4, loaded)
+            }
+        });
+    let mode = Mode::Exec {
+        command: &args.command,
+        directory: programs::base(&args.file),
+    };
+    run(plan, Some(mode), echo, &args.common, &args.sweep, host)
+}
+
+fn detached(mut loaded: Loaded) -> Result<Loaded, PlanError> {
+    portable::detach(&mut loaded, None).map_err(PlanError::Host)?;
+    Ok(loaded)
+}
+
+/// Runs the plan in real time in the given mode, and in virtual time without one.
+fn run(
+    plan: Result<RunPlan, PlanError>,
+    mode: Option<Mode<'_>>,
+    echo: Echo,
+    args: &LiveArgs,
+    sweep: &SweepArgs,
+    host: &Host,
+) -> Exit {
+    let mut voice = Voice::new(args.json, sweep.quiet);
+    let ran = plan.and_then(|plan| {
+        let (no_verdict, is_managed) = match &mode {
+            Some(Mode::Serve { args, .. }) => (args.no_verdict, args.managed),
+            _ => (false, false),
+        };
+        let temporary = no_verdict
+            .then(tempfile::tempdir)
+            .transpose()
+            .map_err(PlanError::Host)?;
+        let store = match &temporary {
+            Some(folder) => Store::at(folder.path()),
+            // A sweep does not resume, because its programs may have changed.
+            None => open(&plan, false)?.0,
+        };
+        let interrupted = interruption();
+        if is_managed {
+            serving::stop_on_input(Arc::clone(&interrupted));
+        }
+        for (loaded, _) in &plan.scenarios {
+            warn(loaded, mode.as_ref(), args, &mut voice);
+        }
+        let executor: Box<dyn Executor> = match mode {
+            Some(mode) => Box::new(RealTime {
+                bind: args.bind,
+                advertise: args.advertise.clone(),
+                store: &store,
+                interrupted: Arc::clone(&interrupted),
+                mode,
+                echo,
+            }),
+            None => {
+                let mut executor = VirtualTime::new()?.rerunning(Rerun::Failures);
+                (executor.echo, executor.interrupted) = (echo, Arc::clone(&interrupted));
+                Box::new(executor)
+            }
+        };
+        if no_verdict {
+            return Ok(serving::run_unjudged(&plan, &*executor, &interrupted, &mut voice));
+        }
+        Ok(Run::new(plan, &*executor, &store, Some(&interrupted)).complete(None, sweep, host, &mut voice))
+    });
+    let exit = ran.unwrap_or_else(|error| {
+        voice.report(error.render(voice.terminal));
+        error.exit()
+    });
+    voice.end(exit)
+}
+
+/// Says what should be known before waiting for a trial.
+fn warn(loaded: &Loaded, mode: Option<&Mode<'_>>, args: &LiveArgs, voice: &mut Voice) {
+    if matches!(mode, Some(Mode::Serve { .. })) && !loaded.scenario.programs.is_empty() {
+        voice.report("warning: the scenario's programs are not started; only `trial exec` runs them");
+    }
+    if !args.bind.is_loopback() && !loaded.scenario.security.as_ref().is_some_and(Security::demands_secret) {
+        voice.report(format!(
+            "warning: listening on {} with no authentication: anyone who can reach it can read and write every topic",
+            args.bind
+        ));
+    }
+    // A client that waits for a coordinator needs the reason now, not in the summary.
+    for note in Notes::of(&loaded.scenario, &loaded.marks).important {
+        voice.report(format!("warning: {note}"));
+    }
+    for unenforced in Unenforced::all(&loaded.scenario, Guests::RealClients) {
+        voice.report(format!("warning: {unenforced}"));
+    }
+}

@@ -1,0 +1,206 @@
+//! The executor of real clients in real time: a trial's ports, processes and recording.
+
+use std::ffi::OsString;
+use std::io::{self, Write as _};
+use std::net::{IpAddr, Ipv4Addr};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+
+use reports::escape::terminal;
+use sim_engine::runner::{self, Wanted, on_fresh_thread};
+use sim_engine::sweep::executor::{Executor, Finished, Scratch};
+use sim_engine::sweep::keep::{STATE, Store};
+use sim_gateway::control::Token;
+use sim_gateway::{Addresses, Echo, Header, Options, Reactor, Recorder, Stop};
+use sim_scenario::scenario::Scenario;
+use sim_world::world::external::{self, Site};
+
+use super::credentials::Credentials;
+use super::{serving, unsupported};
+use crate::args::live::ServeArgs;
+use crate::recording::RECORDING;
+use crate::trial::timed;
+use crate::{databases, identity, portable, programs, wall};
+
+/// Runs trials with real clients. Each repeats only from its recording.
+pub(crate) struct RealTime<'a> {
+    /// The address that brokers listen on, and the host that they advertise unless it is that.
+    pub bind: IpAddr,
+    pub advertise: Option<String>,
+    pub store: &'a Store,
+    pub interrupted: Arc<AtomicBool>,
+    pub mode: Mode<'a>,
+    /// Where the command's output is shown.
+    pub echo: Echo,
+}
+
+pub(crate) enum Mode<'a> {
+    Serve {
+        args: &'a ServeArgs,
+        control_port: u16,
+        control_bind: Option<(IpAddr, Token)>,
+    },
+    /// `directory` is that of the scenario's file.
+    Exec {
+        command: &'a [OsString],
+        directory: PathBuf,
+    },
+}
+
+impl Executor for RealTime<'_> {
+    fn is_deterministic(&self) -> bool {
+        false
+    }
+
+    fn runs_programs(&self) -> bool {
+        true
+    }
+
+    fn cancel(&self) {
+        self.interrupted.store(true, Ordering::Relaxed);
+    }
+
+    fn execute(&self, scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> io::Result<Finished> {
+        let _turn = match self.mode {
+            Mode::Exec { .. } => databases::reserve_ports(scenario)?,
+            Mode::Serve { .. } => None,
+        };
+        let mut scratch = Scratch {
+            folder: self.store.scratch(scenario, seed).map_err(io::Error::other)?,
+            scenario: Box::new(scenario.case(seed).into_owned()),
+        };
+        let scenario = &mut *scratch.scenario;
+        programs::raise_limits(scenario);
+        if let Mode::Serve { .. } = self.mode {
+            // It starts no program.
+            for group in &mut scenario.programs {
+                group.restart = None;
+                group.ready = None;
+                group.depends_on.clear();
+            }
+        }
+        let state = std::path::absolute(scratch.folder.join(STATE))?;
+        std::fs::create_dir(&state)?;
+        let (mut reactor, paced) = Reactor::bind(self.options(scenario, seed, &scratch.folder, state)?)?;
+        let credentials = Credentials::issue(scenario, &mut reactor)?;
+        let site = Site {
+            host: reactor.addresses().host.clone(),
+            ports: reactor.addresses().ports.clone(),
+            ends_with_duration: matches!(self.mode, Mode::Exec { command: [], .. }) && scenario.command.is_none(),
+        };
+        // The boot is skipped, so time 0 lies that far in the past.
+        let boot = on_fresh_thread(|| external::boot_time(scenario, seed, &site));
+        scenario.wall_clock = scenario
+            .wall_clock
+            .or(Some(wall::epoch_millis().saturating_sub(boot.as_millis() as u64)));
+
+        let header = Header {
+            version: identity::build().to_owned(),
+            scenario: scenario.name.clone(),
+            seed,
+            site,
+        };
+        let mut gateway = Recorder::create(&scratch.folder.join(RECORDING), &header, paced)?;
+        let announcement = serving::announcement(scenario, &reactor.variables());
+        let finished = thread::scope(|scope| {
+            // The trial goes on if nobody reads these lines.
+            let warn =
+                |warning: &str| drop(io::stderr().write_all(format!("warning: {}\n", terminal(warning)).as_bytes()));
+            let ready = |addresses: &Addresses| {
+                if matches!(self.mode, Mode::Serve { args, .. } if args.managed) {
+                    let _ = writeln!(io::stdout(), "{announcement}");
+                } else if let Mode::Serve { .. } = self.mode {
+                    let _ = writeln!(io::stderr(), "control={}", addresses.control);
+                    credentials.iter().for_each(Credentials::announce);
+                    let _ = writeln!(io::stderr(), "schema.registry.url={}", addresses.registry);
+                    let _ = writeln!(io::stdout(), "bootstrap.servers={}", addresses.bootstrap(0));
+                }
+            };
+            let reactor = thread::Builder::new()
+                .name("gateway".to_owned())
+                .spawn_scoped(scope, move || reactor.run(ready, warn))?;
+            let unsupported = unsupported::in_real_time(scenario, seed);
+            unsupported.iter().for_each(|warning| warn(warning));
+            let mut finished = timed(seed, || {
+                runner::run_real(scenario, seed, &header.site, &mut gateway, wanted)
+            });
+            finished.outcome.untested.extend(unsupported);
+            let recorded = gateway.finish().map(drop);
+            reactor
+                .join()
+                .unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
+            recorded.map(|()| finished)
+        })?;
+        Ok(Finished {
+            scratch: Some(scratch),
+            ..finished
+        })
+    }
+}
+
+impl<'a> RealTime<'a> {
+    /// Runs scenarios from [`programs::load_in`] on loopback, and shows no output.
+    pub fn quiet(store: &'a Store) -> RealTime<'a> {
+        RealTime {
+            bind: Ipv4Addr::LOCALHOST.into(),
+            advertise: None,
+            store,
+            interrupted: Arc::default(),
+            mode: Mode::Exec {
+                command: &[],
+                directory: PathBuf::from("."),
+            },
+            echo: Echo::No,
+        }
+    }
+
+    fn options(&self, scenario: &Scenario, seed: u64, scratch: &Path, state: PathBuf) -> io::Result<Options> {
+        let (ports, on_interrupt, commands) = match &self.mode {
+            Mode::Serve { args, control_port, .. } => {
+                let clients = 1 + scenario.instances().count() + scenario.queries().count();
+                let stop = if args.no_verdict { Stop::Abort } else { Stop::Judge };
+                let mut commands = vec![None; clients];
+                commands[0] = Some(programs::main_command(Vec::new(), None, scratch, Echo::No));
+                ((args.port, *control_port, args.registry_port), stop, commands)
+            }
+            Mode::Exec { command, directory } => {
+                let mut commands = programs::commands(scenario, directory, scratch, self.echo)?;
+                if !command.is_empty() {
+                    let mut main = programs::main_command(command.to_vec(), None, scratch, self.echo);
+                    main.redacted = portable::secret_values(scenario, command);
+                    commands[0] = Some(main);
+                }
+                ((0, 0, 0), Stop::Abort, commands)
+            }
+        };
+        let (control_bind, advertised_ports) = match &self.mode {
+            Mode::Serve { args, control_bind, .. } => (control_bind.clone(), args.advertise_ports.clone()),
+            Mode::Exec { .. } => (None, Vec::new()),
+        };
+        let bind = self.bind;
+        let own = if bind.is_unspecified() {
+            "localhost".to_owned()
+        } else {
+            bind.to_string()
+        };
+        Ok(Options {
+            bind,
+            host: self.advertise.clone().unwrap_or(own),
+            port: ports.0,
+            control_port: ports.1,
+            control_bind,
+            advertised_ports,
+            brokers: scenario.cluster.all_brokers(),
+            spare_brokers: scenario.cluster.spare_brokers,
+            registry: scenario.registry.clone(),
+            registry_port: ports.2,
+            commands,
+            seed,
+            state,
+            interrupted: Arc::clone(&self.interrupted),
+            on_interrupt,
+        })
+    }
+}

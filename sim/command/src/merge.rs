@@ -1,0 +1,113 @@
+//! `trial merge`, which merges the summaries of a run's shards; and the manual page.
+
+mod parts;
+
+use std::collections::BTreeMap;
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+
+use clap::CommandFactory as _;
+use reports::escape::terminal;
+use reports::run::ScenarioSummary;
+use sim_engine::sweep::failures::Failures;
+use sim_engine::sweep::keep::{KeepError, copy_trial};
+
+use super::args::{CommandLine, MergeArgs};
+use super::exit::Exit;
+use super::publish::Publish;
+use super::recording::RECORDING;
+use super::voice::Voice;
+use super::{Host, hunt, summary};
+use parts::{Parts, trial_path};
+
+/// Puts summaries together, shows what came out, and writes what is asked for.
+pub fn merge(args: &MergeArgs, host: &Host) -> Exit {
+    let mut voice = Voice::new(false, false);
+    let mut parts = match Parts::load(&args.folders, args.shards) {
+        Ok(parts) => parts,
+        Err(error) => {
+            let (message, hint) = (terminal(&error.to_string()), error.hint());
+            voice.report(format!("error: {message}\n  hint: {hint}"));
+            return voice.end(Exit::Usage);
+        }
+    };
+    let whole = &parts.whole;
+    let mut exit = summary::exit(whole);
+    if args.shards.is_some() && !whole.missing_shards.is_empty() {
+        exit = exit.or_worse(Exit::Inconclusive);
+    }
+    let kept = gather(&parts, args.out.as_deref()).unwrap_or_else(|error| {
+        voice.report(format!("error: failed to {error}"));
+        exit = exit.or_worse(Exit::Internal);
+        BTreeMap::new()
+    });
+    // A recording is replayed from its folder, which may have moved since its shard ran.
+    for ScenarioSummary { row, failures, .. } in &mut parts.whole.scenarios {
+        for failure in failures {
+            let folder = kept.get(&(row.scenario.clone(), failure.seed));
+            if let Some(folder) = folder.filter(|folder| folder.join(RECORDING).is_file()) {
+                failure.replay = summary::command("replay", folder, "", &[]);
+            }
+        }
+    }
+    let whole = &parts.whole;
+    for message in &whole.not_deterministic {
+        voice.report(format!("error: {message}"));
+    }
+    voice.say(summary::results(whole, args.verbose, &voice));
+    let of_hunts = hunt::merge(&parts.folders, &mut parts.whole, args.out.as_deref(), &mut voice);
+    let whole = &parts.whole;
+    let failures = Failures::of(&whole.scenarios);
+    let text = failures.text(|scenario, seed| kept.get(&(scenario.to_owned(), seed)).cloned());
+    if !text.is_empty() {
+        voice.say(format!("\n{text}"));
+    }
+    for missing in whole.missing_shards_text() {
+        voice.say(format!("\nincomplete: {missing}"));
+    }
+    let publish = Publish::new(&args.publish, args.out.as_deref(), None, host);
+    let replay = failures.first().map(|(_, first)| terminal(&first.replay));
+    let ending: Vec<String> = publish.index_line().into_iter().chain(replay).collect();
+    if !ending.is_empty() {
+        voice.say(format!("\n{}", ending.join("\n")));
+    }
+    exit = exit.or_worse(of_hunts);
+    if let Err(error) = publish.write(whole, &mut voice) {
+        voice.report(format!("error: {error}"));
+        exit = exit.or_worse(Exit::Internal);
+    }
+    voice.end(exit)
+}
+
+/// The folder of the first trial of each failure, by scenario and seed: in its shard, or a copy of it in `out`.
+fn gather(parts: &Parts, out: Option<&Path>) -> Result<BTreeMap<(String, u64), PathBuf>, KeepError> {
+    let mut folders = BTreeMap::new();
+    for ScenarioSummary { row, failures, .. } in &parts.whole.scenarios {
+        for failure in failures {
+            let Some(kept) = parts.kept(&row.scenario, failure) else {
+                continue;
+            };
+            let copy = out.map(|out| out.join(trial_path(&row.scenario, failure.seed)));
+            if let Some(copy) = &copy {
+                copy_trial(&kept, copy)?;
+            }
+            folders.insert((row.scenario.clone(), failure.seed), copy.unwrap_or(kept));
+        }
+    }
+    Ok(folders)
+}
+
+/// Prints the manual page, with those of the verbs behind it.
+///
+/// # Errors
+/// When nobody takes it.
+pub fn manual() -> io::Result<()> {
+    let mut command = CommandLine::command();
+    command.build();
+    let mut page = Vec::new();
+    clap_mangen::Man::new(command.clone()).render(&mut page)?;
+    for verb in command.get_subcommands() {
+        clap_mangen::Man::new(verb.clone()).render(&mut page)?;
+    }
+    io::stdout().write_all(&page)
+}

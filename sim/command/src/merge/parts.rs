@@ -1,0 +1,98 @@
+//! Reads the folders of a run's shards.
+
+use std::io::ErrorKind;
+use std::path::PathBuf;
+
+use reports::escape::relative_path;
+use reports::record;
+use reports::run::{FailureSummary, RunError, RunSummary};
+use sim_engine::sweep::summary::conclude;
+
+/// The shards of a run that have finished.
+pub struct Parts {
+    /// Their summaries as one.
+    pub whole: RunSummary,
+    pub folders: Vec<PathBuf>,
+}
+
+/// Why folders cannot be merged.
+#[derive(Debug, thiserror::Error)]
+pub enum PartsError {
+    #[error(transparent)]
+    Summary(#[from] RunError),
+    #[error("all shards are missing: no folder has a summary.json")]
+    Nothing,
+    #[error("{0} was not written with `--shard m/{1}`")]
+    OtherRun(PathBuf, u16),
+    #[error("{0} has shard {1}, which another folder has too")]
+    Twice(PathBuf, u16),
+}
+
+impl Parts {
+    /// Merges the summaries in `folders`. With a number of `shards`, each must be one of those, and folders without a
+    /// summary are skipped.
+    pub fn load(folders: &[PathBuf], shards: Option<u16>) -> Result<Parts, PartsError> {
+        let (mut whole, mut finished) = (None::<RunSummary>, Vec::new());
+        for folder in folders {
+            let part = match RunSummary::load(folder) {
+                Err(RunError::Read { cause, .. }) if shards.is_some() && cause.kind() == ErrorKind::NotFound => {
+                    continue;
+                }
+                loaded => loaded?,
+            };
+            if let Some(count) = shards {
+                if part.shards.is_empty() || part.shards.iter().any(|(_, of)| *of != count) {
+                    return Err(PartsError::OtherRun(folder.clone(), count));
+                }
+                let mut known = whole.iter().flat_map(|whole| &whole.shards);
+                if let Some((number, _)) = known.find(|shard| part.shards.contains(shard)) {
+                    return Err(PartsError::Twice(folder.clone(), *number));
+                }
+            }
+            match &mut whole {
+                Some(whole) => whole.merge(part, folder)?,
+                None => whole = Some(part),
+            }
+            finished.push(folder.clone());
+        }
+        let mut whole = whole.ok_or(PartsError::Nothing)?;
+        whole.scenarios.iter_mut().for_each(conclude);
+        whole.find_missing_shards();
+        Ok(Parts {
+            whole,
+            folders: finished,
+        })
+    }
+
+    /// The folder in which a shard kept the first trial of a failure, if one did.
+    pub fn kept(&self, scenario: &str, failure: &FailureSummary) -> Option<PathBuf> {
+        let trial = trial_path(scenario, failure.seed);
+        // A shard's folder may still have the trials of an earlier run.
+        let has_failure = |folder: &PathBuf| {
+            let record = record::load(&folder.join("record.json"));
+            record.is_ok_and(|record| record.signature.as_ref() == Some(&failure.signature))
+        };
+        self.folders.iter().map(|folder| folder.join(&trial)).find(has_failure)
+    }
+}
+
+impl PartsError {
+    /// The way out.
+    pub fn hint(&self) -> &'static str {
+        match self {
+            PartsError::Summary(RunError::Read { .. }) => {
+                "give folders that `trial run --out DIR` has written; `--shards N` skips those of unfinished shards"
+            }
+            PartsError::Summary(RunError::Format { .. } | RunError::Newer { .. }) => "use the program that wrote it",
+            PartsError::Summary(RunError::OtherBuild { .. }) => "run all shards with one program",
+            PartsError::Summary(RunError::Overlap { .. }) | PartsError::Twice(..) => "give each shard once",
+            PartsError::Nothing => "give the shards' `--out` folders, once the shards have finished",
+            PartsError::OtherRun(..) => "give only the shards of one run, and their number as `--shards`",
+        }
+    }
+}
+
+/// Where a trial is kept, relative to the folder of its run.
+pub fn trial_path(scenario: &str, seed: u64) -> PathBuf {
+    relative_path(scenario).join(seed.to_string())
+}

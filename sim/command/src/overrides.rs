@@ -1,0 +1,77 @@
+//! `--quirk` and `--allow`: what the command line adds to a scenario.
+
+use broker_core::config::UnknownQuirk;
+use clap::Args;
+use reports::escape::printable;
+use sim_engine::load::files::Loaded;
+use sim_history::verdict::Check;
+use sim_scenario::scenario::parse::{check_hint, quirk_hint, quirk_set};
+
+#[derive(Args, Clone, Debug, Default)]
+pub struct Overrides {
+    /// Plant a bug, in addition to the scenario's own; repeatable
+    #[arg(long = "quirk", value_name = "NAME")]
+    pub quirks: Vec<String>,
+    /// Report what this check finds, but do not fail on it; repeatable
+    #[arg(long, value_name = "CHECK")]
+    pub allow: Vec<String>,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum OverrideError {
+    #[error("{0}")]
+    Quirk(#[from] UnknownQuirk),
+    #[error("unknown check `{}` after --allow", printable(.0))]
+    Check(String),
+    #[error("`{check}` is allowed by --allow, and forbidden by {}", printable(.file))]
+    Forbidden { check: &'static str, file: String },
+}
+
+impl Overrides {
+    /// The scenario with these added to its own.
+    pub fn apply(&self, mut loaded: Loaded) -> Result<Loaded, OverrideError> {
+        let scenario = &mut loaded.scenario;
+        for name in &self.quirks {
+            scenario.quirk_set.enable(name)?;
+            if !scenario.quirks.contains(name) {
+                scenario.quirks.push(name.clone());
+            }
+        }
+        scenario.quirk_set = quirk_set(&scenario.quirks);
+        for name in &self.allow {
+            let check = Check::from_name(name).ok_or_else(|| OverrideError::Check(name.clone()))?;
+            let id = check.id().to_owned();
+            if scenario.forbid.contains(&id) {
+                let (check, file) = (check.name(), loaded.path.display().to_string());
+                return Err(OverrideError::Forbidden { check, file });
+            }
+            if !scenario.allow.contains(&id) {
+                scenario.allow.push(id);
+            }
+        }
+        Ok(loaded)
+    }
+
+    /// The arguments that pass them on to another command, each once.
+    pub fn arguments(&self) -> Vec<&str> {
+        let mut arguments = Vec::new();
+        for (flag, names) in [("--quirk", &self.quirks), ("--allow", &self.allow)] {
+            for (index, name) in names.iter().enumerate() {
+                if !names[..index].contains(name) {
+                    arguments.extend([flag, name]);
+                }
+            }
+        }
+        arguments
+    }
+}
+
+impl OverrideError {
+    pub fn hint(&self) -> String {
+        match self {
+            OverrideError::Quirk(UnknownQuirk(name)) => quirk_hint(name),
+            OverrideError::Check(name) => check_hint(name),
+            OverrideError::Forbidden { .. } => "leave out the flag, or remove the check from `forbid`".to_owned(),
+        }
+    }
+}

@@ -1,0 +1,403 @@
+//! From the command line to what exactly is to be run: parsed once, all names resolved.
+
+use core::ops::Range;
+use core::time::Duration;
+use std::path::{Path, PathBuf};
+
+use sim_engine::load::files::{self, Loaded};
+use sim_engine::sweep::failures::counted;
+use sim_engine::sweep::keep::KeepError;
+use sim_scenario::scenario::{Expectation, Scenario};
+use sim_scenario::toml_file::error::ScenarioError;
+
+use super::args::live::LiveArgs;
+use super::args::{RunArgs, Seed, SeedError, SeedRange, SweepArgs, places};
+use super::exit::Exit;
+use super::filter::{Filter, nothing_selected_hint, selects};
+use super::overrides::{OverrideError, Overrides};
+use super::shard::Shard;
+
+/// The trials of one `trial run`, `exec` or `serve`.
+#[derive(Clone, Debug)]
+pub struct RunPlan {
+    /// Scenarios and their seeds, in the order in which they are listed.
+    pub scenarios: Vec<(Loaded, Range<u64>)>,
+    /// How many were left out because they [need `trial exec`](needs_exec).
+    pub skipped: usize,
+    /// Which seeds these are.
+    pub mode: Mode,
+    /// The part of them that is run.
+    pub shard: Option<Shard>,
+    /// How many trials are run at the same time.
+    pub jobs: usize,
+    /// Whether the first failure ends it.
+    pub fail_fast: bool,
+    /// Where results go, if it was said.
+    pub out: Option<PathBuf>,
+    /// What the command line adds to each scenario.
+    pub overrides: Overrides,
+    /// Whether the files of passing trials are kept too.
+    pub keep: bool,
+    /// Whether not even each scenario's first trial is kept, unless it fails.
+    pub no_keep: bool,
+    /// Whether kept trials and comparisons are plotted.
+    pub plots: bool,
+    /// Of how many failing trials files are kept.
+    pub keep_at_most: u64,
+    /// Whether progress is printed in lines, also to a terminal.
+    pub plain: bool,
+    /// One trial in so many is compared with the same trial in a second process; 0 for none.
+    pub verify_every: u64,
+    /// Whether to report what the trials reached.
+    pub reached: bool,
+    /// How long one trial may take, in wall time.
+    pub wall_limit: Option<Duration>,
+    /// How long failures may be shrunk.
+    pub shrink_for: Duration,
+}
+
+/// Which seeds are run.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Mode {
+    /// Each scenario's own.
+    Own,
+    /// One for all.
+    One,
+    /// A range for all.
+    Sweep,
+    /// Further and further ones, until this much wall time has passed.
+    For(Duration),
+}
+
+impl RunPlan {
+    /// Whether the trial with this place in the run, from 0, is compared with the same trial in a second process: the
+    /// first, and every so many. A short run compares none, unless it was asked for more than the default.
+    #[must_use]
+    pub fn verifies(&self, place: u64) -> bool {
+        const FEW: u64 = 25;
+        self.trials() >= FEW.min(self.verify_every) && self.verify_every > 0 && place.is_multiple_of(self.verify_every)
+    }
+
+    /// How many trials there are.
+    #[must_use]
+    pub fn trials(&self) -> u64 {
+        self.scenarios
+            .iter()
+            .fold(0, |sum: u64, (_, seeds)| sum.saturating_add(seeds.end - seeds.start))
+    }
+}
+
+/// Why nothing can be run.
+#[derive(Debug, thiserror::Error)]
+pub enum PlanError {
+    /// A scenario with programs or pipelines says nothing without them.
+    #[error("{} has programs or pipelines, which only `trial exec` runs", reports::escape::printable(.0))]
+    NeedsExec(String),
+    /// `trial exec` has neither a command nor programs.
+    #[error("there is nothing to run")]
+    NothingToExec,
+    /// `--exec` runs programs in virtual time only.
+    #[error("{} asks for real time, in which a seed does not repeat a trial", reports::escape::printable(.0))]
+    RealTime(String),
+    /// Only its recording repeats such a trial.
+    #[error("the trial ran in real time, so its seed does not repeat it")]
+    RecordedInRealTime,
+    /// The folder of a scenario's programs or command is missing.
+    #[error("`directory` is `{}`, which is not a folder", reports::escape::printable(.0))]
+    Directory(String),
+    /// A command or its folder cannot be written to a scenario file.
+    #[error("`{}` is not valid UTF-8", reports::escape::printable(.0))]
+    NotUnicode(String),
+    /// The host does not allow virtual time, or cannot serve as asked. The error has its own hint.
+    #[error("{0}")]
+    Host(std::io::Error),
+    /// What is wrong with a recorded trial.
+    #[error("failed to replay the recording: {}", reports::escape::printable(.0))]
+    Recording(String),
+    /// A scenario cannot be used.
+    #[error("{0}")]
+    Scenario(#[from] ScenarioError),
+    /// A file without any setting would pass without testing anything.
+    #[error("{} is empty", reports::escape::printable(.0))]
+    Empty(String),
+    /// A quirk or a check of the command line is wrong.
+    #[error("{0}")]
+    Override(#[from] OverrideError),
+    /// The environment's seed is none.
+    #[error("TRIAL_SEED is `{0}`, but {1}")]
+    SeedVariable(String, SeedError),
+    /// No seed was given where one is needed.
+    #[error("no seed was given")]
+    NoSeed,
+    /// `A..A`.
+    #[error("the range of seeds {0}..{0} is empty")]
+    NoSeeds(u64),
+    /// No scenario is what the filters mean.
+    #[error("no scenario is selected: the filters mean none of {}", counted(*.among as u64, "scenario"))]
+    NoneSelected {
+        /// How many scenarios there are.
+        among: usize,
+        /// The way out.
+        hint: String,
+    },
+    /// The place of the results takes no files.
+    #[error("failed to {0}")]
+    Place(#[from] KeepError),
+}
+
+impl PlanError {
+    /// The exit code.
+    #[must_use]
+    pub fn exit(&self) -> Exit {
+        match self {
+            PlanError::Scenario(ScenarioError::NothingThere { .. })
+            | PlanError::NoSeeds(_)
+            | PlanError::NeedsExec(_)
+            | PlanError::NoneSelected { .. } => Exit::NothingSelected,
+            PlanError::Scenario(_)
+            | PlanError::Override(_)
+            | PlanError::Empty(_)
+            | PlanError::SeedVariable(..)
+            | PlanError::NoSeed
+            | PlanError::NothingToExec
+            | PlanError::RealTime(_)
+            | PlanError::RecordedInRealTime
+            | PlanError::Directory(_)
+            | PlanError::NotUnicode(_)
+            | PlanError::Host(_)
+            | PlanError::Recording(_)
+            | PlanError::Place(_) => Exit::Usage,
+        }
+    }
+
+    /// The error for a person.
+    #[must_use]
+    pub fn render(&self, fancy: bool) -> String {
+        let hint = match self {
+            PlanError::Scenario(error) => return error.render(fancy),
+            PlanError::Override(error) => error.hint(),
+            PlanError::Empty(_) => "add `[[topics]]` and clients, or start from `trial init`".to_owned(),
+            PlanError::SeedVariable(..) => "unset it, or give `--seed`, which goes before it".to_owned(),
+            PlanError::NothingToExec => "add `-- COMMAND`, or [[programs]] to the scenario".to_owned(),
+            PlanError::NoSeed => "give `--seed N`, or set TRIAL_SEED".to_owned(),
+            PlanError::NeedsExec(_) => {
+                "use `trial exec FILE`, or give `hunt`, `shrink`, `why` or `replay` the flag `--exec`".to_owned()
+            }
+            PlanError::RealTime(_) => "remove `time = \"real\"`, or use `trial exec`".to_owned(),
+            PlanError::RecordedInRealTime => {
+                "replay it without `--exec`, or find the failure again with `trial exec --virtual-time`".to_owned()
+            }
+            PlanError::Directory(_) => "set it to where the programs are, relative to the scenario file".to_owned(),
+            PlanError::NotUnicode(_) => "rename it, or run the trial in real time".to_owned(),
+            PlanError::Host(_) => return format!("error: {self}\n"),
+            PlanError::Recording(_) => "give the trial's folder as `serve` or `exec` wrote it".to_owned(),
+            PlanError::NoSeeds(_) => "A..B goes from A up to, but not including, B".to_owned(),
+            PlanError::NoneSelected { hint, .. } => hint.clone(),
+            PlanError::Place(_) => "choose another place with `--out DIR`".to_owned(),
+        };
+        format!("error: {self}\n  hint: {hint}\n")
+    }
+}
+
+/// How long `--profile ci` shrinks failures.
+const CI_SHRINK_TIME: Duration = Duration::from_secs(120);
+
+/// Where `--profile ci` puts the results of a run.
+pub const CI_FOLDER: &str = "trial-runs/ci";
+
+/// What `trial run` is to run. `seed_variable` is the value of `TRIAL_SEED`, which `--seed` and `--seeds` go before.
+///
+/// # Errors
+/// When a scenario, a quirk or a seed is wrong.
+pub fn plan(args: &RunArgs, seed_variable: Option<&str>) -> Result<RunPlan, PlanError> {
+    let seeds = asked_seeds(&args.sweep, args.seed, args.seeds.as_ref(), seed_variable)?;
+    let all = load_all(&places(&args.paths, args.shipped), &args.overrides)?;
+    let (skipped, selected): (Vec<Loaded>, Vec<Loaded>) = selected(all, &args.filters)?
+        .into_iter()
+        .partition(|of| needs_exec(&of.scenario));
+    if let (Some(first), []) = (skipped.first(), &selected[..]) {
+        return Err(PlanError::NeedsExec(first.scenario.name.clone()));
+    }
+    let shrink_for = args.shrink_for.or(args.sweep.profile.map(|_| CI_SHRINK_TIME));
+    Ok(RunPlan {
+        skipped: skipped.len(),
+        jobs: threads(args.jobs),
+        overrides: args.overrides.clone(),
+        keep: args.keep,
+        no_keep: args.no_keep,
+        plots: !args.no_plots,
+        keep_at_most: args.keep_at_most,
+        reached: args.reached,
+        verify_every: args.verify_every,
+        wall_limit: args.wall_limit,
+        shrink_for: shrink_for.unwrap_or_default(),
+        ..sweep_plan(selected, seeds, &args.sweep, args.out.clone())
+    })
+}
+
+/// What `trial exec` or `serve` is to run: one seed, unless more are asked for.
+///
+/// # Errors
+/// When a quirk, a check or a seed is wrong.
+pub fn plan_live(
+    loaded: Loaded,
+    args: &LiveArgs,
+    sweep: &SweepArgs,
+    seeds: Option<&SeedRange>,
+    seed_variable: Option<&str>,
+) -> Result<RunPlan, PlanError> {
+    let loaded = args.overrides.apply(loaded)?;
+    let first = one_seed(None, None, &loaded.scenario).unwrap_or(loaded.scenario.seeds.start);
+    let seeds = match asked_seeds(sweep, args.seed, seeds, seed_variable)? {
+        (Mode::Own, _) => (Mode::One, Some(only(Seed(first)))),
+        seeds => seeds,
+    };
+    Ok(RunPlan {
+        overrides: args.overrides.clone(),
+        plots: !args.no_plots,
+        ..sweep_plan(vec![loaded], seeds, sweep, args.out.clone())
+    })
+}
+
+/// The seeds that replace each scenario's own, if any do.
+type Seeds = (Mode, Option<Range<u64>>);
+
+fn asked_seeds(
+    sweep: &SweepArgs,
+    seed: Option<Seed>,
+    seeds: Option<&SeedRange>,
+    variable: Option<&str>,
+) -> Result<Seeds, PlanError> {
+    Ok(match (sweep.time, seed, seeds) {
+        (Some(time), ..) => (Mode::For(time), None),
+        (_, Some(seed), _) => (Mode::One, Some(only(seed))),
+        (.., Some(range)) if range.0.is_empty() => return Err(PlanError::NoSeeds(range.0.start)),
+        (.., Some(range)) => (Mode::Sweep, Some(range.0.clone())),
+        (None, None, None) => match variable_seed(variable)? {
+            Some(seed) => (Mode::One, Some(only(seed))),
+            None => (Mode::Own, None),
+        },
+    })
+}
+
+/// The plan that follows from the flags which all sweeps share.
+fn sweep_plan(selected: Vec<Loaded>, (mode, seeds): Seeds, args: &SweepArgs, out: Option<PathBuf>) -> RunPlan {
+    let shard = args.shard.unwrap_or(Shard::WHOLE);
+    let selected = selected.into_iter().enumerate();
+    let scenarios = selected.map(|(place, loaded)| {
+        let seeds = seeds.clone().unwrap_or_else(|| loaded.scenario.seeds.clone());
+        let seeds = match mode {
+            Mode::For(_) => shard.unending(seeds.start),
+            Mode::Own | Mode::One | Mode::Sweep => {
+                let is_cut = loaded.scenario.expect == Expectation::Pass;
+                shard.part(place, seeds, is_cut)
+            }
+        };
+        (loaded, seeds)
+    });
+    // Others have those of which no seed is left.
+    let scenarios = scenarios.filter(|(_, seeds)| !seeds.is_empty());
+    RunPlan {
+        scenarios: scenarios.collect(),
+        mode,
+        shard: args.shard,
+        fail_fast: args.fail_fast && !args.no_fail_fast,
+        out: out.or_else(|| args.profile.map(|_| PathBuf::from(CI_FOLDER))),
+        plain: args.profile.is_some(),
+        skipped: 0,
+        jobs: 1,
+        overrides: Overrides::default(),
+        keep: false,
+        no_keep: false,
+        plots: true,
+        keep_at_most: 0,
+        reached: false,
+        verify_every: 0,
+        wall_limit: None,
+        shrink_for: Duration::ZERO,
+    }
+}
+
+/// The scenarios that the filters mean.
+///
+/// # Errors
+/// When there are scenarios, and the filters mean none of them.
+pub fn selected(mut scenarios: Vec<Loaded>, filters: &[Filter]) -> Result<Vec<Loaded>, PlanError> {
+    let names: Vec<String> = scenarios.iter().map(|loaded| loaded.scenario.name.clone()).collect();
+    scenarios.retain(|loaded| selects(filters, &loaded.scenario));
+    if scenarios.is_empty() && !names.is_empty() {
+        return Err(PlanError::NoneSelected {
+            among: names.len(),
+            hint: nothing_selected_hint(filters, &names),
+        });
+    }
+    Ok(scenarios)
+}
+
+/// The one seed of a replay: that of the flag, of the environment, or of the failure that the file records.
+///
+/// # Errors
+/// When there is none, or the environment's is wrong.
+pub fn one_seed(seed: Option<Seed>, seed_variable: Option<&str>, scenario: &Scenario) -> Result<u64, PlanError> {
+    match seed {
+        Some(Seed(seed)) => Ok(seed),
+        None => variable_seed(seed_variable)?
+            .map(|Seed(seed)| seed)
+            .or(scenario.failure.as_ref().map(|failure| failure.seed))
+            .ok_or(PlanError::NoSeed),
+    }
+}
+
+/// Whether a scenario is about real programs.
+pub fn needs_exec(scenario: &Scenario) -> bool {
+    !scenario.programs.is_empty()
+        || !scenario.pipelines.is_empty()
+        || !scenario.invariants.is_empty()
+        || scenario.command.is_some()
+}
+
+/// Reads all scenarios in `paths`, for trials without real clients.
+pub fn load_all(paths: &[PathBuf], overrides: &Overrides) -> Result<Vec<Loaded>, PlanError> {
+    let found = files::find(paths)?;
+    found
+        .iter()
+        .map(|found| simulated(files::load(found)?, overrides))
+        .collect()
+}
+
+/// Reads one scenario, for trials without real clients.
+pub fn load_simulated(path: &Path, overrides: &Overrides) -> Result<Loaded, PlanError> {
+    simulated(files::load_one(path)?, overrides)
+}
+
+fn simulated(loaded: Loaded, overrides: &Overrides) -> Result<Loaded, PlanError> {
+    if loaded.is_empty() {
+        return Err(PlanError::Empty(loaded.path.display().to_string()));
+    }
+    Ok(overrides.apply(loaded)?)
+}
+
+/// How many trials run at the same time: as many as are asked for, or as there are cores.
+pub fn threads(jobs: Option<u16>) -> usize {
+    let cores = || std::thread::available_parallelism().map_or(1, usize::from);
+    jobs.map_or_else(cores, usize::from)
+}
+
+/// The seed that `TRIAL_SEED` gives.
+///
+/// # Errors
+/// When its value is no seed.
+pub fn variable_seed(variable: Option<&str>) -> Result<Option<Seed>, PlanError> {
+    match variable {
+        None | Some("") => Ok(None),
+        Some(text) => text
+            .parse()
+            .map(Some)
+            .map_err(|error| PlanError::SeedVariable(text.to_owned(), error)),
+    }
+}
+
+/// The range of one seed.
+fn only(Seed(seed): Seed) -> Range<u64> {
+    seed..seed + 1
+}

@@ -1,0 +1,251 @@
+//! Keeps this machine's paths and the user's secrets out of scenarios with real programs.
+//!
+//! [`detach`] takes them out when a file is loaded, and [`attach`] puts them back into a copy just before programs
+//! start. Whatever is written in between, be it a finding, a corpus or a report, can be uploaded and runs elsewhere.
+
+mod named;
+mod origin;
+mod secrets;
+
+use std::collections::BTreeMap;
+use std::env;
+use std::ffi::OsString;
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+pub use origin::relative;
+use reports::escape::{printable, terminal};
+use secrets::Values;
+pub use secrets::inherited as inherited_secrets;
+use sim_engine::load::files::{self, Loaded};
+use sim_scenario::scenario::Role;
+use sim_scenario::scenario::write::to_toml;
+use sim_scenario::scenario::{MainCommand, Scenario};
+
+/// What was taken out of the scenarios of one origin.
+#[derive(Clone)]
+struct Local {
+    folder: PathBuf,
+    secrets: Values,
+}
+
+/// By origin. This is kept beside the scenarios because hunts and shrinking pass those around as text.
+fn locals() -> MutexGuard<'static, BTreeMap<String, Local>> {
+    static LOCALS: Mutex<BTreeMap<String, Local>> = Mutex::new(BTreeMap::new());
+    LOCALS.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn warn(warning: &str) {
+    let _ = writeln!(io::stderr(), "warning: {}", terminal(warning));
+}
+
+/// Gives a scenario an `origin`, folders that are relative to that, and placeholders for its secrets. `command`
+/// replaces its own.
+///
+/// # Errors
+/// When it has an origin that is not found, or a placeholder whose value cannot be used.
+pub fn detach(loaded: &mut Loaded, command: Option<MainCommand>) -> io::Result<()> {
+    let scenario = &mut loaded.scenario;
+    let has_own_programs = !scenario.program_texts().is_empty();
+    if !has_own_programs && command.is_none() {
+        return Ok(());
+    }
+    let current = env::current_dir()?;
+    let parent = loaded.path.parent().and_then(|folder| folder.canonicalize().ok());
+    let mut file = parent
+        .unwrap_or_else(|| current.clone())
+        .join(loaded.path.file_name().unwrap_or_default());
+    let mut secrets = Values::default();
+    let (mut name, folder) = if let Some(name) = scenario.origin.clone() {
+        let folder = open_origin(&name, &file, &current, scenario, &mut secrets)?;
+        (name, folder)
+    } else {
+        if !has_own_programs && origin::repository(&current).is_some_and(|root| !file.starts_with(root)) {
+            // The command moves with its repository, and a cluster's file from elsewhere does not.
+            file = current.join(file.file_name().unwrap_or_default());
+        }
+        let name = origin::of(&file, &current).to_string_lossy().into_owned();
+        (name, file.parent().unwrap_or(&current).to_owned())
+    };
+
+    secrets.collect(&scenario.program_texts());
+    scenario.command = command.or(scenario.command.take());
+    let texts = scenario.program_texts();
+    fill_placeholders(&texts, &mut secrets)?;
+    collect_inherited(scenario, &texts, &mut secrets);
+    secrets.collect(&texts);
+    scenario.rewrite_program_texts(|role, text| match role {
+        // Another path might need quotes.
+        Role::Script => secrets.conceal(role, text),
+        _ => origin::detach(&secrets.conceal(role, text), &folder),
+    });
+    let project = origin::repository(&folder).unwrap_or(&folder);
+    for directory in directories(scenario).flatten() {
+        let path = Path::new(directory);
+        if (path.starts_with(project) || path == current)
+            && let Some(path) = relative(&folder, path)
+        {
+            *directory = path.to_str().filter(|path| !path.is_empty()).unwrap_or(".").to_owned();
+        }
+    }
+
+    let mut locals = locals();
+    if locals.get(&name).is_some_and(|known| known.folder != folder) {
+        // Findings of two clones are loaded at once.
+        name = folder
+            .join(Path::new(&name).file_name().unwrap_or_default())
+            .to_string_lossy()
+            .into_owned();
+    }
+    let local = locals.entry(name.clone()).or_insert(Local {
+        folder,
+        secrets: Values::default(),
+    });
+    local.secrets.0.extend(secrets.0);
+    scenario.origin = Some(name);
+    Ok(())
+}
+
+/// Returns the folder of a scenario's origin, and collects the secrets that are written in that file.
+fn open_origin(
+    name: &str,
+    file: &Path,
+    current: &Path,
+    scenario: &Scenario,
+    secrets: &mut Values,
+) -> io::Result<PathBuf> {
+    if let Some(found) = origin::find(Path::new(name), file, current) {
+        if let Ok(original) = files::load_for_real_clients(&found, scenario.time) {
+            secrets.collect(&original.scenario.program_texts());
+        }
+        return found.parent().unwrap_or(current).canonicalize();
+    }
+    let folder = origin::find_folder(Path::new(name), file, current).ok_or_else(|| {
+        io::Error::other(format!(
+            "cannot find `{}`, the `origin` that this file's programs are relative to\n  hint: run this in a clone of \
+             the project, or set `origin` to the path that the scenario has there now",
+            printable(name)
+        ))
+    })?;
+    warn(&format!(
+        "the origin `{name}` was not found; looking for the programs in {}",
+        folder.display()
+    ));
+    folder.canonicalize()
+}
+
+/// A placeholder that the origin does not define takes the variable of its name, or else a stand-in.
+fn fill_placeholders(texts: &[(Role, String)], secrets: &mut Values) -> io::Result<()> {
+    let defined = secrets.clone();
+    for (role, text) in texts {
+        for name in secrets::placeholders(text)
+            .into_iter()
+            .filter(|name| !defined.0.contains_key(*name))
+        {
+            let value = secrets.0.entry(name.to_owned()).or_insert_with(|| {
+                env::var(name).unwrap_or_else(|_| {
+                    warn(&format!(
+                        "the secret {name} is not in this file, so the programs get a stand-in; \
+                         set ${name} if they need it"
+                    ));
+                    format!("stand-in-for-{name}")
+                })
+            });
+            let is_plain = |character: char| character.is_alphanumeric() || "-_.,:/+=@%".contains(character);
+            if *role == Role::Script && !value.chars().all(is_plain) {
+                return Err(io::Error::other(format!(
+                    "${0} has characters that a shell would take for code\n  hint: write `\"${0}\"` in place of \
+                     `${{secret:{0}}}` in the file",
+                    printable(name)
+                )));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Adds the inherited secrets that a shell has pasted into a command, under the names of their variables.
+fn collect_inherited(scenario: &Scenario, texts: &[(Role, String)], secrets: &mut Values) {
+    for (name, value) in secrets::inherited() {
+        // A user of `[security]` has a stricter rule: such a scenario is refused.
+        let is_candidate = !secrets::is_ordinary_word(&value) && !is_password_variable(scenario, &name);
+        if is_candidate && texts.iter().any(|(_, text)| text.contains(&value)) {
+            let is_whole = env::var(&name).is_ok_and(|whole| whole == value);
+            secrets.add(&if is_whole { name } else { format!("{name}_SECRET") }, &value);
+        }
+    }
+}
+
+/// Whether a variable is the `password_env` of a user.
+pub fn is_password_variable(scenario: &Scenario, name: &str) -> bool {
+    let mut users = scenario.security.iter().flat_map(|security| &security.users);
+    users.any(|user| user.password_env.as_deref() == Some(name))
+}
+
+fn directories(scenario: &mut Scenario) -> impl Iterator<Item = &mut Option<String>> {
+    let command = scenario.command.as_mut().map(|command| &mut command.directory);
+    [&mut scenario.directory].into_iter().chain(command)
+}
+
+/// The scenario as its programs get it, with absolute folders and its secrets. It must not be written anywhere.
+pub fn attach(scenario: &Scenario) -> Scenario {
+    let mut attached = scenario.clone();
+    attached.cases = None;
+    if let Some(Local { folder, secrets }) = local(scenario) {
+        attached.rewrite_program_texts(|role, text| match role {
+            Role::Script => secrets.reveal(text),
+            _ => secrets.reveal(&origin::attach(text, &folder)),
+        });
+        for directory in directories(&mut attached) {
+            let path = folder.join(directory.as_deref().unwrap_or("."));
+            *directory = Some(path.canonicalize().unwrap_or(path).to_string_lossy().into_owned());
+        }
+    }
+    attached
+}
+
+fn local(scenario: &Scenario) -> Option<Local> {
+    locals().get(scenario.origin.as_ref()?).cloned()
+}
+
+/// What to redact in the output of a scenario's programs, and of a command with these arguments.
+pub fn secret_values(scenario: &Scenario, arguments: &[OsString]) -> Vec<String> {
+    let arguments: Vec<String> = arguments
+        .iter()
+        .map(|word| word.to_string_lossy().into_owned())
+        .collect();
+    let mut values: Vec<String> = secrets::inherited().into_iter().map(|(_, value)| value).collect();
+    values.extend(
+        local(scenario)
+            .into_iter()
+            .flat_map(|local| local.secrets.0.into_values()),
+    );
+    let mut texts = attach(scenario).program_texts();
+    texts.extend(
+        arguments
+            .windows(2)
+            .map(|pair| (Role::ArgumentAfter(pair[0].clone()), pair[1].clone())),
+    );
+    for (role, text) in texts {
+        for secret in named::find(&role, &text) {
+            let value = &text[secret.range];
+            values.extend(secrets::referenced(value).map_or(Some(value.to_owned()), |name| env::var(name).ok()));
+            // The default in `${NAME:-VALUE}`.
+            values.extend(
+                named::find(&Role::Script, value)
+                    .into_iter()
+                    .map(|inner| value[inner.range].to_owned()),
+            );
+        }
+    }
+    // A password that is also the name of a topic or a user is public, and hiding it would garble the logs.
+    let public = to_toml(scenario).replace("${secret:", " ");
+    let is_public = |value: &str| {
+        public
+            .split(|character: char| !character.is_alphanumeric())
+            .any(|word| word == value)
+    };
+    values.retain(|value| !secrets::is_ordinary_word(value) || !is_public(value));
+    values
+}

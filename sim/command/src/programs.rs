@@ -1,0 +1,203 @@
+//! A scenario's real programs: where they run, their commands, and the limits of their trials.
+
+use core::time::Duration;
+use std::ffi::OsString;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use reports::escape;
+use sim_engine::load::files::{self, Loaded};
+use sim_gateway::{Command, Echo, Watch};
+use sim_scenario::faults::target::EXTERNAL;
+use sim_scenario::scenario::{self, MainCommand, Query, Ready, Scenario, Time};
+
+use super::overrides::Overrides;
+use super::plan::{PlanError, needs_exec};
+use super::{databases, portable};
+
+/// Reads a file whose programs are to run in virtual time. `command` replaces its own.
+pub fn load_virtual(path: &Path, command: &[OsString]) -> Result<Loaded, PlanError> {
+    load_in(Time::Virtual, path, command)
+}
+
+/// The same in either time. Every file that is derived from it is [portable].
+pub fn load_in(time: Time, path: &Path, command: &[OsString]) -> Result<Loaded, PlanError> {
+    let mut loaded = files::load_for_real_clients(path, Some(time))?;
+    let mut given = None;
+    if !command.is_empty() {
+        let argv = command.iter().map(|word| text(Path::new(word)));
+        given = Some(MainCommand {
+            run: scenario::Command::Argv(argv.collect::<Result<_, _>>()?),
+            directory: Some(text(&std::env::current_dir().map_err(PlanError::Host)?)?),
+            ends_trial: loaded.scenario.command.as_ref().and_then(|command| command.ends_trial),
+        });
+    }
+    portable::detach(&mut loaded, given).map_err(PlanError::Host)?;
+    let scenario = &loaded.scenario;
+    check_directories(scenario)?;
+    if scenario.programs.is_empty() && scenario.command.is_none() {
+        return Err(PlanError::NothingToExec);
+    }
+    databases::prepare(scenario, &base(path)).map_err(PlanError::Host)?;
+    Ok(loaded)
+}
+
+/// Reads a file for `--exec`.
+pub fn load_to_exec(path: &Path, command: &[OsString], overrides: &Overrides) -> Result<Loaded, PlanError> {
+    let loaded = load_virtual(path, command)?;
+    if time_of(path) == Some(Time::Real) {
+        return Err(PlanError::RealTime(loaded.scenario.name));
+    }
+    Ok(overrides.apply(loaded)?)
+}
+
+/// The clock that a file asks for. `None` for an invalid file too: loading it reports the error.
+pub fn time_of(path: &Path) -> Option<Time> {
+    files::load_for_real_clients(path, None).ok()?.scenario.time
+}
+
+/// The folder that a file's relative paths start from.
+pub fn base(file: &Path) -> PathBuf {
+    let folder = file.parent().filter(|folder| folder.is_dir());
+    folder.map_or(PathBuf::from("."), Path::to_owned)
+}
+
+fn check_directories(scenario: &Scenario) -> Result<(), PlanError> {
+    let attached = portable::attach(scenario);
+    let is_used = !scenario.programs.is_empty() || scenario.queries().next().is_some();
+    let directories = [
+        attached.directory.filter(|_| is_used),
+        attached.command.and_then(|command| command.directory),
+    ];
+    let missing = directories
+        .into_iter()
+        .flatten()
+        .find(|directory| !Path::new(directory).is_dir());
+    missing.map_or(Ok(()), |directory| Err(PlanError::Directory(directory)))
+}
+
+fn text(path: &Path) -> Result<String, PlanError> {
+    let text = path.to_str().map(str::to_owned);
+    text.ok_or_else(|| PlanError::NotUnicode(path.display().to_string()))
+}
+
+/// What to run for each client, of which the first is the command. `base` is the folder of the scenario's file, and
+/// `logs` that for their output.
+pub fn commands(scenario: &Scenario, base: &Path, logs: &Path, echo: Echo) -> io::Result<Vec<Option<Command>>> {
+    let servers = databases::prepare(scenario, base)?;
+    let redacted = portable::secret_values(scenario, &[]);
+    let scenario = &portable::attach(scenario);
+    let argv = |command: &scenario::Command| command.argv().into_iter().map(OsString::from).collect();
+    let directory = |given: &Option<String>| Some(base.join(given.as_deref().unwrap_or(".")));
+    let command = scenario.command.as_ref();
+    let command = command.map(|command| Command {
+        redacted: redacted.clone(),
+        ..main_command(argv(&command.run), directory(&command.directory), logs, echo)
+    });
+    let of = |name: String, log: String, command, watch| Command {
+        name,
+        argv: argv(command),
+        env: Vec::new(),
+        directory: directory(&scenario.directory),
+        log: logs.join(format!("{log}.log")),
+        echo: Echo::No,
+        watch,
+        redacted: redacted.clone(),
+        wants_image: false,
+        secrets: None,
+    };
+    let names: Vec<(String, String)> = scenario
+        .instances()
+        .map(|(group, number)| {
+            (
+                format!("{}/{number}", group.name),
+                format!("{}-{number}", escape::file_name(&group.name)),
+            )
+        })
+        .collect();
+    let programs = scenario
+        .instances()
+        .zip(names.clone())
+        .map(|((group, _), (name, log))| {
+            let watch = match &group.ready {
+                Some(Ready::Output(text)) => Watch::Text(text.clone()),
+                Some(Ready::Port(port)) => Watch::Port(*port),
+                _ => Watch::Failure,
+            };
+            let mut command = of(name, log, &group.command, watch);
+            // A database opens its files at once.
+            command.wants_image = group.database.is_none();
+            command.env.clone_from(&group.env);
+            if let Some((_, server)) = servers.iter().find(|(name, _)| *name == group.name) {
+                command.argv.clone_from(&server.argv);
+            }
+            command
+        });
+    let queries = scenario.queries().map(|(query, command)| {
+        let listing = |role: &str, pipeline: usize| {
+            of(
+                role.to_owned(),
+                format!("{role}.{}", pipeline + 1),
+                command,
+                Watch::Listing,
+            )
+        };
+        match query {
+            Query::Ready(instance) => {
+                let (name, log) = &names[instance];
+                let (group, _) = scenario.instances().nth(instance).expect("a probe has an instance");
+                Command {
+                    env: group.env.clone(),
+                    ..of(name.clone(), format!("{log}.ready"), command, Watch::Failure)
+                }
+            }
+            Query::Source(pipeline) => listing("source", pipeline),
+            Query::Sink(pipeline) => listing("sink", pipeline),
+            Query::Invariant(index) => of(
+                "invariant".to_owned(),
+                format!("invariant.{}", index + 1),
+                command,
+                Watch::Violation,
+            ),
+        }
+    });
+    Ok([command].into_iter().chain(programs.chain(queries).map(Some)).collect())
+}
+
+pub fn main_command(argv: Vec<OsString>, directory: Option<PathBuf>, logs: &Path, echo: Echo) -> Command {
+    Command {
+        name: EXTERNAL.to_owned(),
+        argv,
+        env: Vec::new(),
+        directory,
+        log: logs.join("command.log"),
+        echo,
+        watch: Watch::Failure,
+        redacted: Vec::new(),
+        wants_image: true,
+        secrets: None,
+    }
+}
+
+/// The flag that a command line needs to run a scenario, with a space before it.
+pub fn exec_flag(scenario: &Scenario) -> &'static str {
+    if needs_exec(scenario) { " --exec" } else { "" }
+}
+
+/// The default limits are made for trials of seconds. Those that the scenario has set stay.
+pub fn raise_limits(scenario: &mut Scenario) {
+    const DAY: Duration = Duration::from_secs(24 * 3600);
+    let empty = files::text_for_real_clients("defaults", "").expect("an empty scenario is valid");
+    let (planned, defaults) = (scenario.duration.saturating_add(scenario.settle), empty.scenario.limits);
+    let limits = &mut scenario.limits;
+    for (limit, default, raised) in [
+        (&mut limits.events, defaults.events, 2_000_000_000),
+        (&mut limits.records, defaults.records, 20_000_000),
+        (&mut limits.memory, defaults.memory, 4 << 30),
+    ] {
+        *limit = if *limit == default { raised } else { *limit };
+    }
+    if limits.sim_time == planned.saturating_mul(2) {
+        limits.sim_time = limits.sim_time.max(DAY);
+    }
+}

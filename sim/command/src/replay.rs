@@ -1,0 +1,389 @@
+//! `trial replay`: one trial again, and what happened in it.
+
+use std::io::{self, BufWriter, Write};
+use std::sync::{Mutex, PoisonError};
+
+use reports::escape::terminal;
+use sim_engine::follow::{FollowError, Followed, Window, journey_lines, with_trace};
+use sim_engine::load::files::Loaded;
+use sim_engine::observers::journey::RecordSelector;
+use sim_engine::runner::{Outcome, Wanted, follow};
+use sim_engine::sweep::executor::{Executor, Finished};
+use sim_engine::sweep::keep::{Store, report_line};
+use sim_engine::sweep::story::story;
+use sim_engine::sweep::summary::Notes;
+use sim_history::history::{At, SimTime};
+use sim_history::units::show_count;
+use sim_history::verdict::Word;
+use sim_scenario::scenario::Scenario;
+use sim_world::gauge::Gauge;
+use sim_world::panics;
+use sim_world::traced::Line;
+
+use super::Host;
+use super::args::ReplayArgs;
+use super::exit::Exit;
+use super::identity;
+use super::line::TrialLine;
+use super::nearby::Nearby;
+use super::plan::{PlanError, load_simulated, needs_exec, one_seed, threads};
+use super::progress::Progress;
+use super::recorded;
+use super::recording::{Recording, trial_to_exec};
+use super::verdict::{Occasion, verdict_text};
+use super::verify::Again;
+use super::virtual_time::{Rerun, VirtualTime};
+use super::voice::Voice;
+use super::wall::Stopwatch;
+use super::watchdog::Watchdog;
+
+/// Runs one trial again.
+pub fn replay(args: &ReplayArgs, host: &Host) -> Exit {
+    let mut voice = Voice::new(args.json, args.quiet);
+    let exit = open_and_run(args, host, &mut voice).unwrap_or_else(|error| {
+        voice.report(error.render(voice.terminal));
+        error.exit()
+    });
+    voice.end(exit)
+}
+
+fn open_and_run(args: &ReplayArgs, host: &Host, voice: &mut Voice) -> Result<Exit, PlanError> {
+    let recording = if args.exec { None } else { Recording::at(&args.file)? };
+    let (loaded, seed) = match &recording {
+        None if args.exec => trial_to_exec(&args.file, args.seed, &args.overrides, host)?,
+        Some(recording) => match recording.load(args.seed, &args.overrides) {
+            Err(PlanError::Scenario(error)) if recording.has_foreign_verdict() => {
+                voice.report(error.render(voice.terminal));
+                return Ok(recording.show_stored(&[], voice));
+            }
+            loaded => loaded?,
+        },
+        None => {
+            let loaded = load_simulated(&args.file, &args.overrides)?;
+            if needs_exec(&loaded.scenario) {
+                return Err(PlanError::NeedsExec(loaded.scenario.name));
+            }
+            let seed = one_seed(args.seed, host.seed_variable.as_deref(), &loaded.scenario)?;
+            (loaded, seed)
+        }
+    };
+    if let Some(out) = &args.out {
+        Store::at(out).prepare()?;
+    }
+    let recording = recording.as_ref();
+    let programs = args.exec.then(VirtualTime::new).transpose()?;
+    let programs = programs.map(|programs| programs.rerunning(if args.verify { Rerun::All } else { Rerun::None }));
+    let executor: &dyn Executor = match (recording, &programs) {
+        (Some(recording), _) => recording,
+        (None, Some(programs)) => programs,
+        (None, None) => &host.simulator,
+    };
+    let replay = Replay {
+        args,
+        executor,
+        loaded,
+        seed,
+        recording,
+    };
+    Ok(replay.run(voice))
+}
+
+/// The line of `--json`.
+#[derive(serde::Serialize)]
+struct JsonLine<'a> {
+    #[serde(flatten)]
+    trial: &'a TrialLine,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    nearby: Option<&'a Nearby>,
+}
+
+struct Replay<'a> {
+    args: &'a ReplayArgs,
+    executor: &'a dyn Executor,
+    loaded: Loaded,
+    seed: u64,
+    /// What the real clients did, if the trial had any.
+    recording: Option<&'a Recording>,
+}
+
+impl Replay<'_> {
+    fn window(&self) -> Window {
+        let ReplayArgs { since, until, .. } = *self.args;
+        Window { since, until }
+    }
+
+    /// Runs `work` under the wall-time limit, and shows progress unless it is traced. The flag says whether the limit cut
+    /// it off.
+    fn watched<T>(
+        &self,
+        scenario: &Scenario,
+        traced: bool,
+        voice: &Voice,
+        work: impl FnOnce(&Gauge) -> T,
+    ) -> (T, bool) {
+        let watchdog = Watchdog::new(self.args.wall_limit);
+        let progress = Mutex::new(Progress::new(Some(1), voice.terminal, traced || voice.is_quiet()));
+        let ran = {
+            let watched = watchdog.watch(scenario, self.seed, false);
+            let ran = watchdog.patrolled(&progress, || work(&watched.gauge));
+            (ran, watched.gauge.reason().is_some())
+        };
+        progress.into_inner().unwrap_or_else(PoisonError::into_inner).end();
+        ran
+    }
+
+    fn run(&self, voice: &mut Voice) -> Exit {
+        let name = terminal(&self.loaded.scenario.name);
+        voice.remark(format!("trial {}: {name}, seed {}", identity::build(), self.seed));
+        // Events are printed as they happen, so it must be known before that they are the recorded ones.
+        let prints_events = self.args.trace || self.args.follow.is_some() || self.window() != Window::default();
+        if let Some(recording) = self.recording.filter(|_| prints_events) {
+            let whole = &self.loaded.scenario;
+            let run = |gauge: &Gauge| {
+                recording.outcome(
+                    whole,
+                    self.seed,
+                    Wanted {
+                        gauge: Some(gauge),
+                        ..Wanted::default()
+                    },
+                )
+            };
+            if let (outcome, false) = self.watched(whole, false, voice, run)
+                && recording.differs_from(&outcome)
+            {
+                return recording.show_stored(&whole.quirks, voice);
+            }
+        }
+        let scenario = self.window().case_up_to_end(&self.loaded.scenario, self.seed);
+        let stopwatch = Stopwatch::start();
+        let (mut finished, is_cut_off) = match self.run_and_print(&scenario, voice) {
+            Ok(ran) => ran,
+            Err(exit) => return exit,
+        };
+        let notes = Notes::of(&self.loaded.scenario, &self.loaded.marks);
+        finished.outcome = finished.outcome.with_notes(&notes.all);
+        let outcome = &finished.outcome;
+        // The verdict, the totals and the effect of faults are all statements about a whole trial.
+        if let Some(until) = self.args.until
+            && outcome.judgement.word != Word::Error
+            && until.locate(last_event(outcome)).is_gt()
+        {
+            let files = if self.args.out.is_some() { " or files" } else { "" };
+            voice.remark(format!("ended at {until} without a verdict{files}"));
+            return Exit::AsExpected;
+        }
+        match self.recording {
+            Some(_) if is_cut_off => {
+                voice.say("ended at the wall-time limit without a verdict");
+                return Exit::Inconclusive;
+            }
+            Some(recording) if recording.differs_from(outcome) => {
+                return recording.show_stored(&scenario.quirks, voice);
+            }
+            _ => {}
+        }
+        let line = TrialLine::of(&scenario, outcome, stopwatch.elapsed());
+        let nearby = if is_cut_off {
+            None
+        } else {
+            self.try_nearby(outcome, voice)
+        };
+        voice.json(&JsonLine {
+            trial: &line,
+            nearby: nearby.as_ref(),
+        });
+        let mut exit = self.report(&scenario, &finished, nearby.as_ref(), voice);
+        if self.args.verify {
+            exit = exit.or_worse(self.verify(&line, &finished, voice));
+        }
+        exit
+    }
+
+    /// Tries more seeds if a finding's programs have given another trial than the recorded one.
+    fn try_nearby(&self, outcome: &Outcome, voice: &mut Voice) -> Option<Nearby> {
+        let scenario = &self.loaded.scenario;
+        let failure = scenario.failure.as_ref().filter(|failure| failure.seed == self.seed)?;
+        if !self.args.exec || outcome.judgement.word == Word::Error || recorded::is_same_trial(failure, outcome) {
+            return None;
+        }
+        let count = self.args.nearby;
+        voice.remark(format!(
+            "the digest is not the recorded one; nearby seeds to try: {count}"
+        ));
+        voice.flush();
+        let executor = self.executor;
+        let watchdog = Watchdog::new(self.args.wall_limit);
+        let trial = |seed: &u64| {
+            let watched = watchdog.watch(scenario, *seed, false);
+            executor.outcome(
+                scenario,
+                *seed,
+                Wanted {
+                    gauge: Some(&watched.gauge),
+                    ..Wanted::default()
+                },
+            )
+        };
+        let hidden = Mutex::new(Progress::new(None, false, true));
+        Some(watchdog.patrolled(&hidden, || Nearby::run(failure, count, threads(None), trial)))
+    }
+
+    /// Runs the trial, and prints the trace or the journey that the flags ask for. Also returns whether the wall-time
+    /// limit cut it off.
+    fn run_and_print(&self, scenario: &Scenario, voice: &mut Voice) -> Result<(Finished, bool), Exit> {
+        let window = self.window();
+        let run = |trace: bool, gauge: &Gauge| {
+            let wanted = Wanted {
+                record: true,
+                timeline: self.args.out.is_some(),
+                trace,
+                gauge: Some(gauge),
+                ..Wanted::default()
+            };
+            self.executor.finished(scenario, self.seed, wanted)
+        };
+        let followed = Followed::find(scenario, &[], self.seed, self.args.follow.as_deref());
+        let subject = match followed.map_err(|error| usage_error(voice, &error))? {
+            Followed::Events(subject) => subject,
+            Followed::Records(selector) => {
+                self.print_journey(scenario, selector, window, voice)?;
+                return Ok(self.watched(scenario, false, voice, |gauge| run(false, gauge)));
+            }
+        };
+        let trace = self.args.trace || subject.is_some() || window != Window::default();
+        voice.flush();
+        let work = |gauge: &Gauge| match trace {
+            true => with_trace(window, subject, printer(self.args.json), || run(true, gauge)),
+            false => run(false, gauge),
+        };
+        Ok(self.watched(scenario, trace, voice, work))
+    }
+
+    /// Prints the journey of records. It comes from a separate run of the same trial.
+    fn print_journey(
+        &self,
+        scenario: &Scenario,
+        selector: RecordSelector,
+        window: Window,
+        voice: &mut Voice,
+    ) -> Result<(), Exit> {
+        let work = |gauge: &Gauge| panics::catch(|| follow(scenario, self.seed, selector, gauge));
+        let stations = match self.watched(scenario, false, voice, work) {
+            (Ok(Ok(stations)), _) => stations,
+            (Ok(Err(error)), hit_wall_limit) => {
+                let end = match hit_wall_limit {
+                    true => Some("the wall-time limit".to_owned()),
+                    false => window.until.map(|until| until.to_string()),
+                };
+                return Err(usage_error(voice, &FollowError::no_record(error, end)));
+            }
+            // The judged run reports the panic.
+            (Err(_), _) => return Ok(()),
+        };
+        for line in journey_lines(stations, window) {
+            voice.remark(line.to_string());
+        }
+        Ok(())
+    }
+
+    fn report(&self, scenario: &Scenario, finished: &Finished, nearby: Option<&Nearby>, voice: &mut Voice) -> Exit {
+        let outcome = &finished.outcome;
+        let is_whole = outcome.judgement.word != Word::Error;
+        if is_whole {
+            voice.remark(story(outcome));
+        }
+        let mut exit = Exit::AsExpected;
+        if let Some(out) = self.args.out.as_ref().filter(|_| is_whole) {
+            let store = Store::at(out).with_plots(!self.args.no_plots);
+            let kept = match self.recording {
+                Some(recording) => store.keep_replay(&self.loaded.scenario, outcome, &recording.folder),
+                None => store.keep_finished(&self.loaded.scenario, finished, true),
+            };
+            match kept {
+                Ok(folder) => {
+                    voice.remark(format!("files: {}", terminal(&folder.to_string_lossy())));
+                    report_line(&folder).into_iter().for_each(|line| voice.remark(line));
+                }
+                Err(error) => {
+                    voice.report(format!("error: failed to {error}"));
+                    exit = Exit::Internal;
+                }
+            }
+        }
+        if let Some(recording) = self.recording {
+            recording.compare(outcome, voice);
+        }
+        let Some(failure) = scenario.failure.as_ref().filter(|failure| failure.seed == self.seed) else {
+            voice.say(verdict_text(scenario, outcome, Occasion::Replay));
+            return exit.or_worse(Exit::of(outcome.judgement.word));
+        };
+        let (comparison, compared) = recorded::compare(failure, outcome, nearby);
+        voice.say(verdict_text(scenario, outcome, Occasion::First));
+        voice.say(comparison);
+        exit.or_worse(compared)
+    }
+
+    fn verify(&self, here: &TrialLine, finished: &Finished, voice: &mut Voice) -> Exit {
+        if let Some(difference) = finished.difference() {
+            voice.say(difference);
+            return Exit::NotDeterministic;
+        }
+        if self.executor.runs_programs() {
+            voice.say(match finished.is_verified {
+                true => format!(
+                    "verified: a second run gave the same {} events, digest {}",
+                    show_count(here.events),
+                    here.digest
+                ),
+                false => "not verified: the trial was cut off".to_owned(),
+            });
+            return Exit::AsExpected;
+        }
+        let again = Again {
+            file: &self.args.file,
+            seed: self.seed,
+            overrides: &self.args.overrides,
+        };
+        match again.compare(here) {
+            Ok(None) => {
+                voice.say(format!(
+                    "verified: a second process gave the same {} events, digest {}",
+                    show_count(here.events),
+                    here.digest
+                ));
+                Exit::AsExpected
+            }
+            Ok(Some(difference)) => {
+                voice.say(format!("not deterministic: {difference}"));
+                Exit::NotDeterministic
+            }
+            Err(why) => {
+                voice.report(format!("error: failed to run the second process: {why}"));
+                Exit::Internal
+            }
+        }
+    }
+}
+
+fn last_event(outcome: &Outcome) -> At {
+    At {
+        step: outcome.events,
+        time: SimTime((outcome.sim_seconds * 1e9).round() as u64),
+    }
+}
+
+/// Prints the lines of a trace.
+fn printer(to_stderr: bool) -> impl FnMut(Line) + Send {
+    let mut out = BufWriter::<Box<dyn Write + Send>>::new(match to_stderr {
+        true => Box::new(io::stderr()),
+        false => Box::new(io::stdout()),
+    });
+    // The reader may be gone, as with `| head`.
+    move |line| drop(writeln!(out, "{line}"))
+}
+
+fn usage_error(voice: &mut Voice, error: &FollowError) -> Exit {
+    voice.report(format!("error: {}", error.render()));
+    Exit::Usage
+}

@@ -1,0 +1,184 @@
+//! `trial report`: draws the reports of a stored run or trial again, and exports them.
+
+use std::collections::BTreeMap;
+
+use reports::escape::{relative_path, terminal};
+use reports::numbers::counted;
+use reports::record::RunRecord;
+use reports::run::{self, FailureSummary, RunSummary, ScenarioSummary};
+use reports::summary::SummaryRow;
+use reports_html::trial::{self, SERIES, TRACE, Trial};
+use reports_html::{Error, index};
+use sim_engine::sweep::keep::{meaning, report_line};
+
+use super::args::ReportArgs;
+use super::exit::Exit;
+use super::voice::Voice;
+
+/// Draws every trial that can be read, and reports the others.
+pub fn report(args: &ReportArgs) -> Exit {
+    let mut voice = Voice::new(false, args.quiet);
+    let exit = draw_all(args, &mut voice).unwrap_or_else(|error| fail(&error, &mut voice));
+    voice.end(exit)
+}
+
+fn draw_all(args: &ReportArgs, voice: &mut Voice) -> Result<Exit, Error> {
+    let folder = &args.folder;
+    let has_summary = folder.join(run::FILE).is_file();
+    let trials = if folder.is_dir() {
+        trial::find(folder)?
+    } else {
+        Vec::new()
+    };
+    if trials.is_empty() && !has_summary {
+        let (what, exit) = match folder.is_dir() {
+            true => ("has no stored run or trial", Exit::NothingSelected),
+            false => ("is not a folder", Exit::Usage),
+        };
+        voice.report(format!(
+            "error: {} {what}\n  hint: name the folder of a run, such as trial-runs/latest, or of one of its trials",
+            terminal(&folder.to_string_lossy())
+        ));
+        return Ok(exit);
+    }
+    let mut exit = Exit::AsExpected;
+    let summary = has_summary.then(|| RunSummary::load(folder)).transpose();
+    let summary = summary.unwrap_or_else(|error| {
+        voice.report(format!(
+            "error: {error}\n  hint: the index lists only the trials that were kept"
+        ));
+        exit = Exit::Usage;
+        None
+    });
+
+    let (mut kept, mut drawn, mut without_events) = (Kept::default(), 0, 0);
+    for path in &trials {
+        let result = Trial::load(path).and_then(|trial| {
+            let record = trial.record();
+            // Otherwise `folder` is not that of the trial's run, but above or below it.
+            if *path
+                == folder
+                    .join(relative_path(&record.scenario))
+                    .join(record.seed.to_string())
+            {
+                index::begin(folder)?;
+                kept.add(record);
+            }
+            draw(&trial, args).map(|()| trial.has_timeline())
+        });
+        match result {
+            Ok(has_timeline) => {
+                drawn += 1;
+                without_events += u64::from(!has_timeline);
+            }
+            Err(error) => exit = exit.or_worse(fail(&error, voice)),
+        }
+    }
+    let exports = [(args.csv, SERIES), (args.perfetto, TRACE)];
+    let exports: Vec<&str> = exports
+        .iter()
+        .filter(|(is_asked, _)| *is_asked)
+        .map(|(_, file)| *file)
+        .collect();
+    let beside = (!exports.is_empty()).then(|| format!(", with {} beside each", exports.join(" and ")));
+    voice.remark(format!(
+        "drew {}{}",
+        counted(drawn, "report"),
+        beside.unwrap_or_default()
+    ));
+    if without_events > 0 {
+        voice.remark(format!(
+            "note: {} stored without events; `trial replay --out` records them",
+            counted(without_events, "trial")
+        ));
+    }
+    let last = match summary.is_some() || !kept.scenarios.is_empty() {
+        true => {
+            let index = index::draw(folder, &summary.unwrap_or_else(|| kept.summary()))?;
+            Some(terminal(&format!("all results: {}", index.display())))
+        }
+        false => trials
+            .first()
+            .and_then(|first| report_line(first))
+            .filter(|_| drawn > 0),
+    };
+    last.into_iter().for_each(|line| voice.remark(line));
+    Ok(exit)
+}
+
+fn draw(trial: &Trial<'_>, args: &ReportArgs) -> Result<(), Error> {
+    if args.csv {
+        trial.export_series()?;
+    }
+    if args.perfetto {
+        trial.export_trace()?;
+    }
+    trial.draw(meaning).map(drop)
+}
+
+fn fail(error: &Error, voice: &mut Voice) -> Exit {
+    voice.report(format!("error: failed to {error}"));
+    match error {
+        Error::Write { .. } => Exit::Internal,
+        Error::Record(_) | Error::Read { .. } | Error::Format { .. } | Error::Newer { .. } => Exit::Usage,
+    }
+}
+
+/// What the kept trials say of a run that has no summary: it was interrupted, or it is an older one of `trial exec`.
+#[derive(Default)]
+struct Kept {
+    build: String,
+    scenarios: BTreeMap<String, ScenarioSummary>,
+}
+
+impl Kept {
+    fn add(&mut self, record: &RunRecord) {
+        let name = &record.scenario;
+        self.build.clone_from(&record.build);
+        let scenario = self.scenarios.entry(name.clone()).or_insert_with(|| ScenarioSummary {
+            key: name.clone(),
+            file: String::new(),
+            seeds: Vec::new(),
+            row: SummaryRow {
+                teaches: record.teaches.clone(),
+                ..SummaryRow::new(name)
+            },
+            failures: Vec::new(),
+        });
+        scenario.row.merge(SummaryRow {
+            trials: 1,
+            verdict: record.verdict,
+            detail: record.title.clone().or(record.signature.clone()).unwrap_or_default(),
+            sim_seconds: record.sim_seconds,
+            records: record.totals.acked,
+            ..SummaryRow::new(name)
+        });
+        let Some(signature) = record.signature.clone().filter(|_| !record.verdict.is_as_expected()) else {
+            return;
+        };
+        match scenario.failures.iter_mut().find(|known| known.signature == signature) {
+            Some(known) => known.count += 1,
+            None => scenario.failures.push(FailureSummary {
+                signature,
+                title: record.title.clone(),
+                verdict: Some(record.verdict),
+                check: record.deciding_check().map(str::to_owned),
+                count: 1,
+                seed: record.seed,
+                evidence: record.evidence.clone(),
+                replay: String::new(),
+            }),
+        }
+    }
+
+    fn summary(&self) -> RunSummary {
+        RunSummary {
+            schema_version: run::SCHEMA_VERSION,
+            build: self.build.clone(),
+            scenarios: self.scenarios.values().cloned().collect(),
+            not_deterministic: Vec::new(),
+            shards: Vec::new(),
+            missing_shards: Vec::new(),
+        }
+    }
+}

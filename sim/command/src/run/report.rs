@@ -1,0 +1,283 @@
+//! What a run prints and publishes when its trials are done.
+
+use std::io;
+
+use reports::escape::terminal;
+use reports::numbers::{counted, thousands};
+use reports::run::{RunSummary, SCHEMA_VERSION, ScenarioSummary};
+use sim_engine::runner::Outcome;
+use sim_engine::sweep::engine::Swept;
+use sim_engine::sweep::executor::Trouble;
+use sim_engine::sweep::failures::Failures;
+use sim_engine::sweep::keep::report_line;
+use sim_engine::sweep::story::story;
+use sim_engine::sweep::summary::summarize;
+use sim_engine::sweep::tally::Group;
+
+use super::{Collected, Run};
+use crate::exit::Exit;
+use crate::identity;
+use crate::plan::Mode;
+use crate::publish::Publish;
+use crate::shard::Shard;
+use crate::summary::{command, exit, results};
+use crate::verdict::{Occasion, verdict_text};
+use crate::voice::Voice;
+
+impl Run<'_> {
+    /// Prints and publishes the results.
+    pub(super) fn report(&self, mut swept: Swept, collected: &Collected, publish: &Publish, voice: &mut Voice) -> Exit {
+        self.draw_comparisons(collected, &mut swept.troubles);
+        let summary = self.summary(&swept);
+        let mut exit = exit(&summary);
+        for trouble in &swept.troubles {
+            voice.report(format!("error: {trouble}"));
+            if let Trouble::Internal(_) = trouble {
+                exit = exit.or_worse(Exit::Internal);
+            }
+        }
+        if let Some(error) = &swept.error {
+            exit = exit.or_worse(report_error(error, voice));
+            if summary.scenarios.is_empty() {
+                return exit;
+            }
+        }
+        match &collected.single {
+            Some(outcome) => self.print_trial(outcome, &summary.scenarios[0], &swept, publish, voice),
+            None => self.print_table(&summary, &swept, collected, publish, voice),
+        }
+        if let Err(error) = publish.write(&summary, voice) {
+            voice.report(format!("error: {error}"));
+            exit = exit.or_worse(Exit::Internal);
+        }
+        exit
+    }
+
+    fn print_trial(
+        &self,
+        outcome: &Outcome,
+        summary: &ScenarioSummary,
+        swept: &Swept,
+        publish: &Publish,
+        voice: &mut Voice,
+    ) {
+        voice.remark(story(outcome));
+        let mut lines = Vec::from_iter(publish.index_line());
+        if let Some(folder) = swept.folders.get(&(0, outcome.seed)) {
+            lines.push(terminal(&format!("files: {}", folder.display())));
+            lines.extend(report_line(folder));
+            let shrink = self.shrink_command(swept, &summary.row.scenario, outcome.seed);
+            lines.extend(
+                shrink
+                    .filter(|_| outcome.judgement.failure().is_some())
+                    .map(|shrink| format!("shrink: {shrink}")),
+            );
+            lines.push(format!("replay: {}", self.replay(swept, 0, outcome.seed)));
+        }
+        voice.remark(lines.join("\n"));
+        voice.say(verdict_text(
+            &self.plan.scenarios[0].0.scenario,
+            outcome,
+            Occasion::First,
+        ));
+        let missing = summary.row.missing();
+        if !missing.is_empty() {
+            voice.say(format!("expected, but found in no trial: {}", missing.join(", ")));
+        }
+    }
+
+    /// The last line is the command that replays a failure, or else the page to open.
+    fn print_table(
+        &self,
+        summary: &RunSummary,
+        swept: &Swept,
+        collected: &Collected,
+        publish: &Publish,
+        voice: &mut Voice,
+    ) {
+        voice.say(results(summary, self.is_verbose, voice));
+        for line in self.footnotes(swept, collected) {
+            voice.say(line);
+        }
+        let failures = Failures::of(&summary.scenarios);
+        let folder = |name: &str, seed| swept.folders.get(&(self.index_of(name)?, seed)).cloned();
+        let text = failures.text(folder);
+        if !text.is_empty() {
+            voice.say(format!("\n{text}"));
+        }
+        self.shrink(&failures, folder, voice);
+        let failed = failures.first().and_then(|(name, first)| folder(name, first.seed));
+        let only = match &summary.scenarios[..] {
+            [ScenarioSummary { row, .. }] => {
+                let shown = row
+                    .expected
+                    .iter()
+                    .find_map(|expected| folder(&row.scenario, expected.first_seed?));
+                shown.or_else(|| swept.folders.values().next().cloned())
+            }
+            _ => None,
+        };
+        let mut ending = Vec::from_iter(publish.index_line());
+        ending.extend(failed.or(only).and_then(|folder| report_line(&folder)));
+        ending.extend(
+            failures
+                .first()
+                .and_then(|(name, first)| self.shrink_command(swept, name, first.seed)),
+        );
+        ending.extend(match failures.first() {
+            Some((_, first)) => Some(first.replay.clone()),
+            None => self.repeat_missing(summary),
+        });
+        if !ending.is_empty() {
+            voice.say(format!("\n{}", ending.join("\n")));
+        }
+    }
+
+    /// The command that runs a trial again: from its seed, or else from its recording.
+    fn replay(&self, swept: &Swept, scenario: usize, seed: u64) -> String {
+        if self.executor.runs_programs() {
+            // The kept scenario has the command, and says what the programs were.
+            let is_repeatable = self.executor.is_deterministic() && !swept.unrepeatable.contains(&(scenario, seed));
+            let flags = if is_repeatable {
+                format!(" --seed {seed} --exec")
+            } else {
+                String::new()
+            };
+            let folder = swept.folders.get(&(scenario, seed));
+            return folder.map_or_else(String::new, |folder| command("replay", folder, &flags, &[]));
+        }
+        let file = &self.plan.scenarios[scenario].0.path;
+        command(
+            "replay",
+            file,
+            &format!(" --seed {seed}"),
+            &self.plan.overrides.arguments(),
+        )
+    }
+
+    /// Plots the scenarios that share a `compare` value side by side, for the index.
+    fn draw_comparisons(&self, collected: &Collected, troubles: &mut Vec<Trouble>) {
+        for (name, records) in collected.compared.iter().filter(|(_, records)| records.len() > 1) {
+            if let Err(error) = self.store.compare(name, records) {
+                troubles.push(Trouble::Internal(format!("failed to {error}")));
+            }
+        }
+    }
+
+    fn summary(&self, swept: &Swept) -> RunSummary {
+        let plan = &self.plan;
+        let ran = swept.tallies.iter().enumerate().filter(|(_, tally)| tally.trials > 0);
+        let scenarios = ran.map(|(index, tally)| {
+            let (loaded, seeds) = &plan.scenarios[index];
+            let is_complete = match self.executor.runs_programs() {
+                false => plan.mode != Mode::One && tally.trials == seeds.end - seeds.start,
+                // No seed is known to show it, so the trials that ran must, unless one of them failed.
+                true => tally.failures.is_empty(),
+            };
+            let replay = |seed| self.replay(swept, index, seed);
+            ScenarioSummary {
+                key: self.keys[index].clone(),
+                file: loaded.path.display().to_string(),
+                // Results are taken in the order of seeds, so a run that ended early has run the first ones.
+                seeds: vec![(seeds.start, seeds.start + tally.trials)],
+                ..summarize(&loaded.scenario, &self.notes[index], tally, is_complete, replay)
+            }
+        });
+        let not_deterministic = swept.troubles.iter().filter_map(|trouble| match trouble {
+            Trouble::NotDeterministic(message) => Some(message.clone()),
+            Trouble::Internal(_) => None,
+        });
+        RunSummary {
+            schema_version: SCHEMA_VERSION,
+            build: identity::build().to_owned(),
+            scenarios: scenarios.collect(),
+            not_deterministic: not_deterministic.collect(),
+            shards: plan.shard.map(Shard::numbers).into_iter().collect(),
+            missing_shards: Vec::new(),
+        }
+    }
+
+    /// What was run, verified and kept, where that differs from what was planned.
+    fn footnotes(&self, swept: &Swept, collected: &Collected) -> Vec<String> {
+        let plan = &self.plan;
+        let mut lines = Vec::new();
+        let trials = || swept.tallies.iter().map(|tally| tally.trials);
+        let ran: u64 = trials().sum();
+        if let Mode::For(_) = plan.mode {
+            let (least, most) = (trials().min().unwrap_or(0), trials().max().unwrap_or(0));
+            let from = if least < most {
+                format!("{} to ", thousands(least))
+            } else {
+                String::new()
+            };
+            lines.push(format!("ran {from}{} per scenario", counted(most, "seed")));
+        } else if ran < plan.trials() {
+            let left = counted(plan.trials() - ran, "trial");
+            let why = match () {
+                () if swept.error.is_some() => "an error ended the run",
+                () if collected.ended_early => "the first failure ended the run",
+                () => "the run was interrupted",
+            };
+            lines.push(format!("{left} not run: {why}"));
+        }
+        if collected.verified > 0 {
+            let verified = counted(collected.verified, "trial");
+            let other = if self.executor.runs_programs() {
+                "run"
+            } else {
+                "process"
+            };
+            lines.push(format!("{verified} compared with the same in a second {other}"));
+        }
+        if plan.reached {
+            lines.push(format!("\n{}\n", collected.reach));
+        }
+        if swept.not_kept > 0 && !plan.keep {
+            lines.push(format!(
+                "files of {} are not kept (at most {} per signature, --keep-at-most {}): any of them can be run again \
+                 by its seed",
+                counted(swept.not_kept, "more failing trial"),
+                Group::SEEDS,
+                plan.keep_at_most
+            ));
+        }
+        lines
+    }
+
+    /// The command that runs the first scenario again whose expected anomaly was not found.
+    fn repeat_missing(&self, summary: &RunSummary) -> Option<String> {
+        let missed = summary
+            .scenarios
+            .iter()
+            .find(|scenario| !self.executor.runs_programs() && !scenario.row.missing().is_empty())?;
+        let (loaded, seeds) = &self.plan.scenarios[self.index_of(&missed.row.scenario)?];
+        let flags = match self.plan.mode {
+            Mode::Sweep => format!(" --seeds {}..{}", seeds.start, seeds.end),
+            Mode::Own | Mode::One | Mode::For(_) => String::new(),
+        };
+        Some(command("run", &loaded.path, &flags, &self.plan.overrides.arguments()))
+    }
+
+    pub(super) fn index_of(&self, scenario: &str) -> Option<usize> {
+        self.plan
+            .scenarios
+            .iter()
+            .position(|(loaded, _)| loaded.scenario.name == scenario)
+    }
+}
+
+/// Says why the executor could not run a trial.
+pub(crate) fn report_error(error: &io::Error, voice: &mut Voice) -> Exit {
+    let (hint, exit) = match error.kind() {
+        io::ErrorKind::AddrInUse => (
+            "\n  hint: choose other ports with --port and --control-port; 0 picks free ones",
+            Exit::Usage,
+        ),
+        io::ErrorKind::AddrNotAvailable => ("\n  hint: --bind takes an address of this machine", Exit::Usage),
+        io::ErrorKind::InvalidInput => ("\n  hint: each broker needs a port, from --port on", Exit::Usage),
+        io::ErrorKind::InvalidData => ("", Exit::Usage),
+        _ => ("", Exit::Internal),
+    };
+    voice.report(format!("error: {}{hint}", terminal(&error.to_string())));
+    exit
+}

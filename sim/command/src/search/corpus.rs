@@ -1,0 +1,293 @@
+//! The state of a hunt, and its file `hunt.json`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
+use std::{fs, io};
+
+use reports::whole;
+use serde::{Deserialize, Serialize};
+use sim_engine::runner::Outcome;
+use sim_engine::sweep::story;
+use sim_engine::sweep::tally::Tally;
+use sim_scenario::scenario::Scenario;
+use sim_scenario::scenario::parse::parse;
+use sim_scenario::scenario::write::to_toml;
+
+use super::coverage::{Coverage, Moment};
+use super::envelope::Envelope;
+use super::schedule::Searched;
+
+/// The name of the file in a hunt's folder.
+pub const FILE: &str = "hunt.json";
+/// The version of its format.
+const FORMAT: u32 = 1;
+
+/// What a hunt has learned and found.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Corpus {
+    /// Numbers the next trial, so that a resumed hunt repeats none.
+    pub position: u64,
+    /// What all trials have reached.
+    pub coverage: Coverage,
+    /// By name.
+    pub scenarios: BTreeMap<String, Hunted>,
+}
+
+/// One scenario's part of a corpus.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Hunted {
+    /// A hash of the scenario's text. The cases are of that text.
+    pub source: String,
+    /// A hash of its text, the quirks and the build. The tally and the findings are of those.
+    pub key: String,
+    /// Its trials.
+    pub(crate) tally: Tally,
+    /// The first failure of each signature.
+    pub findings: BTreeMap<String, Finding>,
+    /// The findings of other hunts, builds, quirks or texts of the scenario. They are never dropped.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub earlier: Vec<Earlier>,
+    /// The cases that reached something new.
+    pub cases: Vec<Case>,
+    /// Its derived faults. Like the cases, they outlast changes of the build and of the programs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) derived: Option<Searched>,
+}
+
+/// A finding from before the hunt's build, quirks or scenario changed.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Earlier {
+    /// How it failed.
+    pub signature: String,
+    /// The [`Hunted::source`] that it was found with.
+    pub source: String,
+    /// The trial.
+    pub finding: Finding,
+    /// Whether it has been run again without failing, with nearby seeds too.
+    #[serde(default)]
+    pub is_dormant: bool,
+}
+
+/// A failed trial.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Finding {
+    /// Its seed.
+    pub seed: u64,
+    /// What happened.
+    pub evidence: String,
+    /// The text of its scenario file.
+    pub scenario: String,
+    /// The text of a smaller one that fails with the same signature.
+    pub shrunk: Option<String>,
+}
+
+/// A trial that is worth mutating. Its scenario lists every fault, and leaves nothing to the seed.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Case {
+    pub(super) seed: u64,
+    pub(super) envelope: Envelope,
+    pub(super) moments: Vec<Moment>,
+    text: String,
+    /// A stored corpus has thousands of cases, so each is parsed when it is first mutated.
+    #[serde(skip)]
+    parsed: OnceLock<Option<Scenario>>,
+}
+
+/// The file's content.
+#[derive(Serialize)]
+struct Versioned<'a> {
+    format: u32,
+    #[serde(flatten)]
+    corpus: &'a Corpus,
+}
+
+/// Why a corpus cannot be read or written.
+#[derive(Debug, thiserror::Error)]
+pub enum CorpusError {
+    /// The file system refused.
+    #[error("failed to access {}: {}", .0.display(), .1)]
+    Io(PathBuf, io::Error),
+    /// The file is damaged, or something else.
+    #[error("{} is not the corpus of a hunt: {}", .0.display(), .1)]
+    Format(PathBuf, serde_json::Error),
+    /// A later version wrote it.
+    #[error("{} has format {}, and this version reads formats up to {FORMAT}", .0.display(), .1)]
+    Newer(PathBuf, u32),
+}
+
+impl Corpus {
+    /// Reads the corpus in `folder`.
+    ///
+    /// # Errors
+    /// When there is none, or it cannot be read.
+    pub fn load(folder: &Path) -> Result<Corpus, CorpusError> {
+        #[derive(Deserialize)]
+        struct Header {
+            format: u32,
+        }
+        let path = folder.join(FILE);
+        let bytes = fs::read(&path).map_err(|cause| CorpusError::Io(path.clone(), cause))?;
+        let damaged = |cause| CorpusError::Format(path.clone(), cause);
+        match serde_json::from_slice(&bytes).map_err(damaged)? {
+            Header { format } if format > FORMAT => Err(CorpusError::Newer(path, format)),
+            Header { .. } => serde_json::from_slice(&bytes).map_err(damaged),
+        }
+    }
+
+    /// Writes it to `folder`, whole or not at all.
+    ///
+    /// # Errors
+    /// When the file system refuses.
+    pub fn save(&self, folder: &Path) -> Result<(), CorpusError> {
+        let file = Versioned {
+            format: FORMAT,
+            corpus: self,
+        };
+        let (path, json) = (folder.join(FILE), serde_json::to_vec(&file).expect("it is JSON"));
+        let written = fs::create_dir_all(folder).and_then(|()| whole::write(&path, &json));
+        written.map_err(|cause| CorpusError::Io(path, cause))
+    }
+
+    /// Declares which text (`source`) and build (`key`) the scenario `name` has now, and drops the cases and counts
+    /// of others.
+    pub fn rebase(&mut self, name: &str, source: String, key: String) {
+        let hunted = self.scenarios.entry(name.to_owned()).or_default();
+        if hunted.source != source {
+            let moments = hunted.cases.drain(..).flat_map(|case| case.moments);
+            moments.for_each(|moment| self.coverage.forget(moment.order));
+            hunted.derived = None;
+        }
+        if hunted.key != key {
+            hunted.retire_results();
+        }
+        (hunted.source, hunted.key) = (source, key);
+    }
+
+    /// Adds another hunt's corpus. Where two cases were kept for one order, or a scenario's text differs, this corpus wins.
+    pub fn merge(&mut self, other: Corpus) {
+        let cases = self.scenarios.values().flat_map(|hunted| &hunted.cases);
+        let known: BTreeSet<u64> = cases
+            .flat_map(|case| &case.moments)
+            .map(|moment| moment.order)
+            .collect();
+        self.position = self.position.max(other.position);
+        self.coverage.merge(other.coverage);
+        for (name, mut theirs) in other.scenarios {
+            theirs.cases.retain_mut(|case| {
+                case.moments.retain(|moment| !known.contains(&moment.order));
+                !case.moments.is_empty()
+            });
+            match self.scenarios.get_mut(&name) {
+                Some(ours) => ours.merge(theirs),
+                None => drop(self.scenarios.insert(name, theirs)),
+            }
+        }
+    }
+
+    /// How many trials its results are of.
+    #[must_use]
+    pub fn trials(&self) -> u64 {
+        self.scenarios.values().map(|hunted| hunted.tally.trials).sum()
+    }
+
+    /// How many cases it has.
+    #[must_use]
+    pub fn cases(&self) -> u64 {
+        self.scenarios.values().map(|hunted| hunted.cases.len() as u64).sum()
+    }
+}
+
+impl Hunted {
+    /// Prepares it for another hunt: drops the tally, and moves the findings to the earlier ones.
+    pub fn retire_results(&mut self) {
+        self.tally = Tally::default();
+        self.retire_findings();
+        if let Some(searched) = &mut self.derived {
+            searched.schedule = None;
+            searched.table.begin_next_hunt();
+        }
+    }
+
+    /// Moves the findings to the earlier ones.
+    pub(crate) fn retire_findings(&mut self) {
+        for (signature, finding) in core::mem::take(&mut self.findings) {
+            self.remember(Earlier {
+                signature,
+                source: self.source.clone(),
+                finding,
+                is_dormant: false,
+            });
+        }
+    }
+
+    fn remember(&mut self, earlier: Earlier) {
+        let texts = [earlier.finding.text(), &earlier.finding.scenario];
+        self.earlier.retain(|known| !texts.contains(&known.finding.text()));
+        self.earlier.push(earlier);
+    }
+
+    fn merge(&mut self, mut other: Hunted) {
+        if self.key != other.key {
+            other.retire_results();
+        }
+        if self.source == other.source {
+            self.cases.extend(other.cases);
+            if let Some(searched) = other.derived {
+                self.derived.get_or_insert_default().merge(searched);
+            }
+        }
+        self.tally.merge(other.tally);
+        for (signature, finding) in other.findings {
+            // A merged summary names the lowest seed too.
+            if self
+                .findings
+                .get(&signature)
+                .is_none_or(|known| finding.seed < known.seed)
+            {
+                self.findings.insert(signature, finding);
+            }
+        }
+        other.earlier.into_iter().for_each(|earlier| self.remember(earlier));
+    }
+}
+
+impl Finding {
+    pub(crate) fn new(scenario: &Scenario, outcome: &Outcome, signature: &str) -> Finding {
+        let seed = outcome.seed;
+        let scenario = Scenario {
+            seeds: seed..seed.saturating_add(1),
+            failure: Some(outcome.failure(signature)),
+            ..scenario.case(seed).into_owned()
+        };
+        Finding {
+            seed,
+            evidence: story::evidence(outcome),
+            scenario: to_toml(&scenario),
+            shrunk: None,
+        }
+    }
+
+    /// The text of its smallest file.
+    pub(crate) fn text(&self) -> &str {
+        self.shrunk.as_ref().unwrap_or(&self.scenario)
+    }
+}
+
+impl Case {
+    pub(super) fn new(scenario: Scenario, seed: u64, envelope: Envelope, moments: Vec<Moment>) -> Case {
+        Case {
+            seed,
+            envelope,
+            moments,
+            text: to_toml(&scenario),
+            parsed: OnceLock::from(Some(scenario)),
+        }
+    }
+
+    /// `None` if this version cannot read it.
+    pub(super) fn scenario(&self) -> Option<&Scenario> {
+        let read = || Some(parse("case", FILE, &self.text).ok()?.scenario);
+        self.parsed.get_or_init(read).as_ref()
+    }
+}

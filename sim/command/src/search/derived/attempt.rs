@@ -1,0 +1,175 @@
+//! One derived fault, as people think of it. It may take several of a scenario's faults, and a burst of records.
+
+use core::time::Duration;
+
+use sim_scenario::faults::kill::Kill;
+use sim_scenario::faults::restart::Restart;
+use sim_scenario::faults::stop::Stop;
+use sim_scenario::faults::{PlannedFault, Target};
+
+use super::kinds::Kind;
+use super::odd::Odd;
+use super::seconds;
+
+/// How long the programs work undisturbed between two attempts.
+const REST: Duration = seconds(2);
+/// The middle of a longer attempt gets a tenth of the input: it is there for timeouts, and backlogs have their own.
+const THINNED_FROM: Duration = seconds(60);
+const THINNING_MARGIN: Duration = seconds(10);
+/// A second with thinned input costs about this share of another.
+const THINNED_COST: f64 = 0.4;
+
+pub(super) struct Attempt {
+    pub kind: Kind,
+    /// What it is aimed at: a row of the printed table.
+    pub target: String,
+    /// What tells it from the others of its kind and target, such as a length.
+    pub variant: String,
+    pub importance: Importance,
+    /// Their times count from the attempt's start.
+    pub faults: Vec<PlannedFault>,
+    pub burst: Option<Burst>,
+    pub odd: Option<Odd>,
+    /// Until its faults are over.
+    pub length: Duration,
+    /// From then until the programs work again.
+    pub recovery: Duration,
+    /// What it adds to the trial's `settle`.
+    pub settle: Duration,
+    /// The programs that need a second instance for it.
+    pub doubled: Option<String>,
+}
+
+/// How promising an attempt is among those of its kind.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) enum Importance {
+    /// Discovery and handshakes.
+    Incidental = 1,
+    /// Group membership, and other steps that carry no data.
+    Minor = 2,
+    /// Reads, and lengths that another attempt exceeds.
+    Secondary = 4,
+    /// Steps that move records, rows and offsets.
+    Primary = 8,
+}
+
+/// Records that a group of producers sends at once.
+#[derive(Clone, Copy)]
+pub(super) struct Burst {
+    /// The group's index in the scenario.
+    pub producers: usize,
+    pub at: Duration,
+    pub length: Duration,
+    pub records: u32,
+    /// How long the producers usually take for as many. The programs are known to keep up with that.
+    pub usual_time: Duration,
+    /// The work of processing them, in seconds of the usual load.
+    pub cost: f64,
+}
+
+impl Attempt {
+    pub fn new(kind: Kind, target: &str, faults: Vec<PlannedFault>) -> Attempt {
+        let end = |fault: &PlannedFault| fault.until.unwrap_or(fault.at) + fault.occasions.delay;
+        Attempt {
+            kind,
+            target: target.to_owned(),
+            variant: String::new(),
+            importance: Importance::Primary,
+            length: faults.iter().map(end).max().unwrap_or_default(),
+            faults,
+            burst: None,
+            odd: None,
+            recovery: Duration::ZERO,
+            settle: Duration::ZERO,
+            doubled: None,
+        }
+    }
+
+    pub fn variant(mut self, variant: impl Into<String>) -> Attempt {
+        self.variant = variant.into();
+        self
+    }
+
+    /// Names it after the length of its main fault.
+    pub fn of_length(self, length: Duration) -> Attempt {
+        self.variant(format!("{} s", length.as_secs()))
+    }
+
+    pub fn at_most(mut self, importance: Importance) -> Attempt {
+        self.importance = self.importance.min(importance);
+        self
+    }
+
+    /// Keeps the load going for longer, while a trigger waits or the faults have their effect.
+    pub fn waiting(mut self, wait: Duration) -> Attempt {
+        self.length += wait;
+        self
+    }
+
+    pub fn recovering(mut self, recovery: Duration) -> Attempt {
+        self.recovery = recovery;
+        self
+    }
+
+    pub fn doubling(mut self, programs: &str) -> Attempt {
+        self.doubled = Some(programs.to_owned());
+        self
+    }
+
+    pub fn with_burst(mut self, burst: Burst) -> Attempt {
+        self.settle += burst.usual_time;
+        self.burst = Some(burst);
+        self
+    }
+
+    /// Unique within a search, and independent of the seed and of the other attempts.
+    pub fn name(&self) -> String {
+        let name = format!("{} at {}", self.kind.name(), self.target);
+        if self.variant.is_empty() {
+            name
+        } else {
+            format!("{name} ({})", self.variant)
+        }
+    }
+
+    /// From its start to that of the next attempt.
+    pub fn span(&self) -> Duration {
+        self.length + self.recovery + REST
+    }
+
+    /// The start and the length of the stretch that gets less input.
+    pub fn thinned(&self) -> Option<(Duration, Duration)> {
+        // Without a consumer, the usual load is what builds the backlog.
+        let is_thinned = self.length > THINNED_FROM && self.kind != Kind::ServiceStaysDown;
+        is_thinned.then(|| (THINNING_MARGIN, self.length - THINNING_MARGIN * 2))
+    }
+
+    /// An estimate of its CPU time, in seconds of the usual load.
+    pub fn cost(&self) -> f64 {
+        let thinned = self.thinned().map_or(0.0, |(_, length)| length.as_secs_f64());
+        self.span().as_secs_f64() - thinned * (1.0 - THINNED_COST) + self.burst.map_or(0.0, |burst| burst.cost)
+    }
+
+    /// How likely it is to find something, for what it costs.
+    pub fn promise(&self) -> f64 {
+        f64::from(self.kind.weight() as u32 * self.importance as u32) / self.cost().sqrt()
+    }
+
+    /// The clients that it kills or stops.
+    pub fn restarted(&self) -> impl Iterator<Item = &str> {
+        self.faults.iter().filter_map(|PlannedFault { fault, .. }| {
+            let restarts = fault.of_kind::<Kill>().is_some()
+                || fault.of_kind::<Stop>().is_some()
+                || fault.of_kind::<Restart>().is_some();
+            match fault.target() {
+                Some(Target::Client(name)) if restarts => Some(name.as_str()),
+                _ => None,
+            }
+        })
+    }
+
+    /// Whether it begins with the trial, before anything is committed.
+    pub fn is_at_start(&self) -> bool {
+        self.kind == Kind::KillAtFirstRecord
+    }
+}

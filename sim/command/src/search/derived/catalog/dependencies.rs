@@ -1,0 +1,140 @@
+//! A database or an API is down, restarted, slow or unreachable.
+
+use core::time::Duration;
+
+use sim_scenario::faults::kill::Kill;
+use sim_scenario::faults::link::Link;
+use sim_scenario::faults::partition::Partition;
+use sim_scenario::faults::pause::Pause;
+use sim_scenario::faults::stop::Stop;
+use sim_scenario::faults::{Ends, PlannedFault};
+use sim_scenario::scenario::DatabaseKind;
+
+use super::{BEYOND_MINUTE, BEYOND_RETRIES, Catalog, LONGEST, NOW, SECOND, lasting};
+use crate::search::derived::attempt::{Attempt, Importance};
+use crate::search::derived::kinds::Kind;
+use crate::search::derived::seconds;
+use crate::search::derived::subjects::Subject;
+
+/// Time for a server to recover, and for its clients to reconnect.
+const RECONNECT: Duration = seconds(4);
+/// The latency that a slow dependency adds in each direction.
+const LATENCIES: [(Duration, Importance); 2] = [
+    (Duration::from_millis(600), Importance::Primary),
+    (seconds(3), Importance::Secondary),
+];
+
+impl Catalog<'_> {
+    pub(super) fn add_dependency(&mut self, server: &Subject) {
+        // A program without any traffic may serve others where Trial cannot see it.
+        let is_unseen = !server.is_server && !server.uses_kafka() && server.client.calls.is_empty();
+        if is_unseen {
+            let reason = "none was seen: Trial carries only TCP, and only in virtual time";
+            self.omit(&format!("faults on calls to {}", server.name), reason);
+        } else if !server.is_server || server.is_command() {
+            return;
+        }
+        let target = format!("{}: the server", server.name);
+        let attempt = |kind, faults| Attempt::new(kind, &target, faults).waiting(RECONNECT);
+        self.add(attempt(Kind::DependencyRestarts, down(server, SECOND)));
+        for (length, importance) in [
+            (BEYOND_RETRIES, Importance::Primary),
+            (BEYOND_MINUTE, Importance::Minor),
+        ] {
+            let pauses = server.targets().map(|instance| lasting(NOW, length, Pause(instance)));
+            for (kind, faults) in [
+                (Kind::DependencyDown, down(server, length)),
+                (Kind::DependencyFrozen, pauses.collect()),
+            ] {
+                self.add(attempt(kind, faults).of_length(length).at_most(importance));
+            }
+        }
+        for caller in &self.subjects.all {
+            if caller.name != server.name
+                && caller
+                    .client
+                    .calls
+                    .keys()
+                    .any(|call| server.instances.contains(&call.server))
+            {
+                self.add_outages(caller, server);
+            }
+        }
+    }
+
+    fn add_outages(&mut self, caller: &Subject, server: &Subject) {
+        let target = format!("{}: calls to {}", caller.name, server.name);
+        let is_service = caller.uses_kafka() || caller.is_server;
+        let importance = if is_service {
+            Importance::Primary
+        } else {
+            Importance::Minor
+        };
+        let attempt = |kind, faults| {
+            Attempt::new(kind, &target, faults)
+                .waiting(RECONNECT)
+                .at_most(importance)
+        };
+        let links = |length, drop, delay| {
+            let ends = server.targets().map(|to| Ends {
+                from: caller.target(),
+                to,
+            });
+            Vec::from_iter(ends.map(|ends| {
+                lasting(
+                    NOW,
+                    length,
+                    Link {
+                        ends,
+                        drop,
+                        delay,
+                        stall: false,
+                    },
+                )
+            }))
+        };
+        let outage = |length| {
+            if server.spared.is_some() {
+                links(length, 1.0, Duration::ZERO)
+            } else {
+                down(server, length)
+            }
+        };
+
+        // If every packet were lost, a client would see one error and then wait in its handshake.
+        self.add(attempt(Kind::DependencyResets, links(seconds(20), 0.5, Duration::ZERO)));
+        self.add(attempt(Kind::LongOutage, outage(LONGEST)));
+        for (latency, importance) in LATENCIES {
+            let slow = attempt(Kind::DependencySlow, links(seconds(30), 0.0, latency));
+            self.add(slow.variant(format!("{} ms", latency.as_millis())).at_most(importance));
+        }
+        for (length, importance) in [(LONGEST, Importance::Primary), (BEYOND_MINUTE, Importance::Secondary)] {
+            let cut = lasting(
+                NOW,
+                length,
+                Partition(vec![vec![caller.target()], server.targets().collect()]),
+            );
+            self.add(
+                attempt(Kind::DependencyUnreachable, vec![cut])
+                    .of_length(length)
+                    .at_most(importance),
+            );
+        }
+        let mut restart = outage(BEYOND_RETRIES + caller.startup);
+        restart.push(lasting(SECOND * 2, SECOND, Stop(caller.target())));
+        self.add(attempt(Kind::StartInOutage, restart).recovering(caller.handover()));
+        if let Some(backlog) = self.affordable_backlog(caller) {
+            self.add(attempt(Kind::BacklogInOutage, outage(BEYOND_RETRIES)).with_burst(backlog));
+        }
+    }
+}
+
+/// Servers are killed, because on SIGTERM some wait until their clients have disconnected. MongoDB is stopped: by
+/// default it acknowledges a write before its journal has it.
+fn down(server: &Subject, length: Duration) -> Vec<PlannedFault> {
+    let fault = |instance| match server.database {
+        Some(DatabaseKind::Mongodb) => lasting(NOW, length, Stop(instance)),
+        _ => lasting(NOW, length, Kill(instance)),
+    };
+    server.targets().map(fault).collect()
+}

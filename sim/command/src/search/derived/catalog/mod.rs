@@ -1,0 +1,144 @@
+//! Lists the attempts for a deployment. Each is something that a real cluster or a real deployment does.
+
+mod cluster;
+mod dependencies;
+mod inputs;
+mod instances;
+mod points;
+mod steps;
+
+use core::time::Duration;
+use std::collections::BTreeMap;
+
+use reports::numbers::counted;
+use sim_scenario::faults::target::EXTERNAL;
+use sim_scenario::faults::{Fault, PlannedFault, Surroundings, Target};
+use sim_scenario::scenario::Scenario;
+
+use super::attempt::Attempt;
+use super::kinds::Kind;
+use super::subjects::{Subjects, with_second_instances};
+use super::{Options, seconds, with_spare_broker};
+
+const NOW: Duration = Duration::ZERO;
+const SECOND: Duration = seconds(1);
+const BRIEF: Duration = seconds(2);
+/// Beyond a few quick retries, and beyond timeouts of 5 and 10 s.
+const BEYOND_RETRIES: Duration = seconds(12);
+/// Beyond the 30 s of a Kafka request.
+const BEYOND_REQUEST: Duration = seconds(40);
+/// Beyond the usual timeouts of HTTP clients and connection pools, and long enough for a standstill to be a stall.
+const BEYOND_MINUTE: Duration = seconds(65);
+/// Beyond Java's `delivery.timeout.ms`.
+const BEYOND_DELIVERY: Duration = seconds(130);
+/// Beyond librdkafka's `message.timeout.ms`, `max.poll.interval.ms` and `metadata.max.age.ms`.
+const LONGEST: Duration = seconds(330);
+
+struct Catalog<'a> {
+    scenario: &'a Scenario,
+    subjects: &'a Subjects,
+    options: &'a Options,
+    /// Those of the scenario with everything that a trial may add.
+    surroundings: Surroundings,
+    attempts: Vec<Attempt>,
+    /// The attempts that cannot be made, by reason.
+    refused: BTreeMap<String, Vec<Attempt>>,
+    /// What has no attempts at all, each with its reason.
+    omitted: Vec<String>,
+}
+
+/// Every attempt, and a line for each reason to leave some out.
+pub(super) fn list(scenario: &Scenario, subjects: &Subjects, options: &Options) -> (Vec<Attempt>, Vec<String>) {
+    let largest = with_spare_broker(with_second_instances(scenario.clone(), |_| true));
+    let mut catalog = Catalog {
+        scenario,
+        subjects,
+        options,
+        surroundings: Surroundings {
+            duration: Duration::MAX,
+            has_real_clients: true,
+            ..largest.surroundings(&[])
+        },
+        attempts: Vec::new(),
+        refused: BTreeMap::new(),
+        omitted: Vec::new(),
+    };
+    for subject in &subjects.all {
+        catalog.add_steps(subject);
+        catalog.add_instances(subject);
+        catalog.add_dependency(subject);
+        catalog.add_backlogs(subject);
+    }
+    catalog.add_cluster();
+    catalog.add_odd_records();
+    let refused = catalog.refused.iter().map(|(reason, attempts)| match &attempts[..] {
+        [attempt] => format!("{}, because {reason}", attempt.name()),
+        _ => format!("{}, because {reason}", counted(attempts.len() as u64, "fault")),
+    });
+    (catalog.attempts, refused.chain(catalog.omitted).collect())
+}
+
+impl Catalog<'_> {
+    fn add(&mut self, attempt: Attempt) {
+        match self.refusal(&attempt) {
+            None => self.attempts.push(attempt),
+            Some(reason) => self.refused.entry(reason).or_default().push(attempt),
+        }
+    }
+
+    fn omit(&mut self, what: &str, reason: &str) {
+        self.omitted.push(format!("{what}, because {reason}"));
+    }
+
+    /// Why an attempt cannot be made, or would fail a correct service.
+    fn refusal(&self, attempt: &Attempt) -> Option<String> {
+        let mut restarted = attempt
+            .restarted()
+            .filter_map(|instance| self.subjects.with_instance(instance));
+        if let Some(reason) = restarted.find_map(|subject| subject.spared.clone()) {
+            return Some(reason);
+        }
+        if let Some(name) = &attempt.doubled
+            && let Some(reason) = self.options.single_instance.get(name)
+        {
+            return Some(format!("{name} cannot have a second instance: {reason}"));
+        }
+        if let Some(command) = self.subjects.command
+            && self.subjects.begin + attempt.length > command.end
+            && (!command.is_load || self.hinders_command(attempt))
+        {
+            return Some("the command would be held up for longer than it runs".to_owned());
+        }
+        let longest = attempt.length + attempt.burst.map_or(NOW, |burst| seconds(burst.cost as u64));
+        if self.options.longest.is_some_and(|limit| longest > limit) {
+            return Some("the budget is too short in real time".to_owned());
+        }
+        let mut objections = attempt
+            .faults
+            .iter()
+            .flat_map(|fault| fault.objections(&self.surroundings));
+        objections.next().map(|objection| objection.message)
+    }
+
+    /// Whether an attempt keeps the command's own records from being written.
+    fn hinders_command(&self, attempt: &Attempt) -> bool {
+        let Some(command) = self.subjects.with_instance(EXTERNAL) else {
+            return false;
+        };
+        let mut targets = attempt.faults.iter().flat_map(|planned| planned.fault.targets());
+        targets.any(|(_, target)| match target {
+            Target::FollowerOf(topic, _) if attempt.kind == Kind::BelowMinIsr => {
+                command.client.writes.iter().any(|(written, _)| written == topic)
+            }
+            target => *target == command.target(),
+        })
+    }
+}
+
+fn lasting(at: Duration, length: Duration, fault: impl Into<Fault>) -> PlannedFault {
+    PlannedFault::once(at, Some(at + length), fault.into())
+}
+
+fn once(at: Duration, fault: impl Into<Fault>) -> PlannedFault {
+    PlannedFault::once(at, None, fault.into())
+}

@@ -1,0 +1,143 @@
+//! Turns attempts into an ordinary scenario.
+
+use core::time::Duration;
+
+use broker_core::random::Random;
+use sim_scenario::faults::PlannedFault;
+use sim_scenario::faults::add_brokers::AddBrokers;
+use sim_scenario::faults::trigger::Counted;
+use sim_scenario::scenario::{RateChange, Scenario};
+
+use super::attempt::Attempt;
+use super::subjects::with_second_instances;
+use super::{Derived, Search, seconds, with_restarts, with_spare_broker};
+
+/// How many milliseconds after a response a program may be hit.
+const DELAYS: [u64; 7] = [0, 1, 5, 20, 60, 200, 600];
+/// Clients back off for up to 30 s, and the checks wait for that on top of a session timeout.
+const SETTLE: Duration = seconds(90);
+/// How long the load goes on after the last fault.
+const TAIL: Duration = seconds(2);
+
+impl Search {
+    /// The attempts of a group overlap, and the groups follow each other.
+    pub(super) fn lay_out(&self, groups: Vec<Vec<usize>>, random: &mut Random) -> Derived {
+        let mut scenario = with_restarts(self.base.clone());
+        if groups.iter().any(|group| group.len() > 1) && random.chance(0.5) {
+            scenario = with_second_instances(scenario, |name| self.scalable.contains(name));
+        }
+        let mut faults = Vec::new();
+        let mut next = self.subjects.begin;
+        let mut end = next;
+        let mut settle = Duration::ZERO;
+        for group in &groups {
+            let mut at = next + below(seconds(1).min(self.room.to_begin / 4), random);
+            for &index in group {
+                let attempt = &self.attempts[index];
+                let origin = if attempt.is_at_start() { Duration::ZERO } else { at };
+                faults.extend(attempt.faults.iter().map(|fault| (moved(fault, origin, random), index)));
+                scenario = prepared(scenario, attempt, origin);
+                next = next.max(at + attempt.span());
+                end = end.max(at + attempt.length);
+                settle += attempt.settle;
+                at += below(attempt.length.min(self.room.to_begin), random);
+            }
+        }
+        let duration = self.fit(&mut scenario, end, settle);
+        faults.retain(|(fault, _)| fault.at < duration);
+        faults.sort_by_key(|(fault, _)| fault.at);
+        for (fault, _) in &mut faults {
+            fault.until = fault.until.map(|until| until.min(duration));
+        }
+        let (faults, owners) = faults.into_iter().unzip();
+        let name =
+            |group: &Vec<usize>| Vec::from_iter(group.iter().map(|index| self.attempts[*index].name())).join(" + ");
+        Derived {
+            scenario: Scenario { faults, ..scenario },
+            names: groups.iter().map(name).collect(),
+            owners,
+            groups,
+        }
+    }
+
+    /// Makes a scenario last beyond faults that are over at `end`, if its command allows that. Returns its duration.
+    pub(super) fn fit(&self, scenario: &mut Scenario, end: Duration, extra_settle: Duration) -> Duration {
+        let duration = match (self.subjects.command, &mut scenario.command) {
+            (Some(run), Some(command)) if run.is_load => {
+                command.ends_trial = Some(false);
+                end.max(run.end) + TAIL
+            }
+            (Some(_), _) => scenario.duration,
+            (None, _) => end + TAIL,
+        };
+        resize(scenario, duration, self.subjects.patience() + SETTLE + extra_settle);
+        duration
+    }
+}
+
+/// Whole milliseconds below `limit`, or none.
+fn below(limit: Duration, random: &mut Random) -> Duration {
+    Duration::from_millis(random.below(limit.as_millis().max(1) as u64))
+}
+
+fn moved(fault: &PlannedFault, origin: Duration, random: &mut Random) -> PlannedFault {
+    let mut moved = fault.clone();
+    moved.at += origin;
+    moved.until = fault.until.map(|until| until + origin);
+    // What a program does after a Kafka response may not show on the network, so only a delay can aim at it.
+    if let Some(Counted::ResponsesTo(..)) = fault.occasions.when.as_ref().map(|trigger| &trigger.counted) {
+        moved.occasions.delay = Duration::from_millis(DELAYS[random.below(DELAYS.len() as u64) as usize]);
+    }
+    moved
+}
+
+/// The scenario with the input, instances and brokers for an attempt that begins at `origin`.
+fn prepared(mut scenario: Scenario, attempt: &Attempt, origin: Duration) -> Scenario {
+    let change = |at, length, rate| RateChange {
+        length: Some(length),
+        ..RateChange::step(origin + at, rate)
+    };
+    if let Some((at, length)) = attempt.thinned() {
+        for group in &mut scenario.producers {
+            if group.rate > 1.0 && group.schedule.is_empty() {
+                group.schedule.push(change(at, length, (group.rate / 10.0).max(1.0)));
+            }
+        }
+    }
+    if let Some(burst) = attempt.burst {
+        let group = &mut scenario.producers[burst.producers];
+        let rate = f64::from(burst.records) / f64::from(group.count) / burst.length.as_secs_f64();
+        group
+            .schedule
+            .push(change(burst.at, burst.length, rate.ceil().max(group.rate)));
+    }
+    if let Some(odd) = attempt.odd {
+        odd.apply(&mut scenario);
+    }
+    if attempt
+        .faults
+        .iter()
+        .any(|planned| planned.fault.of_kind::<AddBrokers>().is_some())
+    {
+        scenario = with_spare_broker(scenario);
+    }
+    with_second_instances(scenario, |name| attempt.doubled.as_deref() == Some(name))
+}
+
+/// Gives a scenario another duration, and at least this much `settle`. Its measures are made for its own.
+fn resize(scenario: &mut Scenario, duration: Duration, settle: Duration) {
+    let has_default_limit = scenario.limits.sim_time == (scenario.duration + scenario.settle) * 2;
+    scenario.duration = duration;
+    scenario.settle = scenario.settle.max(settle);
+    let limit = (duration + scenario.settle) * 2;
+    scenario.limits.sim_time = if has_default_limit {
+        limit
+    } else {
+        scenario.limits.sim_time.max(limit)
+    };
+    scenario.measures.clear();
+    scenario.warm_up = Duration::ZERO;
+    for group in &mut scenario.producers {
+        group.stop = group.stop.filter(|stop| *stop < duration);
+    }
+}

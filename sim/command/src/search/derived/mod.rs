@@ -1,0 +1,188 @@
+//! Faults that are derived from a program's own traffic.
+//!
+//! An application's bugs lie between two of its own steps, so random faults of the cluster rarely reach them. A
+//! [`Search`] starts from one good run and takes away what the programs relied on in it, as in lineage-driven fault
+//! injection.
+//!
+//! `subjects` says what that was, `catalog` lists an attempt for each of the `kinds` of fault at each target,
+//! `order` shares them out among trials, and `layout` makes ordinary scenarios of those.
+
+mod attempt;
+mod catalog;
+mod kinds;
+mod layout;
+mod nemesis;
+mod odd;
+mod order;
+mod subjects;
+mod table;
+#[cfg(test)]
+mod tests;
+
+use core::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
+
+use broker_core::random::Random;
+use reports::faults::FaultTable;
+use sim_engine::observers::observation::Observation;
+use sim_scenario::scenario::{Restart, Scenario};
+
+use attempt::Attempt;
+use kinds::Area;
+pub use odd::Odd;
+use order::{Order, PACKED_SPAN, Room, Turn};
+use subjects::Subjects;
+pub use subjects::{single_instance_reasons, with_second_instances};
+
+/// What shapes a search besides the scenario.
+#[derive(Clone, Debug, Default)]
+pub struct Options {
+    /// Orders all but the first few trials.
+    pub seed: u64,
+    /// The kinds of odd records to send.
+    pub odd: Vec<Odd>,
+    /// Longer attempts are left out.
+    pub longest: Option<Duration>,
+    /// The programs that cannot have a second instance, each with the reason.
+    pub single_instance: BTreeMap<String, String>,
+}
+
+/// The trials of a scenario that has no faults.
+pub struct Search {
+    base: Scenario,
+    subjects: Subjects,
+    attempts: Vec<Attempt>,
+    order: Order,
+    room: Room,
+    /// The programs that may get a second instance.
+    scalable: BTreeSet<String>,
+    /// What is not tried, and why.
+    left_out: Vec<String>,
+}
+
+/// A trial of a search.
+pub struct Derived {
+    /// An ordinary scenario with fixed faults.
+    pub scenario: Scenario,
+    /// The stable name of each derived fault in it, or of each combination.
+    pub names: Vec<String>,
+    /// The attempt that each of the scenario's faults belongs to.
+    owners: Vec<usize>,
+    /// The attempts that overlap, in groups. A trial of the nemesis has none.
+    groups: Vec<Vec<usize>>,
+}
+
+impl Search {
+    /// `observation` is of a good run of `scenario`. `None` if no real client spoke to the cluster in it.
+    #[must_use]
+    pub fn new(scenario: &Scenario, observation: &Observation, options: &Options) -> Option<Search> {
+        let subjects = Subjects::of(scenario, observation)?;
+        let (attempts, left_out) = catalog::list(scenario, &subjects, options);
+        let mut room = Room {
+            to_begin: Duration::MAX,
+            to_end: options.longest.map_or(PACKED_SPAN, |longest| longest.min(PACKED_SPAN)),
+        };
+        if let Some(command) = subjects.command {
+            let running = command.end.saturating_sub(subjects.begin);
+            if !command.is_load {
+                room.to_end = room.to_end.min(running);
+            } else if scenario.producers.is_empty() {
+                room.to_begin = running;
+            }
+        }
+        (!attempts.is_empty()).then(|| Search {
+            base: scenario.clone(),
+            order: Order::new(&attempts, room, options.seed, &vec![0; attempts.len()], false),
+            scalable: attempts.iter().filter_map(|attempt| attempt.doubled.clone()).collect(),
+            room,
+            subjects,
+            attempts,
+            left_out,
+        })
+    }
+
+    /// How many single faults it has.
+    #[must_use]
+    pub fn single_faults(&self) -> usize {
+        self.attempts.len()
+    }
+
+    /// Puts first what the earlier hunts of `table` have tried least.
+    pub(super) fn continue_from(&mut self, table: &FaultTable, seed: u64, repeats_opening: bool) {
+        let tried = Vec::from_iter(
+            self.attempts
+                .iter()
+                .map(|attempt| table.faults[&attempt.name()].tried.earlier),
+        );
+        self.order = Order::new(&self.attempts, self.room, seed, &tried, repeats_opening);
+    }
+
+    /// The trial with this number. `random` draws the faults of some trials, and moves those of the others a little.
+    pub fn trial(&self, number: u64, random: &mut Random) -> Derived {
+        let groups = match self.order.turn(number) {
+            Turn::Listed(attempts) => attempts.iter().map(|attempt| vec![*attempt]).collect(),
+            Turn::Overlaps => self.draw_groups(random),
+            Turn::Nemesis => match self.draw_nemesis(random) {
+                Some(derived) => return derived,
+                None => self.draw_groups(random),
+            },
+        };
+        self.lay_out(groups, random)
+    }
+
+    /// Pairs, and now and then three.
+    fn draw_groups(&self, random: &mut Random) -> Vec<Vec<usize>> {
+        let mut groups = Vec::new();
+        let mut span = Duration::ZERO;
+        while groups.len() < 2 && span <= self.room.to_begin.min(self.room.to_end) {
+            let mut group = Vec::new();
+            for _ in 0..if random.chance(0.25) { 3 } else { 2 } {
+                group.extend(self.draw_beside(&group, random));
+            }
+            span += group
+                .iter()
+                .map(|index| self.attempts[*index].span())
+                .max()
+                .unwrap_or_default();
+            groups.push(group);
+        }
+        groups
+    }
+
+    /// An attempt that may overlap those of `group`. Cheap ones are the likeliest.
+    fn draw_beside(&self, group: &[usize], random: &mut Random) -> Option<usize> {
+        let is_of_cluster = |attempt: &Attempt| attempt.kind.area() == Area::Cluster;
+        let has_cluster = group.iter().any(|index| is_of_cluster(&self.attempts[*index]));
+        let weight = |attempt: &Attempt| {
+            if attempt.is_at_start() || has_cluster && is_of_cluster(attempt) {
+                0.0
+            } else {
+                attempt.promise() / attempt.cost().sqrt()
+            }
+        };
+        let mut ticket = random.unit() * self.attempts.iter().map(weight).sum::<f64>();
+        self.attempts.iter().position(|attempt| {
+            ticket -= weight(attempt);
+            ticket < 0.0
+        })
+    }
+}
+
+/// The scenario in which programs without a restart policy are restarted when they fail, as in any deployment.
+#[must_use]
+pub fn with_restarts(mut scenario: Scenario) -> Scenario {
+    for group in &mut scenario.programs {
+        group.restart.get_or_insert(Restart::OnFailure);
+    }
+    scenario
+}
+
+fn with_spare_broker(mut scenario: Scenario) -> Scenario {
+    let cluster = &mut scenario.cluster;
+    cluster.spare_brokers = cluster.spare_brokers.max(u32::from(cluster.brokers < 100));
+    scenario
+}
+
+const fn seconds(count: u64) -> Duration {
+    Duration::from_secs(count)
+}

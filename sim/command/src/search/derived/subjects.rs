@@ -1,0 +1,286 @@
+//! The programs that faults are derived for, and what they rely on.
+
+use core::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
+
+use broker_core::config::millis;
+use broker_core::protocol::ApiKey;
+use sim_engine::observers::observation::{Client, Observation, Step};
+use sim_history::history::SimTime;
+use sim_scenario::faults::Target;
+use sim_scenario::faults::target::EXTERNAL;
+use sim_scenario::scenario::DatabaseKind;
+use sim_scenario::scenario::{ProgramGroup, Scenario};
+
+use super::seconds;
+
+/// How long the programs work before the first fault.
+const WARM_UP: Duration = seconds(2);
+/// If the load is too brief for that, faults begin this long before the programs work.
+const HEAD_START: Duration = Duration::from_millis(100);
+
+pub(super) struct Subjects {
+    pub all: Vec<Subject>,
+    /// When faults begin, in the scenario's time.
+    pub begin: Duration,
+    pub command: Option<CommandRun>,
+    /// How many records the scenario's producers sent.
+    pub inputs: f64,
+}
+
+/// What the scenario's command did without faults.
+#[derive(Clone, Copy)]
+pub(super) struct CommandRun {
+    /// When it exited, in the scenario's time.
+    pub end: Duration,
+    /// It only feeds the programs, so a trial can go on without it.
+    pub is_load: bool,
+    /// It exited before the programs had warmed up.
+    pub is_brief: bool,
+}
+
+/// A group of programs, or the command.
+pub(super) struct Subject {
+    pub name: String,
+    pub instances: Vec<String>,
+    /// The instance that faults go to.
+    pub instance: String,
+    pub client: Client,
+    /// The partitions that any instance reads or writes.
+    pub partitions: BTreeSet<(String, i32)>,
+    /// How long its group waits for it once it is silent.
+    pub session: Duration,
+    /// From its first request to its first records.
+    pub startup: Duration,
+    /// Whether another program calls it.
+    pub is_server: bool,
+    /// The server that Trial has started, if it is one.
+    pub database: Option<DatabaseKind>,
+    /// Why it must not be killed or stopped, if it must not.
+    pub spared: Option<String>,
+    /// When it first read or wrote.
+    working: SimTime,
+    /// Halfway from then to the end of the load.
+    middle: SimTime,
+}
+
+impl Subjects {
+    /// `None` if no real client spoke to the cluster.
+    pub fn of(scenario: &Scenario, observation: &Observation) -> Option<Subjects> {
+        let healed = observation.healed?;
+        let groups = scenario.programs.iter().map(Some).chain([None]);
+        let all = Vec::from_iter(groups.filter_map(|group| Subject::of(group, scenario, observation)));
+        let clients = || all.iter().filter(|subject| subject.uses_kafka());
+        let working = clients().map(|subject| subject.working).max()?;
+        // The scenario's times count from when the programs are ready.
+        let origin = if scenario.programs.iter().all(|group| group.ready.is_none()) {
+            SimTime(0)
+        } else if scenario.command.is_some() {
+            working
+        } else {
+            SimTime::after(healed.since(SimTime::after(scenario.duration)))
+        };
+        let working = Duration::from_millis(working.since(origin).as_millis() as u64);
+        let load_start = scenario.producers.iter().map(|group| group.start).max();
+        let warm = seconds(working.as_secs()).max(load_start.unwrap_or_default()) + WARM_UP;
+        let end = seconds(healed.since(origin).as_secs()).min(scenario.duration);
+        let command = scenario.command.as_ref().map(|_| CommandRun {
+            end,
+            is_load: clients().any(|subject| !subject.is_command())
+                && !clients().any(|subject| subject.is_command() && !subject.client.reads.is_empty()),
+            is_brief: end < warm + WARM_UP,
+        });
+        let has_time_to_warm_up = !scenario.producers.is_empty() || command.is_none_or(|command| !command.is_brief);
+        Some(Subjects {
+            begin: if has_time_to_warm_up {
+                warm
+            } else {
+                working.saturating_sub(HEAD_START)
+            },
+            command,
+            inputs: scenario
+                .producers
+                .iter()
+                .map(|group| group.records(Duration::ZERO, end))
+                .sum(),
+            all,
+        })
+    }
+
+    pub fn with_instance(&self, instance: &str) -> Option<&Subject> {
+        self.all
+            .iter()
+            .find(|subject| subject.instances.iter().any(|name| name == instance))
+    }
+
+    /// The longest that the cluster waits for a program that is gone.
+    pub fn patience(&self) -> Duration {
+        self.all.iter().map(|subject| subject.session).max().unwrap_or_default()
+    }
+
+    /// The time between the requests of a step, unless it only belongs to the start or the shutdown.
+    pub fn period(&self, subject: &Subject, step: &Step) -> Option<Duration> {
+        if self.command.is_some_and(|command| command.is_brief) {
+            return (step.first >= subject.working).then(|| step.first.since(subject.working));
+        }
+        (step.count > 1 && step.last >= subject.middle).then(|| step.last.since(step.first) / (step.count - 1))
+    }
+}
+
+impl Subject {
+    /// Without a `group` it is the command. `None` for a job that has ended by itself, such as a migration.
+    fn of(group: Option<&ProgramGroup>, scenario: &Scenario, observation: &Observation) -> Option<Subject> {
+        let instances = group.map_or_else(|| vec![EXTERNAL.to_owned()], instances);
+        let clients = || {
+            instances
+                .iter()
+                .filter_map(|name| observation.clients.get_key_value(name))
+        };
+        let (instance, client) = clients()
+            .rev()
+            .max_by_key(|(_, client)| client.steps.len() + client.calls.len())?;
+        if client.steps.is_empty() && (group.is_none() || client.early_exit == Some(None)) {
+            return None;
+        }
+        let healed = observation.healed?;
+        let first = client.steps.values().map(|step| step.first).min().unwrap_or_default();
+        let data_steps = [ApiKey::Fetch, ApiKey::Produce]
+            .into_iter()
+            .filter_map(|api| client.steps.get(&api));
+        let working = data_steps.map(|step| step.first).min().unwrap_or(first);
+        let has_brokers_session = client.steps.contains_key(&ApiKey::ConsumerGroupHeartbeat);
+        let brokers_session = millis(scenario.cluster.config.group_consumer_session_timeout_ms);
+        let session = client
+            .session_timeout
+            .max(has_brokers_session.then_some(brokers_session));
+        let mut calls = observation.clients.values().flat_map(|client| client.calls.keys());
+        let mut subject = Subject {
+            name: group.map_or(EXTERNAL, |group| &group.name).to_owned(),
+            instance: instance.clone(),
+            client: client.clone(),
+            partitions: clients()
+                .flat_map(|(_, client)| client.reads.iter().chain(&client.writes))
+                .cloned()
+                .collect(),
+            session: session.unwrap_or_default(),
+            startup: seconds(working.since(first).as_secs()),
+            is_server: calls.any(|call| instances.contains(&call.server)),
+            database: group.and_then(|group| Some(group.database.as_ref()?.kind)),
+            spared: None,
+            working,
+            middle: working + healed.since(working) / 2,
+            instances,
+        };
+        subject.spared = subject.reason_to_spare(group, healed);
+        Some(subject)
+    }
+
+    /// A store that forgets its data, or a load that starts over, would fail a correct service.
+    fn reason_to_spare(&self, group: Option<&ProgramGroup>, healed: SimTime) -> Option<String> {
+        let Some(group) = group else {
+            return Some("the command cannot be restarted; one of the `[[programs]]` can".to_owned());
+        };
+        let name = &self.name;
+        if let Some(is_killable) = group.killable {
+            return (!is_killable).then(|| format!("{name} has `killable = false`"));
+        }
+        let is_caller = !self.client.calls.is_empty();
+        // Even a store without persistence may write files when it starts and when it stops.
+        let writes_files = self
+            .client
+            .file_writes
+            .iter()
+            .any(|time| (self.middle..healed).contains(&(*time + seconds(1))));
+        // The arguments of Redis can turn its persistence off.
+        let is_durable = self.database.is_some_and(|kind| kind != DatabaseKind::Redis);
+        if self.uses_kafka() || is_durable || self.is_server && (is_caller || writes_files) {
+            return None;
+        }
+        let reason = if is_caller {
+            "only sends requests, and may start over"
+        } else {
+            "was not seen to keep its data on disk"
+        };
+        Some(format!("{name} {reason}; `killable = true` restarts it anyway"))
+    }
+
+    pub fn is_command(&self) -> bool {
+        self.name == EXTERNAL
+    }
+
+    pub fn uses_kafka(&self) -> bool {
+        !self.client.steps.is_empty()
+    }
+
+    /// Whether its instances share partitions as a consumer group.
+    pub fn is_member(&self) -> bool {
+        !self.session.is_zero() && !self.is_command()
+    }
+
+    pub fn target(&self) -> Target {
+        Target::Client(self.instance.clone())
+    }
+
+    pub fn targets(&self) -> impl Iterator<Item = Target> {
+        self.instances.iter().cloned().map(Target::Client)
+    }
+
+    /// Another instance than the one that faults go to. A trial may have to add it.
+    pub fn sibling(&self) -> Target {
+        let other = self.instances.iter().rfind(|name| **name != self.instance);
+        Target::Client(other.cloned().unwrap_or_else(|| format!("{}/2", self.name)))
+    }
+
+    /// Long enough for its group to rebalance, and for the new owners to do some work.
+    pub fn handover(&self) -> Duration {
+        self.startup + seconds(7)
+    }
+}
+
+pub(super) fn instances(group: &ProgramGroup) -> Vec<String> {
+    (1..=group.count)
+        .map(|number| format!("{}/{number}", group.name))
+        .collect()
+}
+
+/// The scenario with a second instance of the programs that have one and are `meant`.
+#[must_use]
+pub fn with_second_instances(mut scenario: Scenario, is_meant: impl Fn(&str) -> bool) -> Scenario {
+    for group in &mut scenario.programs {
+        if group.count == 1 && is_meant(&group.name) {
+            group.count = 2;
+        }
+    }
+    scenario
+}
+
+/// The programs that cannot have two instances, each with the reason, judging from a run of `doubled` without faults.
+#[must_use]
+pub fn single_instance_reasons(doubled: &Scenario, observation: &Observation) -> BTreeMap<String, String> {
+    let reason = |group: &ProgramGroup| {
+        let instances = instances(group);
+        let clients = || {
+            instances
+                .iter()
+                .filter_map(|name| observation.clients.get_key_value(name))
+        };
+        let mut seen = BTreeSet::new();
+        let mut ids = clients().flat_map(|(_, client)| &client.transactional_ids);
+        if let Some(id) = ids.find(|id| !seen.insert(*id)) {
+            return Some(format!("both have the transactional id {id}"));
+        }
+        clients().find_map(|(name, client)| {
+            let (time, failure) = client.last_failure.as_ref()?;
+            let has_recovered = client.steps.values().any(|step| step.last > *time);
+            let mut lines = failure.lines();
+            let exit = lines.next().unwrap_or_default();
+            let error = sim_check::error_line(lines).map(|line| format!(" after printing `{line}`"));
+            (!has_recovered).then(|| format!("{name} {exit}{}", error.unwrap_or_default()))
+        })
+    };
+    let groups = doubled.programs.iter().filter(|group| group.count > 1);
+    let hint = "`TRIAL_PROGRAM` tells the instances apart";
+    groups
+        .filter_map(|group| Some((group.name.clone(), format!("{}; {hint}", reason(group)?))))
+        .collect()
+}

@@ -1,0 +1,322 @@
+use broker_core::protocol::ApiKey;
+use sim_engine::observers::observation::{Call, Client, Step};
+use sim_history::history::SimTime;
+use sim_scenario::scenario::parse::parse;
+use sim_scenario::scenario::write::to_toml;
+
+use super::kinds::{Kind, Weight};
+use super::*;
+
+const SCENARIO: &str = r#"
+duration = "20s"
+time = "virtual"
+cluster = { zones = ["a", "b", "c"] }
+topics = [{ name = "orders", partitions = 3 }, { name = "invoices" }]
+producers = [{ name = "checkout", topic = "orders", rate = 10, keys = { distribution = "uniform", count = 5 }, value = '{"id": ${id}}' }]
+programs = [{ name = "billing", command = "billing" }, { name = "db", command = "db" }]
+"#;
+
+fn at(second: u64) -> SimTime {
+    SimTime::after(seconds(second))
+}
+
+fn step(last: u64, count: u32) -> Step {
+    Step {
+        first: at(1),
+        last: at(last),
+        count,
+    }
+}
+
+/// A transactional service that joins once, and then works until the end. It inserts two rows for each record.
+fn observation() -> Observation {
+    let steady = [ApiKey::Fetch, ApiKey::Produce, ApiKey::EndTxn].map(|api| (api, step(20, 40)));
+    let insert = Call {
+        server: "db/1".to_owned(),
+        label: Some("INSERT".into()),
+    };
+    let billing = Client {
+        steps: steady.into_iter().chain([(ApiKey::JoinGroup, step(1, 2))]).collect(),
+        calls: [(insert, step(20, 400))].into(),
+        groups: ["billing".to_owned()].into(),
+        transactional_ids: ["billing-1".to_owned()].into(),
+        reads: (0..3).map(|partition| ("orders".to_owned(), partition)).collect(),
+        writes: [("invoices".to_owned(), 0)].into(),
+        session_timeout: Some(seconds(6)),
+        timeouts: [seconds(60)].into(),
+        ..Client::default()
+    };
+    let database = Client {
+        file_writes: (0..20).map(at).collect(),
+        ..Client::default()
+    };
+    let mut observation = Observation::default();
+    observation.clients = [("billing/1".to_owned(), billing), ("db/1".to_owned(), database)].into();
+    observation.healed = Some(at(20));
+    observation
+}
+
+fn scenario(text: &str) -> Scenario {
+    parse("billing", "billing.toml", text)
+        .unwrap_or_else(|error| panic!("{}", error.render(false)))
+        .scenario
+}
+
+fn search(options: &Options) -> Search {
+    Search::new(&scenario(SCENARIO), &observation(), options).unwrap()
+}
+
+fn seeded(seed: u64) -> Search {
+    search(&Options {
+        seed,
+        ..Options::default()
+    })
+}
+
+fn trials(search: &Search) -> impl Iterator<Item = Derived> {
+    (0..2 * search.order.trials.len() as u64).map(|number| search.trial(number, &mut Random::new(number, "test")))
+}
+
+fn trial_with(search: &Search, name: &str) -> Scenario {
+    let derived = trials(search).find(|derived| derived.names.iter().any(|other| other == name));
+    derived.unwrap_or_else(|| panic!("no trial has {name}")).scenario
+}
+
+fn kinds(search: &Search) -> BTreeSet<Kind> {
+    search.attempts.iter().map(|attempt| attempt.kind).collect()
+}
+
+fn is_left_out(search: &Search, reason: &str) -> bool {
+    search.left_out.iter().any(|line| line.contains(reason))
+}
+
+#[test]
+fn every_attempt_is_tried_alone_in_a_valid_scenario() {
+    let search = search(&Options {
+        odd: Odd::ALL.to_vec(),
+        ..Options::default()
+    });
+    assert_eq!(search.left_out, [""; 0]);
+    let missing = Vec::from_iter(Kind::ALL.iter().filter(|kind| !kinds(&search).contains(kind)));
+    assert_eq!(missing, [&Kind::ServiceStaysDown]);
+    let mut alone = Vec::new();
+    for derived in trials(&search) {
+        let text = to_toml(&derived.scenario);
+        assert_eq!(scenario(&text), derived.scenario, "{text}");
+        for group in &derived.groups {
+            let areas = group.iter().map(|index| search.attempts[*index].kind.area());
+            assert!(areas.filter(|area| *area == Area::Cluster).count() <= 1, "{text}");
+            alone.extend((group.len() == 1).then(|| group[0]));
+        }
+    }
+    alone.sort_unstable();
+    assert_eq!(alone, Vec::from_iter(0..search.attempts.len()));
+}
+
+#[test]
+fn names_are_unique_and_reach_every_partition_and_call() {
+    let search = seeded(0);
+    let names: BTreeSet<String> = search.attempts.iter().map(Attempt::name).collect();
+    assert_eq!(names.len(), search.attempts.len());
+    assert!(names.contains("leader-crashes at the leaders of orders (leader of orders/2, once)"));
+    let text = to_toml(&trial_with(
+        &search,
+        "kill-after-call at billing: db/1 INSERT request #2",
+    ));
+    assert!(text.contains("calls(billing/1, db/1, INSERT) >= 2"), "{text}");
+}
+
+#[test]
+fn the_manual_lists_every_kind() {
+    let manual = include_str!("../../../../../docs/services.md");
+    for kind in Kind::ALL {
+        assert!(manual.contains(&format!("`{}`", kind.name())), "{}", kind.name());
+    }
+}
+
+#[test]
+fn the_first_pass_has_every_kind_and_repeats_only_classic_ones() {
+    for search in (0..5).map(seeded) {
+        let mut seen = BTreeSet::new();
+        for index in search.order.trials[..search.order.first_pass].concat() {
+            let kind = search.attempts[index].kind;
+            assert!(seen.insert(kind) || kind.weight() == Weight::Classic, "{kind:?}");
+        }
+        assert_eq!(seen, kinds(&search));
+        assert!(search.order.first_pass <= 40, "{}", search.order.first_pass);
+    }
+}
+
+#[test]
+fn the_seed_orders_all_but_the_opening() {
+    let [first, again, second] = [1, 1, 2].map(|seed| seeded(seed).order.trials);
+    assert_eq!(first, again);
+    assert_eq!(first[..order::OPENING], second[..order::OPENING]);
+    assert_ne!(first[..order::OPENING * 2], second[..order::OPENING * 2]);
+}
+
+#[test]
+fn faults_outlast_each_timeout() {
+    let search = seeded(0);
+    let at_commit = search
+        .attempts
+        .iter()
+        .filter(|attempt| attempt.target == "billing: EndTxn response");
+    let lost = at_commit.filter(|attempt| attempt.kind.action() == kinds::Action::Lose);
+    let mut lengths: Vec<u64> = lost.map(|attempt| attempt.length.as_secs()).collect();
+    lengths.sort_unstable();
+    assert_eq!(lengths, [3, 10, 41, 64, 131, 331]);
+}
+
+#[test]
+fn a_backlog_and_a_new_partition_get_the_time_that_they_need() {
+    let backlog = trial_with(&seeded(0), "backlog-fills-buffer at billing: a backlog");
+    assert!(backlog.producers[0].records(Duration::ZERO, backlog.duration) > 12_000.0);
+    assert!(backlog.settle > seconds(1_200));
+    assert!(trial_with(&seeded(0), "new-partition at orders gets a partition").settle > seconds(1_200));
+}
+
+#[test]
+fn a_store_is_killed_only_if_it_keeps_its_data_or_the_user_asks() {
+    for (writes, key, reason) in [
+        (vec![0, 15], "", None),
+        (vec![0, 21], "", Some("db was not seen to keep its data on disk")),
+        (vec![], ", killable = true", None),
+        (vec![0, 15], ", killable = false", Some("db has `killable = false`")),
+    ] {
+        let mut observation = observation();
+        observation.clients.get_mut("db/1").unwrap().file_writes = writes.into_iter().map(at).collect();
+        let text = SCENARIO.replace(r#"command = "db""#, &format!("command = 'db'{key}"));
+        let search = Search::new(&scenario(&text), &observation, &Options::default()).unwrap();
+        let is_killed = search
+            .attempts
+            .iter()
+            .flat_map(Attempt::restarted)
+            .any(|name| name == "db/1");
+        assert_eq!(is_killed, reason.is_none());
+        assert!(reason.is_none_or(|reason| is_left_out(&search, reason)));
+        assert!(kinds(&search).is_superset(&[Kind::DependencyFrozen, Kind::LongOutage].into()));
+    }
+}
+
+#[test]
+fn a_second_instance_runs_only_if_it_can() {
+    let most = |search: &Search| trials(search).map(|derived| derived.scenario.programs[0].count).max();
+    assert_eq!(most(&seeded(0)), Some(2));
+    let doubled = with_second_instances(scenario(SCENARIO), |name| name == "billing");
+    let reasons = |second: Client| {
+        let mut observation = observation();
+        observation.clients.insert("billing/2".to_owned(), second);
+        single_instance_reasons(&doubled, &observation)
+    };
+    let failed = |last_request| Client {
+        steps: [(ApiKey::Fetch, step(last_request, 2))].into(),
+        last_failure: Some((at(3), "exited with code 1\nOSError: the lock is taken\nbye".to_owned())),
+        ..Client::default()
+    };
+    assert_eq!(reasons(failed(20)), BTreeMap::new());
+    for (second, reason) in [
+        (
+            failed(2),
+            "billing/2 exited with code 1 after printing `OSError: the lock is taken`",
+        ),
+        (
+            observation().clients["billing/1"].clone(),
+            "both have the transactional id billing-1",
+        ),
+    ] {
+        let search = search(&Options {
+            single_instance: reasons(second),
+            ..Options::default()
+        });
+        assert_eq!(most(&search), Some(1));
+        assert!(is_left_out(&search, reason), "{:?}", search.left_out);
+    }
+}
+
+#[test]
+fn faults_outlast_a_command_that_is_a_load_but_not_one_that_reads() {
+    let mut scenario = scenario(&format!("{SCENARIO}command = {{ run = 'test' }}"));
+    scenario.producers.clear();
+    let mut observation = observation();
+    let load = Search::new(&scenario, &observation, &Options::default()).unwrap();
+    assert!(kinds(&load).contains(&Kind::ServiceStaysDown) && !is_left_out(&load, "the command"));
+    let long = trial_with(&load, "output-fails at billing: Produce request (330 s)");
+    assert!(long.duration > seconds(330));
+    assert_eq!(long.command.unwrap().ends_trial, Some(false));
+
+    let reader = Client {
+        steps: [(ApiKey::Fetch, step(20, 40))].into(),
+        reads: [("invoices".to_owned(), 0)].into(),
+        ..Client::default()
+    };
+    observation.clients.insert("external".to_owned(), reader);
+    let test = Search::new(&scenario, &observation, &Options::default()).unwrap();
+    assert!(is_left_out(
+        &test,
+        "the command would be held up for longer than it runs"
+    ));
+    assert!(trials(&test).all(|derived| derived.scenario.duration == seconds(20)));
+}
+
+#[test]
+fn a_trial_that_replaces_a_broker_has_a_spare_one() {
+    let scenario = trial_with(&seeded(0), "broker-replaced at the cluster (broker 2)");
+    assert_eq!(scenario.cluster.spare_brokers, 1);
+    assert!(to_toml(&scenario).contains("drain = 2"));
+}
+
+/// Runs `count` trials of a hunt that continues `table`, and returns their single faults.
+fn continued(table: &mut FaultTable, seed: u64, count: usize, repeats_opening: bool) -> Vec<String> {
+    let mut search = seeded(seed);
+    search.list_in(table);
+    table.begin_next_hunt();
+    search.continue_from(table, seed, repeats_opening);
+    let mut names: Vec<String> = trials(&search).take(count).flat_map(|derived| derived.names).collect();
+    names.retain(|name| table.faults.contains_key(name));
+    for name in &names {
+        table.faults.get_mut(name).unwrap().tried.now += 1;
+    }
+    names
+}
+
+#[test]
+fn hunts_on_one_table_try_every_fault_before_any_twice() {
+    let mut table = FaultTable::default();
+    let total = seeded(0).attempts.len();
+    let hunts = (0..).flat_map(|seed| continued(&mut table, seed, 19, false));
+    let names: Vec<String> = hunts.take(2 * total).collect();
+    for pass in names.chunks(total) {
+        assert_eq!(BTreeSet::from_iter(pass).len(), total);
+    }
+}
+
+#[test]
+fn changed_programs_get_the_opening_again_and_nothing_else() {
+    let mut table = FaultTable::default();
+    let opening = continued(&mut table, 0, order::OPENING, false);
+    let tried = [opening.clone(), continued(&mut table, 1, 10, false)].concat();
+    let mut repeated = continued(&mut table, 2, 12, true);
+    repeated.retain(|name| tried.contains(name));
+    assert_eq!(repeated, opening);
+}
+
+#[test]
+fn the_first_pass_has_overlaps_and_a_nemesis_that_spares_dependencies() {
+    let search = seeded(0);
+    let early: Vec<Derived> = trials(&search).take(search.order.first_pass).collect();
+    assert!(
+        early
+            .iter()
+            .flat_map(|derived| &derived.groups)
+            .any(|group| group.len() > 1)
+    );
+    assert!(early.iter().any(|derived| derived.groups.is_empty()));
+    for derived in trials(&search).filter(|derived| derived.groups.is_empty()) {
+        let text = to_toml(&derived.scenario);
+        assert!(
+            text.contains("client billing/") && !text.contains("client db/"),
+            "{text}"
+        );
+    }
+}

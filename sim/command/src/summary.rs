@@ -1,0 +1,51 @@
+//! The report at the end of `trial run` and `trial merge`: the table, the failures, and what to do next.
+
+use std::path::Path;
+
+use reports::escape::shell_word;
+use reports::run::RunSummary;
+use reports::summary::{SummaryRow, brief_table, table};
+use sim_history::verdict::Word;
+
+use super::exit::Exit;
+use super::voice::Voice;
+
+/// Columns of the table in a log or a file.
+const TABLE_WIDTH: usize = 120;
+
+/// The table and the warnings. Of several scenarios each passing one gets the short form, unless `is_verbose`.
+#[must_use]
+pub fn results(summary: &RunSummary, is_verbose: bool, voice: &Voice) -> String {
+    let rows: Vec<SummaryRow> = summary.scenarios.iter().map(|scenario| scenario.row.clone()).collect();
+    let (width, colour) = (voice.columns().unwrap_or(TABLE_WIDTH), voice.colour());
+    match is_verbose || rows.len() == 1 {
+        true => table(&rows, width, colour),
+        false => brief_table(&rows, width, colour),
+    }
+}
+
+/// The exit code that the trials ask for.
+#[must_use]
+pub fn exit(summary: &RunSummary) -> Exit {
+    match summary.word() {
+        Word::Error => Exit::Internal,
+        _ if !summary.not_deterministic.is_empty() => Exit::NotDeterministic,
+        word => Exit::of(word),
+    }
+}
+
+/// A command that a shell reads back as meant: `trial VERB FILE FLAGS ARGUMENTS…`.
+#[must_use]
+pub fn command(verb: &str, file: &Path, flags: &str, arguments: &[&str]) -> String {
+    let file = file.to_string_lossy();
+    // A path that begins with `-` would be a flag.
+    let prefix = if file.starts_with('-') { "./" } else { "" };
+    let arguments: String = arguments
+        .iter()
+        .map(|argument| format!(" {}", shell_word(argument)))
+        .collect();
+    format!(
+        "trial {verb} {}{flags}{arguments}",
+        shell_word(&format!("{prefix}{file}"))
+    )
+}

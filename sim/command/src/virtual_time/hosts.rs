@@ -1,0 +1,46 @@
+//! The hosts of a trial in virtual time, in the order of the clients: the command, the instances and the queries.
+
+use sim_gateway::virtual_time::{Attachment, Host, HostId, Topology};
+use sim_scenario::faults::target::EXTERNAL;
+use sim_scenario::scenario::{Query, Scenario};
+
+/// Linux allows 64 bytes, and the instance's number follows.
+const MAX_STEM: usize = 60;
+
+fn host_of(instance: usize) -> HostId {
+    HostId(1 + instance)
+}
+
+pub(super) fn topology(scenario: &Scenario, resolves_any_name: bool) -> Topology {
+    let host = |name: String, aliases, attachment| Host {
+        name,
+        aliases,
+        forwards_to: Vec::new(),
+        attachment,
+    };
+    let mut hosts = vec![host(EXTERNAL.to_owned(), Vec::new(), Attachment::Linked)];
+    for (group, number) in scenario.instances() {
+        let name = format!("{:.MAX_STEM$}-{number}", group.host_name());
+        let aliases = [group.host_name()].into_iter().chain(group.aliases.clone());
+        hosts.push(host(name, aliases.collect(), Attachment::Linked));
+    }
+    for (query, _) in scenario.queries() {
+        let attachment = match query {
+            Query::Ready(instance) => Attachment::Inside(host_of(instance)),
+            _ => Attachment::Direct,
+        };
+        hosts.push(host("localhost".to_owned(), Vec::new(), attachment));
+    }
+    let aliases = scenario.cluster.alias_addresses();
+    Topology {
+        hosts,
+        forwarded: aliases.map(|(name, port)| (name.to_owned(), port)).collect(),
+        resolves_any_name,
+    }
+}
+
+/// The hosts of the programs that have `capture`.
+pub(super) fn captured(scenario: &Scenario) -> Vec<HostId> {
+    let instances = scenario.instances().enumerate().filter(|(_, (group, _))| group.capture);
+    instances.map(|(instance, _)| host_of(instance)).collect()
+}

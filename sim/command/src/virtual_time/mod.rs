@@ -1,0 +1,122 @@
+//! The executor of real programs in virtual time.
+
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod escapes;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod fingerprint;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod hosts;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod images;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod trial;
+
+#[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
+mod trial {
+    use super::{Finished, Scenario, VirtualTime, Wanted, io};
+
+    pub(super) fn probe() -> io::Result<()> {
+        Err(io::Error::other(
+            "virtual time needs Linux on x86-64\n  hint: use `trial exec` in real time, or a Linux virtual machine",
+        ))
+    }
+
+    pub fn survey() -> Vec<(&'static str, bool, io::Result<()>)> {
+        vec![("Linux on x86-64", true, probe())]
+    }
+
+    pub(super) fn execute(_: &VirtualTime, _: &Scenario, _: u64, _: Wanted<'_>) -> io::Result<Finished> {
+        unreachable!("the probe has failed")
+    }
+}
+
+use std::collections::BTreeSet;
+use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+
+use sim_engine::runner::Wanted;
+use sim_engine::sweep::executor::{Executor, Finished};
+use sim_gateway::Echo;
+use sim_scenario::scenario::Scenario;
+
+use super::plan::PlanError;
+pub use trial::survey;
+
+/// Whether this build has virtual time.
+pub const IS_SUPPORTED: bool = cfg!(all(target_os = "linux", target_arch = "x86_64"));
+
+/// Runs scenarios from [`super::programs::load_virtual`].
+#[derive(Clone)]
+#[cfg_attr(
+    not(all(target_os = "linux", target_arch = "x86_64")),
+    expect(dead_code, reason = "no trial runs here")
+)]
+pub struct VirtualTime {
+    /// Where the command's output is shown.
+    pub echo: Echo,
+    pub rerun: Rerun,
+    is_warm: bool,
+    /// Whether the scenario is still incomplete. Every host name then resolves, so that a refusal tells the port, and
+    /// no warnings are printed.
+    pub is_exploring: bool,
+    pub interrupted: Arc<AtomicBool>,
+    /// Each warning is printed once, however many trials give it.
+    warned: Arc<Mutex<BTreeSet<String>>>,
+}
+
+/// Which trials are run a second time, to check that their seed repeats them.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Rerun {
+    None,
+    Failures,
+    All,
+}
+
+impl VirtualTime {
+    /// An executor that shows no output and reruns nothing.
+    ///
+    /// # Errors
+    /// When the host does not allow virtual time.
+    pub fn new() -> Result<VirtualTime, PlanError> {
+        trial::probe().map_err(PlanError::Host)?;
+        Ok(VirtualTime {
+            echo: Echo::No,
+            rerun: Rerun::None,
+            is_warm: false,
+            is_exploring: false,
+            interrupted: Arc::default(),
+            warned: Arc::default(),
+        })
+    }
+
+    /// The same executor, but its programs start from images. A seed then gives another trial than it does cold.
+    pub fn warm(&self) -> VirtualTime {
+        VirtualTime {
+            is_warm: true,
+            ..self.clone()
+        }
+    }
+
+    pub fn rerunning(&self, rerun: Rerun) -> VirtualTime {
+        VirtualTime { rerun, ..self.clone() }
+    }
+}
+
+impl Executor for VirtualTime {
+    fn is_deterministic(&self) -> bool {
+        true
+    }
+
+    fn runs_programs(&self) -> bool {
+        true
+    }
+
+    fn cancel(&self) {
+        self.interrupted.store(true, Ordering::Relaxed);
+    }
+
+    fn execute(&self, scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> io::Result<Finished> {
+        trial::execute(self, scenario, seed, wanted)
+    }
+}

@@ -1,0 +1,82 @@
+//! Adds a diagnosis to the folder of a kept trial, and draws its report again.
+
+use std::path::{Path, PathBuf};
+
+use reports::diagnosis::{Diagnosis, FILE, FORMAT, SHRUNK_FOLDER, Why};
+use reports::whole;
+
+use super::{RERUNS, Shrinking, Trials, why};
+use crate::sweep::keep::{KeepError, keep_finished_in, redraw};
+
+/// A longer shrunk trial is not explained unasked, which takes about a thousand reruns.
+const MOST_EVENTS_TO_EXPLAIN: u64 = 20_000;
+
+/// The shrunk file, in the folder of its trial.
+pub const SCENARIO: &str = "scenario.toml";
+
+/// The files of a shrunk trial.
+pub struct ShrunkFiles {
+    pub folder: PathBuf,
+    /// What it needs, if it is small enough.
+    pub why: Option<Why>,
+}
+
+/// Keeps the shrunk trial, with what it needs, inside the folder of the original.
+pub fn keep_shrunk(
+    trials: Trials<'_>,
+    folder: &Path,
+    shrinking: &Shrinking,
+    with_plots: bool,
+) -> Result<ShrunkFiles, KeepError> {
+    let Shrinking {
+        signature,
+        shrunk,
+        scenario,
+        ..
+    } = shrinking;
+    let inner = folder.join(SHRUNK_FOLDER);
+    keep_finished_in(&inner, scenario, &shrinking.finished, with_plots)?;
+    write(&inner.join(SCENARIO), &shrunk.scenario)?;
+    let is_small = shrunk.is_minimal && shrunk.after.events <= MOST_EVENTS_TO_EXPLAIN;
+    let is_small = is_small && !trials.executor.runs_programs();
+    let why = is_small.then(|| why(trials, scenario, shrunk.seed, RERUNS));
+    let why = why.and_then(Result::ok).map(|(_, why)| why);
+    update(&inner, signature, |diagnosis| {
+        (diagnosis.shrunk, diagnosis.is_shrunk) = (Some(shrunk.clone()), true);
+        diagnosis.why.clone_from(&why);
+    })?;
+    update(folder, signature, |diagnosis| {
+        (diagnosis.shrunk, diagnosis.is_shrunk) = (Some(shrunk.clone()), false);
+    })?;
+    Ok(ShrunkFiles { folder: inner, why })
+}
+
+/// Returns the report.
+pub fn keep_why(folder: &Path, signature: &str, why: &Why) -> Result<PathBuf, KeepError> {
+    update(folder, signature, |diagnosis| diagnosis.why = Some(why.clone()))
+}
+
+/// Changes the folder's diagnosis, or a new one. Returns the report.
+fn update(folder: &Path, signature: &str, change: impl FnOnce(&mut Diagnosis)) -> Result<PathBuf, KeepError> {
+    let path = folder.join(FILE);
+    let stored = std::fs::read(&path).ok();
+    let stored = stored.and_then(|bytes| serde_json::from_slice::<Diagnosis>(&bytes).ok());
+    let mut diagnosis = stored.unwrap_or_else(|| Diagnosis {
+        format: FORMAT,
+        signature: signature.to_owned(),
+        shrunk: None,
+        is_shrunk: false,
+        why: None,
+    });
+    change(&mut diagnosis);
+    let json = serde_json::to_string_pretty(&diagnosis).expect("numbers and texts are JSON");
+    write(&path, &json)?;
+    redraw(folder)
+}
+
+fn write(path: &Path, text: &str) -> Result<(), KeepError> {
+    whole::write(path, text.as_bytes()).map_err(|cause| KeepError::Io {
+        path: path.to_owned(),
+        cause,
+    })
+}

@@ -1,0 +1,82 @@
+//! The built-in scenarios: files that are read from the binary rather than from the disk.
+//!
+//! Everywhere a path is taken, `shipped:durability/nemesis` names one of them, `shipped:durability` all of a folder, and
+//! `shipped:` all but the benchmarks.
+
+use std::path::{Path, PathBuf};
+
+use sim_scenario::Embedded;
+
+use crate::nearest::nearest;
+use crate::toml_file::error::ScenarioError;
+
+const PREFIX: &str = "shipped:";
+/// The folder that is marked `.on-request` in the repository.
+const ON_REQUEST: &str = "benchmarks/";
+
+/// The name and text of each scenario, sorted by name. There are none unless `sim-shipped` is linked.
+#[must_use]
+pub fn all() -> &'static [(&'static str, &'static str)] {
+    inventory::iter::<Embedded>().next().map_or(&[], |embedded| embedded.0)
+}
+
+/// The path of the shipped scenarios below `filter`: a name, a folder of names, or nothing.
+#[must_use]
+pub fn path(filter: &str) -> PathBuf {
+    PathBuf::from(format!("{PREFIX}{filter}"))
+}
+
+/// Paths that name every shipped scenario, the benchmarks too.
+pub fn everything() -> [PathBuf; 2] {
+    [path(""), path(ON_REQUEST)]
+}
+
+/// What follows `shipped:`, if the path begins with it.
+pub(super) fn filter(path: &Path) -> Option<&str> {
+    path.to_str()?.strip_prefix(PREFIX)
+}
+
+/// The names of the scenarios that `filter` means.
+///
+/// # Errors
+/// When there is none.
+pub(super) fn matching(filter: &str) -> Result<Vec<&'static str>, ScenarioError> {
+    let wanted = filter.trim_matches('/').trim_end_matches(".toml");
+    let means = |name: &str| {
+        let rest = name.strip_prefix(wanted);
+        match wanted {
+            "" => !name.starts_with(ON_REQUEST),
+            _ => rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/')),
+        }
+    };
+    let names: Vec<&str> = all().iter().map(|(name, _)| *name).filter(|name| means(name)).collect();
+    if names.is_empty() {
+        let folders = all().iter().filter_map(|(name, _)| name.split('/').next());
+        let known = all().iter().map(|(name, _)| *name).chain(folders);
+        return Err(ScenarioError::NotShipped {
+            name: wanted.to_owned(),
+            nearest: nearest(wanted, known),
+        });
+    }
+    Ok(names)
+}
+
+/// The path of the scenario that `name` means in the file of `scenario`: a path from there, with its ending.
+pub(super) fn beside(scenario: &str, name: &str) -> PathBuf {
+    let mut parts: Vec<&str> = scenario.split('/').collect();
+    parts.pop();
+    for part in name.trim_end_matches(".toml").split('/') {
+        match part {
+            "." => {}
+            ".." => _ = parts.pop(),
+            _ => parts.push(part),
+        }
+    }
+    path(&parts.join("/"))
+}
+
+/// The text of the scenario with this name.
+pub fn text(name: &str) -> Option<&'static str> {
+    let at = all().binary_search_by(|(known, _)| (*known).cmp(name)).ok()?;
+    Some(all()[at].1)
+}

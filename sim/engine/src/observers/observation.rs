@@ -1,0 +1,284 @@
+//! What real clients do with the cluster and with each other. Derived faults and `trial init --exec` start from it.
+
+use core::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use broker_core::protocol::{ApiKey, CoordinatorType, Record, RecordBatch, Request};
+use broker_core::trace::Event;
+use broker_core::types::{NodeId, TopicId, TopicPartition};
+use codecs::CODECS;
+
+use crate::history::{At, Entry, Environment, Exchange, ExchangeStep, FIRST_CLIENT, SimTime, What};
+
+/// How many records are kept in all, and the largest batch that they are taken from.
+const SAMPLES: usize = 2_000;
+const LARGEST_SAMPLE: u64 = 256 << 10;
+/// Further calls of a client count as unlabelled.
+const MOST_LABELS: usize = 256;
+
+/// The traffic of a trial's real clients.
+#[derive(Clone, Debug, Default)]
+pub struct Observation {
+    /// Each real client by its name.
+    pub clients: BTreeMap<String, Client>,
+    /// The first records that were sent to each topic, by any client.
+    pub records: BTreeMap<String, Vec<Record>>,
+    /// When load and faults ended.
+    pub healed: Option<SimTime>,
+    /// The addresses at which nothing listened. Only virtual time shows them.
+    pub refused: Vec<Refused>,
+    names: BTreeMap<NodeId, String>,
+    topics: BTreeMap<TopicId, String>,
+    samples: usize,
+    is_stopping: bool,
+}
+
+/// An address that a program could not connect to.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Refused {
+    /// The first instance that tried.
+    pub program: String,
+    /// A host name or an IP address.
+    pub host: String,
+    /// The port, or 0 if the name did not resolve.
+    pub port: u16,
+}
+
+impl Refused {
+    /// The refusal that `program` met at `host` and `port`.
+    #[must_use]
+    pub fn new(program: &str, host: &str, port: u16) -> Refused {
+        Refused {
+            program: program.to_owned(),
+            host: host.to_owned(),
+            port,
+        }
+    }
+}
+
+/// What one real client did.
+#[derive(Clone, Debug, Default)]
+pub struct Client {
+    /// Its requests by API.
+    pub steps: BTreeMap<ApiKey, Step>,
+    /// Its consumer groups.
+    pub groups: BTreeSet<String>,
+    /// Its transactional ids.
+    pub transactional_ids: BTreeSet<String>,
+    /// The topics that it has asked about or subscribed to.
+    pub named: BTreeSet<String>,
+    /// Whether it has asked for the list of all topics.
+    pub lists_topics: bool,
+    /// The highest offset that it has committed for each partition, outside of transactions.
+    pub committed: BTreeMap<(String, i32), i64>,
+    /// When one of those offsets last rose.
+    pub last_commit: Option<SimTime>,
+    /// When it last sent a Produce request.
+    pub last_write: Option<SimTime>,
+    /// The topics that it has asked to create.
+    pub created: BTreeSet<String>,
+    /// The partitions that it has fetched from.
+    pub reads: BTreeSet<(String, i32)>,
+    /// The partitions that it has written to.
+    pub writes: BTreeSet<(String, i32)>,
+    /// The longest session timeout that its JoinGroup requests state.
+    pub session_timeout: Option<Duration>,
+    /// The request, rebalance and transaction timeouts that its requests state.
+    pub timeouts: BTreeSet<Duration>,
+    /// Whether it exited before the end, and how it failed if it did: one line, followed by the last that it printed.
+    pub early_exit: Option<Option<String>>,
+    /// When and how it last failed, before the final shutdown.
+    pub last_failure: Option<(SimTime, String)>,
+    /// Its requests to other programs.
+    pub calls: BTreeMap<Call, Step>,
+    /// The starts of the seconds in which it wrote to a file. Only virtual time shows them.
+    pub file_writes: BTreeSet<SimTime>,
+}
+
+/// A kind of request to another program.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct Call {
+    /// The instance that serves it.
+    pub server: String,
+    /// Such as `POST /charges` or `COMMIT`, if the protocol is known.
+    pub label: Option<Arc<str>>,
+}
+
+/// The requests of one API, or of one [`Call`].
+#[derive(Clone, Copy, Debug)]
+pub struct Step {
+    /// When the first was sent.
+    pub first: SimTime,
+    /// The last one before load and faults ended, or else the first.
+    pub last: SimTime,
+    /// How many were sent from the first to that one.
+    pub count: u32,
+}
+
+impl Step {
+    fn new(first: SimTime) -> Step {
+        Step {
+            first,
+            last: first,
+            count: 0,
+        }
+    }
+
+    fn add(&mut self, time: SimTime) {
+        self.last = time;
+        self.count = self.count.saturating_add(1);
+    }
+}
+
+impl Observation {
+    /// Observes the clients with these names.
+    #[must_use]
+    pub fn of(names: BTreeMap<NodeId, String>) -> Observation {
+        Observation {
+            clients: names.values().map(|name| (name.clone(), Client::default())).collect(),
+            names,
+            ..Observation::default()
+        }
+    }
+
+    pub(crate) fn fact(&mut self, event: &Event) {
+        if let Event::TopicCreated(fact) = event {
+            self.topics.insert(fact.topic, fact.name.to_string());
+        }
+    }
+
+    pub(crate) fn entry(&mut self, entry: &Entry) {
+        let exit = match &entry.what {
+            What::Environment(Environment::Healed) => return self.healed = Some(entry.at.time),
+            What::Environment(Environment::Ended) if self.healed.is_none() => None,
+            What::Environment(Environment::Failed(how)) => Some(how.clone()),
+            What::Environment(Environment::Stopping) => return self.is_stopping = true,
+            What::Exchange(exchange) if exchange.step == ExchangeStep::Requested => {
+                return self.called(entry.at, exchange);
+            }
+            _ => return,
+        };
+        if let Some(client) = self
+            .names
+            .get(&entry.process)
+            .and_then(|name| self.clients.get_mut(name))
+        {
+            if let Some(failure) = exit.clone().filter(|_| !self.is_stopping) {
+                client.last_failure = Some((entry.at.time, failure));
+            }
+            client.early_exit.get_or_insert(exit);
+        }
+    }
+
+    fn called(&mut self, at: At, exchange: &Exchange) {
+        let client = self
+            .names
+            .get(&exchange.link.client)
+            .and_then(|name| self.clients.get_mut(name));
+        let server = self
+            .names
+            .get(&exchange.link.server)
+            .filter(|_| exchange.link.server != exchange.link.client);
+        let Some((client, server)) = client.zip(server) else {
+            return;
+        };
+        let mut call = Call {
+            server: server.clone(),
+            label: exchange.label.clone(),
+        };
+        if client.calls.len() >= MOST_LABELS && !client.calls.contains_key(&call) {
+            call.label = None;
+        }
+        let step = client.calls.entry(call).or_insert(Step::new(at.time));
+        if self.healed.is_none() {
+            step.add(at.time);
+        }
+    }
+
+    pub(crate) fn asked(&mut self, at: At, node: NodeId, request: &Request) {
+        if let (Request::Produce(body), FIRST_CLIENT..) = (request, node.0) {
+            body.partitions
+                .iter()
+                .for_each(|(partition, batch)| self.sample(*partition, batch));
+        }
+        let Some(client) = self.names.get(&node).and_then(|name| self.clients.get_mut(name)) else {
+            return;
+        };
+        let step = client.steps.entry(request.api_key()).or_insert(Step::new(at.time));
+        if self.healed.is_none() {
+            step.add(at.time);
+        }
+        let named =
+            |partition: TopicPartition| Some((self.topics.get(&partition.topic)?.clone(), partition.partition.0));
+        match request {
+            Request::Produce(body) => {
+                client
+                    .writes
+                    .extend(body.partitions.iter().filter_map(|(partition, _)| named(*partition)));
+                client.timeouts.insert(body.timeout);
+                client.last_write = Some(at.time);
+            }
+            Request::Fetch(body) => client
+                .reads
+                .extend(body.partitions.iter().filter_map(|wanted| named(wanted.partition))),
+            Request::OffsetCommit(body) => {
+                for (partition, position) in &body.partitions {
+                    let committed = named(*partition).map(|partition| client.committed.entry(partition).or_default());
+                    if let Some(committed) = committed.filter(|committed| **committed < position.offset.0) {
+                        *committed = position.offset.0;
+                        client.last_commit = Some(at.time);
+                    }
+                }
+            }
+            Request::Metadata(body) if body.topics.is_none() => client.lists_topics = true,
+            Request::Metadata(body) => client
+                .named
+                .extend(body.topics.iter().flatten().map(ToString::to_string)),
+            Request::CreateTopics(body) => client
+                .created
+                .extend(body.topics.iter().map(|topic| topic.name.to_string())),
+            Request::FindCoordinator(body) => {
+                match body.key_type {
+                    CoordinatorType::Group => client.groups.insert(body.group.to_string()),
+                    CoordinatorType::Transaction => client.transactional_ids.insert(body.group.to_string()),
+                };
+            }
+            Request::JoinGroup(body) => {
+                client.session_timeout = client.session_timeout.max(Some(body.session_timeout));
+                client.timeouts.insert(body.rebalance_timeout);
+            }
+            Request::ConsumerGroupHeartbeat(body) => {
+                client
+                    .named
+                    .extend(body.subscribed_topics.iter().flatten().map(ToString::to_string));
+                client.timeouts.extend(body.rebalance_timeout);
+            }
+            Request::InitProducerId(body) if body.transactional_id.is_some() => {
+                client.timeouts.insert(body.transaction_timeout);
+            }
+            _ => {}
+        }
+    }
+
+    fn sample(&mut self, partition: TopicPartition, batch: &RecordBatch) {
+        let Some(topic) = self
+            .topics
+            .get(&partition.topic)
+            .filter(|_| self.samples < SAMPLES && batch.size() <= LARGEST_SAMPLE)
+        else {
+            return;
+        };
+        let plain = batch.decompressed(CODECS);
+        for record in plain
+            .iter()
+            .flat_map(RecordBatch::records)
+            .map_while(Result::ok)
+            .take(SAMPLES - self.samples)
+        {
+            self.samples += 1;
+            self.records.entry(topic.clone()).or_default().push(record);
+        }
+    }
+}

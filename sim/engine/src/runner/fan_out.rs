@@ -1,0 +1,133 @@
+//! Hands every callback of the world to every observer of a trial.
+
+use core::ops::Range;
+
+use broker_core::trace::Event;
+use broker_core::types::{NodeId, Offset, TopicPartition};
+use bytes::Bytes;
+use sim_check::Checks;
+
+use super::own_checks::OwnWatch;
+use crate::history::{At, Entry, Link, Neglect, Observer, SimTime, Traffic};
+use crate::observers::causes::Causes;
+use crate::observers::journey::Journey;
+use crate::observers::metrics::{Metrics, Timer};
+use crate::observers::reached::Reached;
+use crate::observers::timeline::Recorder;
+
+/// All observers of a trial. Only the checks decide when it ends, so adding an observer never changes a trial.
+pub(super) struct FanOut {
+    pub checks: Checks,
+    pub timer: Timer,
+    pub causes: Causes,
+    pub own: Option<OwnWatch>,
+    pub reached: Option<Reached>,
+    pub metrics: Option<Metrics>,
+    pub journey: Option<Journey>,
+    pub timeline: Option<Recorder>,
+}
+
+impl FanOut {
+    #[cold]
+    fn thin_timeline(&mut self) {
+        let own = self.own.iter().flat_map(OwnWatch::findings);
+        if let Some(timeline) = &mut self.timeline {
+            timeline.thin(self.checks.findings().kept().iter().chain(own));
+        }
+    }
+}
+
+/// Defines callbacks that call the same on each observer. Dispatch is static, so one that ignores a callback costs nothing.
+macro_rules! forward {
+    ($(fn $callback:ident($($argument:ident: $type:ty),*);)*) => {$(
+        fn $callback(&mut self, $($argument: $type),*) {
+            let FanOut { checks, timer, causes, own, reached, metrics, journey, timeline } = self;
+            forward!(@each $callback ($($argument),*):
+                Some(timer), Some(causes), own, reached, metrics, journey, timeline, Some(checks));
+            if self.timeline.as_ref().is_some_and(Recorder::is_full) {
+                self.thin_timeline();
+            }
+        }
+    )*};
+    (@each $callback:ident $arguments:tt: $($observer:expr),*) => {$(
+        if let Some(observer) = $observer {
+            forward!(@call $callback observer $arguments);
+        }
+    )*};
+    (@call $callback:ident $observer:ident ($($argument:ident),*)) => {
+        Observer::$callback($observer, $(Clone::clone(&$argument)),*)
+    };
+}
+
+#[deny(
+    clippy::missing_trait_methods,
+    reason = "a callback that is not forwarded is lost silently"
+)]
+impl Observer for FanOut {
+    forward! {
+        fn fact(at: At, node: NodeId, event: &Event);
+        fn entry(entry: &Entry);
+        fn not_durable(at: At, node: NodeId, partition: TopicPartition, offsets: Range<Offset>);
+        fn segments(node: NodeId, segments: &[(TopicPartition, Offset, Bytes)]);
+        fn spins(at: At, node: NodeId, wakes: u32);
+        fn neglected(at: At, node: NodeId, client: NodeId, how: Neglect);
+        fn traffic(at: At, link: Link, traffic: Traffic<'_>);
+        fn look(at: At, awaited: &[NodeId], hindered: &[NodeId]);
+        fn stored(at: At, node: NodeId, bytes: u64, segments: u64);
+        fn carried(at: At, node: NodeId, received: u64, sent: u64);
+        fn congested(at: At);
+        fn node_congested(at: At, node: NodeId, until: SimTime);
+    }
+
+    fn wants_stored(&self) -> bool {
+        self.metrics.is_some()
+    }
+
+    fn settled(&self, now: At) -> Result<(), Vec<String>> {
+        Observer::settled(&self.checks, now)
+    }
+
+    fn invariant_input(&self, invariant: usize) -> Result<Vec<u8>, String> {
+        self.checks.invariant_input(invariant)
+    }
+
+    fn is_settled(&self, now: At) -> bool {
+        self.checks.is_settled(now)
+    }
+}
+
+impl Observer for Timer {
+    fn fact(&mut self, _at: At, _node: NodeId, event: &Event) {
+        Timer::fact(self, event);
+    }
+
+    fn entry(&mut self, entry: &Entry) {
+        Timer::entry(self, entry);
+    }
+}
+
+impl Observer for OwnWatch {
+    fn fact(&mut self, _at: At, _node: NodeId, event: &Event) {
+        OwnWatch::fact(self, event);
+    }
+
+    fn entry(&mut self, entry: &Entry) {
+        OwnWatch::entry(self, entry);
+    }
+}
+
+impl Observer for Reached {
+    fn fact(&mut self, at: At, node: NodeId, event: &Event) {
+        self.fact_at(at, node, event);
+    }
+
+    fn entry(&mut self, entry: &Entry) {
+        self.entry_at(entry);
+    }
+
+    fn traffic(&mut self, at: At, link: Link, traffic: Traffic<'_>) {
+        if let Traffic::Returned(_, response) = traffic {
+            self.answer_at(at, link.client, response);
+        }
+    }
+}

@@ -1,0 +1,404 @@
+//! One trial: a scenario and a seed in, a verdict and a record out.
+
+use core::time::Duration;
+use std::path::PathBuf;
+
+use broker_core::sorted::SortedMap;
+use broker_core::types::NodeId;
+use sim_check::{Checks, Contract, Finish};
+
+use crate::faults::target::EXTERNAL;
+use crate::faults::{FaultPlan, Target};
+use crate::follow::with_logged;
+use crate::gauge::Gauge;
+use crate::history::SimTime;
+use crate::nemesis;
+use crate::observers::causes::Causes;
+use crate::observers::journey::{Journey, NoSuchRecord, RecordSelector, Station};
+use crate::observers::metrics::{Length, Metrics, Timer};
+use crate::observers::observation::Observation;
+use crate::observers::reached::Reached;
+use crate::observers::timeline::Recorder;
+use crate::program::OwnProgram;
+use crate::scenario::Scenario;
+use crate::verdict::Check;
+use crate::world::external::{self, Gateway, Site};
+use crate::world::{self, End, Report, Setup};
+use guard::Guard;
+
+pub(crate) mod account;
+mod fan_out;
+#[doc(hidden)]
+pub mod fresh;
+mod from_wire;
+pub mod outcome;
+pub(crate) mod own_checks;
+mod record;
+#[cfg(test)]
+mod tests;
+
+pub use crate::verdict::Word;
+pub use account::{Event as HistoryEvent, Happened, History, Partition, Read, Sent, Worked};
+use fan_out::FanOut;
+#[doc(hidden)]
+pub use fresh::on_fresh_thread;
+use from_wire::FromWire;
+use outcome::{Guests, IdleFault, Unenforced, Warning};
+pub use outcome::{Judgement, Outcome, Verdict};
+pub use own_checks::View;
+use own_checks::{OwnChecks, OwnWatch};
+
+/// What is wanted besides the verdict.
+#[derive(Clone, Copy, Default, Debug)]
+pub struct Wanted<'a> {
+    /// The run record with its series.
+    pub record: bool,
+    /// With the record, the events that the trial's report shows: [`Outcome::timeline`].
+    pub timeline: bool,
+    /// Every event as a line, through `tracing`.
+    pub trace: bool,
+    /// What it reaches: [`Outcome::reached`].
+    pub reached: bool,
+    /// The fingerprint of its real programs, even if it passes.
+    pub fingerprint: bool,
+    /// Shows how far the trial is, and can cut it off.
+    pub gauge: Option<&'a Gauge>,
+}
+
+impl Wanted<'_> {
+    /// What the files of a trial are made from.
+    #[doc(hidden)]
+    pub fn files() -> Wanted<'static> {
+        Wanted {
+            record: true,
+            timeline: true,
+            ..Wanted::default()
+        }
+    }
+}
+
+/// Runs one trial.
+#[must_use]
+pub fn run(scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> Outcome {
+    let scenario = &*scenario.case(seed);
+    on_fresh_thread(|| run_planned(scenario, Own::NONE, seed, nemesis::plan(scenario, seed), wanted))
+}
+
+/// Runs one trial, and follows single records through it, up to where its gauge cuts it off.
+///
+/// # Errors
+/// When no record of the trial is the one that should be followed.
+pub fn follow(
+    scenario: &Scenario,
+    seed: u64,
+    selector: RecordSelector,
+    gauge: &Gauge,
+) -> Result<Vec<Station>, NoSuchRecord> {
+    follow_with(scenario, &[], seed, selector, Some(gauge))
+}
+
+/// The same, with a user's programs.
+pub(crate) fn follow_with(
+    scenario: &Scenario,
+    programs: &[OwnProgram],
+    seed: u64,
+    selector: RecordSelector,
+    gauge: Option<&Gauge>,
+) -> Result<Vec<Station>, NoSuchRecord> {
+    let scenario = &*scenario.case(seed);
+    let wanted = Wanted {
+        gauge,
+        ..Wanted::default()
+    };
+    let (own, names) = (Own { programs, checks: None }, world::names_with(scenario, programs));
+    let observers = FanOut {
+        journey: Some(Journey::new(selector, names.clone())),
+        ..observers(scenario, own, names, wanted)
+    };
+    let (_, observers) = simulate(
+        scenario,
+        programs,
+        seed,
+        &nemesis::plan(scenario, seed),
+        wanted,
+        observers,
+    );
+    observers.journey.expect("it was set above").finish()
+}
+
+/// Runs a trial that is not deterministic: `leak` gives something that the seed does not decide, such as the order of a
+/// randomly seeded map, and moves every fault by that, at most a microsecond. It proves that comparing digests finds
+/// such a leak.
+#[must_use]
+pub fn run_with_leak(scenario: &Scenario, seed: u64, leak: fn() -> u64) -> Outcome {
+    let mut plan = nemesis::plan(scenario, seed);
+    for planned in &mut plan {
+        planned.at += Duration::from_nanos(leak() % 1_000);
+    }
+    on_fresh_thread(|| run_planned(scenario, Own::NONE, seed, plan, Wanted::default()))
+}
+
+/// The programs and checks of a user.
+#[derive(Clone, Copy)]
+pub(crate) struct Own<'a> {
+    pub(crate) programs: &'a [OwnProgram],
+    /// None without code of a user.
+    pub(crate) checks: Option<&'a OwnChecks>,
+}
+
+impl Own<'_> {
+    const NONE: Own<'static> = Own {
+        programs: &[],
+        checks: None,
+    };
+}
+
+pub(crate) fn run_planned(
+    scenario: &Scenario,
+    own: Own<'_>,
+    seed: u64,
+    plan: FaultPlan,
+    wanted: Wanted<'_>,
+) -> Outcome {
+    let names = world::names_with(scenario, own.programs);
+    let observers = observers(scenario, own, names.clone(), wanted);
+    let is_logged = observers.timeline.is_some() && !own.programs.is_empty();
+    let run = || simulate(scenario, own.programs, seed, &plan, wanted, observers);
+    let (mut ran, logged) = if is_logged {
+        with_logged(run)
+    } else {
+        (run(), Vec::new())
+    };
+    if let Some(timeline) = &mut ran.1.timeline {
+        timeline.add_logged(logged);
+    }
+    let guests = if own.checks.is_some() {
+        Guests::Rust
+    } else {
+        Guests::None
+    };
+    conclude(scenario, guests, &names, (seed, plan), wanted, ran)
+}
+
+/// Runs one trial with real clients, or its replay, on this thread. `scenario` is the case of the seed.
+#[doc(hidden)]
+pub fn run_real(scenario: &Scenario, seed: u64, site: &Site, gateway: &mut dyn Gateway, wanted: Wanted<'_>) -> Outcome {
+    let (mut plan, names) = (nemesis::plan(scenario, seed), external::names(scenario));
+    let clients = external::real_clients(scenario);
+    let (command, instances) = clients.split_first().expect("the command has a node");
+    let contract = Contract::of(scenario, &names).with_real_clients(scenario, *command, instances);
+    let mut observers = FromWire::new(FanOut {
+        checks: Checks::of(&contract),
+        ..observers(scenario, Own::NONE, names.clone(), wanted)
+    });
+    let real = names.iter().filter(|(node, _)| contract.real_clients.contains(node));
+    observers.observation = Some(Observation::of(
+        real.map(|(node, name)| (*node, name.clone())).collect(),
+    ));
+    let (report, injected, mut observers) =
+        external::run(setup(scenario, seed, &plan, wanted), site, gateway, observers);
+    plan.extend(injected);
+    let observation = observers.observation.take().map(Box::new);
+    let mut observers = observers.finish();
+    let output = gateway.take_output();
+    if let Some(timeline) = &mut observers.timeline {
+        timeline.add_printed(&output);
+    }
+    observers.checks.set_output(output);
+    let ran = (report, observers);
+    Outcome {
+        observation,
+        ..conclude(scenario, Guests::RealClients, &names, (seed, plan), wanted, ran)
+    }
+}
+
+/// Judges a trial that has run.
+fn conclude(
+    scenario: &Scenario,
+    guests: Guests,
+    names: &SortedMap<NodeId, String>,
+    (seed, plan): (u64, FaultPlan),
+    wanted: Wanted<'_>,
+    (report, observers): (Report, FanOut),
+) -> Outcome {
+    let mut judged = observers.checks.finish(Finish {
+        settled: report.end == End::Settled,
+        cut_off: match &report.end {
+            End::Limit(limit) => Some(limit.clone()),
+            End::Settled | End::NotSettled(_) => None,
+        },
+        logs: &report.logs,
+    });
+    if let Some(own) = observers.own {
+        own.finish(&mut judged.findings);
+    }
+    let has_stalled = scenario.is_judged_from_wire() && judged.findings.violations(Check::StalledConsumer) > 0;
+    for check in scenario.allow.iter().filter_map(|id| Check::from_name(id)) {
+        judged.findings.allow(check, "`allow` names this check");
+    }
+    // Where a stall is allowed, so is that the program never catches up.
+    let is_explained = judged.is_explained || has_stalled;
+    let undecided = match &report.end {
+        End::Limit(limit) => Some(limit.clone()),
+        _ if judged.undecided.is_some() => judged.undecided.take(),
+        // If it is explained, findings about clients say why it did not settle.
+        End::NotSettled(missing) if !is_explained => {
+            Some(format!("it did not settle after the heal: {}", missing.join("; ")))
+        }
+        End::NotSettled(_) | End::Settled => None,
+    };
+    let verdict = Verdict::of(&judged.findings, undecided);
+    let times = observers.timer.finish();
+    let latencies = times.latencies();
+    let series = observers.metrics.map(|metrics| metrics.finish(report.sim_time, times));
+    let length = Length {
+        duration: scenario.duration,
+        end: report.sim_time,
+        is_cut_off: matches!(report.end, End::Limit(_)),
+    };
+    let measures = scenario.measures.iter();
+    let measures: Vec<_> = measures
+        .filter_map(|measure| Some(series.as_ref()?.measured(measure, length)))
+        .collect();
+
+    let mut warnings = idle_faults(&plan, &report);
+    if judged.promised == 0 && judged.totals.consumed == 0 {
+        warnings.push(Warning::NoContract);
+    }
+    if !length.is_cut_off {
+        let starved = observers.causes.starved(scenario, &clients(names));
+        warnings.extend(starved.iter().map(|name| Warning::NotConsumed(name.to_string())));
+    }
+    warnings.extend(judged.over_budget.clone().map(Warning::OverBudget));
+    warnings.extend(judged.unchecked.into_iter().map(Warning::NotChecked));
+    warnings.extend(Unenforced::all(scenario, guests).map(Warning::Unenforced));
+
+    let reached = observers
+        .reached
+        .map(|reached| reached.finish(judged.over_budget.is_some()));
+    let mut outcome = Outcome {
+        seed,
+        judgement: Judgement::of(scenario, &judged.findings, &verdict, &measures),
+        verdict,
+        findings: judged.findings,
+        plan,
+        idle_faults: warnings
+            .iter()
+            .filter_map(Warning::idle_fault)
+            .map(ToString::to_string)
+            .collect(),
+        untested: warnings.iter().map(ToString::to_string).collect(),
+        warnings,
+        details: observers.causes.details(),
+        digest: report.digest,
+        events: report.events,
+        sim_seconds: report.sim_time.seconds(),
+        records_acked: judged.totals.acked,
+        records_failed: judged.totals.failed,
+        records_unknown: judged.totals.unknown,
+        records_consumed: judged.totals.consumed,
+        groups: judged.groups,
+        measures,
+        latencies,
+        reached: reached.unwrap_or_default(),
+        record: None,
+        timeline: None,
+        programs: None,
+        fired: report.faults.iter().map(|fault| fault.fired).collect(),
+        observation: None,
+    };
+    if let Some(series) = series.filter(|_| wanted.record) {
+        let record = record::record_of(scenario, &outcome, judged.totals, &report, series);
+        outcome.timeline = observers
+            .timeline
+            .map(|recorder| Box::new(recorder.finish(&record, &judged.sequences)));
+        outcome.record = Some(record);
+    }
+    outcome
+}
+
+fn observers(scenario: &Scenario, own: Own<'_>, names: SortedMap<NodeId, String>, wanted: Wanted<'_>) -> FanOut {
+    let clients = clients(&names);
+    let has_series = wanted.record || !scenario.measures.is_empty();
+    let zones = names
+        .iter()
+        .filter_map(|(node, name)| Some((*node, scenario.zone_of(name)?.to_owned())));
+    let zones = zones.collect();
+    FanOut {
+        checks: standard_checks(scenario, own.programs, &names),
+        timer: Timer::new(SimTime::after(scenario.warm_up), clients.clone(), has_series),
+        causes: Causes::default(),
+        own: own.checks.map(|checks| OwnWatch::new(checks, &names)),
+        reached: wanted.reached.then(Reached::default),
+        timeline: (wanted.record && wanted.timeline)
+            .then(|| Recorder::new(names.clone(), !scenario.is_judged_from_wire())),
+        metrics: has_series.then(|| {
+            Metrics::new(Metrics::BUCKET, clients)
+                .with_names(names)
+                .with_zones(zones)
+        }),
+        journey: None,
+    }
+}
+
+/// Runs the world, with programs cut off from the real one.
+fn simulate(
+    scenario: &Scenario,
+    programs: &[OwnProgram],
+    seed: u64,
+    plan: &FaultPlan,
+    wanted: Wanted<'_>,
+    observers: FanOut,
+) -> (Report, FanOut) {
+    let setup = setup(scenario, seed, plan, wanted);
+    let readable: Vec<PathBuf> = programs.iter().flat_map(|program| program.readable.clone()).collect();
+    let _guard = Guard::new(&readable);
+    if !scenario.is_judged_from_wire() {
+        return world::run_with(setup, programs, observers);
+    }
+    let (report, observers) = world::run_with(setup, programs, FromWire::new(observers));
+    (report, observers.finish())
+}
+
+fn setup<'a>(scenario: &'a Scenario, seed: u64, plan: &'a FaultPlan, wanted: Wanted<'a>) -> Setup<'a> {
+    Setup {
+        scenario,
+        plan,
+        seed,
+        trace: wanted.trace,
+        gauge: wanted.gauge,
+    }
+}
+
+/// The planned faults that never took effect.
+fn idle_faults(plan: &FaultPlan, report: &Report) -> Vec<Warning> {
+    let idle = report.faults.iter().zip(plan).filter(|(fault, _)| !fault.fired);
+    let idle = idle.map(|(fault, planned)| IdleFault {
+        name: format!("{} at {}", fault.name, fault.from),
+        planned: format!(
+            "{} at {}",
+            planned.fault.text(&Target::to_string),
+            SimTime::after(planned.at)
+        ),
+        is_reached: !matches!(report.end, End::Limit(_)) || fault.from <= report.sim_time,
+    });
+    idle.map(Warning::IdleFault).collect()
+}
+
+/// The checks, to which programs of a user are workers if they promise what workers do.
+fn standard_checks(scenario: &Scenario, own: &[OwnProgram], names: &SortedMap<NodeId, String>) -> Checks {
+    let mut judged = scenario.clone();
+    judged.workers.extend(own.iter().filter_map(OwnProgram::promise));
+    Checks::new(&judged, names).with_own_programs(!own.is_empty())
+}
+
+/// The group of programs that each client node is of.
+fn clients(names: &SortedMap<NodeId, String>) -> SortedMap<NodeId, String> {
+    // A program is called `<group>/<number>`, and so are its clients; servers belong to no group.
+    let group = |name: &String| match name.split_once('/') {
+        Some((group, _)) => Some(group.to_owned()),
+        None => (name == EXTERNAL).then(|| name.clone()),
+    };
+    let groups = names.iter().filter_map(|(id, name)| Some((*id, group(name)?)));
+    groups.collect()
+}

@@ -1,0 +1,183 @@
+//! Finds the checks in `forbid` and `at_most` that have nothing to judge, and would otherwise pass silently.
+
+use core::fmt;
+
+use crate::scenario::{CommitMode, Scenario, WorkerProgram};
+use crate::verdict::Check;
+
+/// A check that a scenario relies on, and that cannot find anything in it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Unenforced {
+    key: &'static str,
+    check: Check,
+    need: Need,
+}
+
+/// Who takes part in a trial besides the scenario's simulated clients.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[doc(hidden)]
+pub enum Guests {
+    None,
+    /// A user's Rust programs and checks, which may do whatever a worker does.
+    Rust,
+    RealClients,
+}
+
+/// What a check needs besides a cluster.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Need {
+    /// What clients report about themselves.
+    Reports,
+    ReportsOrPipeline,
+    ReportsOrPrograms,
+    Wire,
+    Consumer,
+    Group,
+    Pipeline,
+    Aggregate,
+    TransactionalWorker,
+    RealClients,
+    Rust,
+    RustOrInvariant,
+}
+
+impl Unenforced {
+    #[doc(hidden)]
+    pub fn all(scenario: &Scenario, guests: Guests) -> impl Iterator<Item = Unenforced> {
+        let forbidden = scenario
+            .forbid
+            .iter()
+            .filter_map(|id| Some(("forbid", Check::from_name(id)?)));
+        let bounded = scenario.at_most.keys().map(|check| ("at_most", *check));
+        forbidden.chain(bounded).filter_map(move |(key, check)| {
+            let need = *needs(check).iter().find(|need| !need.is_met(scenario, guests))?;
+            Some(Unenforced { key, check, need })
+        })
+    }
+}
+
+fn needs(check: Check) -> &'static [Need] {
+    use Check as C;
+    match check {
+        C::SkippedProcessing
+        | C::Reprocessed
+        | C::UnexplainedReprocess
+        | C::TerminalOutcome
+        | C::HopBeforeCommit
+        | C::DuplicateHop
+        | C::Provenance
+        | C::EarlyRetry
+        | C::RetryKeyOrder
+        | C::DeadWorker
+        | C::IdleGroup
+        | C::L9 => &[Need::Reports, Need::Group],
+        C::NonmonotonicPoll
+        | C::PausedPoll
+        | C::UndetectedTruncation
+        | C::DeletedUnread
+        | C::ThrownOut
+        | C::Overload
+        | C::IntermediateRead
+        | C::PrecommittedRead
+        | C::EarlyRead => &[Need::Reports, Need::Consumer],
+        C::UnfoundedAck
+        | C::KeyMoved
+        | C::WrongPartition
+        | C::FailedSends
+        | C::UnavailablePartition
+        | C::StalledProducer
+        | C::S4 => &[Need::Reports],
+        C::PollSkip | C::StalledConsumer | C::UnexplainedReset | C::UncommittedRead => &[Need::Consumer],
+        C::SlowPoll => &[Need::ReportsOrPrograms, Need::Group],
+        C::AbortedRead => &[Need::Consumer, Need::ReportsOrPipeline],
+        C::LostCommittedOffset | C::StaleOwnerCommit | C::OverlappingOwners => &[Need::Group],
+        C::UndeliveredCommit => &[Need::Wire, Need::Group],
+        C::MissingOutput | C::DuplicateOutput => &[Need::Pipeline],
+        C::ExactlyOnceCount | C::ExactlyOnceOrder => &[Need::Reports, Need::TransactionalWorker],
+        C::CommandFailed | C::CrashLoop | C::RebalanceStorm => &[Need::RealClients],
+        C::InventedOutput | C::OutputOrder => &[Need::Wire, Need::Pipeline],
+        C::WrongAggregate => &[Need::Aggregate],
+        C::Panic => &[Need::Rust],
+        C::Own => &[Need::RustOrInvariant],
+        _ => &[],
+    }
+}
+
+impl Need {
+    fn is_met(self, scenario: &Scenario, guests: Guests) -> bool {
+        let mut workers = scenario.workers.iter();
+        match self {
+            Need::Reports => !scenario.is_judged_from_wire(),
+            Need::ReportsOrPrograms => !scenario.is_judged_from_wire() || !scenario.programs.is_empty(),
+            Need::Wire => scenario.is_judged_from_wire(),
+            Need::ReportsOrPipeline => !scenario.is_judged_from_wire() || !scenario.pipelines.is_empty(),
+            Need::Consumer => !scenario.consumers.is_empty() || Need::Group.is_met(scenario, guests),
+            Need::Group => guests != Guests::None || !scenario.workers.is_empty(),
+            Need::Pipeline if scenario.is_judged_from_wire() => !scenario.pipelines.is_empty(),
+            Need::Pipeline => {
+                guests == Guests::Rust || workers.any(|group| matches!(group.program, WorkerProgram::Transform { .. }))
+            }
+            Need::Aggregate => scenario.pipelines.iter().any(|pipeline| pipeline.aggregate.is_some()),
+            Need::TransactionalWorker => {
+                guests == Guests::Rust || workers.any(|group| group.commit == CommitMode::Transaction)
+            }
+            Need::RealClients => guests == Guests::RealClients,
+            Need::RustOrInvariant => guests == Guests::Rust || !scenario.invariants.is_empty(),
+            Need::Rust => guests == Guests::Rust,
+        }
+    }
+}
+
+impl fmt::Display for Unenforced {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let why = match self.need {
+            Need::Reports | Need::ReportsOrPrograms => {
+                "it needs what clients report about themselves, and only their traffic is visible"
+            }
+            Need::Wire => "it judges only real clients, or others with `evidence = \"wire\"`",
+            Need::ReportsOrPipeline => "without `[[pipelines]]`, it is not visible what clients do with records",
+            Need::Consumer => "the scenario has no consumer or worker",
+            Need::Group => "the scenario has no worker",
+            Need::Pipeline => "no pipeline or `transform` worker says which outputs are owed",
+            Need::Aggregate => "no pipeline has an `aggregate`",
+            Need::TransactionalWorker => "no worker has `commit = \"transaction\"`",
+            Need::RealClients => "only `trial exec` runs commands",
+            Need::RustOrInvariant => "only a Rust test or `[[invariants]]` can define a check",
+            Need::Rust => "only a Rust test has user-defined code",
+        };
+        write!(
+            f,
+            "`{}` names {}, which cannot be checked: {why}",
+            self.key,
+            self.check.title()
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::load::{files, shipped};
+    use crate::scenario::Expectation;
+
+    /// The scenarios' own tests prove that each finds what it expects, so this holds [`needs`] to the rules.
+    #[test]
+    fn what_a_shipped_scenario_expects_can_be_checked() {
+        for found in files::find(&[shipped::path("")]).unwrap() {
+            if !shipped::text(&found.name).unwrap().contains("expect = [") {
+                continue;
+            }
+            let mut scenario = files::load(&found).unwrap().scenario;
+            let Expectation::Finds(expected) = &scenario.expect else {
+                continue;
+            };
+            (scenario.forbid, scenario.at_most) = (expected.clone(), Default::default());
+            let guests = if scenario.programs.is_empty() {
+                Guests::None
+            } else {
+                Guests::RealClients
+            };
+            assert_eq!(Unenforced::all(&scenario, guests).next(), None, "{}", found.name);
+        }
+    }
+}

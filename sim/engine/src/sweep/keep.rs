@@ -1,0 +1,425 @@
+//! What is kept of a trial: `<folder of the run>/<scenario>/<seed>/` with the scenario as it was
+//! understood (defaults and planted defects included), the record, the timeline, the report and, with the feature `plots`, its plots.
+
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Mutex;
+
+#[cfg(feature = "plots")]
+use reports::plot;
+use reports::record::{SaveError, save};
+use reports::{escape, whole};
+use reports_html::index;
+use reports_html::trial::{REPORT, Trial};
+
+use super::executor::Finished;
+use crate::runner::outcome::Outcome;
+use crate::scenario::Scenario;
+use crate::scenario::write::to_toml;
+use crate::verdict::Check;
+
+/// The folder above all runs whose place nobody chose.
+const RUNS: &str = "trial-runs";
+/// The folder of `TRIAL_STATE`, in that of its trial.
+pub const STATE: &str = "state";
+
+/// Why the files of a trial were not written.
+#[derive(Debug, thiserror::Error)]
+pub enum KeepError {
+    /// The file system refused.
+    #[error("write to {}: {cause}", escape::printable(&path.to_string_lossy()))]
+    Io {
+        /// Where.
+        path: PathBuf,
+        /// Why.
+        cause: io::Error,
+    },
+    /// The record was not written.
+    #[error(transparent)]
+    Record(#[from] SaveError),
+    /// The report or the index was not drawn.
+    #[error(transparent)]
+    Report(#[from] reports_html::Error),
+    /// The plots were not drawn.
+    #[cfg(feature = "plots")]
+    #[error(transparent)]
+    Plots(#[from] plot::PlotError),
+}
+
+/// Where the files of one run go. Its own folder is not made before the first trial is kept.
+#[derive(Debug)]
+pub struct Store {
+    folder: Mutex<Folder>,
+    /// Whether the run will end with an index, to which reports link.
+    is_indexed: bool,
+    has_plots: bool,
+}
+
+#[derive(Debug)]
+enum Folder {
+    /// It will be named by the time of its making, which this gives.
+    ByTime(fn() -> String),
+    /// It is known; `latest` is set once something is in it.
+    Known { path: PathBuf, latest: Latest },
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Latest {
+    /// The user chose the place.
+    Never,
+    /// With the first trial that is kept.
+    Wanted,
+    /// It points here.
+    Set,
+}
+
+impl Store {
+    /// A new folder below `trial-runs`, called by the time that `now` gives when the folder is made.
+    #[must_use]
+    pub fn by_time(now: fn() -> String) -> Store {
+        Store {
+            folder: Mutex::new(Folder::ByTime(now)),
+            is_indexed: false,
+            has_plots: true,
+        }
+    }
+
+    /// The folder that the user chose.
+    #[must_use]
+    pub fn at(path: &Path) -> Store {
+        Store {
+            folder: Mutex::new(Folder::Known {
+                path: path.to_owned(),
+                latest: Latest::Never,
+            }),
+            is_indexed: false,
+            has_plots: true,
+        }
+    }
+
+    /// The folder of a sweep, below `trial-runs`.
+    #[must_use]
+    pub fn of_sweep(path: PathBuf) -> Store {
+        Store {
+            folder: Mutex::new(Folder::Known {
+                path,
+                latest: Latest::Wanted,
+            }),
+            is_indexed: false,
+            has_plots: true,
+        }
+    }
+
+    /// The same for a run that will end with an index. Until then, its folder has one that says so.
+    #[must_use]
+    pub fn indexed(self) -> Store {
+        Store {
+            is_indexed: true,
+            ..self
+        }
+    }
+
+    /// The same, with or without plots.
+    #[must_use]
+    pub fn with_plots(self, has_plots: bool) -> Store {
+        Store { has_plots, ..self }
+    }
+
+    /// Whether plots are drawn.
+    pub fn has_plots(&self) -> bool {
+        self.has_plots
+    }
+
+    /// The folder of the run, if the user chose it or something is kept in it.
+    #[must_use]
+    pub fn used_folder(&self) -> Option<PathBuf> {
+        match &*self.folder.lock().expect("no thread panics while it holds the folder") {
+            Folder::Known { path, latest } if *latest != Latest::Wanted => Some(path.clone()),
+            Folder::Known { .. } | Folder::ByTime(_) => None,
+        }
+    }
+
+    /// The folder of the sweep with this hash.
+    #[must_use]
+    pub fn sweep_folder(hash: &str) -> PathBuf {
+        Path::new(RUNS).join("sweeps").join(hash)
+    }
+
+    /// Makes the folder above all that will be kept, and tries whether it takes files.
+    ///
+    /// # Errors
+    /// When it cannot be made or written.
+    pub fn prepare(&self) -> Result<(), KeepError> {
+        let folder = self.folder.lock().expect("no thread panics while it holds the folder");
+        let place = match &*folder {
+            Folder::ByTime(_) => Path::new(RUNS),
+            Folder::Known { path, .. } => path,
+        };
+        fs::create_dir_all(place).map_err(at(place))?;
+        let probe = place.join(format!(".{}.part", std::process::id()));
+        File::create(&probe)
+            .and_then(|_| fs::remove_file(&probe))
+            .map_err(at(place))
+    }
+
+    /// Writes the files of a trial, all or none, with its recording and its programs' output if it has any. Returns
+    /// their folder. What was there before is replaced.
+    pub fn keep_finished(
+        &self,
+        scenario: &Scenario,
+        finished: &Finished,
+        with_plots: bool,
+    ) -> Result<PathBuf, KeepError> {
+        let unfinished = self.scratch(scenario, finished.outcome.seed)?;
+        let scenario = gather(scenario, finished, &unfinished)?;
+        self.keep_with(scenario, &finished.outcome, &unfinished, with_plots)
+    }
+
+    /// Keeps the replay of the trial in `recorded`, with its recording and its programs' output.
+    pub fn keep_replay(&self, scenario: &Scenario, outcome: &Outcome, recorded: &Path) -> Result<PathBuf, KeepError> {
+        let unfinished = self.scratch(scenario, outcome.seed)?;
+        for entry in fs::read_dir(Path::new(".").join(recorded)).map_err(at(recorded))? {
+            let entry = entry.map_err(at(recorded))?;
+            let file = entry.path();
+            if file
+                .extension()
+                .is_some_and(|ending| ending == "bin" || ending == "log")
+            {
+                fs::copy(&file, unfinished.join(entry.file_name())).map_err(at(&unfinished))?;
+            }
+        }
+        self.keep_with(scenario, outcome, &unfinished, true)
+    }
+
+    /// Makes the hidden folder in which a trial's files are gathered until they are complete.
+    pub fn scratch(&self, scenario: &Scenario, seed: u64) -> Result<PathBuf, KeepError> {
+        let parent = self.folder()?.join(escape::relative_path(&scenario.name));
+        let unfinished = parent.join(format!(".{seed}.{}.part", std::process::id()));
+        fs::create_dir_all(&unfinished).map_err(at(&unfinished))?;
+        Ok(unfinished)
+    }
+
+    /// Adds the usual files to a scratch folder, and gives it its name.
+    fn keep_with(
+        &self,
+        scenario: &Scenario,
+        outcome: &Outcome,
+        unfinished: &Path,
+        with_plots: bool,
+    ) -> Result<PathBuf, KeepError> {
+        let folder = unfinished.with_file_name(outcome.seed.to_string());
+        let written = write(
+            unfinished,
+            &scenario.case(outcome.seed),
+            outcome,
+            with_plots && self.has_plots,
+        );
+        commit(written, unfinished, &folder)?;
+        Ok(folder)
+    }
+
+    /// Draws runs of different scenarios side by side, into the folder of the run, and returns the files.
+    ///
+    /// # Errors
+    /// When something cannot be written.
+    #[cfg(feature = "plots")]
+    pub fn compare(&self, name: &str, records: &[reports::record::RunRecord]) -> Result<Vec<PathBuf>, KeepError> {
+        Ok(plot::compare(name, records, &self.folder()?)?)
+    }
+
+    /// The folder of the run, made now if it is not there, with `trial-runs/latest` pointing to it.
+    pub fn folder(&self) -> Result<PathBuf, KeepError> {
+        let mut folder = self.folder.lock().expect("no thread panics while it holds the folder");
+        if let Folder::ByTime(now) = *folder {
+            *folder = Folder::Known {
+                path: make_by_time(&now())?,
+                latest: Latest::Wanted,
+            };
+        }
+        let Folder::Known { path, latest } = &mut *folder else {
+            unreachable!("it was named above")
+        };
+        fs::create_dir_all(&*path).map_err(at(path))?;
+        if *latest == Latest::Wanted {
+            point_latest_to(path)?;
+            *latest = Latest::Set;
+        }
+        if self.is_indexed {
+            index::begin(path)?;
+        }
+        Ok(path.clone())
+    }
+}
+
+/// Writes the files of a trial into exactly this folder, all or none. What was there before is replaced.
+///
+/// # Errors
+/// When something cannot be written.
+pub fn keep_in(folder: &Path, scenario: &Scenario, outcome: &Outcome, with_plots: bool) -> Result<(), KeepError> {
+    let unfinished = scratch_beside(folder)?;
+    let written = write(&unfinished, &scenario.case(outcome.seed), outcome, with_plots);
+    commit(written, &unfinished, folder)
+}
+
+/// The same, with the recording and the programs' output if the trial has any.
+pub(crate) fn keep_finished_in(
+    folder: &Path,
+    scenario: &Scenario,
+    finished: &Finished,
+    with_plots: bool,
+) -> Result<(), KeepError> {
+    let scenario = gather(scenario, finished, &scratch_beside(folder)?)?;
+    keep_in(folder, scenario, &finished.outcome, with_plots)
+}
+
+/// Brings the files that a trial's executor wrote to `unfinished`. Returns the scenario as it ran.
+fn gather<'a>(scenario: &'a Scenario, finished: &'a Finished, unfinished: &Path) -> Result<&'a Scenario, KeepError> {
+    let Some(scratch) = &finished.scratch else {
+        return Ok(scenario);
+    };
+    if scratch.folder != unfinished {
+        copy_files(&scratch.folder, unfinished).map_err(at(unfinished))?;
+    }
+    // It is removed only if the programs have left it empty.
+    let _ = fs::remove_dir(unfinished.join(STATE));
+    Ok(&scratch.scenario)
+}
+
+/// Copies the files of a kept trial to `folder`, all or none. What was there before is replaced.
+///
+/// # Errors
+/// When something cannot be read or written.
+pub fn copy_trial(kept: &Path, folder: &Path) -> Result<(), KeepError> {
+    let unfinished = scratch_beside(folder)?;
+    commit(copy_files(kept, &unfinished).map_err(at(folder)), &unfinished, folder)
+}
+
+fn copy_files(from: &Path, to: &Path) -> io::Result<()> {
+    fs::create_dir_all(to)?;
+    for entry in fs::read_dir(from)? {
+        let entry = entry?;
+        let copy = to.join(entry.file_name());
+        // Programs may leave sockets and pipes in their state.
+        match entry.file_type()? {
+            kind if kind.is_dir() => copy_files(&entry.path(), &copy)?,
+            kind if kind.is_file() => _ = fs::copy(entry.path(), copy)?,
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+/// Makes the hidden folder that will become `folder`.
+fn scratch_beside(folder: &Path) -> Result<PathBuf, KeepError> {
+    let name = folder.file_name().unwrap_or_default().to_string_lossy();
+    let unfinished = folder.with_file_name(format!(".{name}.{}.part", std::process::id()));
+    fs::create_dir_all(&unfinished).map_err(at(&unfinished))?;
+    Ok(unfinished)
+}
+
+/// Draws the report in a trial's folder again from the files there, `diagnosis.json` among them, and returns its path.
+///
+/// # Errors
+/// When a file cannot be read or written.
+pub fn redraw(folder: &Path) -> Result<PathBuf, KeepError> {
+    Ok(Trial::load(folder)?.draw(meaning)?)
+}
+
+/// The line that names the report in a trial's folder, if it has one.
+pub fn report_line(folder: &Path) -> Option<String> {
+    let report = Some(folder.join(REPORT)).filter(|report| report.is_file())?;
+    Some(escape::terminal(&format!("report to open: {}", report.display())))
+}
+
+/// What a violation of the check with this id means.
+pub fn meaning(check: &str) -> Option<&'static str> {
+    Check::from_name(check).map(Check::meaning)
+}
+
+/// Gives a scratch folder its name if its files were `written`, and removes it otherwise.
+fn commit(written: Result<(), KeepError>, unfinished: &Path, folder: &Path) -> Result<(), KeepError> {
+    let replaced = written.and_then(|()| replace(folder, unfinished).map_err(at(folder)));
+    if replaced.is_err() {
+        // The first error is the one to report.
+        let _ = fs::remove_dir_all(unfinished);
+    }
+    replaced
+}
+
+/// Two runs of one second get different folders.
+fn make_by_time(time: &str) -> Result<PathBuf, KeepError> {
+    let runs = Path::new(RUNS);
+    fs::create_dir_all(runs).map_err(at(runs))?;
+    for number in 1_u32.. {
+        let name = if number == 1 {
+            time.to_owned()
+        } else {
+            format!("{time}-{number}")
+        };
+        let path = runs.join(name);
+        match fs::create_dir(&path) {
+            Ok(()) => return Ok(path),
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
+            Err(cause) => return Err(KeepError::Io { path, cause }),
+        }
+    }
+    unreachable!("no second has four billion runs")
+}
+
+/// Takes the place of the old link in one step: there is a `latest` at every moment.
+fn point_latest_to(path: &Path) -> Result<(), KeepError> {
+    let latest = Path::new(RUNS).join("latest");
+    let target = path.strip_prefix(RUNS).unwrap_or(path);
+    let new = Path::new(RUNS).join(format!(".latest.{}", std::process::id()));
+    let _ = fs::remove_file(&new);
+    link(target, &new).map_err(at(&new))?;
+    fs::rename(&new, &latest).map_err(at(&latest))
+}
+
+#[cfg(unix)]
+fn link(target: &Path, link: &Path) -> io::Result<()> {
+    std::os::unix::fs::symlink(target, link)
+}
+
+/// Elsewhere links need rights that few have: a file with the path in it does.
+#[cfg(not(unix))]
+fn link(target: &Path, link: &Path) -> io::Result<()> {
+    fs::write(link, target.to_string_lossy().as_bytes())
+}
+
+fn write(folder: &Path, scenario: &Scenario, outcome: &Outcome, with_plots: bool) -> Result<(), KeepError> {
+    let file = folder.join("scenario.toml");
+    whole::write(&file, to_toml(scenario).as_bytes()).map_err(at(&file))?;
+    if let Some(record) = &outcome.record {
+        save(record, &folder.join("record.json"))?;
+        if with_plots {
+            #[cfg(feature = "plots")]
+            plot::write_plots(record, folder)?;
+        }
+        let timeline = outcome.timeline.as_deref();
+        Trial::save(folder, record, timeline)?.draw(meaning)?;
+    }
+    Ok(())
+}
+
+/// Puts `new` into the place of `folder`. Two commands may keep the same trial in one place at the same time: the last
+/// one stays.
+fn replace(folder: &Path, new: &Path) -> io::Result<()> {
+    loop {
+        let replaced = match fs::remove_dir_all(folder) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+            Ok(()) | Err(_) => fs::rename(new, folder),
+        };
+        match replaced {
+            // The other one has put its files there in between.
+            Err(error) if error.kind() == io::ErrorKind::DirectoryNotEmpty => {}
+            done => return done,
+        }
+    }
+}
+
+fn at(path: &Path) -> impl FnOnce(io::Error) -> KeepError {
+    let path = path.to_owned();
+    |cause| KeepError::Io { path, cause }
+}
