@@ -10,17 +10,21 @@ use libtest_mimic::Trial;
 const GUIDE: &str = include_str!("../../docs/your-code.md");
 
 /// Each package of the library's tree that a crate of one's own could do without.
-const UNWANTED: [&str; 10] = [
+const UNWANTED: [&str; 14] = [
     "apache-avro",
     "clap",
     "indicatif",
     "jsonschema",
+    "kafka-protocol",
     "miette",
     "mimalloc",
     "plotters",
     "prost",
     "rayon",
+    "rustls",
+    "sim-command",
     "sim-import",
+    "sim-shipped",
 ];
 
 /// It builds the simulator again, so it is among the long suites.

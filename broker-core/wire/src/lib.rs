@@ -6,8 +6,14 @@
 //! The core has one version of each API, with topic ids and one key per request. The modules in `apis` bridge the rest:
 //! topic names, batched keys, old versions, and what needs no broker state.
 #![forbid(unsafe_code)]
+#![cfg_attr(
+    not(feature = "apis"),
+    allow(dead_code, reason = "only the APIs read the catalog and make plans")
+)]
 
+#[cfg(feature = "apis")]
 mod apis;
+#[cfg(feature = "apis")]
 mod bounded;
 mod catalog;
 mod plan;
@@ -15,7 +21,9 @@ mod session;
 #[cfg(test)]
 mod tests;
 
+#[cfg(feature = "apis")]
 pub use apis::APIS;
+#[cfg(feature = "apis")]
 pub use bounded::MAX_FIELDS;
 pub use catalog::Catalog;
 pub use plan::{Context, MAX_KEYS, Refusal};

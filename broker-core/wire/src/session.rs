@@ -7,7 +7,8 @@ use broker_core::protocol::{Request, Response};
 use broker_core::types::{ClientId, NodeId};
 use bytes::Bytes;
 
-use crate::apis;
+#[cfg(feature = "apis")]
+use crate::apis::serve;
 use crate::plan::{Call, Context, Plan, Refusal, ping};
 
 /// Translates the requests of one connection.
@@ -132,7 +133,7 @@ impl Session {
                 broker: self.broker,
                 unique: (self.number, self.requests),
             };
-            let plan = apis::serve(cx, call, frame, &mut self.client_id);
+            let plan = serve(cx, call, frame, &mut self.client_id);
             let started = self.start(plan);
             self.in_flight.extend(started);
         }
@@ -183,4 +184,9 @@ impl Session {
             self.in_flight.clear();
         }
     }
+}
+
+#[cfg(not(feature = "apis"))]
+fn serve(_: Context<'_>, _: Call, _: Bytes, _: &mut Option<ClientId>) -> Plan<Bytes> {
+    Plan::Refuse(Refusal::Malformed)
 }
