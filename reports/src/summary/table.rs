@@ -10,15 +10,29 @@
 //! ```
 
 use std::fmt::Write as _;
+use std::ops::RangeInclusive;
 
 use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 
-use super::{AllowedCount, MeasuredRange, SummaryRow};
+use super::{AllowedCount, Expected, MeasuredRange, SummaryRow};
 use crate::details::with_errors;
 use crate::escape::{terminal, terminal_lines};
 use crate::record::GroupTotals;
 use crate::verdict::{Word, titled};
 use crate::{latency, numbers};
+
+/// A table of this many scenarios also says what each one teaches. A longer table is scanned rather than read, and the
+/// user who runs a single scenario already knows what it is about.
+const ROWS_WITH_LESSONS: RangeInclusive<usize> = 2..=20;
+
+/// The verdicts that a new user could mistake for failures.
+const LEGEND: [(Word, &str); 2] = [
+    (Word::Found, "the scenario expects an anomaly, and a trial showed it"),
+    (
+        Word::Allowed,
+        "every anomaly is permitted, for the reason in parentheses",
+    ),
+];
 
 /// The table with all details, the totals and the warnings, with a newline at its end. It aims at `width` terminal
 /// columns: long scenario names are shortened to fit, and reasons are wrapped. A warning stays one line, for `grep`.
@@ -34,6 +48,10 @@ pub fn brief_table(rows: &[SummaryRow], width: usize, colour: bool) -> String {
 }
 
 fn render(rows: &[SummaryRow], width: usize, colour: bool, is_brief: bool) -> String {
+    // A scenario that failed may have disproved its lesson.
+    let has_lesson = |row: &SummaryRow| {
+        ROWS_WITH_LESSONS.contains(&rows.len()) && row.verdict.is_as_expected() && !row.teaches.is_empty()
+    };
     let mut text = String::new();
     if !rows.is_empty() {
         let widest = rows.iter().map(|row| terminal(&row.scenario).width()).max();
@@ -45,15 +63,26 @@ fn render(rows: &[SummaryRow], width: usize, colour: bool, is_brief: bool) -> St
         columns.heading(&mut text);
         for row in rows {
             columns.figures(&mut text, row);
-            match (is_brief, row.verdict.is_as_expected()) {
-                (true, true) => columns.below(&mut text, &in_short(row), Vec::new()),
-                (true, false) => columns.below(&mut text, &row.detail, causes(row)),
-                (false, _) => columns.below(&mut text, &row.detail, [causes(row), background(row)].concat()),
-            }
+            let lesson = has_lesson(row).then_some(row.teaches.as_str());
+            let (detail, lines) = if !is_brief {
+                (row.detail.clone(), [causes(row), background(row)].concat())
+            } else if !row.verdict.is_as_expected() {
+                (row.detail.clone(), causes(row))
+            } else if lesson.is_some() {
+                (String::new(), listed(row))
+            } else {
+                (in_short(row), Vec::new())
+            };
+            columns.below(&mut text, &detail, lesson, lines);
         }
         text.push('\n');
     }
     totals(&mut text, rows, width, colour);
+    for (verdict, meaning) in LEGEND {
+        if rows.iter().any(|row| row.verdict == verdict && has_lesson(row)) {
+            let _ = writeln!(text, "`{verdict}` is a success: {meaning}");
+        }
+    }
     for row in rows {
         for warning in row.warnings() {
             let _ = writeln!(text, "{}", terminal(&format!("warning: {}: {warning}", row.scenario)));
@@ -103,8 +132,8 @@ impl Columns {
         }
     }
 
-    /// Ends a row: its detail beside the figures if it fits there, and `lines` below.
-    fn below(&self, text: &mut String, detail: &str, lines: Vec<String>) {
+    /// Ends a row: its detail beside the figures if it fits there, and the lesson and `lines` below.
+    fn below(&self, text: &mut String, detail: &str, lesson: Option<&str>, lines: Vec<String>) {
         let figures: usize = FIGURES.iter().map(|(_, width)| width).sum();
         let room = self.width.saturating_sub(self.scenario + VERDICT + figures + 2);
         let detail = terminal(detail);
@@ -113,6 +142,9 @@ impl Columns {
             width if width <= room => writeln!(text, "  {detail}"),
             _ => writeln!(text, "\n{}", wrap(&detail, self.width)),
         };
+        if let Some(lesson) = lesson {
+            let _ = writeln!(text, "{}", wrap(&terminal(lesson), self.width));
+        }
         for line in lines {
             let _ = writeln!(text, "{}", paint(&wrap(&terminal(&line), self.width), "2", self.colour));
         }
@@ -149,6 +181,38 @@ fn in_short(row: &SummaryRow) -> String {
     parts.join("; ")
 }
 
+/// One list item for each anomaly, the expected ones first, and for each kind of failed request.
+fn listed(row: &SummaryRow) -> Vec<String> {
+    let mut others: Vec<&AllowedCount> = row.allowed.iter().collect();
+    let mut items = Vec::new();
+    for Expected { check, trials, .. } in &row.expected {
+        let is_expected = |count: &&AllowedCount| titled(&count.check, count.name.as_deref()) == check.as_str();
+        let anomaly = match others.iter().position(is_expected) {
+            Some(index) => allowed(others.remove(index)),
+            None => check.clone(),
+        };
+        items.push(format!(
+            "{anomaly}; expected, and found in {} of {}",
+            numbers::thousands(*trials),
+            numbers::counted(row.trials, "trial")
+        ));
+    }
+    items.extend(others.into_iter().map(allowed));
+    items.extend(request_details(row));
+    items.iter().map(|item| format!("- {item}")).collect()
+}
+
+/// Why sends and commits failed, and how records were compressed.
+fn request_details(row: &SummaryRow) -> Vec<String> {
+    let mut lines = Vec::new();
+    // Older summaries have the counts alone.
+    if row.details.failed_sends.is_empty() && row.details.unknown_sends.is_empty() {
+        lines.extend(sends(row));
+    }
+    lines.extend(row.details.lines());
+    lines
+}
+
 /// What went wrong in a scenario's trials and why, whether the contract allows it or not.
 fn causes(row: &SummaryRow) -> Vec<String> {
     let mut lines = Vec::new();
@@ -161,11 +225,7 @@ fn causes(row: &SummaryRow) -> Vec<String> {
             lines.push(format!("  allowed: {}", one.clause));
         }
     }
-    // Older summaries have the counts alone.
-    if row.details.failed_sends.is_empty() && row.details.unknown_sends.is_empty() {
-        lines.extend(sends(row));
-    }
-    lines.extend(row.details.lines());
+    lines.extend(request_details(row));
     lines.extend(row.measures.iter().map(|(measure, range)| measured(measure, range)));
     lines
 }

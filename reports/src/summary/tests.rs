@@ -174,6 +174,28 @@ fn a_brief_table_has_the_short_form_of_a_passing_scenario() {
 }
 
 #[test]
+fn a_table_of_a_few_scenarios_says_what_the_successful_ones_teach() {
+    let mut rows = rows()[2..6].to_vec();
+    for row in &mut rows {
+        row.teaches = format!("The lesson of a scenario with the verdict {}.", row.verdict);
+    }
+    let expected = |check: &str, trials| Expected {
+        check: check.into(),
+        trials,
+        required: false,
+        first_seed: None,
+    };
+    rows[1].expected = vec![expected("duplicate", 1), expected("poll-skip", 0)];
+    insta::assert_snapshot!("table_lessons", brief_table(&rows, 120, false));
+    assert_eq!(table(&rows, 120, false).matches("The lesson").count(), 2);
+    for (count, lessons) in [(1, 0), (2, 2), (20, 20), (21, 0)] {
+        let text = brief_table(&vec![rows[0].clone(); count], 120, false);
+        assert_eq!(text.matches("The lesson").count(), lessons, "{text}");
+        assert_eq!(text.contains("`allowed` is a success"), lessons > 0, "{text}");
+    }
+}
+
+#[test]
 fn no_reason_is_cut_off() {
     let rows = rows();
     for width in 20..200 {

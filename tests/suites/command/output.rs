@@ -69,10 +69,11 @@ fn a_passing_scenario_gets_the_short_form_unless_more_is_asked_for(place: &Place
             .collect()
     };
     let brief = rows("run scenarios");
-    // The reason does not fit beside the figures.
-    assert_eq!(brief.len(), 3, "{brief:#?}");
+    // Each scenario has its figures, its lesson and its failed sends. The first also has an anomaly.
+    assert_eq!(brief.len(), 7, "{brief:#?}");
+    assert_eq!(brief[1], "    may-lose");
     assert!(
-        brief[1].contains("lost-write: 3 records (acks=1 promises"),
+        brief[2].contains("lost-write: 3 records (acks=1 promises"),
         "{brief:#?}"
     );
     for arguments in ["run scenarios --verbose", "run scenarios -v", "run scenarios/a.toml"] {
@@ -122,6 +123,11 @@ fn the_tour_is_short_and_small(place: &Place) {
     assert!(index.contains("<h2>Comparisons</h2>"));
     assert!(index.contains("With acks=1, the same crash loses") && index.contains("(shows lost-write)"));
     assert!(said.out.lines().all(|line| line.chars().count() <= 120), "{}", said.out);
+    assert!(
+        said.out.contains("\n    With acks=1, the same crash loses"),
+        "{}",
+        said.out
+    );
     let (_, exactly_once) = said.out.split_once("13-exactly-once").expect("its row");
     let (exactly_once, _) = exactly_once.split_once("14-scale-out").expect("the last row");
     assert!(!unwrapped(exactly_once).contains("at least once"), "{exactly_once}");
