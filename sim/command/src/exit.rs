@@ -29,11 +29,11 @@ impl Exit {
     /// All of them, as the help text lists them.
     pub const MEANINGS: &'static str = "\
 Exit codes:
-   0  all as expected
+   0  every scenario had its expected outcome
    1  a violation, a missed bound or measure, or an expected anomaly that was never found
    2  inconclusive: a trial reached a limit
-   3  not deterministic: one seed, two different runs
-   4  nothing selected
+   3  not deterministic: one seed gave two different runs
+   4  no scenario or seed was selected
   64  usage or scenario error
   70  internal error";
 

@@ -9,10 +9,10 @@ use sim_scenario::scenario::parse::{check_hint, quirk_hint, quirk_set};
 
 #[derive(Args, Clone, Debug, Default)]
 pub struct Overrides {
-    /// Plant a bug, in addition to the scenario's own; repeatable
+    /// Plant a known bug in the simulated brokers or clients (`trial list` names them); may be repeated
     #[arg(long = "quirk", value_name = "NAME")]
     pub quirks: Vec<String>,
-    /// Report what this check finds, but do not fail on it; repeatable
+    /// Report what this check finds, but do not fail on it; may be repeated
     #[arg(long, value_name = "CHECK")]
     pub allow: Vec<String>,
 }

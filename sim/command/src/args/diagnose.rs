@@ -13,17 +13,18 @@ use crate::overrides::Overrides;
 pub struct FailedArgs {
     /// The scenario file, or `shipped:NAME`
     pub file: PathBuf,
-    /// The seed: decimal, hex (0x…) or a 40-digit commit id [default: that of a shrunk file]
+    /// The seed: decimal, hex (0x…) or a 40-digit commit id [default: $TRIAL_SEED, or the seed that `trial shrink`
+    /// wrote into the file]
     #[arg(long, value_name = "SEED")]
     pub seed: Option<Seed>,
-    /// Run the file's real programs, in virtual time, or the command after `--`. Without it, no command of a file is
-    /// run
+    /// Run the scenario's real programs, or the command after `--`, in virtual time. Without this flag, commands in the
+    /// file are never run
     #[arg(long)]
     pub exec: bool,
-    /// Start the programs afresh in every trial, instead of from images of their start
+    /// Start the programs from scratch in every trial, instead of restoring a snapshot of their start-up
     #[arg(long, requires = "exec")]
     pub no_images: bool,
-    /// Do not draw the SVG and PNG plots of kept trials, which takes longer than most trials. Reports are still written
+    /// Skip the SVG and PNG plots, to save time. The HTML reports still have their charts
     #[arg(long)]
     pub no_plots: bool,
     #[command(flatten)]
@@ -31,7 +32,7 @@ pub struct FailedArgs {
     /// Number of trials to run in parallel; the result is the same [default: the number of cores]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub jobs: Option<u16>,
-    /// Output folder [default: trial-runs/TIME, or the folder of FILE if it is that of the kept trial]
+    /// Output folder [default: trial-runs/TIME, or the trial's own folder if FILE is in it]
     #[arg(long, value_name = "DIR")]
     pub out: Option<PathBuf>,
     /// Print one JSON object to stdout; all else goes to stderr
@@ -50,7 +51,7 @@ pub struct ShrinkArgs {
     /// Write the shrunk scenario to this file too
     #[arg(long, value_name = "FILE")]
     pub to: Option<PathBuf>,
-    /// Stop searching after this long, with the smallest scenario so far
+    /// Stop after this long, and keep the smallest failing scenario so far
     #[arg(long = "for", value_name = "TIME", value_parser = time, default_value = "5m")]
     pub time: Duration,
 }
@@ -60,7 +61,7 @@ pub struct ShrinkArgs {
 pub struct WhyArgs {
     #[command(flatten)]
     pub failed: FailedArgs,
-    /// Number of trials for each fault, setting and moment [default: 32, or 6 with --exec]
+    /// Number of reruns for each fault, setting and point in time that is tested [default: 32, or 6 with --exec]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000))]
     pub reruns: Option<u32>,
 }

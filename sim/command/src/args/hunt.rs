@@ -21,53 +21,54 @@ pub struct HuntArgs {
     /// Select scenarios, as for `trial run`
     #[arg(short = 'E', long = "filter", value_name = "FILTER")]
     pub filters: Vec<Filter>,
-    /// Run the file's real programs, in virtual time, or the command after `--`. If the file has no faults, they are
-    /// derived from the programs' traffic. Without this flag, no command of a file is run
+    /// Run the scenario's real programs, or the command after `--`, in virtual time. If the scenario has no faults,
+    /// Trial derives them from the programs' traffic. Without this flag, commands in the file are never run
     #[arg(long)]
     pub exec: bool,
-    /// Start the programs afresh in every trial, instead of from images of their start
+    /// Start the programs from scratch in every trial, instead of restoring a snapshot of their start-up
     #[arg(long, requires = "exec")]
     pub no_images: bool,
-    /// Run the programs on the host's clock. A failure is then rerun several times instead of shrunk
+    /// Run the programs in real time. A failure is then rerun several times instead of shrunk
     #[arg(long, requires = "exec")]
     pub real_time: bool,
-    /// Also send what production sends: all of these kinds, or those given
+    /// Also send unusual records to the service: all kinds, or only the given ones
     #[arg(long, requires = "exec", value_name = "KINDS", num_args = 0.., require_equals = true, value_delimiter = ',')]
     pub odd_inputs: Option<Vec<Odd>>,
-    /// Search for this long: `10m`
+    /// Search for this long, such as `10m`
     #[arg(long = "for", value_name = "TIME", value_parser = time)]
     pub time: Option<Duration>,
-    /// Run this many trials. The same seed and corpus then give the same hunt, whatever `--jobs` is
+    /// Run this many trials. Unlike with `--for`, the same seed and corpus give the same hunt, whatever `--jobs` is
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub trials: Option<u64>,
     /// The seed of the search: decimal, hex (0x…) or a 40-digit commit id [default: 0]
     #[arg(long, value_name = "SEED")]
     pub seed: Option<Seed>,
-    /// Run shard m of n, which has the whole budget and other trials than the rest; `trial merge` combines the shards
+    /// Run part m of n, such as `2/8`. Each part runs different trials for the full `--for` or `--trials`; `trial
+    /// merge` combines the results
     #[arg(long, value_name = "m/n")]
     pub shard: Option<Shard>,
     /// Number of trials to run in parallel [default: the number of cores, or four times that in real time]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub jobs: Option<u16>,
-    /// Spend half of the trials on mutations of cases that reached something new, rather than all on new seeds
+    /// Spend half of the trials on variations of earlier trials that reached new behaviour, instead of all on new seeds
     #[arg(long)]
     pub guided: bool,
     /// Stop at the first failure
     #[arg(long)]
     pub fail_fast: bool,
-    /// Output folder. If it has a corpus, that hunt is resumed [default: trial-runs/TIME]
+    /// Output folder. If it holds an earlier hunt, that hunt is resumed [default: trial-runs/TIME]
     #[arg(long, value_name = "DIR")]
     pub out: Option<PathBuf>,
-    /// Continue the hunt in this folder, which is left as it is: rerun its findings, then try what it has not
+    /// Continue from the earlier hunt in DIR without changing that folder: rerun its failures, then try new cases
     #[arg(long, value_name = "DIR")]
     pub corpus: Option<PathBuf>,
-    /// How long shrinking may take after the search, for all signatures together
+    /// Time limit for shrinking all failures, after the search
     #[arg(long, value_name = "TIME", value_parser = time, default_value = "2m")]
     pub shrink_for: Duration,
     /// Do not shrink the findings
     #[arg(long, conflicts_with = "shrink_for")]
     pub no_shrink: bool,
-    /// Do not draw the SVG and PNG plots of kept trials, which takes longer than most trials. Reports are still written
+    /// Skip the SVG and PNG plots, to save time. The HTML reports still have their charts
     #[arg(long)]
     pub no_plots: bool,
     #[command(flatten)]

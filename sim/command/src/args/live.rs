@@ -21,7 +21,8 @@ pub struct ServeArgs {
     /// The port of broker 1; the others follow. 0 picks free ports
     #[arg(long, value_name = "PORT", default_value_t = 9092)]
     pub port: u16,
-    /// The port of the control endpoint [default: 9091 if --port is 9092, else a free one]
+    /// The port of the control endpoint, the HTTP API that `trial fault` calls [default: 9091 if --port is 9092, else a
+    /// free one]
     #[arg(long, value_name = "PORT")]
     pub control_port: Option<u16>,
     /// The address of the control endpoint, which then requires the token in TRIAL_CONTROL_TOKEN [default: loopback,
@@ -34,7 +35,7 @@ pub struct ServeArgs {
     /// Stop at once when interrupted, without a verdict, and keep no files
     #[arg(long)]
     pub no_verdict: bool,
-    /// For a test that starts it: announce the cluster as a line of JSON, and stop when stdin has input or is closed
+    /// For use from a test: print the cluster's addresses as a line of JSON, and stop when stdin has input or is closed
     #[arg(long)]
     pub managed: bool,
     #[command(flatten)]
@@ -44,7 +45,7 @@ pub struct ServeArgs {
 /// `trial exec`
 #[derive(Args, Debug)]
 pub struct ExecArgs {
-    /// The scenario
+    /// The scenario file
     pub file: PathBuf,
     /// Run the seeds from A up to, but not including, B, each on ports of its own
     #[arg(long, value_name = "A..B", conflicts_with = "seed")]
@@ -52,19 +53,19 @@ pub struct ExecArgs {
     /// Number of trials to run at once [default: four per core, or one in virtual time]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=256))]
     pub jobs: Option<u16>,
-    /// Run the programs on the trial's clock: time jumps when they all wait, and a seed repeats the trial. Needs Linux
-    /// on x86-64
+    /// Run the programs on the simulated clock, which skips ahead whenever they all wait. The same seed then repeats
+    /// the trial. Needs Linux on x86-64
     #[arg(long, conflicts_with_all = ["real_time", "bind", "advertise"])]
     pub virtual_time: bool,
-    /// Run them on the host's clock, even if the file has `time = "virtual"`
+    /// Run the programs in real time, even if the file has `time = "virtual"`
     #[arg(long)]
     pub real_time: bool,
     #[command(flatten)]
     pub sweep: SweepArgs,
     #[command(flatten)]
     pub common: LiveArgs,
-    /// The command, with KAFKA_BOOTSTRAP_SERVERS set. The run ends when it does [default: the scenario's programs run
-    /// for its duration]
+    /// The command to run, with KAFKA_BOOTSTRAP_SERVERS set. The trial ends when the command exits [default: run the
+    /// scenario's `command` or `[[programs]]`]
     #[arg(last = true, value_name = "COMMAND")]
     pub command: Vec<OsString>,
 }
@@ -84,7 +85,7 @@ pub struct LiveArgs {
     /// Output folder [default: trial-runs/TIME]
     #[arg(long, value_name = "DIR")]
     pub out: Option<PathBuf>,
-    /// Do not draw the SVG and PNG plots of kept trials, which takes longer than most trials. Reports are still written
+    /// Skip the SVG and PNG plots, to save time. The HTML reports still have their charts
     #[arg(long)]
     pub no_plots: bool,
     #[command(flatten)]
@@ -98,13 +99,14 @@ pub struct LiveArgs {
 #[derive(Args, Debug)]
 #[command(group = clap::ArgGroup::new("action").required(true))]
 pub struct FaultArgs {
-    /// `kill leader of orders/0`, or the keys of a `[[faults]]` entry: `kill = "broker 1", for = "5s"`
+    /// The fault to start: `kill leader of orders/0`, or the keys of a `[[faults]]` entry: `kill = "broker 1", for =
+    /// "5s"`
     #[arg(group = "action")]
     pub fault: Option<String>,
     /// End the fault after this long: `5s` [default: it lasts until it is healed]
     #[arg(long = "for", value_name = "TIME", requires = "fault")]
     pub lasts: Option<String>,
-    /// End the fault with this id, or all faults
+    /// End the fault with this id, or all faults if no id is given
     #[arg(long, value_name = "ID", group = "action")]
     pub heal: Option<Option<usize>>,
     /// Print the state of the cluster as JSON

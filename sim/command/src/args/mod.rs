@@ -30,9 +30,18 @@ use live::{ExecArgs, FaultArgs, ServeArgs};
 /// The scenario's file name when `trial init` is given a folder, or nothing.
 pub const SCENARIO_FILE: &str = "scenario.toml";
 
-/// Simulates a Kafka-like cluster: each seed is one trial, and any trial can be replayed from its seed.
+/// The first commands to try, for the end of `trial --help`.
+const EXAMPLES: &str = "\
+Examples:
+  trial run shipped:tour                  run the built-in tour
+  trial init                              write scenario.toml, to edit
+  trial run scenario.toml --seeds 0..100  run 100 trials of it
+  trial replay scenario.toml --seed 7     look into one of them";
+
+/// Simulates a Kafka cluster under load and faults, and checks Kafka's guarantees. A scenario is a TOML file that
+/// describes the cluster, its clients and the faults. A trial is one run of a scenario with one random seed.
 #[derive(Parser, Debug)]
-#[command(name = "trial", version, after_help = Exit::MEANINGS, disable_help_subcommand = true)]
+#[command(name = "trial", version, after_help = format!("{EXAMPLES}\n\n{}", Exit::MEANINGS), disable_help_subcommand = true)]
 pub struct CommandLine {
     /// What to do.
     #[command(subcommand)]
@@ -68,7 +77,7 @@ pub struct InitArgs {
     /// The active profiles of Spring and Compose [default: those that the files activate]
     #[arg(long, requires = "from", value_name = "NAME", value_delimiter = ',')]
     pub profile: Vec<String>,
-    /// Whose names and defaults the files of producers and consumers have [default: by the names that they use]
+    /// The client library that the producer and consumer settings are written for [default: inferred from their names]
     #[arg(long, requires = "from", value_parser = Client::NAMES, ignore_case = true, conflicts_with = "exec")]
     pub client: Option<String>,
     /// Run the service after `--` a few times, and write a scenario with its topics, its program and its pipeline
@@ -77,16 +86,16 @@ pub struct InitArgs {
     /// Send it the records of this JSON Lines file [default: records with guessed fields]
     #[arg(long, requires = "exec", value_name = "FILE")]
     pub records: Option<PathBuf>,
-    /// Run it on the host's clock, as a service needs that uses an outside database
+    /// Run the service in real time instead of virtual time, for example because it uses an external database
     #[arg(long, requires = "exec", conflicts_with = "from")]
     pub real_time: bool,
-    /// Create this topic, for a service that never names it to the brokers; may be repeated
+    /// Create this topic, if the service's requests do not reveal its name; may be repeated
     #[arg(long, requires = "exec", value_name = "NAME", value_delimiter = ',')]
     pub topic: Vec<String>,
-    /// Run this script in its SQL database before it starts; may be repeated
+    /// Run this script in the service's SQL database before the service starts; may be repeated
     #[arg(long, requires = "exec", value_name = "FILE")]
     pub sql: Vec<String>,
-    /// Also run this shell command under this host name, such as an API that it calls; may be repeated
+    /// Also run COMMAND under the host name NAME, such as an API that the service calls; may be repeated
     #[arg(long, requires = "exec", value_name = "NAME=COMMAND")]
     pub program: Vec<String>,
     /// The Compose service that the command starts [default: the one with its command or name, or the only built one]
@@ -97,29 +106,29 @@ pub struct InitArgs {
 /// What to do.
 #[derive(Subcommand, Debug)]
 pub enum Verb {
-    /// Write a commented starter scenario, with the schema for editors beside it
+    /// Write a scenario file: a commented example, or one derived from your settings or your service
     Init(InitArgs),
     /// Run scenario files, or all scenarios in folders
     Run(RunArgs),
-    /// Replay one trial
+    /// Repeat one trial from its seed or its recording, and print its faults, findings or events
     Replay(ReplayArgs),
     /// Reduce a failed trial to a small scenario file that fails in the same way
     Shrink(ShrinkArgs),
-    /// Find which faults and settings a failure needs, and from which moment it was likely
+    /// Find which faults and settings cause a failure, by rerunning the trial with each one changed
     Why(WhyArgs),
-    /// Search scenarios for failures within a budget, shrink them, and report coverage
+    /// Search for failures for a given time or number of trials, and shrink each one that is found
     Hunt(HuntArgs),
     /// Run a cluster in real time that any Kafka client can connect to, until Ctrl-C
     Serve(ServeArgs),
-    /// Run a command, or a scenario's programs, against such a cluster under faults, and judge it from the wire
+    /// Run real programs against a simulated cluster under faults, and check their Kafka traffic
     Exec(ExecArgs),
-    /// Inject or heal a fault in a running `serve` or `exec`, or show its state
+    /// Start or end a fault in a running `serve` or `exec`, or print the cluster's state
     Fault(FaultArgs),
-    /// Merge the summaries of a run's shards
+    /// Combine the results of a run or hunt that was split with `--shard`
     Merge(MergeArgs),
-    /// Draw the reports of a stored run or trial again, and export its series and its trace
+    /// Regenerate the HTML reports of a stored run, and export its metrics and events
     Report(ReportArgs),
-    /// Check what this host allows for real programs, and print the remedies
+    /// Check whether this machine can run real programs in virtual time, and say how to fix what is missing
     Doctor {
         /// Print one JSON object to stdout; all else goes to stderr
         #[arg(long)]
@@ -132,28 +141,29 @@ pub enum Verb {
     },
     /// Print the manual page
     Man,
-    /// List scenarios, checks, quirks and faults
+    /// List scenarios, checks, faults and quirks (known bugs that can be planted)
     List {
         /// Scenario files or folders [default: scenarios, if it exists]
         paths: Vec<PathBuf>,
         /// Use the built-in scenarios; PATHS then select them by name or folder
         #[arg(long)]
         shipped: bool,
-        /// Select scenarios by substring, by glob (`*`, `?`) on the whole name, or by `check:NAME` (those that expect,
-        /// forbid, allow or bound it). A leading `!` excludes. Repeatable: any match selects, any exclusion wins
+        /// Select scenarios by a part of their name (`crash`), a glob (`tour/0*`), or a check that they name
+        /// (`check:lost-write`). A leading `!` excludes. If repeated, a scenario must match one filter and no exclusion
         #[arg(short = 'E', long = "filter", value_name = "FILTER")]
         filters: Vec<Filter>,
     },
-    /// Explain a check, quirk, fault, scenario, verdict or term, or a key, setting or value of a scenario file
+    /// Explain a name from Trial's output or from a scenario file, such as `lost-write` or `acks`
     Explain {
-        /// A name: `lost-write`, `R3`, `truncate-to-high-watermark`, `kill`, `cluster.brokers`, `acks`, `retry-topic`, `two-elections`
+        /// A check (`lost-write`), fault (`kill`), key (`cluster.brokers`), Kafka setting (`acks`), value
+        /// (`retry-topic`), quirk (`truncate-to-high-watermark`), built-in scenario (`two-elections`) or term (`seed`)
         name: String,
     },
     /// Print the JSON Schema of scenario files, for editors (see `trial explain schema`)
     Schema,
-    /// Plant each known bug, and measure which check finds it and how soon
+    /// Test the checks: plant each known bug, and count the trials until a check finds it
     Quirks(QuirksArgs),
-    /// Find the highest rate that a scenario's design sustains, and its bottleneck
+    /// Find the highest produce rate that a scenario's cluster sustains, and the bottleneck
     Capacity(CapacityArgs),
     /// Validate scenario files, and warn about likely mistakes
     Lint {
@@ -169,7 +179,7 @@ pub struct ReportArgs {
     /// The folder of a run, or of one trial
     #[arg(default_value = "trial-runs/latest", value_name = "DIR")]
     pub folder: PathBuf,
-    /// Also write each trial's series to `series.csv`
+    /// Also write each trial's metrics over time to `series.csv`
     #[arg(long)]
     pub csv: bool,
     /// Also write each trial's events to `trace.json`, which Perfetto opens
@@ -189,14 +199,14 @@ pub struct RunArgs {
     /// Use the built-in scenarios; PATHS then select them by name or folder
     #[arg(long)]
     pub shipped: bool,
-    /// Select scenarios by substring, by glob (`*`, `?`) on the whole name, or by `check:NAME` (those that expect,
-    /// forbid, allow or bound it). A leading `!` excludes. Repeatable: any match selects, any exclusion wins
+    /// Select scenarios by a part of their name (`crash`), a glob (`tour/0*`), or a check that they name
+    /// (`check:lost-write`). A leading `!` excludes. If repeated, a scenario must match one filter and no exclusion
     #[arg(short = 'E', long = "filter", value_name = "FILTER")]
     pub filters: Vec<Filter>,
     /// One seed for every scenario: decimal, hex (0x…) or a 40-digit commit id [default: the scenario's own seeds]
     #[arg(long, conflicts_with = "seeds", value_name = "SEED")]
     pub seed: Option<Seed>,
-    /// Sweep the seeds from A up to, but not including, B. An interrupted sweep resumes
+    /// Run the seeds from A up to, but not including, B. If it is interrupted, the same command resumes the run
     #[arg(long, value_name = "A..B")]
     pub seeds: Option<SeedRange>,
     /// Number of trials to run in parallel [default: the number of cores]
@@ -204,21 +214,21 @@ pub struct RunArgs {
     pub jobs: Option<u16>,
     #[command(flatten)]
     pub sweep: SweepArgs,
-    /// Wall-time limit per trial (`10m`): a longer one is aborted as inconclusive. If its code never yields, the
-    /// command exits [default: no limit]
+    /// Abort a trial as inconclusive after this much real time, such as `10m`. If the trial hangs and cannot be
+    /// aborted, the whole command exits [default: no limit]
     #[arg(long, value_name = "TIME", value_parser = time)]
     pub wall_limit: Option<Duration>,
-    /// Output folder [default: trial-runs/TIME, for a sweep trial-runs/sweeps/HASH]
+    /// Output folder [default: trial-runs/TIME, or trial-runs/sweeps/HASH with --seeds]
     #[arg(long, value_name = "DIR")]
     pub out: Option<PathBuf>,
-    /// Shrink the first kept failure of each signature, for at most this long in all; `0s` disables [default: `2m` with
+    /// Spend up to this long on shrinking one trial of each kind of failure; `0s` disables [default: `2m` with
     /// `--profile ci`, else `0s`]
     #[arg(long, value_name = "TIME", value_parser = units::duration)]
     pub shrink_for: Option<Duration>,
-    /// Keep the files of at most N failing trials, and at most 10 per signature, besides each scenario's first trial
+    /// Keep the files of at most N failing trials in total, and of at most 10 for each kind of failure
     #[arg(long, value_name = "N", default_value_t = 50)]
     pub keep_at_most: u64,
-    /// Do not draw the SVG and PNG plots of kept trials, which takes longer than most trials. Reports are still written
+    /// Skip the SVG and PNG plots, to save time. The HTML reports still have their charts
     #[arg(long)]
     pub no_plots: bool,
     #[command(flatten)]
@@ -229,17 +239,17 @@ pub struct RunArgs {
     /// Print the details of passing scenarios too, as a run of a single scenario does
     #[arg(long, short)]
     pub verbose: bool,
-    /// Write the files of passing trials too
+    /// Keep the files of every trial, including those that pass
     #[arg(long)]
     pub keep: bool,
-    /// Write the files of failing trials only, and not those of each scenario's first
+    /// Keep only the files of failing trials. By default, each scenario's first trial is kept too
     #[arg(long, conflicts_with = "keep")]
     pub no_keep: bool,
-    /// Report coverage: how many trials reached each kind of fact and each error code, and which kinds of facts none
-    /// did
+    /// Report coverage: how many trials reached each kind of event and each error code, and which events never occurred
     #[arg(long)]
     pub reached: bool,
-    /// Check determinism by rerunning one trial in N in a second process; 0 disables. Skipped in runs under 25 trials
+    /// Check determinism by rerunning every Nth trial in a second process; 0 disables. A run needs at least N or 25
+    /// trials for this, whichever is less
     #[arg(long, value_name = "N", default_value_t = 50)]
     pub verify_every: u64,
 }
@@ -247,10 +257,10 @@ pub struct RunArgs {
 /// What `run` and `exec` share.
 #[derive(Args, Debug, Default)]
 pub struct SweepArgs {
-    /// Run shard m of n; `trial merge` combines the shards' summaries
+    /// Run only part m of n, such as `2/8`, to split a run over machines; `trial merge` combines the results
     #[arg(long, value_name = "m/n")]
     pub shard: Option<Shard>,
-    /// Keep running new seeds, round-robin over scenarios, for this long: `10m`
+    /// Keep running new seeds of each scenario in turn for this long, such as `10m`
     #[arg(long = "for", value_name = "TIME", value_parser = time, conflicts_with_all = ["seed", "seeds"])]
     pub time: Option<Duration>,
     /// Stop at the first failure
@@ -290,13 +300,13 @@ pub struct MergeArgs {
     /// The folders of the shards (their `--out`)
     #[arg(required = true)]
     pub folders: Vec<PathBuf>,
-    /// Require all shards of `--shard m/N`: skip folders without a summary, and exit with at least 2 if a shard is missing
+    /// Expect N shards. Missing ones are listed, and make an otherwise successful merge exit with 2
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=10_000))]
     pub shards: Option<u16>,
     /// Print the details of passing scenarios too
     #[arg(long, short)]
     pub verbose: bool,
-    /// Where the merged summary goes, with the files of the first trial of each failure
+    /// Output folder for the merged summary, and for the first trial of each kind of failure
     #[arg(long, value_name = "DIR")]
     pub out: Option<PathBuf>,
     #[command(flatten)]
@@ -350,7 +360,7 @@ pub struct QuirksArgs {
 pub struct CapacityArgs {
     /// The scenario file, or `shipped:NAME`. All producer rates are scaled together; measures with `below` must hold
     pub file: PathBuf,
-    /// Compare several designs: `brokers=3..12` (inclusive), `partitions=6,12,24`, `workers=1,2,4`
+    /// Repeat the search for several sizes: `brokers=3..12` (inclusive), `partitions=6,12,24` or `workers=1,2,4`
     #[arg(long, value_name = "WHAT=NUMBERS")]
     pub vary: Option<Vary>,
     /// The seed: decimal, hex (0x…) or a 40-digit commit id [default: the scenario's first]
@@ -359,13 +369,13 @@ pub struct CapacityArgs {
     /// How long the load of each trial lasts, in simulated time [default: `duration` of the file, but at least 12 s]
     #[arg(long, value_name = "TIME", value_parser = time)]
     pub duration: Option<Duration>,
-    /// Number of designs to run in parallel [default: the number of cores]
+    /// Number of `--vary` values to search in parallel [default: the number of cores]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub jobs: Option<u16>,
-    /// Report what this check finds, but do not fail on it; repeatable
+    /// Report what this check finds, but do not fail on it; may be repeated
     #[arg(long, value_name = "CHECK")]
     pub allow: Vec<String>,
-    /// Where the plot goes
+    /// Output folder for the plot
     #[arg(long, value_name = "DIR", default_value = "trial-runs/capacity")]
     pub out: PathBuf,
     /// Print one JSON object per trial to stdout; all else goes to stderr
@@ -378,19 +388,20 @@ pub struct CapacityArgs {
 pub struct ReplayArgs {
     /// The scenario file, `shipped:NAME`, or the folder of a trial of `serve` or `exec`
     pub file: PathBuf,
-    /// The seed: decimal, hex (0x…) or a 40-digit commit id [default: that of a shrunk file]
+    /// The seed: decimal, hex (0x…) or a 40-digit commit id [default: $TRIAL_SEED, or the seed that `trial shrink`
+    /// wrote into the file]
     #[arg(long, value_name = "SEED")]
     pub seed: Option<Seed>,
-    /// Run the file's real programs, in virtual time, or the command after `--`. Without it, no command of a file is
-    /// run
+    /// Run the scenario's real programs, or the command after `--`, in virtual time. Without this flag, commands in the
+    /// file are never run
     #[arg(long)]
     pub exec: bool,
-    /// Do not draw the SVG and PNG plots of kept trials, which takes longer than most trials. Reports are still written
+    /// Skip the SVG and PNG plots, to save time. The HTML reports still have their charts
     #[arg(long)]
     pub no_plots: bool,
     #[command(flatten)]
     pub overrides: Overrides,
-    /// How many more seeds to try if a finding's programs no longer give the recorded trial
+    /// If the programs have changed so that the seed no longer repeats the stored trial, try this many more seeds
     #[arg(long, value_name = "N", default_value_t = 8, requires = "exec")]
     pub nearby: u16,
     /// Run the trial in a second process too, and compare the two
@@ -399,17 +410,18 @@ pub struct ReplayArgs {
     /// Print every event
     #[arg(long)]
     pub trace: bool,
-    /// Print the events from this step or time on: `5000`, `12s`
+    /// Print the events from this step number (`5000`) or simulated time (`12s`) on
     #[arg(long, value_name = "STEP|TIME")]
     pub since: Option<Moment>,
-    /// Print the events up to this step or time, then stop without a verdict: `5000`, `12s`
+    /// Print the events up to this step number (`5000`) or simulated time (`12s`), then stop without a verdict
     #[arg(long, value_name = "STEP|TIME", conflicts_with = "verify")]
     pub until: Option<Moment>,
-    /// Print only the events of a node (`broker 2`, `checkout/1`), all clients with a name (`checkout`), a partition
-    /// (`orders/0`), a group (`billing`), or records: `key:customer-17`, `orders/0@3046`, `uid:3047`
+    /// Print only the events of a broker (`broker 2`), client (`checkout/1`), group (`billing`) or partition
+    /// (`orders/0`). Or follow records, by key (`key:key-617`), offset (`orders/0@3024`) or the number in a finding
+    /// (`uid:3025`)
     #[arg(long, value_name = "WHAT")]
     pub follow: Option<String>,
-    /// Wall-time limit (`10m`): a longer trial is aborted as inconclusive [default: no limit]
+    /// Abort the trial as inconclusive after this much real time, such as `10m` [default: no limit]
     #[arg(long, value_name = "TIME", value_parser = time)]
     pub wall_limit: Option<Duration>,
     /// Write the trial's files to this folder
