@@ -117,7 +117,7 @@ checks! {
     StalledHighWatermark = "stalled-high-watermark", Times: "a high watermark does not advance to what the whole ISR holds, or records stay uncommitted without a cause";
     R7 = "R7" "premature-isr-expansion", Times: "a replica joined the ISR although it lacked records, had restarted, or was not \
         proposed by the leader";
-    R8 = "R8" "invalid-leader-or-isr", Times: "a leader was elected from outside the ISR, a fenced broker or one without a replica is leader or in the ISR, or an internal topic has too few replicas";
+    R8 = "R8" "invalid-leader-or-isr", Times: "a leader was elected from outside the ISR, a fenced broker or one without a replica is leader or in the ISR, an internal topic has too few replicas, or a new partition spans too few racks";
     R9 = "R9" "leader-epoch-conflict", Times: "a leader epoch decreased, had two leaders, or increased without a leader change";
     R10 = "R10" "follower-log-diverges", Times: "a follower truncated too little and appended after records that differ from the leader's";
     R11 = "R11" "illegal-truncation", Times: "a replica truncated committed records, or truncated without a response from the leader";
@@ -200,7 +200,7 @@ checks! {
     TimedOutTransaction = "timed-out-txn", Transactions: "a producer that no fault held up left a transaction open for longer \
         than transaction.timeout.ms, and its coordinator aborted it";
     InventedOutput = "invented-output", Records: "a sink has a row that matches no input, or an input that a pipeline's filter drops has an output";
-    OutputOrder = "output-order", Records: "the outputs of a pipeline are not in the order of their inputs, even if repeated ones are left out";
+    OutputOrder = "output-order", Records: "the outputs of a pipeline do not follow the order of their inputs; duplicates from a replay are ignored";
     CrashLoop = "crash-loop", Times: "a program is restarted and keeps failing at the same record, or at its start, although no fault is active";
     RebalanceStorm = "rebalance-storm", Groups: "members of a group keep leaving and rejoining, although no fault is active and no program restarts";
     R16 = "R16" "wrong-reassignment", Times: "a reassignment completed before its target was in sync, went on \

@@ -15,8 +15,8 @@ pub const ENTRY: Entry = Entry {
          consumers fail on it, and followers fetch it again and again. With `trial.verify.reads` the broker halts instead, \
          restarts without the batch, and copies it from another replica",
     ),
-    allows: "the corrupt batch is served (`D3`). With `trial.verify.reads`, everything that `kill` allows, once the damage \
-             is read. Acknowledged records are lost if every in-sync copy is damaged (`lost-write`)",
+    allows: "the corrupt batch is served (`malformed-batch`). With `trial.verify.reads`, everything that `kill` \
+     allows, once the damage is read. Acknowledged records are lost if every in-sync copy is damaged (`lost-write`)",
     examples: &["\"broker 2\""],
     read: |value| target::read(value).map(|target| BitRot(target).into()),
     drawn: &[Drawn {

@@ -50,13 +50,13 @@ const SECTION: Section = Section {
             "clients",
             Type::Target,
             Required,
-            "the clients whose connections pass it",
+            "the clients that connect through the load balancer",
         ),
         key(
             "idle_timeout",
             Type::PositiveDuration,
             Required,
-            "a connection without a message in either direction for longer than this passes nothing any more",
+            "a connection that is idle for longer than this silently stops carrying messages",
         ),
     ],
 };

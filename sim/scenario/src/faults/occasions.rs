@@ -39,13 +39,13 @@ pub const KEYS: [Key; 5] = [
     key(
         "every",
         Type::PositiveDuration,
-        Default::Words("it comes once"),
+        Default::Words("no repetition"),
         "repeat the fault at this interval until the scenario's `duration` is over",
     ),
     key(
         "times",
         Type::Whole(1, MOST),
-        Default::Words("once, or with `every` as often as there is time"),
+        Default::Words("once, or with `every` until `duration` is over"),
         "how often it occurs; with `when`, the nth occurrence waits for n times the trigger's threshold",
     ),
     key(

@@ -69,7 +69,7 @@ pub const FAULT: Section = Section {
 const AT: Key = key(
     "at",
     Type::Duration,
-    Default::Words("with `when` 0s, with `every` that time"),
+    Default::Words("0s with `when`, one interval with `every`, otherwise required"),
     "when it begins",
 );
 const FOR: Key = key(

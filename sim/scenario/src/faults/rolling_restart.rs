@@ -25,13 +25,18 @@ pub const ENTRY: Entry = Entry {
 
 const SECTION: Section = Section {
     name: "faults.rolling_restart",
-    meaning: "stops and restarts the brokers, or the workers of one table, one at a time",
+    meaning: "stops and restarts the brokers, or one group of workers or real programs, one at a time",
     rules: &[
         Rule::AtLeastOne(&["workers", "brokers"]),
         Rule::Excludes("wait_for_isr", &["workers"]),
     ],
     keys: &[
-        key("workers", Type::String, Words("none"), "the name of the workers"),
+        key(
+            "workers",
+            Type::String,
+            Words("none"),
+            "the name of the workers or real programs",
+        ),
         key(
             "brokers",
             Type::Boolean,

@@ -12,7 +12,7 @@ pub const ENTRY: Entry = Entry {
     key: kind(
         "service_down",
         Type::String,
-        "makes every call to the named service fail without effect",
+        "makes every call to one of the simulated `[[services]]` fail without effect",
     ),
     allows: "attempts fail, as with a worker's `failure`. Records that wait in a retry topic are overtaken by later \
              records with the same key (`retry-key-order`)",

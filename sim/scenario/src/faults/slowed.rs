@@ -13,7 +13,7 @@ pub(super) const fn keys(whose: &'static str) -> [Key; 2] {
             "factor",
             Type::Number(1.0, 1e6),
             Required,
-            "how many times as long it takes, at least 1",
+            "how many times slower it becomes",
         ),
     ]
 }

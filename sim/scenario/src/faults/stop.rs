@@ -12,7 +12,8 @@ pub const ENTRY: Entry = Entry {
     key: kind(
         "stop",
         Type::Target,
-        "shuts a worker, broker or controller down gracefully, as SIGTERM does. It restarts when the fault ends",
+        "shuts a broker, controller, worker or real program down gracefully, as SIGTERM does. It restarts when the \
+         fault ends",
     ),
     allows: "writes at acks=0 or acks=1 are lost if no follower had copied them when the broker handed over \
              leadership (`lost-write`); none is lost at acks=all. A worker finishes the work in progress and leaves \

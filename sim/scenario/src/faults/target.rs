@@ -93,7 +93,7 @@ pub const TARGETS: [(&str, &str); 16] = [
     ("a follower of orders/0", "the running follower with the lowest number"),
     (
         "another follower of orders/0",
-        "the next one; while one is down, the running follower with the lowest number",
+        "the running follower with the second-lowest number or, while a follower is down, with the lowest",
     ),
     (
         "the controller",
@@ -106,7 +106,7 @@ pub const TARGETS: [(&str, &str); 16] = [
     ("the coordinator of billing", "the coordinator of a consumer group"),
     (
         "the transaction coordinator of job-1",
-        "the coordinator of a transactional id; programs have their number appended to theirs",
+        "the coordinator of a transactional id; simulated clients append their number to the configured id",
     ),
     (
         "client checkout/1",
@@ -123,15 +123,16 @@ pub const TARGETS: [(&str, &str); 16] = [
     ("all", "every broker and controller"),
     (
         "any broker",
-        "a broker that each seed draws for itself, the same one at both ends of a link; also `random`",
+        "a random broker, chosen by the seed; also `random`. If both ends of a link say this, they mean the same \
+         broker",
     ),
     (
         "another broker",
-        "likewise, but not that one: for the other end of a link, or the other side of a partition",
+        "a random broker other than `any broker`, for the other end of a link or the other side of a partition",
     ),
     (
         "broker 1 and the controller",
-        "all of these; also as a list, `[\"random\", \"random\"]`, in which each random broker is another one",
+        "several targets at once. A list works too: `[\"random\", \"random\"]` means two different brokers",
     ),
 ];
 

@@ -74,7 +74,7 @@ pub const TRIGGERS: [(&str, &str); 17] = [
     ),
     (
         "elections(orders/0) >= 1",
-        "this many leaders of a partition have taken over since the fault's time",
+        "this many leaders of a partition have taken over since the fault's `at`",
     ),
     (
         "isr_changes(orders/0) >= 1",
@@ -110,11 +110,12 @@ pub const TRIGGERS: [(&str, &str); 17] = [
     ),
     (
         "requests(JoinGroup) >= 3",
-        "this many requests of an API were sent since then, by anybody; the last is still on its way",
+        "any nodes or clients have sent this many requests of an API since then; the fault begins while the last one \
+         is in flight",
     ),
     (
         "requests(Produce, billing/1) >= 1",
-        "the same for the requests of one client",
+        "one client has sent this many requests of an API since then",
     ),
     (
         "responses(Fetch, billing/1) >= 1",
@@ -131,12 +132,13 @@ pub const TRIGGERS: [(&str, &str); 17] = [
     ),
     (
         "calls(invoicing/1, mailer) >= 1",
-        "a program has sent this many requests to another since then; the last is still on its way. Each is a group \
-         or an instance",
+        "a real program has sent this many requests to another since then, and the last one is in flight. Name either \
+         by its group (`mailer`) or as an instance (`invoicing/1`)",
     ),
     (
         "replies(invoicing/1, mailer, POST /mail) >= 1",
-        "it has received this many replies. In both triggers, a label selects the requests",
+        "a real program has received this many replies from another. Here and in `calls`, an optional label such as \
+         `POST /mail` selects the requests",
     ),
 ];
 

@@ -11,7 +11,8 @@ section! {
     #[non_exhaustive]
     pub struct Aggregate is AGGREGATE {
         name: "pipelines.aggregate",
-        meaning: "the value that the service keeps for each key, which `match` names. The key's last record or its row must have it",
+        meaning: "a value that the service computes for each key, where `match` gives the key. The key's last output \
+         record, or its row in the sink, must hold the right value",
         rules: &[belongs("of", "function", &["sum", "last"], &["sum", "last"])],
     }
 

@@ -31,14 +31,15 @@ section! {
     ),
         key("spare_brokers", Whole(0, 99), Value("0"), "how many more brokers start only when `add_brokers` adds them");
     dedicated_controllers: u32,
-        key("dedicated_controllers", Whole(0, 100), Value("0"), "how many dedicated controllers; 0 lets brokers do it");
+        key("dedicated_controllers", Whole(0, 100), Value("0"),
+            "how many dedicated controllers; with 0, brokers also act as controllers");
     /// None if there are dedicated ones.
     combined_controllers: u32 => together(
         |table| voters(table, brokers, dedicated_controllers),
         |count, written| written.put_some("controllers", (*count > 0).then_some(count)),
     ),
-        key("controllers", Whole(1, 100), Words("3, or the largest odd number of brokers below"),
-            "how many brokers, from the first, are voters of the metadata quorum too");
+        key("controllers", Whole(1, 100), Words("3, or 1 with fewer than three brokers"),
+            "how many brokers, starting with broker 1, are also voters of the metadata quorum");
     config: BrokerConfig => settings(BrokerConfig::default()),
         key("config", Settings(&BROKER_SETTINGS), Value("{}"), "settings of every node");
     hardware: Hardware => together(read_hardware, |hardware, written| written.table(hardware.write())),

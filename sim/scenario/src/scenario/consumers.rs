@@ -22,13 +22,13 @@ section! {
     pub struct ConsumerGroup is CONSUMER { name: "consumers", meaning: "a group of identical consumers", rules: &[] }
 
     name: String,
-        key("name", Form(&CLIENTS_NAME), Required, "their name; the programs are `<name>/1`, `<name>/2`, …");
+        key("name", Form(&CLIENTS_NAME), Required, "their name; the instances are `<name>/1`, `<name>/2`, …");
     count: u32,
         key("count", Whole(1, 10_000), Value("1"), "how many; partitions are assigned round-robin");
     topic: String,
-        key("topic", String, Required, "what they read");
+        key("topic", String, Required, "the topic that they read");
     zone: Option<String>,
-        key("zone", String, Words("none: outside all zones"), "the one of the cluster's `zones` that they run in");
+        key("zone", String, Words("none: outside all zones"), "the zone that they run in, from `cluster.zones`");
     processing: Duration,
         key("processing", Duration, Value("\"0ms\""), "how long a program works on each record");
     start: Duration,

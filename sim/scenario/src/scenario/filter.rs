@@ -9,20 +9,21 @@ section! {
     /// Selects inputs by one part of them.
     pub struct Filter is FILTER {
         name: "pipelines.filter",
-        meaning: "which inputs have a result: those that meet all of these conditions. One that lacks the part has none",
+        meaning: "the conditions that an input must meet to have a result. An input that lacks the part named in `by` \
+         must have no result",
         rules: &[],
     }
 
     by: Match => value(Match::read, |by| Some(by.write())),
         key("by", Form(&MATCH), Required, "the part of the input that decides, written like `match`");
     keep: Vec<String> => value(read_texts, |values| write_texts(values)),
-        key("keep", List(&String), Words("any"), "it is one of these");
+        key("keep", List(&String), Words("any"), "that part has one of these values");
     drop: Vec<String> => value(read_texts, |values| write_texts(values)),
-        key("drop", List(&String), Words("none"), "it is none of these");
+        key("drop", List(&String), Words("none"), "that part has none of these values");
     at_least: Option<f64>,
-        key("at_least", Number(-1e18, 1e18), Words("no bound"), "it is a number, and not less than this");
+        key("at_least", Number(-1e18, 1e18), Words("no bound"), "that part is a number, and not less than this");
     below: Option<f64>,
-        key("below", Number(-1e18, 1e18), Words("no bound"), "it is a number, and less than this");
+        key("below", Number(-1e18, 1e18), Words("no bound"), "that part is a number, and less than this");
 }
 
 impl Filter {

@@ -23,7 +23,8 @@ section! {
         key("cpu_per_request", Duration, Value("\"20us\""), "CPU time of one request or response");
     cpu_per_byte_ns: f64,
         key("cpu_per_byte", Nanoseconds, Value("\"1ns\""),
-            "CPU time of each byte in it; may be a fraction of a nanosecond; codecs (`compression.type`) cost extra");
+            "CPU time per byte of a message; may be a fraction of a nanosecond; codecs (`compression.type`) cost \
+             extra");
     kafka_cpu_factor: Option<f64>,
         key("kafka_cpu_factor", Number(0.0, 1_000.0), Words("none: Produce and Fetch cost as much as any message"),
             "Produce and Fetch cost brokers this many times the CPU time measured on Kafka, per request, partition, \
@@ -34,35 +35,36 @@ section! {
              (`num.network.threads`, `num.io.threads`); clients then pay no `cpu_per_byte`");
     cpu_per_sent_record: Duration,
         key("cpu_per_sent_record", Duration, Value("\"0s\""),
-            "time that a producer of the file takes to send one record; it sends no faster");
+            "time that one of `[[producers]]` takes to send a record, which limits its rate");
     cpu_per_read_record: Duration,
         key("cpu_per_read_record", Duration, Value("\"0s\""),
-            "time that a consumer of the file takes to read one record");
+            "time that one of `[[consumers]]` takes to read a record");
     nic_bytes_per_sec: u64,
         key("nic", Bandwidth, Value("\"125MB/s\""), "bandwidth of the network card, each way");
     nic_is_shared: bool,
         key("shared_nic", Boolean, Value("false"),
-            "connections share the network cards, as with TCP; else one message passes after the other");
+            "whether connections share a network card's bandwidth, as with TCP; otherwise messages pass one at a time");
     disk_bytes_per_sec: u64,
         key("disk", Bandwidth, Value("\"200MB/s\""), "bandwidth of a disk");
     disks: u32,
         key("disks", Whole(1, 64), Value("1"),
-            "how many disks a node has (`log.dirs`): a new partition goes to the one with the fewest");
+            "how many disks share a node's I/O; a new partition goes to the disk with the fewest. Faults affect all \
+             of them");
     dirty_limit: Option<u64>,
         key("dirty_limit", Bytes(0, u64::MAX), Words("none: a write waits for the disk"),
-            "how much the page cache takes while the disk writes it, before writers wait (Linux `vm.dirty_ratio`); \
-             what was written is then read from memory, and fsyncs do not wait for each other");
+            "how much unwritten data the page cache holds before writers wait (Linux `vm.dirty_ratio`). If it is set, \
+             recent writes are read from memory, and fsyncs do not wait for each other");
     disk_size: Option<u64>,
         key("disk_size", Bytes(1, u64::MAX), Words("no limit"),
             "total disk capacity: a broker that fills it halts, and starts again with more room when all faults are \
              over");
     disk_price: Option<f64>,
         key("disk_price", Number(0.0, f64::MAX), Words("none"),
-            "what a GB of disk costs for a month, in any currency: `trial capacity` says what the records of a \
-             design cost");
+            "the monthly price of a GB of disk, in any currency, from which `trial capacity` estimates the cost of \
+             storage");
     fsync: Duration,
         key("fsync", Duration, Value("\"2ms\""),
-            "time of one fsync besides the bytes that it writes; with `fsync_p99` its median");
+            "time of one fsync, in addition to writing its bytes; the median, if `fsync_p99` is set");
     /// The times are log-normally distributed.
     fsync_p99: Option<Duration>,
         key("fsync_p99", PositiveDuration, Words("none: every fsync takes the same time"),

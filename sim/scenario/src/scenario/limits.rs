@@ -8,7 +8,7 @@ section! {
     /// Where a trial is cut off: beyond any of these it is inconclusive. By default they are generous, but a stalled run ends.
     pub struct Limits(planned: Duration) is LIMITS {
         name: "limits",
-        meaning: "where a trial is cut off and called inconclusive",
+        meaning: "limits at which a trial is stopped as inconclusive",
         rules: &[],
     }
 

@@ -23,44 +23,45 @@ pub const MEASURE: Section = Section {
             "that",
             Type::Measured,
             Default::Required,
-            "what is measured, and in parentheses of which group, programs, topic or broker: `lag(billing)`; empty ones mean all: `failed()`",
+            "the metric, with a group, clients, topic or broker in parentheses: `lag(billing)`. Empty parentheses \
+             mean all of them: `failed()`",
         ),
         key(
             "below",
             Type::Either(&[Type::Number(0.0, f64::MAX), Type::PositiveDuration]),
             Default::Words("none: no upper bound"),
-            "the figure must be less than this; a time for latencies and the like",
+            "the metric must be less than this; give a duration for a latency",
         ),
         key(
             "above",
             Type::Either(&[Type::Number(0.0, f64::MAX), Type::PositiveDuration]),
             Default::Words("none: no lower bound"),
-            "the figure must be more than this; a time for latencies and the like",
+            "the metric must be more than this; give a duration for a latency",
         ),
         key(
             "from",
             Type::Duration,
             Default::Value("\"0s\""),
-            "from when on, in simulated time; at most `duration`",
+            "the start of the measured period, in simulated time; at most `duration`",
         ),
         key(
             "until",
             Type::Duration,
             Default::Words("`duration`; for counts and times the end of the trial"),
-            "until when",
+            "the end of the measured period",
         ),
         key(
             "at",
             Type::Duration,
             Default::Words("none"),
-            "at this moment alone, in place of `from` and `until`",
+            "measure only at this time, instead of between `from` and `until`",
         ),
         key(
             "aggregate",
             Type::Word(&AGGREGATES),
             Default::Words("none: each value must keep within the bounds"),
-            "how the values in that time are aggregated (one every 0.5 s, or in trials of more than 200 s a 400th of \
-             them); `that = \"lag(billing).max\"` says the same",
+            "how the period's values are combined; `that = \"lag(billing).max\"` is a short form. Rates and levels \
+             are sampled every 0.5 s, or less often in trials of over 200 s",
         ),
     ],
 };
@@ -167,8 +168,8 @@ impl Quantity {
             Whose::Readers,
             Reading::Level,
             "records",
-            "committed records that a consumer group's committed positions have not passed, or that plain consumers have \
-             not got",
+            "records between a group's committed offsets and the high watermarks, or committed records that plain \
+             consumers have not received",
         ),
         (
             Quantity::Sent,
@@ -184,7 +185,7 @@ impl Quantity {
             Whose::Programs,
             Reading::Rate,
             "records/s",
-            "sends that are answered ok",
+            "sends that are acknowledged",
         ),
         (
             Quantity::Committed,
@@ -192,7 +193,7 @@ impl Quantity {
             Whose::Topic,
             Reading::Rate,
             "records/s",
-            "records that high watermarks pass",
+            "records that become committed as the high watermarks advance",
         ),
         (
             Quantity::Consumed,

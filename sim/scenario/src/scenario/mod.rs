@@ -123,9 +123,9 @@ section! {
         meaning: "a scenario",
         rules: &[],
         also: key(keys::INCLUDE, String, Words("none"),
-            "another scenario file to inherit from, relative to this one. Keys here override its keys, and tables in \
-             a list override those with the same `name`; others are added, and `faults = []` removes all. A chain has \
-             at most 32 includes and 2 MiB"),
+            "another scenario file to inherit from, relative to this one. Keys in this file override the inherited \
+             ones. In a list of tables, a table overrides the inherited one with the same `name`, or else is added; \
+             `faults = []` removes all inherited faults. A chain has at most 32 includes and 2 MiB"),
     }
 
     /// The file's path below the scenario root, without the ending: `durability/leader-killed-acks-all`.
@@ -138,18 +138,18 @@ section! {
         key("duration", PositiveDuration, Value("\"60s\""), "how long load and faults last, in simulated time");
     settle: Duration,
         key("settle", PositiveDuration, Value("\"180s\""),
-            "how long the healed cluster may take to recover and drain; by default longer than \
-             `delivery.timeout.ms`, in which every send ends");
+            "how long the cluster and its clients may take to recover and catch up after `duration`. The default \
+             exceeds `delivery.timeout.ms`, so that every send has time to succeed or fail");
     seeds: Range<u64> => value(seeds::read, |seeds| Some(seeds::write(seeds))),
-        key("seeds", Form(&seeds::SEEDS), Value("\"0..3\""), "the seeds of a plain `trial run`: first and one past the last");
+        key("seeds", Form(&seeds::SEEDS), Value("\"0..3\""),
+            "the seeds that `trial run` uses by default; `0..3` means 0, 1 and 2");
     expect: Expectation => value(|value| Some(expectation::expected(value)), |expect| Some(expect.write())),
         key("expect", Either(&[Word(&["pass"]), NonEmpty(&Check)]), Value("\"pass\""),
-            "`pass`, or the names of the checks that must find something, as a violation or as allowed, in at least \
-             one of the scenario's trials: `expect = [\"lost-write\"]`; no other check may be violated in any");
+            "`pass`, or checks that must each find something in at least one trial: `expect = [\"lost-write\"]`. \
+             Allowed findings count too. A violation of any other check still fails the scenario");
     forbid: Vec<String> => value(|value| Some(expectation::forbidden(value, &expect)), |names| Some(texts(names))),
         key("forbid", List(&Check), Value("[]"),
-            "checks that fail the trial in which they find something, also where the contract allows it: `forbid = \
-             [\"lost-write\"]`");
+            "checks whose findings fail a trial, even where Kafka allows them: `forbid = [\"lost-write\"]`");
     allow: Vec<String> => value(
         |value| Some(expectation::allowed(value, &forbid)),
         |names| (!names.is_empty()).then(|| texts(names)),
@@ -161,29 +161,29 @@ section! {
         |bounds| Some(expectation::write_bounds(bounds)),
     ),
         key("at_most", Counts, Value("{}"),
-            "how often each of these checks may find something in one trial, as a violation or as allowed: `at_most \
-             = { reprocessed = 20 }`; a trial with more of it is `missed`");
+            "the most that a check may find in one trial, allowed findings included: \
+             `at_most = { reprocessed = 20 }`. A trial with more is `missed`");
     at_least: Bounds => value(
         |value| Some(expectation::at_least(value, &forbid, &at_most)),
         |bounds| Some(expectation::write_bounds(bounds)),
     ),
         key("at_least", Counts, Value("{}"),
-            "how often each of these checks must find something in every single trial: `at_least = { lost-write = 1 \
-             }`; a trial with less of it is `missed`");
+            "the least that a check must find in every trial: `at_least = { lost-write = 1 }`. A trial with less is \
+             `missed`");
     quirks: Vec<String> => value(quirks::read, |names| Some(texts(names))),
         key("quirks", List(&Quirk), Value("[]"), "deliberate defects to plant, by name");
     /// The same, as the core wants them.
     quirk_set: Quirks => derived(quirks::quirk_set(&quirks));
     deployable: bool,
         key("deployable", Boolean, Value("true"),
-            "false if the scenario uses values that Kafka refuses on purpose, such as tiny segments that make rare events \
-             frequent: the warnings about them become one note");
+            "set it to false if the scenario deliberately uses values that Kafka refuses, such as tiny segments. One \
+             note then replaces the warnings about them");
     warm_up: Duration,
         key("warm_up", Duration, Value("\"0s\""), "latencies exclude records sent before this");
     evidence: Evidence => value(Evidence::read, |evidence| evidence.write()),
         key("evidence", Word(&["clients", "wire"]), Value("\"clients\""),
-            "what clients are judged by: `clients` (also what they report about themselves) or `wire` (only their \
-             requests and responses, as real clients are)");
+            "what the checks see of simulated clients: `clients` (also each send, poll and processed record) or \
+             `wire` (only requests and responses, as for real clients)");
     wall_clock: Option<u64>,
         key("wall_clock", Whole(0, YEAR_2200_MS), Words("2023-11-14 22:13:20 UTC"),
             "what wall clocks show at time 0, in milliseconds since the Unix epoch; trials in real time set it to \
@@ -219,15 +219,18 @@ section! {
     consumers: Vec<ConsumerGroup> => tables(|table| Some(ConsumerGroup::read(table)), ConsumerGroup::write),
         key("consumers", Tables(&consumers::CONSUMER), Value("[]"), "groups of identical consumers");
     workers: Vec<WorkerGroup> => tables(|table| Some(WorkerGroup::read(table, &topics)), |group| group.write(&topics)),
-        key("workers", Tables(&workers::WORKER), Value("[]"), "groups of identical application programs, each a consumer group");
+        key("workers", Tables(&workers::WORKER), Value("[]"),
+            "groups of identical simulated applications, which join a consumer group");
     services: Vec<Service> => tables(|table| Some(Service::read(table)), Service::write),
-        key("services", Tables(&service::SERVICE), Value("[]"), "what the workers call besides the cluster");
+        key("services", Tables(&service::SERVICE), Value("[]"),
+            "simulated dependencies that workers call, such as a payment API. Real services go in `programs`");
     programs: Vec<ProgramGroup> => tables(|table| Some(ProgramGroup::read(table)), ProgramGroup::write),
         key("programs", Tables(&programs::PROGRAM), Value("[]"),
             "groups of identical real processes, which only `trial exec` and `--exec` start");
     command: Option<MainCommand> => optional(MainCommand::read, MainCommand::write),
         key("command", Table(&programs::COMMAND), Words("none: the programs run for `duration`"),
-            "a real process whose end is the trial's, such as a test suite; `trial exec FILE -- COMMAND` replaces it");
+            "a real process, such as a test suite, that ends the trial when it exits; `trial exec FILE -- COMMAND` \
+             replaces it");
     pipelines: Vec<Pipeline> => tables(|table| Some(Pipeline::read(table)), Pipeline::write),
         key("pipelines", Tables(&pipelines::PIPELINE), Value("[]"),
             "consume-transform-produce services whose outputs are checked against their inputs");
@@ -235,14 +238,15 @@ section! {
         key("invariants", Tables(&invariants::INVARIANT), Value("[]"),
             "commands that check the topics' records and the state of real programs; at most 16");
     faults: Vec<PlannedFault> => tables(faults::read, faults::write),
-        key("faults", Tables(&FAULT), Value("[]"), "faults at fixed times");
+        key("faults", Tables(&FAULT), Value("[]"), "scripted faults, which begin at a given time or on a trigger");
     nemesis: Option<NemesisSpec> => optional(
         |table| NemesisSpec::read(table, duration, !programs.is_empty()),
         |spec| spec.write(duration, !programs.is_empty()),
     ),
-        key("nemesis", Table(&nemesis::NEMESIS), Words("none: only the fixed faults"), "faults drawn from the seed");
+        key("nemesis", Table(&nemesis::NEMESIS), Words("none: only the fixed faults"),
+            "random faults, which differ from seed to seed");
     limits: Limits => table(|table| Limits::read(table, duration + settle), |limits| limits.write(duration + settle)),
-        key("limits", Table(&limits::LIMITS), Value("{}"), "where a trial is cut off and called inconclusive");
+        key("limits", Table(&limits::LIMITS), Value("{}"), "limits at which a trial is stopped as inconclusive");
     failure: Option<Failure> => optional(Failure::read, Failure::write),
         key("failure", Table(&failure::FAILURE), Words("none"), "the failure that this file reproduces, if it was shrunk");
     /// Where a rerun departs from the trial of its seed. No file has it.

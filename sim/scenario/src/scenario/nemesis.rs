@@ -14,7 +14,7 @@ section! {
     /// How the nemesis behaves.
     pub struct NemesisSpec(whole: Duration, has_programs: bool) is NEMESIS {
         name: "nemesis",
-        meaning: "faults drawn from the seed",
+        meaning: "random faults, which differ from seed to seed",
         rules: &[],
     }
 
@@ -35,8 +35,8 @@ section! {
             "at most this many nodes are affected at once, fixed faults included");
     recoverable: bool,
         key("recoverable", Boolean, Value("false"),
-            "every drawn fault is `recoverable`: it is left out unless the cluster has recovered from everything before \
-             it, so that whatever was once in sync always has an intact replica");
+            "skip a fault unless the cluster has recovered from all earlier ones, so that every committed record \
+             keeps an intact replica");
     weights: Weights => value(Weights::read, |weights| Some(weights.write().inline()))
         .or(Weights::by_default(has_programs)),
         key("weights", Table(&WEIGHTS), Value("{}"),

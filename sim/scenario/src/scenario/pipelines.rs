@@ -61,9 +61,11 @@ section! {
             "one result may stand for all input records with the same id, as in an aggregation or a deduplication");
     order: Option<OutputOrder> => value(|value| OutputOrder::read(value).map(Some), |order| order.map(OutputOrder::write)),
         key("order", Word(&["key", "partition"]), Words("any order"),
-            "which inputs must have their results in order. Repeated results may come in between");
+            "results must follow the order of their inputs within each `key` or `partition`. Duplicates from a replay \
+             are ignored");
     filter: Option<Filter> => optional(Filter::read, Filter::write),
-        key("filter", Table(&FILTER), Words("none: every input is owed a result"), "which inputs have a result; the others must have none");
+        key("filter", Table(&FILTER), Words(
+            "none: every input needs a result"), "which inputs have a result; the others must have none");
     aggregate: Option<Aggregate> => optional(Aggregate::read, Aggregate::write),
         key("aggregate", Table(&AGGREGATE), Words("none: only ids are compared"),
             "a count, a sum or the last value of the inputs that have the same `match`");

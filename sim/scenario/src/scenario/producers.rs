@@ -31,11 +31,11 @@ section! {
     }
 
     name: String,
-        key("name", Form(&CLIENTS_NAME), Required, "their name; the programs are `<name>/1`, `<name>/2`, …");
+        key("name", Form(&CLIENTS_NAME), Required, "their name; the instances are `<name>/1`, `<name>/2`, …");
     count: u32,
         key("count", Whole(1, 10_000), Value("1"), "how many");
     topics: Vec<String> => together(read_topics, |topics: &Vec<_>, written| write_topics(topics, written)),
-        key("topic", String, Words("none: it or `topics` must be given"), "where they send to"),
+        key("topic", String, Words("none: it or `topics` must be given"), "the topic that they send to"),
         key("topics", NonEmpty(&String), Words("`topic` alone"),
             "several topics to send to in turn, instead of `topic`");
     rate: f64 => together(read_rate, |rate: &f64, written| written.put("rate", float(*rate))),
@@ -47,7 +47,7 @@ section! {
     rate_file: Option<RateFile> => optional(RateFile::read, RateFile::write),
         key("rate_file", Table(&RATE_FILE), Words("none"), "a CSV file that gives the rate over time, instead of `rate`");
     zone: Option<String>,
-        key("zone", String, Words("none: outside all zones"), "the one of the cluster's `zones` that they run in");
+        key("zone", String, Words("none: outside all zones"), "the zone that they run in, from `cluster.zones`");
     record_size: u32,
         key("record_size", Bytes(8, 100 << 20), Value("100"), "bytes of a record's value, at least 8");
     compression_ratio: Option<f64>,
@@ -76,7 +76,8 @@ section! {
         key("id_template", String, Words("`${id}`"), "the shape of that field where it is a string: `${uuid}`, `ORD-${id:6}`");
     value_schema: Option<String>,
         key("value_schema", String, Words("none: values are sent as text"),
-            "the one of `schemas` in whose format the values, given as JSON, are sent, in the Schema Registry's framing");
+            "the name of a schema in `[[schemas]]`. Values are given as JSON, and sent in that schema's format with \
+             the Schema Registry's framing");
     /// Present once that schema is registered.
     value_serializer: Option<Serializer> => derived(None);
     key_schema: Option<String>,
@@ -99,10 +100,11 @@ section! {
     tombstones: f64,
         key("tombstones", Probability, Value("0"), "the share of records without a value, 0 to 1; they need keys");
     odd: Option<OddRecords> => optional(OddRecords::read, OddRecords::write),
-        key("odd", Table(&ODD), Words("none"), "other records that production sends, for producers with templates");
+        key("odd", Table(&ODD), Words("none"),
+            "unusual records to mix in, such as unparsable values; only for producers with value templates");
     backpressure: Option<Backpressure> => optional(Backpressure::read, Backpressure::write),
-        key("backpressure", Table(&BACKPRESSURE), Words("none: they never look at their readers"),
-            "sends less while the readers are behind");
+        key("backpressure", Table(&BACKPRESSURE), Words("none: lag does not affect the rate"),
+            "slows the producers down while a consumer group lags");
     start: Duration,
         key("start", Duration, Value("\"0s\""), "when they begin");
     stop: Option<Duration>,
@@ -219,12 +221,12 @@ section! {
     /// A producer that looks at the lag of its readers and sends less while they are behind.
     pub struct Backpressure is BACKPRESSURE {
         name: "producers.backpressure",
-        meaning: "sends less while the readers are behind",
+        meaning: "slows the producers down while a consumer group lags",
         rules: &[],
     }
 
     group: String,
-        key("group", String, Required, "the consumer group whose committed positions count");
+        key("group", String, Required, "the consumer group whose lag is watched, by its committed offsets");
     lag: u64,
         key("lag", Whole(1, u64::MAX), Required,
             "the lag allowed per partition; at n times this lag the rate drops to 1/n");

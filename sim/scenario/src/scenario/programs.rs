@@ -35,15 +35,16 @@ section! {
         key("command", Either(&[String, NonEmpty(&String)]), Words("none"),
             "a command line for `sh -c`, or a list of the executable and its arguments");
     zone: Option<String>,
-        key("zone", String, Words("none: outside all zones"), "the one of the cluster's `zones` that they run in");
+        key("zone", String, Words("none: outside all zones"), "the zone that they run in, from `cluster.zones`");
     restart: Option<Restart> => value(|value| Restart::read(value).map(Some), |restart| restart.map(Restart::write)),
         key("restart", Word(&["never", "on-failure", "always"]), Words("`never`, but `on-failure` under derived faults"),
             "whether an instance that exits by itself is started again, after 1 s and up to 16 s if it keeps exiting");
     ready: Option<Ready> => value(|value| Ready::read(value).map(Some), |ready| ready.as_ref().map(Ready::write))
         .or(database.as_ref().map(|database| Ready::Output(database.kind.ready_line().to_owned()))),
         key("ready", Either(&[String, NonEmpty(&String), Table(&READY)]), Words("nothing waits for it, unless it is a `database`"),
-            "a command that succeeds once an instance is ready, or what the instance does then. Producers, faults, the \
-             scenario's `command` and its `duration` begin when all are");
+            "how Trial tells that an instance is ready: a command that then succeeds, or a table with an event to \
+             wait for. Producers, faults, the scenario's `command` and its `duration` begin when all instances are \
+             ready");
     env: Vec<(String, String)> => value(read_variables, |variables| write_variables(variables)),
         key("env", Strings, Value("{}"),
             "environment variables. `${NAME}` in a value stands for one of Trial's variables, or an inherited one");
@@ -112,7 +113,7 @@ const READY_KEYS: &[&str] = &["output", "request", "port", "exit"];
 
 const READY: Section = Section {
     name: "programs.ready",
-    meaning: "what an instance does once it is ready",
+    meaning: "the event that shows that an instance is ready",
     rules: &[Rule::ExactlyOne(READY_KEYS)],
     keys: &[
         key(
@@ -224,7 +225,7 @@ section! {
     /// The process whose end is the trial's.
     pub struct MainCommand is COMMAND {
         name: "command",
-        meaning: "a real process whose end is the trial's; in faults it is `client external`",
+        meaning: "a real process that ends the trial when it exits; faults call it `client external`",
         rules: &[],
     }
 
@@ -235,7 +236,8 @@ section! {
         key("directory", String, Words("this file's folder"), "the folder that it runs in, relative to this file");
     ends_trial: Option<bool>,
         key("ends_trial", Boolean, Words("true"),
-            "if false, producers and faults go on until `duration` is over, even if the command has succeeded before");
+            "if false, producers and faults continue until `duration` is over, even if the command has already \
+             succeeded");
 }
 
 impl ProgramGroup {

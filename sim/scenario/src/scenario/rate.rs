@@ -24,7 +24,7 @@ section! {
         key("rate", Number(0.0, MOST_RATE), Required, "the new rate, in records per second, per producer");
     over: Option<Duration>,
         key("over", PositiveDuration, Words("none: at once"),
-            "how long the rate takes to get there, in a straight line; a later step or ramp takes over from it");
+            "the length of a linear ramp to the new rate; a later step or ramp interrupts it");
     length: Option<Duration>,
         key("for", PositiveDuration, Words("none: the rate stays"),
             "how long the burst lasts; then the rate is what it would have been without it");

@@ -25,8 +25,9 @@ section! {
     distribution: Keys => together(Keys::read, Keys::write),
         key("distribution", Word(&["uniform", "zipf", "hot"]), Required, "`uniform`, `zipf` or `hot`"),
         key("count", Whole(1, 10_000_000), Required, "how many keys there are"),
-        key("exponent", Number(0.0, 100.0), Value("1.0"), "of `zipf`: key number k has weight 1/k^exponent"),
-        key("share", Probability, Value("0.5"), "of `hot`: the share of all records that the one hot key gets, 0 to 1");
+        key("exponent", Number(0.0, 100.0), Value("1.0"), "for `zipf`: key number k has weight 1/k^exponent"),
+        key("share", Probability, Value("0.5"),
+            "for `hot`: the share of all records that the one hot key gets, 0 to 1");
     strategy: KeyStrategy => together(KeyStrategy::read, KeyStrategy::write),
         key("salted", Whole(1, 1_000_000), Words("none: the key as it is"),
             "adds a random number below this to each key, so that a hot key spreads and loses its order"),
@@ -34,9 +35,10 @@ section! {
             "adds a second field with this many values to each key, so that a hot key spreads and each pair keeps \
              its order");
     start: Option<Duration>,
-        key("start", Duration, Words("from the beginning"), "of `hot`: when the key becomes hot; until then keys are uniform");
+        key("start", Duration, Words("from the beginning"),
+            "for `hot`: when the key becomes hot; until then keys are uniform");
     stop: Option<Duration>,
-        key("stop", Duration, Words("never"), "of `hot`: when keys become uniform again");
+        key("stop", Duration, Words("never"), "for `hot`: when keys become uniform again");
 }
 
 impl RecordKeys {

@@ -29,7 +29,7 @@ pub const SCHEDULE: Section = Section {
             "at",
             Type::Duration,
             Required,
-            "when; after the records in progress at that time",
+            "when it happens; a consumer first finishes the records in progress",
         ),
         key(
             "seek",
@@ -45,19 +45,19 @@ pub const SCHEDULE: Section = Section {
             "partition",
             Type::Form(&PARTITION),
             Words("all that a consumer reads"),
-            "of which partition: `orders/0`",
+            "the partition to seek in: `orders/0`",
         ),
         key(
             "pause",
             Type::Either(&[Type::Word(&["all"]), Type::Form(&PARTITION)]),
             Words("none"),
-            "what is not fetched any more: `orders/0`, or `all`",
+            "the partition to pause: `orders/0`, or `all`",
         ),
         key(
             "resume",
             Type::Either(&[Type::Word(&["all"]), Type::Form(&PARTITION)]),
             Words("none"),
-            "what is fetched again: `orders/0`, or `all`",
+            "the partition to resume: `orders/0`, or `all`",
         ),
     ],
 };

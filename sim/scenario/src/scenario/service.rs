@@ -8,7 +8,7 @@ section! {
     /// Something outside the cluster that programs call: an object store, a web site.
     pub struct Service is SERVICE {
         name: "services",
-        meaning: "something outside the cluster that workers call for each record",
+        meaning: "a simulated dependency, such as a payment API, that workers call for each record",
         rules: &[],
     }
 

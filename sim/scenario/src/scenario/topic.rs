@@ -28,7 +28,7 @@ section! {
         key("partitions", Whole(1, 10_000), Value("1"), "how many partitions");
     replication_factor: u16 => plain().or(cluster.brokers.min(3) as u16),
         key("replication_factor", Whole(1, 1_000), Words("3, or the number of brokers if smaller"),
-            "how many replicas of each");
+            "how many replicas each partition has");
     config: TopicConfig => settings(cluster.config.topic_defaults()),
         key("config", Settings(&TOPIC_SETTINGS), Value("{}"), "its settings");
 }

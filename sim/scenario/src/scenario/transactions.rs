@@ -19,7 +19,8 @@ section! {
     size: Option<u32>,
         key("size", Whole(1, 1_000_000), Words("no limit"), "a transaction ends after this many records; a worker finishes its poll first");
     duration: Duration,
-        key("duration", PositiveDuration, Value("\"100ms\""), "it ends this long after its first record at the latest");
+        key("duration", PositiveDuration, Value("\"100ms\""),
+            "a transaction ends at most this long after its first record");
     abort_rate: f64,
         key("abort_rate", Probability, Value("0"),
             "probability that the program aborts a transaction instead of committing it; a worker then processes its \

@@ -32,7 +32,7 @@ section! {
     /// Equal application programs that share the partitions of some topics as one consumer group.
     pub struct WorkerGroup(existing: &[Topic]) is WORKER {
         name: "workers",
-        meaning: "a group of identical application programs that share the partitions of some topics",
+        meaning: "a group of identical simulated applications that share the partitions of some topics",
         rules: &[
             Rule::ExactlyOne(&["topics", "pattern"]),
             belongs("attempts", "program", &["retry-topic", "blocking-retry"], &[]),
@@ -53,11 +53,11 @@ section! {
     }
 
     name: String,
-        key("name", Form(&CLIENTS_NAME), Required, "their name; the programs are `<name>/1`, `<name>/2`, …");
+        key("name", Form(&CLIENTS_NAME), Required, "their name; the instances are `<name>/1`, `<name>/2`, …");
     count: u32,
         key("count", Whole(1, 1_000), Value("1"), "how many");
     zone: Option<String>,
-        key("zone", String, Words("none: outside all zones"), "the one of the cluster's `zones` that they run in");
+        key("zone", String, Words("none: outside all zones"), "the zone that they run in, from `cluster.zones`");
     group: String => plain().or(name.clone()),
         key("group", String, Words("their name"), "the consumer group");
     pattern: Option<String>,
@@ -77,29 +77,31 @@ section! {
             "what they do with a record: `plain`, `retry-topic`, `blocking-retry`, `batch`, `aggregator` or \
              `transform` (one output record for each)"),
         key("attempts", Whole(0, 1_000), Value("5"),
-            "of the retry programs: how many attempts at a record altogether; 0 lets `blocking-retry` try for ever"),
+            "for `retry-topic` and `blocking-retry`: the total number of attempts per record; 0 lets `blocking-retry` \
+             try forever"),
         key("backoff", Duration, Value("\"1s\""),
-            "of the retry programs: how long after a failure the next attempt may begin"),
+            "for `retry-topic` and `blocking-retry`: the wait between a failure and the next attempt"),
         key("retry_topic", String, Words("none: `retry-topic` needs it"),
-            "of `retry-topic`: where failed records wait"),
+            "for `retry-topic`: where failed records wait"),
         key("dead_letter_topic", String, Words("none: `retry-topic` needs it"),
-            "of the retry programs: where records go after their last attempt; `blocking-retry` can do without and \
-             skips them"),
+            "for `retry-topic` and `blocking-retry`: where records go after their last attempt; without it, \
+             `blocking-retry` skips them"),
         key("copy_first", Boolean, Value("true"),
-            "of `retry-topic`: the copy is acknowledged before the position is committed, not after"),
-        key("batch_size", Whole(1, 1_000_000), Value("100"), "of `batch`: the most records of a batch"),
+            "for `retry-topic`: whether a worker waits until a failed record's copy is acknowledged before it commits \
+             the offset"),
+        key("batch_size", Whole(1, 1_000_000), Value("100"), "for `batch`: the maximum number of records in a batch"),
         key("output_topic", String, Words("none: these programs need it"),
-            "of `aggregator` and `transform`: where the results go");
+            "for `aggregator` and `transform`: where the results go");
     commit: CommitMode => together(CommitMode::read, CommitMode::write),
         key("commit", Word(&["before", "after", "async", "auto", "async-pool", "transaction", "none"]), Value("\"after\""),
-            "when a position is committed: `before` the work, `after` it, `async` (after it, without waiting for the \
-             answer), `auto` (by the consumer), `async-pool` (on a timer, with tasks at work), \
-             `transaction` (atomically with the records sent) or `none`"),
-        key("tasks", Whole(1, 10_000), Value("8"), "of `async-pool`: how many records are processed at once");
+            "when offsets are committed: `before` processing, `after` it, `async` (after it, without waiting for the \
+             response), `auto` (by `enable.auto.commit`), `async-pool` (on a timer, while tasks are still \
+             processing), `transaction` (atomically with the records sent) or `none`"),
+        key("tasks", Whole(1, 10_000), Value("8"), "for `async-pool`: how many records are processed at once");
     /// Present exactly with [`CommitMode::Transaction`].
     transactions: Option<Transactions> => transactions::binding(true, commit == CommitMode::Transaction),
         key("transactions", Table(&transactions::OF_WORKERS), Words("one every 100 ms"),
-            "of `transaction`: size, duration and abort rate of their transactions");
+            "for `transaction`: size, duration and abort rate of their transactions");
     processing: Duration,
         key("processing", Duration, Value("\"0ms\""), "how long a program works on each record");
     failure: f64,
@@ -111,7 +113,7 @@ section! {
     start: Duration,
         key("start", Duration, Value("\"0s\""), "when they begin");
     stagger: Duration,
-        key("stagger", Duration, Value("\"0s\""), "the time between the starts of two of them");
+        key("stagger", Duration, Value("\"0s\""), "the time from one worker's start to the next one's");
     stop: Option<Duration>,
         key("stop", Duration, Words("never"), "when they leave their group and end");
     /// [`WorkerGroup::consumer_of`] adds to them.

@@ -245,7 +245,7 @@ pub const VALUES: &[NamedValue] = &[
     value(
         "workers.commit",
         "transaction",
-        "the position is committed in one transaction with the records that were sent: exactly once, for \
+        "the offset is committed in one transaction with the records that were sent: exactly once, for \
          `read_committed` readers",
     ),
     value("producers.transactions.id", "stable", STABLE_ID),
@@ -259,19 +259,19 @@ pub const VALUES: &[NamedValue] = &[
     allowing(
         "workers.commit",
         "before",
-        "the position is committed before the work: at most once",
+        "the offset is committed before the work: at most once",
         "a crash skips records in progress (`skipped-processing`, `terminal-outcome`, `hop-before-commit`)",
     ),
     allowing(
         "workers.commit",
         "after",
-        "the position is committed after the work: at least once",
+        "the offset is committed after the work: at least once",
         "a crash or a rebalance repeats what was not committed yet (`reprocessed`)",
     ),
     allowing(
         "workers.commit",
         "async",
-        "the position is committed after the work, and nobody waits for the answer, not even on revocation: at least \
+        "the offset is committed after the work, and nobody waits for the answer, not even on revocation: at least \
          once",
         "a crash or a rebalance repeats what was not committed yet (`reprocessed`)",
     ),
@@ -291,7 +291,7 @@ pub const VALUES: &[NamedValue] = &[
     allowing(
         "workers.commit",
         "none",
-        "no position is ever committed",
+        "no offset is ever committed",
         "the next owner of a partition begins at `auto.offset.reset`, and works on everything again (`reprocessed`)",
     ),
     allowing(
@@ -303,13 +303,14 @@ pub const VALUES: &[NamedValue] = &[
     allowing(
         "producers.config.acks",
         "1",
-        "the leader answers once its own log has the record",
+        "the leader responds once its own log has the record",
         "a leader that changes or loses power before followers have the record loses it (`lost-write`)",
     ),
     allowing(
         "producers.config.acks",
         "all",
-        "the leader answers once all replicas in sync have the record; it refuses while they are fewer than `min.insync.replicas`",
+        "the leader responds once all in-sync replicas have the record, and refuses writes while the ISR is smaller \
+         than `min.insync.replicas`",
         "unclean leader election, and power losses of all replicas in sync before a flush, lose records (`lost-write`)",
     ),
     allowing(
@@ -321,18 +322,18 @@ pub const VALUES: &[NamedValue] = &[
     value(
         "consumers.config.auto.offset.reset",
         "earliest",
-        "it begins at the first record that is there",
+        "a consumer without a valid offset starts at the log start offset",
     ),
     allowing(
         "consumers.config.auto.offset.reset",
         "latest",
-        "it begins at the end",
+        "a consumer without a valid offset starts at the end of the log",
         "a group without a position skips existing records (`poll-skip`)",
     ),
     value(
         "consumers.config.auto.offset.reset",
         "none",
-        "its poll ends with an error, and the program must seek; one that does not is found by `thrown-out`",
+        "without a valid offset, poll fails and the application must seek; `thrown-out` reports one that does not",
     ),
     value(
         "consumers.config.isolation.level",
@@ -367,7 +368,7 @@ pub const VALUES: &[NamedValue] = &[
     value(
         "cluster.config.group.consumer.migration.policy",
         "upgrade",
-        "a classic group changes to the consumer protocol when the first member of that joins",
+        "a classic group changes to the consumer protocol when the first member with that protocol joins",
     ),
     value(
         "cluster.config.group.consumer.migration.policy",
@@ -377,7 +378,7 @@ pub const VALUES: &[NamedValue] = &[
     value(
         "consumers.config.group.remote.assignor",
         "uniform",
-        "the coordinator gives every member as many partitions as any other, and moves few",
+        "the coordinator balances the partitions over the members, and moves as few as possible",
     ),
     value(
         "consumers.config.group.remote.assignor",
@@ -397,7 +398,7 @@ pub const VALUES: &[NamedValue] = &[
     value(
         "consumers.config.partition.assignment.strategy",
         "sticky",
-        "every member has as many partitions as any other, and keeps those that it had; all give up all of them in a rebalance",
+        "balances the partitions and moves as few as possible, but members revoke all of theirs in each rebalance",
     ),
     value(
         "consumers.config.partition.assignment.strategy",
@@ -577,12 +578,12 @@ pub const VALUES: &[NamedValue] = &[
     value(
         "faults.throttle_replication.side",
         "leader",
-        "a leader sends no more, to all of its followers together",
+        "the rate limits what a leader sends to all of its followers together",
     ),
     value(
         "faults.throttle_replication.side",
         "follower",
-        "a follower fetches no more, from all of its leaders together",
+        "the rate limits what a follower fetches from all of its leaders together",
     ),
 ];
 
