@@ -109,7 +109,7 @@ pub fn of(name: &str) -> Vec<String> {
         texts.push(columns(title, &TARGETS));
     }
     if matches!(name, "trigger" | "triggers") {
-        let title = "triggers: what a fault may wait for with `when`, from its time on; `delay` is how long after that it begins";
+        let title = "triggers: events that a fault can wait for with `when`, starting at `at`; it begins `delay` after the event";
         texts.push(columns(title, &TRIGGERS));
     }
     if matches!(name, "unit" | "units") {
@@ -133,6 +133,9 @@ pub fn of(name: &str) -> Vec<String> {
     if TRANSACTION_NAMES.iter().any(|known| known.eq_ignore_ascii_case(name)) {
         texts.push(TRANSACTIONS.to_owned());
     }
+    if STREAMS_NAMES.iter().any(|known| known.eq_ignore_ascii_case(name)) {
+        texts.push(STREAMS.to_owned());
+    }
     if name == "schema" {
         texts.push(SCHEMA.to_owned());
     }
@@ -155,7 +158,21 @@ real clients: any Kafka client can connect to a trial that runs in real time
   trial exec FILE -- COMMAND    runs a command, or the file's `programs`, with KAFKA_BOOTSTRAP_SERVERS set
   trial fault 'kill broker 1'   injects a fault into either
   With `--virtual-time`, `exec` is faster and repeats from its seed. See docs/virtual-time.md.
-  Topics are created on demand for real clients, but not for simulated ones. See docs/real-clients.md.
+  Real clients may use topics that the scenario does not declare. See docs/real-clients.md.
+";
+
+const STREAMS_NAMES: [&str; 5] = [
+    "Kafka Streams",
+    "kafka-streams",
+    "kafka_streams",
+    "KafkaStreams",
+    "streams",
+];
+
+const STREAMS: &str = "\
+Kafka Streams: a Streams application runs under `trial exec`, like any program with a real client
+  Both `at_least_once` and `exactly_once_v2` work. `trial explain programs/streams` shows an example.
+  `group.protocol=streams` (KIP-1071) is not supported.
 ";
 
 const SCHEMA_NAMES: [&str; 4] = ["schema registry", "avro", "protobuf", "json schema"];
@@ -229,7 +246,7 @@ fn measures() -> String {
         let how = match reading {
             Reading::Level => format!("{unit}, at the end of each 0.5 s"),
             Reading::Rate => format!("{unit}, in each 0.5 s"),
-            Reading::Count => format!("{unit}, in the whole time"),
+            Reading::Count => format!("{unit}, in total"),
             Reading::Time => format!("{unit}, each time"),
         };
         (format!("{name}({of})"), format!("{meaning} ({how})"))

@@ -27,7 +27,7 @@ pub const ABSENT: &[Absent] = &[
     },
     Absent {
         names: &["custom node ids", "broker 0"],
-        consequence: "brokers are numbered from 1",
+        consequence: "brokers are numbered from 1; `broker_ids` translates the ids in a reassignment plan",
     },
     Absent {
         names: &["background pattern resolution"],
@@ -50,15 +50,12 @@ pub const ABSENT: &[Absent] = &[
         consequence: "only consumer groups exist, with the classic or the consumer protocol",
     },
     Absent {
-        names: &[
-            "Kafka Streams",
-            "streams",
-            "streams groups",
-            "KIP-1071",
-            "ksql",
-            "ksqldb",
-        ],
-        consequence: "there are no streams groups, and scenarios have no topologies. Write the processing as a program",
+        names: &["streams groups", "KIP-1071"],
+        consequence: "Kafka Streams applications run as real programs, but only with the classic group protocol",
+    },
+    Absent {
+        names: &["ksqlDB", "ksql"],
+        consequence: "scenario files cannot describe queries or topologies",
     },
     Absent {
         names: &[
@@ -75,6 +72,10 @@ pub const ABSENT: &[Absent] = &[
     Absent {
         names: &["authorization", "acls"],
         consequence: "every request of an authenticated client is authorized",
+    },
+    Absent {
+        names: &["SCRAM credential management", "AlterUserScramCredentials"],
+        consequence: "users come from `[security]`; admin clients cannot list or change their credentials",
     },
     Absent {
         names: &["Kerberos", "GSSAPI", "OIDC", "delegation tokens"],

@@ -3,7 +3,7 @@
 use core::fmt::Write as _;
 
 use broker_core::config::Quirks;
-use sim_history::verdict::{CAUGHT, Check};
+use sim_history::verdict::{CAUGHT, Check, Clause};
 use sim_scenario::scenario::keys::TOP;
 use sim_scenario::toml_file::keys::Default;
 
@@ -19,7 +19,7 @@ pub fn check(check: Check) -> String {
     }
     let _ = writeln!(text, "  Counted in: {}.", check.unit().name());
     if let Some(way_out) = check.way_out() {
-        let _ = writeln!(text, "  The way out: {way_out}.");
+        let _ = writeln!(text, "  Remedy: {way_out}.");
     }
     let name = check.name();
     let id = match check.words() {
@@ -55,6 +55,17 @@ pub fn check(check: Check) -> String {
     text
 }
 
+/// Explains the clause of this name, and lists the checks whose findings it can allow.
+pub fn clause(name: &str) -> Option<String> {
+    let clause = Clause::ALL.iter().find(|clause| clause.name() == name)?;
+    let checks: Vec<&str> = clause.excuses().iter().map(|check| check.name()).collect();
+    Some(format!(
+        "{name} (clause)\n  {}.\n  It can allow findings of: {}.\n",
+        clause.sentence(),
+        checks.join(", ")
+    ))
+}
+
 /// What there is to say of a quirk of this name.
 pub fn quirk(name: &str) -> Option<String> {
     let (quirk, mechanism) = Quirks::ALL.iter().find(|(quirk, _)| *quirk == name)?;
@@ -88,17 +99,17 @@ fn default_of(key: &str) -> &'static str {
 const COVERED: [(&str, &str, &[Check]); 7] = [
     (
         "unseen",
-        "every committed record reaches every reader that it is due",
+        "every committed record reaches every consumer that should receive it",
         &[Check::PollSkip, Check::StalledConsumer, Check::L8],
     ),
     (
         "realtime-order",
-        "a record stands behind all that were acknowledged before it was sent",
+        "a record follows all records that were acknowledged before it was sent",
         &[Check::FalseAckOffset, Check::LostWrite, Check::R2],
     ),
     (
         "R4",
-        "what any leader takes for committed is on every member of the committed ISR",
+        "every record that a leader considers committed is on every member of the committed ISR",
         &[Check::R1, Check::R3, Check::R6],
     ),
     (

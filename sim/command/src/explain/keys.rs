@@ -82,7 +82,7 @@ fn fault_text(entry: &Entry) -> String {
         }
     }
     text +=
-        "  default: none; besides it a fault has `at`, when it begins (must be given), and `for`, how long it lasts\n";
+        "  timing: `at`, `when` or `every` says when it begins, and `for` how long it lasts: trial explain faults\n";
     let weights: Vec<String> = entry
         .drawn
         .iter()
@@ -273,13 +273,13 @@ fn type_text(takes: Type) -> String {
 
 /// How values of a type are written, and where there is more about them.
 fn written_as(takes: Type) -> Option<&'static str> {
-    const TIMES: &str = "a time has its unit, such as \"250ms\" or \"1h 30m\": trial explain units";
+    const TIMES: &str = "a time needs a unit, such as \"250ms\" or \"1h 30m\": trial explain units";
     const SIZES: &str = "bytes are a number or a size such as \"64KiB\": trial explain units";
     Some(match takes {
         Type::Duration | Type::PositiveDuration | Type::SignedDuration | Type::Nanoseconds => TIMES,
         Type::Bytes(..) => SIZES,
         Type::Bandwidth => "a bandwidth is a size a second, such as \"125MB/s\": trial explain units",
-        Type::Target => "a target is such as \"broker 2\" or \"leader of orders/0\": trial explain targets",
+        Type::Target => "a target is written like \"broker 2\" or \"leader of orders/0\": trial explain targets",
         Type::Api => "APIs have Kafka's names: trial explain apis",
         Type::Measured => "what can be measured: trial explain measures",
         Type::Check | Type::Counts => "checks are named by id or name: trial list",

@@ -16,7 +16,7 @@ mod tests;
 use broker_core::config::Quirks;
 use sim_engine::follow;
 use sim_engine::load::shipped;
-use sim_history::verdict::Check;
+use sim_history::verdict::{Check, Clause};
 use sim_scenario::nearest::nearest;
 
 use super::columns::columns;
@@ -58,6 +58,7 @@ fn explanation(name: &str) -> Result<String, String> {
     let mut texts = Vec::new();
     texts.extend(absent::named(name));
     texts.extend(Check::from_name(name).map(findings::check));
+    texts.extend(findings::clause(name));
     texts.extend(findings::quirk(name));
     texts.extend(findings::covered(name));
     texts.extend(keys::named(name));
@@ -92,6 +93,7 @@ fn unknown(name: &str) -> String {
     let settings = settings::names();
     let names = topics
         .chain(checks)
+        .chain(Clause::ALL.iter().map(|clause| clause.name()))
         .chain(quirks)
         .chain(keys)
         .chain(settings)

@@ -82,7 +82,7 @@ fn text(loaded: &Loaded) -> String {
     }
     let _ = writeln!(
         text,
-        "  allowed: what the contract allows, by configuration and fault: `trial explain` of a check says when"
+        "  allowed: anomalies that Kafka permits under these settings and faults; see `trial explain CHECK`"
     );
     let seeds = &scenario.seeds;
     let _ = writeln!(

@@ -157,6 +157,33 @@ fn a_property_of_reassignments_has_its_check() {
 }
 
 #[test]
+fn every_clause_is_explained_with_the_checks_that_list_it() {
+    for check in Check::ALL {
+        for clause in check.clauses() {
+            let text = text_of(clause.name(), &format!("{} (clause)", clause.name()));
+            assert!(text.contains(clause.sentence()), "{text}");
+            assert!(
+                line(&text, "It can allow findings of:").contains(check.name()),
+                "{text}"
+            );
+        }
+    }
+}
+
+#[test]
+fn kafka_streams_is_supported_but_its_group_protocol_is_not() {
+    for name in ["Kafka Streams", "streams"] {
+        let text = said(name);
+        assert!(
+            text.contains("runs under `trial exec`") && !text.contains("(absent)"),
+            "{text}"
+        );
+    }
+    assert!(said("programs/streams").contains("exactly_once_v2"));
+    assert!(said("KIP-1071").contains("(absent)"));
+}
+
+#[test]
 fn every_quirk_is_explained() {
     for (quirk, mechanism) in Quirks::ALL {
         let text = text_of(quirk, &format!("{quirk} (quirk)"));
