@@ -21,7 +21,7 @@ use crate::mark;
 /// A handle on a consumer.
 ///
 /// [`ConsumerClient::subscribe`] makes it a member of the group of its `group.id`; [`ConsumerClient::assign`] gives it
-/// partitions by hand. Poll it again and again: a member that does not poll for `max.poll.interval.ms` leaves its group.
+/// partitions manually. Poll it again and again: a member that does not poll for `max.poll.interval.ms` leaves its group.
 /// The library lives on when the handle is dropped, until its process ends; [`ConsumerClient::close`] leaves
 /// gracefully.
 pub struct ConsumerClient {
@@ -115,7 +115,7 @@ impl ConsumerClient {
         self.shared.lock().assign(self.client, partitions);
     }
 
-    /// The partitions that it reads: assigned by hand, or owned as a member.
+    /// The partitions that it reads: assigned manually, or owned as a member.
     #[must_use]
     pub fn assignment(&self) -> Vec<TopicPartition> {
         let mut station = self.shared.lock();

@@ -25,14 +25,15 @@ impl Lint<'_> {
             if place != "consumers.config" {
                 continue;
             }
-            let by_hand = "`[[consumers]]` are assigned their partitions by hand";
+            let manual_assignment = "`[[consumers]]` are assigned their partitions manually";
             let hint = "`[[workers]]` share the partitions of their topics as the members of a group";
             // An author who sets `enable.auto.commit` wants the commits, not a membership.
             if key == "group.id" && !marks.contains_key(&path.replace(key, "enable.auto.commit")) {
-                let message = format!("{by_hand}: `group.id` only says under which group they commit offsets");
+                let message =
+                    format!("{manual_assignment}: `group.id` only says under which group they commit offsets");
                 self.add(path, message, hint);
             } else if OF_MEMBERS.contains(&key) {
-                self.add(path, format!("{by_hand}: `{key}` has no effect"), hint);
+                self.add(path, format!("{manual_assignment}: `{key}` has no effect"), hint);
             }
         }
     }
