@@ -17,6 +17,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     notes_on_the_scenario_are_reported,
     compression_is_reported,
     the_headline_is_the_earliest_finding,
+    the_manual_follows_a_lost_record,
     a_merge_keeps_warnings_and_nondeterminism,
 ];
 
@@ -256,6 +257,21 @@ fn the_headline_is_the_earliest_finding(place: &Place) {
         "what it cost is shown too: {}",
         said.err
     );
+}
+
+/// The record's number and the times change whenever the simulation does.
+fn the_manual_follows_a_lost_record(place: &Place) {
+    let manual = include_str!("../../../docs/command.md");
+    let (_, section) = manual.split_once("## Replaying a failure").expect("the section");
+    let examples: Vec<&str> = section.split("$ trial ").skip(1).collect();
+    assert_eq!(examples.len(), 2);
+    for example in examples {
+        let mut lines = example.lines().take_while(|line| *line != "```");
+        let said = place.real(lines.next().expect("a command")).ended(1);
+        for line in lines.filter(|line| *line != "…") {
+            assert!(said.out.contains(line), "no `{line}` in\n{}", said.out);
+        }
+    }
 }
 
 fn a_merge_keeps_warnings_and_nondeterminism(place: &Place) {
