@@ -10,7 +10,7 @@ use sim_scenario::toml_file::draws::EXAMPLES as EXAMPLES_OF_DRAWS;
 use super::columns::columns;
 use super::exit::Exit;
 
-/// The names that mean something here, besides words of verdicts, quantities and the glossary.
+/// The names that mean something here, besides words of verdicts and quantities.
 pub const NAMES: [&str; 15] = [
     "draw",
     "draws",
@@ -27,70 +27,6 @@ pub const NAMES: [&str; 15] = [
     "unit",
     "units",
     "schema",
-];
-
-/// Trial's own terms; the README has the main ones.
-pub const GLOSSARY: [(&str, &str); 15] = [
-    (
-        "contract",
-        "what Kafka guarantees under a scenario's settings; an anomaly is either allowed by it (a lost write at \
-         acks=1) or a violation",
-    ),
-    (
-        "heal",
-        "the moment after a scenario's `duration` when faults end and nodes come back; the cluster then has the \
-         `settle` time to recover",
-    ),
-    (
-        "probe",
-        "a built-in producer that writes to every partition after the heal, to check that each accepts writes; \
-         programs never see its records",
-    ),
-    (
-        "signature",
-        "a failure's check and kind, without per-trial details; failures with the same signature are reported \
-         together",
-    ),
-    (
-        "digest",
-        "a hash of all events of a trial; the same scenario and seed give the same digest on every machine",
-    ),
-    ("trial", "one run of a scenario with one seed"),
-    (
-        "hunt",
-        "a search for failures within a budget, which shrinks what it finds: `trial hunt PATH --for 10m`",
-    ),
-    (
-        "corpus",
-        "the cases of a hunt that reached a new order of events; `trial hunt --guided` mutates them",
-    ),
-    ("sweep", "a run of many seeds, such as `trial run FILE --seeds 0..1000`"),
-    (
-        "seed",
-        "the number from which all randomness of a trial is derived; the same scenario and seed give the same trial",
-    ),
-    (
-        "quirk",
-        "a named bug that can be planted (`--quirk NAME`) to test that the checks find it; all are off by default",
-    ),
-    (
-        "finding",
-        "an anomaly that a check reports; it is either allowed by the contract or a violation",
-    ),
-    (
-        "fact",
-        "an event that a broker, controller or client reports about itself; checks read facts, not internal state",
-    ),
-    (
-        "uid",
-        "the number that identifies a sent record within a trial, counted from 1; `trial replay` traces one with \
-         `--follow uid:3047`",
-    ),
-    (
-        "budget",
-        "the fault budget: a partition keeps its committed records as long as fewer than `min.insync.replicas` of \
-         its replicas lose records at once; a trial that exceeds it says less about durability",
-    ),
 ];
 
 /// What is said of `name`; nothing if it is none of ours.
@@ -120,9 +56,6 @@ pub fn of(name: &str) -> Vec<String> {
         let title = "draws: values chosen per seed; an impossible combination is redrawn, and a trial's output has \
             its scenario with the chosen values";
         texts.push(columns(title, &EXAMPLES_OF_DRAWS));
-    }
-    if let Some((term, meaning)) = GLOSSARY.iter().find(|(term, _)| *term == name) {
-        texts.push(format!("{term} (term)\n  It means: {meaning}.\n"));
     }
     if REAL_CLIENT_NAMES.contains(&name) {
         texts.push(REAL_CLIENTS.to_owned());

@@ -5,6 +5,7 @@
 
 mod absent;
 mod findings;
+mod glossary;
 mod keys;
 #[cfg(test)]
 mod reference;
@@ -56,6 +57,7 @@ fn explanation(name: &str) -> Result<String, String> {
     // One of them is looked for as well as all.
     let name = if name == "measure" { "measures" } else { name };
     let mut texts = Vec::new();
+    texts.extend(glossary::named(name));
     texts.extend(absent::named(name));
     texts.extend(Check::from_name(name).map(findings::check));
     texts.extend(findings::clause(name));
@@ -99,7 +101,7 @@ fn unknown(name: &str) -> String {
         .chain(settings)
         .chain(shipped)
         .chain(absent::names())
-        .chain(meanings::GLOSSARY.map(|(term, _)| term));
+        .chain(glossary::names());
     match nearest(name, names).filter(|_| !name.is_empty()) {
         Some(near) => format!("did you mean `{near}`?"),
         None => "`trial list` lists checks, quirks, faults and scenarios; `trial explain scenario` the keys of a \

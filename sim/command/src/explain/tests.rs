@@ -486,12 +486,29 @@ fn every_setting_is_explained() {
 }
 
 #[test]
+fn every_term_of_the_glossary_is_explained() {
+    let all = said("glossary");
+    for term in glossary::names() {
+        let title = format!("{term} (term)\n  ");
+        assert!(said(term).starts_with(&title), "{term}");
+        assert!(all.contains(&title), "{term}");
+    }
+    assert!(!all.contains("]("), "a link is printed as Markdown:\n{all}");
+    assert_eq!(said("trial"), "trial (term)\n  One run of a scenario with one seed.\n");
+    assert!(said("clause").ends_with("\n  See docs/checks.md#clauses.\n"));
+    assert_eq!(said("Virtual-Time"), said("virtual time"));
+    assert_eq!(explanation("witnes"), Err("did you mean `witness`?".to_owned()));
+    // A term does not hide a key of the same name.
+    assert!(said("program").contains("program (key of `workers`)"));
+}
+
+#[test]
 fn every_other_name_is_explained() {
     let words = Word::ALL.iter().map(|(word, meaning)| (word.as_str(), *meaning));
     let quantities = Quantity::ALL
         .iter()
         .map(|(_, name, _, _, _, meaning)| (*name, *meaning));
-    for (name, meaning) in words.chain(quantities).chain(TARGETS).chain(meanings::GLOSSARY) {
+    for (name, meaning) in words.chain(quantities).chain(TARGETS) {
         assert!(said(name).contains(meaning), "{name}");
     }
     for api in APIS {
