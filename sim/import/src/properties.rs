@@ -39,7 +39,8 @@ const UTF8_MARK: &[u8] = b"\xef\xbb\xbf";
 /// The text of a file in any format, with Unix line endings.
 pub(crate) fn text(path: &str, bytes: &[u8]) -> Result<String, Message> {
     let hint = "give a file with lines such as `acks=all`";
-    let text = decode(bytes).ok_or_else(|| Message::new(path, "this is not a text file", hint))?;
+    let text =
+        sim_scenario::encoding::decode(bytes).ok_or_else(|| Message::new(path, "this is not a text file", hint))?;
     Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
 }
 
@@ -88,23 +89,6 @@ pub(crate) fn encoding_warning(path: &str, bytes: &[u8], properties: &[Property]
     let is_first_lost = bytes.starts_with(UTF8_MARK) && properties.first()?.line == Some(1);
     let text = "Kafka ignores this setting, because a byte order mark precedes its name; Trial has read it";
     is_first_lost.then(|| Message::new(format!("{path}:1"), text, hint))
-}
-
-/// UTF-16 by its byte order mark or its zero bytes, UTF-8 if it is valid, and otherwise Latin-1, which is Java's default.
-fn decode(bytes: &[u8]) -> Option<String> {
-    let utf16 = |unit: fn([u8; 2]) -> u16| {
-        let units: Vec<u16> = bytes.chunks_exact(2).map(|pair| unit([pair[0], pair[1]])).collect();
-        String::from_utf16(&units).ok()
-    };
-    let text = match bytes {
-        [0xff, 0xfe, ..] | [1..=255, 0, ..] => utf16(u16::from_le_bytes)?,
-        [0xfe, 0xff, ..] | [0, 1..=255, ..] => utf16(u16::from_be_bytes)?,
-        _ => {
-            let bytes = bytes.strip_prefix(UTF8_MARK).unwrap_or(bytes);
-            String::from_utf8(bytes.to_vec()).unwrap_or_else(|_| bytes.iter().copied().map(char::from).collect())
-        }
-    };
-    (!text.contains('\0')).then(|| text.trim_start_matches('\u{feff}').to_owned())
 }
 
 /// The name ends at the first `=`, `:` or blank that is not escaped.

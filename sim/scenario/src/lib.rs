@@ -3,6 +3,7 @@
 //! Internal to Trial: depend on `sim`, which re-exports what is stable.
 #![forbid(unsafe_code)]
 
+pub mod encoding;
 pub mod faults;
 pub mod nearest;
 pub mod nemesis;
