@@ -1,13 +1,14 @@
 //! `rate_file` of producers: their rate follows a CSV file, as monitoring tools and spreadsheets export it.
 //!
 //! Reading a scenario replaces the file with `rate` and `schedule`, so that kept and shrunk scenarios do not need it.
-//! `sheet` finds the rows, `series` the rates in them, and `times` and `numbers` read single cells.
+//! `sheet` finds the rows, `series` the rates in them, and `times`, `numbers` and `units` read single cells.
 
 mod error;
 mod numbers;
 mod series;
 mod sheet;
 mod times;
+mod units;
 
 use core::ops::Range;
 use core::time::Duration;
@@ -92,7 +93,7 @@ impl Selection {
 impl RateFile {
     /// The steps of each of `count` producers that are active in this time. The first is at its start.
     pub(super) fn steps(&self, bytes: &[u8], count: u32, active: Range<Duration>) -> Result<Vec<RateChange>, Unusable> {
-        let content = sheet::decode(bytes)?;
+        let content = sheet::text(bytes)?;
         let samples = {
             let sheet = sheet::Sheet::read(&content)?;
             let times = sheet.times(self.dates.as_deref().map(|order| order == "day-first"))?;
@@ -100,10 +101,15 @@ impl RateFile {
                 .decimal
                 .as_deref()
                 .map(|word| if word == "comma" { ',' } else { '.' });
-            series::samples(&sheet, &times, &self.series, decimal)?
+            let options = series::Options {
+                decimal,
+                per: Some(self.per.as_secs_f64()).filter(|seconds| *seconds != 1.0),
+                is_scaled: self.scale != 1.0,
+            };
+            series::samples(&sheet, &times, &self.series, &options)?
         };
         let over = self.over.unwrap_or(active.end.saturating_sub(active.start));
-        let factor = self.scale / self.per.as_secs_f64() / f64::from(count.max(1));
+        let factor = self.scale / f64::from(count.max(1));
         let step = |(share, value): (f64, f64)| {
             let micros = libm::round(over.as_secs_f64() * share * 1e6) as u64;
             let rate: f64 = format!("{:.5e}", value * factor).parse().unwrap_or(f64::INFINITY);

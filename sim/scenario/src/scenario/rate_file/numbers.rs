@@ -1,5 +1,7 @@
 //! Numbers as exports spell them: `1234.5`, `1.234,5`, `1 234`, `1.2 K req/s`.
 
+use super::units::Unit;
+
 /// What exports write for a missing value, in lower case.
 const GAPS: [&str; 12] = [
     "",
@@ -15,9 +17,6 @@ const GAPS: [&str; 12] = [
     "na",
     "no data",
 ];
-/// The units that Grafana appends to a rate, besides those that end in `/s`.
-const RATES: [&str; 5] = ["mps", "ops", "rps", "wps", "eps"];
-const MULTIPLES: [(&str, f64); 4] = [("Mil", 1e6), ("M", 1e6), ("K", 1e3), ("k", 1e3)];
 
 pub(super) fn is_gap(cell: &str) -> bool {
     GAPS.iter().any(|gap| cell.eq_ignore_ascii_case(gap))
@@ -31,8 +30,8 @@ pub(super) fn is_number(cell: &str) -> bool {
 /// The finite number in a cell, if this is the decimal separator.
 pub(super) fn number(cell: &str, decimal: char) -> Option<f64> {
     let is_grouping = |c: char| c != decimal && (matches!(c, '.' | ',' | '\'' | '’') || c.is_whitespace());
-    let end = cell.rfind(|c: char| c.is_ascii_digit())? + 1;
-    let (digits, factor) = (&cell[..end], factor(cell[end..].trim())?);
+    let (digits, unit) = split_unit(cell);
+    let factor = Unit::parse(unit)?.factor;
     let (whole, fraction) = digits.split_once(decimal).unwrap_or((digits, ""));
     let mut groups = whole.split(is_grouping);
     let first = groups.next()?.trim_start_matches(['-', '+']);
@@ -47,15 +46,8 @@ pub(super) fn number(cell: &str, decimal: char) -> Option<f64> {
     Some(plain.parse::<f64>().ok()? * factor).filter(|number| number.is_finite())
 }
 
-/// What the text after a number multiplies it by. Bytes and rates per minute are not records per second.
-fn factor(unit: &str) -> Option<f64> {
-    let is_rate = |unit: &str| {
-        let is_records = |what: &str| what.chars().all(|c| c.is_ascii_lowercase()) && !what.starts_with('b');
-        unit.is_empty() || RATES.contains(&unit) || unit.strip_suffix("/s").is_some_and(is_records)
-    };
-    let multiple = MULTIPLES.iter().find_map(|(prefix, factor)| {
-        let rest = unit.strip_prefix(prefix)?;
-        is_rate(rest.trim_start()).then_some(*factor)
-    });
-    multiple.or_else(|| is_rate(unit).then_some(1.0))
+/// A cell up to its last digit, and the text after that.
+pub(super) fn split_unit(cell: &str) -> (&str, &str) {
+    let digits = cell.trim_end_matches(|c: char| !c.is_ascii_digit());
+    (digits, cell[digits.len()..].trim())
 }

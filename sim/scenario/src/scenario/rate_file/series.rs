@@ -5,8 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::error::{Unusable, shown};
-use super::numbers::{is_gap, is_number, number};
+use super::numbers::{is_gap, is_number, number, split_unit};
 use super::sheet::Sheet;
+use super::units::{Measure, Unit};
 
 /// Which series of a file count.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -29,25 +30,48 @@ struct Cell<'a> {
     text: &'a str,
 }
 
-/// The sum of the selected series at each time that has a value, in order; never empty. A series keeps its value
-/// through a gap in its column. One that has rows of its own ends with its last row, as when its host is replaced.
+/// What the scenario says about the values.
+pub(super) struct Options {
+    pub decimal: Option<char>,
+    /// Replaces the period of the values' units, in seconds.
+    pub per: Option<f64>,
+    /// Whether there is a `scale`, which bytes need to become records.
+    pub is_scaled: bool,
+}
+
+/// The sum of the selected series per second, at each time from the file's first value on; never empty.
+/// All selections from one file have the same times, so that their curves line up.
 pub(super) fn samples(
     sheet: &Sheet,
     times: &[f64],
     selection: &Selection,
-    decimal: Option<char>,
+    options: &Options,
 ) -> Result<Vec<(f64, f64)>, Unusable> {
-    let series = select(find(sheet, times), selection)?;
-    let decimal = match decimal {
+    let all = find(sheet, times, selection);
+    let reported = sorted(
+        all.values()
+            .flatten()
+            .filter(|cell| !is_gap(cell.text))
+            .map(|cell| cell.time),
+    );
+    let mut series = select(all, selection)?;
+    series
+        .iter_mut()
+        .for_each(|cells| cells.retain(|cell| !is_gap(cell.text)));
+    if series.iter().all(Vec::is_empty) {
+        return Err(Unusable::new(
+            "it has times, but no values",
+            "export a time range with data",
+        ));
+    }
+    let decimal = match options.decimal {
         Some(decimal) => decimal,
         None => find_decimal(series.iter().flatten(), sheet.has_commas)?,
     };
-    let mut moments: Vec<f64> = series.iter().flatten().map(|cell| cell.time).collect();
-    moments.sort_by(f64::total_cmp);
-    moments.dedup();
-    // By how much the sum changes at each moment.
-    let mut changes: Vec<Option<f64>> = vec![None; moments.len()];
-    let index_of = |cell: &Cell<'_>| moments.partition_point(|moment| *moment < cell.time);
+    check_units(&series, decimal, options.is_scaled)?;
+    let moments = sorted(times.iter().copied().filter(|time| *time >= reported[0]));
+    // By how much the sum changes at each moment, and after the last.
+    let mut changes = vec![0.0; moments.len() + 1];
     for mut cells in series {
         cells.sort_by(|one, other| one.time.total_cmp(&other.time));
         if let Some([one, other]) = cells
@@ -60,51 +84,115 @@ pub(super) fn samples(
                 "remove one of them, or export times in UTC and with seconds",
             ));
         }
-        let mut held = 0.0;
-        for cell in cells.iter().filter(|cell| !is_gap(cell.text)) {
-            let value = value(cell, decimal)?;
-            *changes[index_of(cell)].get_or_insert(0.0) += value - held;
-            held = value;
-        }
-        if let Some(after) = cells.last().and_then(|last| changes.get_mut(index_of(last) + 1)) {
-            *after.get_or_insert(0.0) -= held;
+        cells.dedup_by_key(|cell| cell.time);
+        for (cell, end) in cells.iter().zip(ends(&cells, &reported)) {
+            let (value, unit) = value(cell, decimal)?;
+            let rate = value / options.per.unwrap_or(unit.seconds);
+            changes[moments.partition_point(|moment| *moment < cell.time)] += rate;
+            changes[moments.partition_point(|moment| *moment < end)] -= rate;
         }
     }
-    let mut sum = 0.0;
-    let mut samples: Vec<(f64, f64)> = Vec::new();
-    for (moment, change) in moments.into_iter().zip(changes) {
-        if change.is_some() || !samples.is_empty() {
-            sum += change.unwrap_or(0.0);
-            // Sums of differences leave a residue where they should be 0.
-            samples.push((moment, if sum < 1e-6 { 0.0 } else { sum }));
-        }
-    }
-    if samples.is_empty() {
-        return Err(Unusable::new(
-            "it has times, but no values",
-            "export a time range with data",
-        ));
-    }
-    Ok(samples)
+    let sums = changes.into_iter().scan(0.0, |sum, change| {
+        *sum += change;
+        // Sums of differences leave a residue where they should be 0.
+        Some(if *sum < 1e-6 { 0.0 } else { *sum })
+    });
+    Ok(moments.into_iter().zip(sums).collect())
 }
 
-fn value(cell: &Cell<'_>, decimal: char) -> Result<f64, Unusable> {
-    let (what, hint) = match number(cell.text, decimal) {
-        Some(value) if value >= 0.0 => return Ok(value),
+fn sorted(times: impl Iterator<Item = f64>) -> Vec<f64> {
+    let mut times = Vec::from_iter(times);
+    times.sort_by(f64::total_cmp);
+    times.dedup();
+    times
+}
+
+/// The time from which each value of a series no longer counts. `reported` has the times of all values in the file.
+///
+/// A gap is a failure of the monitoring if it is one sample long, or if no series reports during it. Otherwise the
+/// series has stopped, as when its host is replaced, and holding its value would count the traffic twice.
+fn ends(cells: &[Cell<'_>], reported: &[f64]) -> Vec<f64> {
+    let mut intervals = Vec::from_iter(cells.windows(2).map(|pair| pair[1].time - pair[0].time));
+    intervals.sort_by(f64::total_cmp);
+    let usual = intervals
+        .get(intervals.len().saturating_sub(1) / 2)
+        .copied()
+        .unwrap_or(0.0);
+    // Samples are not taken exactly on time.
+    let reach = 0.75 * usual;
+    let reported_before = |time: f64| reported.partition_point(|other| *other < time);
+    let end = |(index, cell): (usize, &Cell<'_>)| {
+        let expiry = (cell.time + reach).next_up();
+        let continues =
+            |next: &f64| next - cell.time < 2.5 * usual || reported_before(next - reach) < reported_before(expiry) + 2;
+        cells
+            .get(index + 1)
+            .map(|next| next.time)
+            .filter(continues)
+            .unwrap_or(expiry)
+    };
+    cells.iter().enumerate().map(end).collect()
+}
+
+/// Refuses to take bytes for records, and a series whose values count different things.
+fn check_units(series: &[Vec<Cell<'_>>], decimal: char, is_scaled: bool) -> Result<(), Unusable> {
+    let mut previous: Option<(usize, &Cell<'_>, Measure<'_>)> = None;
+    for (index, cells) in series.iter().enumerate() {
+        for cell in cells {
+            let (value, Unit { measure, .. }) = value(cell, decimal)?;
+            if value == 0.0 {
+                continue;
+            }
+            if let Some((other_index, other, other_measure)) = previous.replace((index, cell, measure))
+                && measure != other_measure
+                && (index == other_index || [measure, other_measure].contains(&Measure::Bytes))
+            {
+                let message = format!(
+                    "{} has another unit than {} in line {}",
+                    shown(cell.text),
+                    shown(other.text),
+                    other.line
+                );
+                return Err(Unusable::at(
+                    cell.line,
+                    message,
+                    "select `series` of one unit, or export plain numbers",
+                ));
+            }
+        }
+    }
+    match previous {
+        Some((_, cell, Measure::Bytes)) if !is_scaled => Err(Unusable::at(
+            cell.line,
+            format!("{} is an amount of data, not a number of records", shown(cell.text)),
+            "set `scale` to 1 divided by the bytes of a record, such as `scale = 0.01` for 100 bytes",
+        )),
+        _ => Ok(()),
+    }
+}
+
+fn value<'a>(cell: &Cell<'a>, decimal: char) -> Result<(f64, Unit<'a>), Unusable> {
+    let (digits, unit) = split_unit(cell.text);
+    let (what, hint) = match number(cell.text, decimal).zip(Unit::parse(unit)) {
+        Some((value, unit)) if value >= 0.0 => return Ok((value, unit)),
         Some(_) => ("is negative", "a rate is at least 0; leave the cell empty for a gap"),
         None if is_number(cell.text) => (
             "has another decimal separator than the rest",
             "write all values in one way, and check `decimal`",
         ),
         None => (
-            "is not a number of records",
+            if is_number(digits) {
+                "has a unit that is not a rate of records or bytes"
+            } else {
+                "is not a number of records"
+            },
             "export plain numbers (in Grafana without \"Formatted data\"), and convert them with `per` and `scale`",
         ),
     };
     Err(Unusable::at(cell.line, format!("{} {what}", shown(cell.text)), hint))
 }
 
-fn find<'a>(sheet: &'a Sheet, times: &[f64]) -> BTreeMap<Names<'a>, Vec<Cell<'a>>> {
+fn find<'a>(sheet: &'a Sheet, times: &[f64], selection: &Selection) -> BTreeMap<Names<'a>, Vec<Cell<'a>>> {
     let has_numbers = |column: usize| sheet.rows.iter().any(|row| is_number(row.cell(column)));
     let repeats = times.iter().map(|time| time.to_bits()).collect::<BTreeSet<_>>().len() < times.len();
     let is_value = |name: &str| name.eq_ignore_ascii_case("value");
@@ -120,9 +208,15 @@ fn find<'a>(sheet: &'a Sheet, times: &[f64]) -> BTreeMap<Names<'a>, Vec<Cell<'a>
     if values.is_empty() {
         values.extend(labels.pop());
     }
-    // Where each time has one row, text is only a remark.
+    // Where each time has one row, text is usually a remark. But hosts may also be sampled at different times.
     if !repeats {
-        labels.clear();
+        let selects_rows = match selection {
+            Selection::Only => false,
+            Selection::All => true,
+            Selection::Named(names) => !names.iter().any(|name| is_value(name)),
+        };
+        let is_filled = |column: usize| sheet.rows.iter().all(|row| !row.cell(column).is_empty());
+        labels.retain(|(column, _)| has_value && selects_rows && is_filled(*column));
     }
     let mut series: BTreeMap<Names<'a>, Vec<Cell<'a>>> = BTreeMap::new();
     for (row, time) in sheet.rows.iter().zip(times) {

@@ -3,8 +3,9 @@
 use csv::{ReaderBuilder, StringRecord, Trim};
 
 use super::error::{Unusable, shown};
-use super::numbers::{is_gap, is_number, number};
+use super::numbers::{is_gap, is_number, number, split_unit};
 use super::times::{DAY, is_date, moment, time_of_day};
+use crate::encoding::decode;
 
 /// In the order in which they are tried: a comma may also be a decimal separator.
 const SEPARATORS: [u8; 4] = [b'\t', b';', b'|', b','];
@@ -15,23 +16,17 @@ const MOST_COLUMNS: usize = 1_000;
 
 const EXAMPLE: &str = "each row needs a time and a number, such as `2024-03-01T10:00:00Z,1250` or `1709287200;1250,5`";
 
-/// The text of a file in UTF-8, UTF-16 or Latin-1.
-pub(super) fn decode(bytes: &[u8]) -> Result<String, Unusable> {
-    let utf16 = |unit: fn([u8; 2]) -> u16| {
-        let units: Vec<u16> = bytes.chunks_exact(2).map(|pair| unit([pair[0], pair[1]])).collect();
-        String::from_utf16_lossy(&units)
-    };
-    let text = match bytes {
-        [b'P', b'K', 3, 4, ..] | [0xd0, 0xcf, 0x11, 0xe0, ..] | [0x1f, 0x8b, ..] => {
-            let hint = "save the sheet as CSV, or unpack the file";
-            return Err(Unusable::new("it is a workbook or an archive, not text", hint));
-        }
-        [0xff, 0xfe, ..] | [_, 0, ..] => utf16(u16::from_le_bytes),
-        [0xfe, 0xff, ..] | [0, ..] => utf16(u16::from_be_bytes),
-        _ => String::from_utf8(bytes.to_vec()).unwrap_or_else(|_| bytes.iter().copied().map(char::from).collect()),
-    };
-    let text = text.trim_start_matches('\u{feff}').trim_end_matches('\x1a');
-    Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
+/// The text of a file, with Unix line endings.
+pub(super) fn text(bytes: &[u8]) -> Result<String, Unusable> {
+    let text = decode(bytes)
+        .filter(|text| !text.starts_with("PK\x03\x04"))
+        .ok_or_else(|| {
+            Unusable::new(
+                "it is a workbook or an archive, not text",
+                "save the sheet as CSV, or unpack the file",
+            )
+        })?;
+    Ok(text.trim_end_matches('\x1a').replace("\r\n", "\n").replace('\r', "\n"))
 }
 
 pub(super) struct Row {
@@ -137,7 +132,7 @@ impl Sheet {
             let top: Vec<Row> = rows(text, separator).take(SURVEYED).collect();
             let clock = Clock::find(&top)?;
             let has_value = |row: &Row| {
-                let is_value = |cell: &str| is_number(cell) || is_gap(cell);
+                let is_value = |cell: &str| is_number(split_unit(cell).0) || is_gap(cell);
                 let mut cells = row.cells.iter().enumerate();
                 cells.any(|(column, cell)| !clock.has(column) && is_value(cell))
             };

@@ -190,6 +190,72 @@ fn a_file_is_fitted_to_the_producers() {
 }
 
 #[test]
+fn units_are_converted() {
+    for (cells, options, rate) in [
+        (
+            &[
+                "1.5K req/s",
+                "1.5 kp/s",
+                "1.5 Kops",
+                "90K ops/min",
+                "90 k rpm",
+                "0.0015 Mil",
+            ][..],
+            "",
+            1_500.0,
+        ),
+        (
+            &["1500 keys/s", "1500 msg/s", "1500 mps", "1500 mails/s", "1.5 korders/s"],
+            "",
+            1_500.0,
+        ),
+        (&["500 mreq/s", "500m", "1800/h", "0.5 Count/Second"], "", 0.5),
+        (&["120", "120 ops/min"], ", per = '1m'", 2.0),
+        (
+            &["1500 B/s", "1.50 kB/s", "12 kb/s", "0.012 Mbps", "1.5 KB"],
+            ", scale = 0.01",
+            15.0,
+        ),
+        (&["2 KiB/s", "16 Kib/s", "16 Kibit/s"], ", scale = 0.5", 1_024.0),
+        (&["2 GB/s", "2B req/s", "2 Bil"], ", scale = 1e-9", 2.0),
+    ] {
+        for cell in cells {
+            let scenario = with_file(format!("t,n\n1,{cell}\n2,0\n").as_bytes(), options, "");
+            assert_eq!(scenario.map(|scenario| scenario.producers[0].rate), Ok(rate), "{cell}");
+        }
+    }
+}
+
+#[test]
+fn a_series_counts_only_while_it_exists() {
+    // A digit is a value and a dot a gap, each for 10 s.
+    for (a, b, series, expected) in [
+        ("555...", "...555", "'all'", "0s 5"),
+        ("555...", "...555", "['a']", "0s 5, 30s 0"),
+        ("555...", "...555", "['b']", "0s 0, 30s 5"),
+        ("5.....", ".55555", "'all'", "0s 5"),
+        ("55..55", "..55..", "'all'", "0s 5"),
+        ("55.555", "111111", "'all'", "0s 6"),
+        ("55..55", "11..11", "'all'", "0s 6"),
+        ("5.5.5.", ".1.1.1", "'all'", "0s 5, 10s 6"),
+        ("5..5..", "111111", "'all'", "0s 6"),
+    ] {
+        let mut wide = "t,a,b\n".to_owned();
+        let mut long = "time,host,value\n".to_owned();
+        for (time, (a, b)) in a.chars().zip(b.chars()).enumerate() {
+            wide += &format!("{time},{a},{b}\n").replace('.', "");
+            for (host, value) in [('a', a), ('b', b)].into_iter().filter(|(_, value)| *value != '.') {
+                long += &format!("{time},{host},{value}\n");
+            }
+        }
+        for content in [wide, long] {
+            let scenario = with_file(content.as_bytes(), &format!(", series = {series}"), "").unwrap();
+            assert_eq!(steps(&scenario), expected, "{content}");
+        }
+    }
+}
+
+#[test]
 fn a_long_file_keeps_its_records_in_fewer_steps() {
     let rows: String = (0..6_000).map(|row| format!("{row},{}\n", row % 101)).collect();
     let scenario = with_file(rows.as_bytes(), "", "").unwrap();
@@ -220,8 +286,38 @@ fn a_file_that_cannot_be_used_is_named_with_the_line_and_the_way_out() {
         (
             "t,n\n1,5\n2,3 MB/s\n",
             "",
-            "line 3: `3 MB/s` is not a number",
+            "line 3: `3 MB/s` has another unit than `5` in line 2",
+            "of one unit",
+        ),
+        (
+            "t,a,b\n1,5 req/s,3 MB/s\n",
+            ", series = 'all', scale = 0.1",
+            "line 2: `3 MB/s` has another unit",
+            "`series`",
+        ),
+        (
+            "t,n\n1,5 orders/s\n2,500 morders/s\n",
+            "",
+            "line 3: `500 morders/s` has another unit",
+            "plain numbers",
+        ),
+        (
+            "t,n\n1,3 kb/s\n",
+            "",
+            "line 2: `3 kb/s` is an amount of data",
+            "`scale = 0.01`",
+        ),
+        (
+            "t,n\n1,3 ms\n",
+            "",
+            "line 2: `3 ms` has a unit that is not a rate",
             "`per` and `scale`",
+        ),
+        (
+            "t,n\n1,3 gb/s\n",
+            "",
+            "line 2: `3 gb/s` has a unit that is not a rate",
+            "plain numbers",
         ),
         (
             "t,n\n1,#REF!\n2,5\n",
