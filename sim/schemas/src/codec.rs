@@ -15,6 +15,12 @@ pub(crate) trait Codec: Send + Sync {
     /// The schema without its layout. For Protobuf this is the registry's `serialized` format.
     fn canonical(&self) -> &str;
 
+    /// Checks the defaults of Avro fields, which the registry does only when it is asked to normalize a schema.
+    #[cfg(feature = "formats")]
+    fn check_defaults(&self) -> Result<(), String> {
+        Ok(())
+    }
+
     /// `message` selects one of a Protobuf file.
     fn encoder(self: Arc<Self>, message: Option<&str>) -> Result<Encode, String>;
 

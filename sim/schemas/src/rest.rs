@@ -6,6 +6,7 @@ use percent_encoding::percent_decode_str;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use crate::formats::source::without_comments;
 use crate::registry::Registry;
 use crate::schema::{Format, Reference, Registration};
 
@@ -89,6 +90,10 @@ impl Api {
             }
             ("POST", ["subjects", subject, "versions"]) => {
                 let (registration, before) = (registration(subject, body)?, self.versions(subject));
+                if query.split('&').any(|pair| pair.eq_ignore_ascii_case("normalize=true")) {
+                    let schema = self.registry.parse(&registration).map_err(invalid)?;
+                    schema.codec.check_defaults().map_err(invalid)?;
+                }
                 let found = self.registry.register(&registration).map_err(invalid)?;
                 if self.versions(subject) != before {
                     self.added.push(registration);
@@ -150,7 +155,8 @@ impl Api {
             .schema(id)
             .ok_or((40403, format!("Schema {id} not found")))?;
         let mut body = match schema.format {
-            Format::Avro => json!({ "schema": schema.text }),
+            // Only Java's parser allows comments.
+            Format::Avro => json!({ "schema": without_comments(&schema.text).trim_start() }),
             Format::Protobuf if is_serialized => {
                 json!({ "schemaType": schema.format, "schema": schema.codec.canonical() })
             }

@@ -108,7 +108,7 @@ fn what_does_not_fit_is_named() {
         ),
         (
             Protobuf,
-            "\nimport 'Cargo.toml';",
+            "\nimport 'Cargo.toml'; message A { optional B b = 1; }",
             "{}",
             "line 2:1: import 'Cargo.toml' not found",
         ),
@@ -129,6 +129,84 @@ fn what_does_not_fit_is_named() {
     ] {
         let error = written(format, text, json).unwrap_err();
         assert!(error.contains(expected), "{error}");
+    }
+}
+
+#[test]
+fn the_api_accepts_what_the_registrys_parsers_accept() {
+    for line in include_str!("verdicts.txt")
+        .lines()
+        .filter(|line| !line.starts_with('#'))
+    {
+        let (format, rest) = line.split_once(' ').unwrap();
+        let (verdict, schema) = rest.split_once(' ').unwrap();
+        let body = json!({ "schemaType": format, "schema": schema }).to_string();
+        for (normalize, is_accepted) in [(false, verdict != "invalid"), (true, verdict == "valid")] {
+            let target = format!("/subjects/s/versions?normalize={normalize}");
+            let answer = Api::new(Registry::default()).call("POST", &target, body.as_bytes());
+            assert_eq!(answer.is_ok(), is_accepted, "{line}: {answer:?}");
+        }
+    }
+}
+
+#[test]
+fn comments_are_neither_compared_nor_served() {
+    let commented = format!("// It's an order. {}\n/* \" */ {AVRO}", "[".repeat(100));
+    let mut registry = registry(Avro, &commented).unwrap();
+    assert_eq!(registry.register(&registration(Avro, AVRO)), Ok((1, 1)));
+    let served = Api::new(registry).call("GET", "/schemas/ids/1", b"");
+    assert_eq!(served, Ok(json!({ "schema": AVRO })));
+}
+
+#[test]
+fn schemas_that_the_libraries_refuse_carry_records() {
+    let avro = r#"{"type": "record", "name": "A", "namespace": "my-shop", "fields": [
+        {"name": "größe", "type": "string", "default": null},
+        {"name": "early", "type": ".Kind", "default": "É"},
+        {"name": "kind", "type": {"type": "enum", "name": "Kind", "namespace": "", "symbols": ["É"]}, "default": "É"},
+        {"name": "trace", "type": {"type": "string", "logicalType": "uuid"}, "default": ""},
+        {"name": "mask", "type": {"type": "fixed", "name": "Mask", "size": 1}, "default": "\u00ff"},
+        {"name": "price", "type": {"type": "bytes", "logicalType": "decimal", "precision": 4}, "default": "\u0080"}]}"#;
+    let proto = r#"syntax = "proto3"; import "validate/validate.proto"; import "google/type/dayofweek.proto";
+        option (scalapb.options).flat_package = true;
+        message A {
+            google.type.DayOfWeek day = 1 [(validate.rules).enum.defined_only = true];
+            repeated int32 sizes = 2 [(confluent.field_meta) = { params: [{ key: "a", value: "b" }] }];
+            repeated .A.TagsEntry tags = 3;
+            message TagsEntry { option map_entry = true; string key = 1; string value = 2; }
+        }"#;
+    let json = r#"{"$schema": "urn:mine", "examples": {}, "required": ["examples", "examples"],
+        "properties": {"examples": {"type": "integer"}}, "definitions": {"unused": {"type": "long"}}}"#;
+    for (format, text, value, payload, misfit) in [
+        (
+            Avro,
+            avro,
+            json!({ "größe": "L" }),
+            &b"\x02L\0\0\0\xff\x02\x80"[..],
+            "{}",
+        ),
+        (
+            Protobuf,
+            proto,
+            json!({ "day": "FRIDAY", "sizes": [1] }),
+            b"\0\x08\x05\x12\x01\x01",
+            r#"{"day": "MAY"}"#,
+        ),
+        (
+            Json,
+            json,
+            json!({ "examples": 1 }),
+            br#"{"examples":1}"#,
+            r#"{"examples": "a"}"#,
+        ),
+    ] {
+        let bytes = written(format, text, &value.to_string()).unwrap();
+        assert_eq!(&bytes[5..], payload);
+        let decoded = registry(format, text).unwrap().decode(&bytes).unwrap();
+        for (field, expected) in value.as_object().unwrap() {
+            assert_eq!(&decoded[field], expected);
+        }
+        assert!(written(format, text, misfit).is_err(), "{misfit}");
     }
 }
 

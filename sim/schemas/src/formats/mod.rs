@@ -3,6 +3,7 @@
 mod avro;
 mod json;
 mod protobuf;
+pub(crate) mod source;
 
 use std::sync::Arc;
 
@@ -13,16 +14,8 @@ use crate::schema::Format;
 const MAX_NESTING: usize = 64;
 
 pub(crate) fn compile(format: Format, text: &str, imports: &Imports<'_>) -> Result<Arc<dyn Codec>, String> {
-    let mut depth = 0_usize;
-    for byte in text.bytes() {
-        match byte {
-            b'{' | b'[' if depth == MAX_NESTING => {
-                return Err(format!("its brackets nest more than {MAX_NESTING} deep"));
-            }
-            b'{' | b'[' => depth += 1,
-            b'}' | b']' => depth = depth.saturating_sub(1),
-            _ => {}
-        }
+    if source::nesting(text) > MAX_NESTING {
+        return Err(format!("its brackets nest more than {MAX_NESTING} deep"));
     }
     Ok(match format {
         Format::Avro => Arc::new(avro::Avro::parse(text, imports)?),

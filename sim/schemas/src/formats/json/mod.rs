@@ -1,5 +1,7 @@
 //! JSON Schema. The payload is the JSON text.
 
+mod keywords;
+
 use std::error::Error;
 use std::sync::Arc;
 
@@ -27,11 +29,11 @@ impl Json {
         };
         let imports = imports
             .iter()
-            .map(|(name, text)| Ok(((*name).to_owned(), parse(text)?)));
+            .map(|(name, text)| Ok(((*name).to_owned(), keywords::checked(&parse(text)?)?)));
         let schema = parse(text)?;
         Ok(Json {
             canonical: schema.to_string(),
-            schema,
+            schema: keywords::checked(&schema)?,
             imports: Referenced(imports.collect::<Result<_, String>>()?),
         })
     }

@@ -3,15 +3,20 @@
 //! The library keeps maps in random order, and drops fields that a schema lacks. So [`Writer`] walks the containers
 //! itself, and leaves the other values to the library.
 
+mod linker;
+mod parser;
+
 use std::sync::Arc;
 
 use apache_avro::reader::datum::GenericDatumReader;
-use apache_avro::schema::{DecimalSchema, InnerDecimalSchema, ResolvedSchema};
+use apache_avro::schema::{DecimalSchema, InnerDecimalSchema, ResolvedSchema, UuidSchema};
 use apache_avro::types::Value as Datum;
 use apache_avro::writer::datum::GenericDatumWriter;
 use apache_avro::{Schema, util};
 use serde_json::Value;
 
+use self::linker::{PREFIX, Purpose, link, message};
+use self::parser::Parser;
 use crate::codec::{Codec, Encode, Imports};
 
 /// A few bytes can claim any number of items.
@@ -19,8 +24,10 @@ const MAX_DECODED: usize = 32 << 20;
 const MAX_DEPTH: usize = 64;
 
 pub(super) struct Avro {
-    schema: Schema,
-    imports: Vec<Schema>,
+    parser: Parser,
+    /// The imports, and then the schema itself.
+    writing: Vec<Schema>,
+    reading: Vec<Schema>,
     canonical: String,
 }
 
@@ -28,25 +35,21 @@ impl Avro {
     pub fn parse(text: &str, imports: &Imports<'_>) -> Result<Avro, String> {
         util::max_allocation_bytes(MAX_DECODED);
         util::max_decode_recursion_depth(MAX_DEPTH);
-        // The library's error lacks the line.
-        serde_json::from_str::<Value>(text).map_err(|error| format!("it is not JSON: {error}"))?;
-        let parsed = Schema::parse_str_with_list(text, imports.iter().map(|(_, text)| text));
-        let (schema, imports) = parsed.map_err(|error| error.to_string())?;
-        // Avro's own canonical form drops defaults, by which the registry tells schemas apart.
-        let canonical = serde_json::to_string(&schema).map_err(|error| error.to_string())?;
-        let avro = Avro {
-            schema,
-            imports,
-            canonical,
-        };
-        avro.resolved()?;
-        Ok(avro)
+        let mut parser = Parser::default();
+        let texts = imports.iter().map(|(_, text)| *text).chain([text]);
+        let roots = texts.map(|text| parser.parse(text)).collect::<Result<Vec<_>, _>>()?;
+        Ok(Avro {
+            writing: link(&roots, &parser.definitions, Purpose::Writing)?,
+            reading: link(&roots, &parser.definitions, Purpose::Reading)?,
+            // Avro's own canonical form drops defaults, by which the registry tells schemas apart.
+            canonical: serde_json::json!([roots.last(), parser.definitions]).to_string(),
+            parser,
+        })
     }
+}
 
-    fn resolved(&self) -> Result<ResolvedSchema<'_>, String> {
-        ResolvedSchema::new_with_schemata(self.imports.iter().chain([&self.schema]).collect())
-            .map_err(|error| error.to_string())
-    }
+fn resolved(schemas: &[Schema]) -> Result<ResolvedSchema<'_>, String> {
+    ResolvedSchema::new_with_schemata(schemas.iter().collect()).map_err(message)
 }
 
 impl Codec for Avro {
@@ -54,15 +57,21 @@ impl Codec for Avro {
         &self.canonical
     }
 
+    fn check_defaults(&self) -> Result<(), String> {
+        self.parser.check_defaults()
+    }
+
     fn encoder(self: Arc<Self>, _: Option<&str>) -> Result<Encode, String> {
-        Ok(Arc::new(move |value, out| match (&self.schema, value) {
+        let root = self.writing.len() - 1;
+        Ok(Arc::new(move |value, out| match (&self.writing[root], value) {
             // Confluent's serializers write these without their length.
             (Schema::Bytes, Value::String(text)) => {
                 out.extend(text.as_bytes());
                 Ok(())
             }
             (schema, _) => Writer {
-                names: self.resolved()?,
+                names: resolved(&self.writing)?,
+                is_in_default: false,
                 out,
             }
             .write(schema, value, 0),
@@ -70,7 +79,8 @@ impl Codec for Avro {
     }
 
     fn decode(&self, mut payload: &[u8]) -> Option<Value> {
-        let reader = GenericDatumReader::builder(&self.schema).resolved_writer_schemata(self.resolved().ok()?);
+        let reader =
+            GenericDatumReader::builder(self.reading.last()?).resolved_writer_schemata(resolved(&self.reading).ok()?);
         Some(json(reader.build().ok()?.read_value(&mut payload).ok()?))
     }
 }
@@ -92,6 +102,8 @@ fn json(datum: Datum) -> Value {
 
 struct Writer<'a> {
     names: ResolvedSchema<'a>,
+    /// Whether the value is part of a field's default, in which each character of a string stands for a byte.
+    is_in_default: bool,
     out: &'a mut Vec<u8>,
 }
 
@@ -115,14 +127,22 @@ impl<'a> Writer<'a> {
                     .keys()
                     .find(|name| record.fields.iter().all(|field| field.name != **name))
                 {
-                    return Err(format!("{} has no field `{name}`", record.name));
+                    return Err(format!("{} has no field `{name}`", type_name(schema)));
                 }
                 record.fields.iter().try_for_each(|field| {
                     let name = &field.name;
-                    let value = given.get(name).or(field.default.as_ref());
-                    let value = value.ok_or_else(|| format!("`{name}` is missing, and has no default"))?;
-                    self.write(&field.schema, value, depth + 1)
-                        .map_err(|why| format!("`{name}`: {why}"))
+                    match (given.get(name), &field.default) {
+                        (Some(value), _) => self
+                            .write(&field.schema, value, depth + 1)
+                            .map_err(|why| format!("`{name}`: {why}")),
+                        (None, Some(default)) => {
+                            let was_in_default = core::mem::replace(&mut self.is_in_default, true);
+                            let written = self.write(&field.schema, default, depth + 1);
+                            self.is_in_default = was_in_default;
+                            written.map_err(|why| format!("the default of `{name}`: {why}"))
+                        }
+                        (None, None) => Err(format!("`{name}` is missing, and has no default")),
+                    }
                 })
             }
             (Schema::Array(array), Value::Array(items)) => {
@@ -136,6 +156,29 @@ impl<'a> Writer<'a> {
                 let bytes = unscaled(decimal, &number.to_string()).ok_or_else(mismatch)?;
                 if let InnerDecimalSchema::Bytes = decimal.inner {
                     self.long(bytes.len())?;
+                }
+                self.out.extend(bytes);
+                Ok(())
+            }
+            (Schema::Uuid(UuidSchema::String), _) if self.is_in_default => self.write(&Schema::String, value, depth),
+            (Schema::Bytes | Schema::Fixed(_) | Schema::Decimal(_), Value::String(text)) if self.is_in_default => {
+                let mut bytes = text
+                    .chars()
+                    .map(u8::try_from)
+                    .collect::<Result<Vec<_>, _>>()
+                    .map_err(|_| mismatch())?;
+                match schema {
+                    Schema::Fixed(fixed)
+                    | Schema::Decimal(DecimalSchema {
+                        inner: InnerDecimalSchema::Fixed(fixed),
+                        ..
+                    }) => {
+                        if fixed.size > MAX_DECODED {
+                            return Err(mismatch());
+                        }
+                        bytes.resize(fixed.size, 0);
+                    }
+                    _ => self.long(bytes.len())?,
                 }
                 self.out.extend(bytes);
                 Ok(())
@@ -196,7 +239,7 @@ impl<'a> Writer<'a> {
 /// What a union calls this branch.
 fn type_name(schema: &Schema) -> String {
     if let Some(name) = schema.name() {
-        return name.to_string();
+        return name.to_string().replacen(PREFIX, "", 1);
     }
     let json = serde_json::to_value(schema).unwrap_or_default();
     json.get("type").unwrap_or(&json).as_str().unwrap_or("union").to_owned()

@@ -1,5 +1,8 @@
 //! Protocol Buffers. The payload starts with the indexes that lead to its message in the file.
 
+mod built_in;
+mod lenient;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -11,7 +14,7 @@ use prost_reflect::prost_types::DescriptorProto;
 use prost_reflect::{
     DynamicMessage, FileDescriptor, Kind, MessageDescriptor, ReflectMessage as _, SerializeOptions, Value as Field,
 };
-use protox::file::{File, FileResolver, GoogleFileResolver};
+use protox::file::{File, FileResolver};
 use serde_json::Value;
 
 use crate::codec::{Codec, Encode, Imports};
@@ -21,41 +24,6 @@ const ROOT: &str = "default";
 /// A field number that Protobuf reserves, so that no message has it.
 const UNUSED_FIELD: u32 = 19_999;
 
-/// Files that serializers import without registering them, besides `google/protobuf`.
-const BUILT_IN: [(&str, &str); 7] = [
-    (
-        "google/type/date.proto",
-        "message Date { int32 year = 1; int32 month = 2; int32 day = 3; }",
-    ),
-    ("google/type/decimal.proto", "message Decimal { string value = 1; }"),
-    (
-        "google/type/latlng.proto",
-        "message LatLng { double latitude = 1; double longitude = 2; }",
-    ),
-    (
-        "google/type/money.proto",
-        "message Money { string currency_code = 1; int64 units = 2; int32 nanos = 3; }",
-    ),
-    (
-        "google/type/timeofday.proto",
-        "message TimeOfDay { int32 hours = 1; int32 minutes = 2; int32 seconds = 3; int32 nanos = 4; }",
-    ),
-    (
-        "confluent/type/decimal.proto",
-        "message Decimal { bytes value = 1; uint32 precision = 2; int32 scale = 3; }",
-    ),
-    (
-        "confluent/meta.proto",
-        "import 'google/protobuf/descriptor.proto';
-         message Meta { string doc = 1; map<string, string> params = 2; repeated string tags = 3; }
-         extend google.protobuf.FileOptions { Meta file_meta = 1088; }
-         extend google.protobuf.MessageOptions { Meta message_meta = 1088; }
-         extend google.protobuf.FieldOptions { Meta field_meta = 1088; }
-         extend google.protobuf.EnumOptions { Meta enum_meta = 1088; }
-         extend google.protobuf.EnumValueOptions { Meta enum_value_meta = 1088; }",
-    ),
-];
-
 pub(super) struct Protobuf {
     file: FileDescriptor,
     canonical: String,
@@ -64,16 +32,26 @@ pub(super) struct Protobuf {
 impl Protobuf {
     pub fn parse(text: &str, imports: &Imports<'_>) -> Result<Protobuf, String> {
         let files = imports.iter().copied().chain([(ROOT, text)]);
-        let files = Files(files.map(|(name, text)| (name.to_owned(), text.to_owned())).collect());
-        let mut compiler = protox::Compiler::with_file_resolver(files);
-        // Only this form of the error has the line and the column.
-        compiler
-            .open_file(ROOT)
-            .map_err(|error| format!("{error:?}").replacen(&format!("{ROOT}:"), "line ", 1))?;
-        let file = compiler
-            .descriptor_pool()
-            .get_file_by_name(ROOT)
-            .expect("it was compiled");
+        let texts = BTreeMap::from_iter(files.map(|(name, text)| (name.to_owned(), text.to_owned())));
+        let compile = |is_lenient| {
+            Files {
+                texts: texts.clone(),
+                is_lenient,
+            }
+            .compile()
+        };
+        // Only this form of an error has the line and the column.
+        let describe = |error: &protox::Error| format!("{error:?}").replacen(&format!("{ROOT}:"), "line ", 1);
+        let file = compile(false).or_else(|strict| {
+            compile(true).map_err(|error| {
+                // A missing import is the likely cause of an unknown type.
+                if strict.is_file_not_found() {
+                    format!("{}; {}", describe(&error), describe(&strict))
+                } else {
+                    describe(&error)
+                }
+            })
+        })?;
         if let Some(entry) = file.parent_pool().all_messages().find(is_invalid_map_entry) {
             return Err(format!("`{}` is not a valid entry of a map", entry.full_name()));
         }
@@ -215,19 +193,39 @@ fn encode(message: &DynamicMessage) -> Result<Vec<u8>, String> {
 }
 
 /// Schemas by the names under which they are imported. No file is opened.
-struct Files(BTreeMap<String, String>);
+struct Files {
+    texts: BTreeMap<String, String>,
+    is_lenient: bool,
+}
 
 impl FileResolver for Files {
     fn open_file(&self, name: &str) -> Result<File, protox::Error> {
-        let Some(text) = self.0.get(name) else {
-            return match (BUILT_IN.iter().find(|(path, _)| *path == name), name.rsplit_once('/')) {
-                (Some((_, body)), Some((folder, _))) => File::from_source(
-                    name,
-                    &format!("syntax = 'proto3'; package {}; {body}", folder.replace('/', ".")),
-                ),
-                _ => GoogleFileResolver::new().open_file(name),
-            };
+        let Some(text) = self.texts.get(name) else {
+            return built_in::open(name);
         };
+        let file = Files::parse(name, text)?;
+        if !self.is_lenient {
+            return Ok(file);
+        }
+        let mut descriptor = file.file_descriptor_proto().clone();
+        lenient::simplify(&mut descriptor, |import| {
+            self.texts.contains_key(import) || built_in::open(import).is_ok()
+        });
+        Ok(File::from_file_descriptor_proto(descriptor))
+    }
+}
+
+impl Files {
+    fn compile(self) -> Result<FileDescriptor, protox::Error> {
+        let mut compiler = protox::Compiler::with_file_resolver(self);
+        compiler.open_file(ROOT)?;
+        Ok(compiler
+            .descriptor_pool()
+            .get_file_by_name(ROOT)
+            .expect("it was compiled"))
+    }
+
+    fn parse(name: &str, text: &str) -> Result<File, protox::Error> {
         let Ok(mut descriptor) = STANDARD.decode(text) else {
             return File::from_source(name, text);
         };
