@@ -10,6 +10,7 @@ use crate::place::{Place, Said};
 
 pub const TESTS: &[(&str, Test)] = tests![
     a_sink_shows_lost_repeated_and_invented_rows,
+    a_sink_may_print_the_table_of_a_database_shell,
     a_sink_that_cannot_be_read_is_no_pass,
     a_sink_is_read_in_real_time_and_from_the_recording,
     each_id_of_a_source_is_owed_a_record,
@@ -63,6 +64,18 @@ fn a_sink_shows_lost_repeated_and_invented_rows(place: &Place) {
     invented
         .prints("invented-output")
         .prints("row 5 of the sink has id 77777");
+}
+
+fn a_sink_may_print_the_table_of_a_database_shell(place: &Place) {
+    let table = r#"BEGIN { print " n \n---" } { print " " $3 } END { print "(" NR " rows)" }"#;
+    place.write("table.awk", table);
+    let run = |filter: &str| {
+        let sink = format!(r#"sink = '{filter} $TRIAL_STATE/rows | awk -F"[:}}]" -f table.awk'"#);
+        exec(place, "stores", &[(OUTPUTS, &sink)])
+    };
+    run("cat").ended(0);
+    run("sed 1d").ended(1).prints("missing-output");
+    run("sed 1p").ended(1).prints("duplicate-output");
 }
 
 fn a_sink_that_cannot_be_read_is_no_pass(place: &Place) {

@@ -8,6 +8,16 @@ use crate::scenario::Match;
 
 pub(crate) type Id = Box<[u8]>;
 
+/// MongoDB's Extended JSON wraps a value in an object with one of these keys.
+const WRAPPERS: [&str; 6] = [
+    "$oid",
+    "$uuid",
+    "$numberInt",
+    "$numberLong",
+    "$numberDouble",
+    "$numberDecimal",
+];
+
 /// The part of a record that `matches` names, as text where it is JSON.
 #[must_use]
 pub fn id_of(matches: &Match, record: &Record) -> Option<Id> {
@@ -122,8 +132,8 @@ pub(super) fn field_id(json: &Value, path: &[String]) -> Option<Id> {
         path.iter().try_fold(root, |value, step| {
             value.get(step).or_else(|| value.get(step.parse::<usize>().ok()?))
         })
-    });
-    match field? {
+    })?;
+    match WRAPPERS.iter().find_map(|key| field.get(key)).unwrap_or(field) {
         Value::Null => None,
         Value::String(text) => Some(text.as_bytes().into()),
         other => Some(other.to_string().as_bytes().into()),

@@ -134,15 +134,19 @@ impl Pipelined {
 
     /// Takes what the source or the sink has printed.
     pub(super) fn listed(&mut self, at: At, listing: &Listing) {
-        let matches = if listing.is_source {
-            &self.spec.matches
+        let (command, matches) = if listing.is_source {
+            (&self.spec.source, &self.spec.matches)
         } else {
-            self.spec.result_match()
+            (&self.spec.sink, self.spec.result_match())
         };
+        let command = command
+            .as_ref()
+            .map(|command| command.argv().join(" "))
+            .unwrap_or_default();
         let mut columns = vec![matches];
         columns.extend(self.spec.aggregate.as_ref().map(|aggregate| &aggregate.result));
         let table = match &listing.output {
-            Ok(output) => rows::read(output, &columns),
+            Ok(output) => rows::read(&command, output, &columns),
             Err(failure) => {
                 let mut lines = failure.lines();
                 let (how, last) = (lines.next().unwrap_or_default(), lines.next_back());
