@@ -83,7 +83,7 @@ pub struct InitArgs {
     /// Run the service after `--` a few times, and write a scenario with its topics, its program and its pipeline
     #[arg(long)]
     pub exec: bool,
-    /// Send it the records of this JSON Lines file [default: records with guessed fields]
+    /// Send it the records of this file, in JSON Lines or a JSON array [default: records with guessed fields]
     #[arg(long, requires = "exec", value_name = "FILE")]
     pub records: Option<PathBuf>,
     /// Run the service in real time instead of virtual time, for example because it uses an external database

@@ -22,7 +22,7 @@ pub(super) enum Error {
     Program(String),
     #[error("{0}\n  hint: give `--service` one of [{1}]")]
     Service(String, String),
-    #[error("cannot use {0}: {1}\n  hint: give a UTF-8 file with one JSON value a line")]
+    #[error("cannot use {0}: {1}\n  hint: give a file with JSON Lines or a JSON array")]
     Records(String, String),
     #[error("failed to {0} {1}: {2}")]
     Io(&'static str, String, io::Error),

@@ -1,6 +1,5 @@
 //! The shape of the ids in sample records.
 
-use serde_json::Value;
 use sim_scenario::scenario::samples;
 
 pub(super) const UUID: &str = "${uuid}";
@@ -8,7 +7,7 @@ const UUID_LENGTH: usize = 36;
 
 /// An `id_template` for ids like that of the first record, unless a bare number will do.
 pub(super) fn template(records: &str, field: &str) -> Option<String> {
-    let record: Value = serde_json::from_str(samples::lines(records).next()?.1).ok()?;
+    let record = samples::records(records).ok()?.into_iter().next()?.json;
     let id = field.split('.').try_fold(&record, |value, step| value.get(step))?;
     Some(shape(id.as_str()?)).filter(|shape| shape != "${id}")
 }

@@ -191,9 +191,7 @@ fn matching(id_fields: &[Match], inputs: &[&Record], outputs: &[&Record]) -> Opt
 
 /// The fields that could be the id of sample records, the likeliest first.
 pub(super) fn id_candidates(text: &str) -> Vec<String> {
-    let records: Vec<Value> = samples::lines(text)
-        .filter_map(|(_, line)| serde_json::from_str(line).ok())
-        .collect();
+    let records = Vec::from_iter(samples::records(text).into_iter().flatten().map(|sample| sample.json));
     let mut paths = records.first().map(leaves).unwrap_or_default();
     paths.retain(|path| {
         let values = records

@@ -110,15 +110,19 @@ fn infer(file: &Path, args: &InitArgs, command: &[OsString], voice: &mut Voice) 
 /// Makes the user's records the draft's values, and returns their text.
 fn take_records(draft: &mut Draft, records: &Path) -> Result<String, Error> {
     let path = records.canonicalize().map_err(failed("read", records))?;
-    let mut lines = String::new();
-    let read = File::open(&path).and_then(|file| file.take(samples::MOST_BYTES as u64 + 1).read_to_string(&mut lines));
+    let unusable = |why: String| Error::Records(terminal(&records.to_string_lossy()), why);
+    // UTF-16 may take twice the bytes. A file that is cut off here is still too large.
+    let limit = 4 * samples::MOST_BYTES as u64;
+    let mut bytes = Vec::new();
+    let read = File::open(&path).and_then(|file| file.take(limit).read_to_end(&mut bytes));
     read.map_err(failed("read", records))?;
-    samples::templates(&lines, None).map_err(|why| Error::Records(terminal(&records.to_string_lossy()), why))?;
+    let content = sim_scenario::encoding::decode(&bytes).ok_or_else(|| unusable("it is not a text file".to_owned()))?;
+    samples::templates(&content, None).map_err(unusable)?;
     draft.values = Values::File {
         path: text(&path)?,
         id_field: None,
     };
-    Ok(lines)
+    Ok(content)
 }
 
 /// Refines the draft until a run shows nothing new, and returns that run.

@@ -1,8 +1,8 @@
-//! `values_file`: a producer's values come from a JSON Lines file.
+//! `values_file`: a producer's values come from a JSON file.
 
 use std::path::Path;
 
-use super::source_file::{read, show};
+use super::source_file::{read_any_encoding, show};
 use crate::scenario::parse::Parsed;
 use crate::scenario::samples::shaped_templates;
 use crate::toml_file::error::{Problem, ScenarioError};
@@ -13,17 +13,19 @@ pub(super) fn with_samples(file: &Path, sources: &Sources, mut parsed: Parsed) -
     for (index, group) in parsed.scenario.producers.iter_mut().enumerate() {
         let Some(name) = &group.values_file else { continue };
         let path = file.parent().unwrap_or(Path::new("")).join(name);
-        let values = read(&path).map_err(|error| error.to_string()).and_then(|text| {
-            shaped_templates(&text, group.id_field.as_deref(), group.id_template.as_ref())
-                .map_err(|why| format!("cannot use {}: {why}", show(&path)))
-        });
+        let values = read_any_encoding(&path)
+            .map_err(|error| error.to_string())
+            .and_then(|text| {
+                shaped_templates(&text, group.id_field.as_deref(), group.id_template.as_ref())
+                    .map_err(|why| format!("cannot use {}: {why}", show(&path)))
+            });
         group.take_samples(values.map_err(|message| {
             let span = parsed
                 .marks
                 .get(&format!("producers.{index}.values_file"))
                 .cloned()
                 .unwrap_or_default();
-            let hint = "give a UTF-8 file with one JSON value a line, relative to the scenario file";
+            let hint = "give a file with JSON Lines or a JSON array, relative to the scenario file";
             ScenarioError::Invalid {
                 sources: sources.clone(),
                 problems: vec![Problem::new(span, message).hint(hint)],

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::source_file::read;
+use super::source_file::read_any_encoding;
 use crate::scenario::parse::Parsed;
 use crate::toml_file::error::{Problem, ScenarioError};
 use crate::toml_file::sources::Sources;
@@ -15,15 +15,15 @@ pub(super) fn with_schemas(file: &Path, sources: &Sources, mut parsed: Parsed) -
     };
     for (index, schema) in parsed.scenario.schemas.iter_mut().enumerate() {
         let Some(name) = schema.file.take() else { continue };
-        let text = read(&file.parent().unwrap_or(Path::new("")).join(name)).map_err(|error| {
+        let text = read_any_encoding(&file.parent().unwrap_or(Path::new("")).join(name)).map_err(|error| {
             let span = parsed
                 .marks
                 .get(&format!("schemas.{index}.file"))
                 .cloned()
                 .unwrap_or_default();
-            invalid(Problem::new(span, error.to_string()).hint("give a UTF-8 file, relative to the scenario file"))
+            invalid(Problem::new(span, error.to_string()).hint("give a text file, relative to the scenario file"))
         })?;
-        schema.text = Some(text.trim_start_matches('\u{feff}').to_owned());
+        schema.text = Some(text);
     }
     parsed.scenario.register_schemas(&parsed.marks).map_err(invalid)?;
     Ok(parsed)

@@ -21,6 +21,17 @@ pub(super) fn read(path: &Path) -> Result<String, ScenarioError> {
     })
 }
 
+/// The text of a file that another tool may have written, in any common encoding.
+pub(super) fn read_any_encoding(path: &Path) -> Result<String, ScenarioError> {
+    if let Some(text) = shipped::filter(path).and_then(shipped::text) {
+        return Ok(text.to_owned());
+    }
+    sim_scenario::encoding::decode(&read_bytes(path, MOST_BYTES)?).ok_or_else(|| ScenarioError::Unreadable {
+        path: show(path),
+        cause: "it is not a text file".to_owned(),
+    })
+}
+
 /// The content of a file. Its size is asked first, and no more than the limit is ever read.
 pub(super) fn read_bytes(path: &Path, limit: u64) -> Result<Vec<u8>, ScenarioError> {
     let failed = |error: io::Error| unreadable(path, &error);

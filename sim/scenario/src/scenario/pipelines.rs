@@ -31,7 +31,7 @@ section! {
         key("input", String, Words("none: it or `source` must be given"), "the topic that it reads");
     source: Option<Command> => value(read_command, |command| command.as_ref().map(Command::write)),
         key("source", Either(&[String, NonEmpty(&String)]), Words("none"),
-            "instead of `input`, a command that prints the ids that the service has accepted, as JSON Lines, CSV or one a \
+            "instead of `input`, a command that prints the ids that the service has accepted, as JSON, CSV, a table or one a \
              line. Each is owed a result");
     outputs: Vec<String> => together(read_outputs, |outputs: &Vec<String>, written| {
         written.put_some("outputs", write_topics(outputs));
@@ -40,7 +40,7 @@ section! {
             "the topics that it writes; a result in any of them counts");
     sink: Option<Command> => value(read_command, |command| command.as_ref().map(Command::write)),
         key("sink", Either(&[String, NonEmpty(&String)]), Words("none"),
-            "a command that prints what the service has stored, as JSON Lines, CSV or one id a line. Each row is a result");
+            "a command that prints what the service has stored, as JSON, CSV, a table or one id a line. Each row is a result");
     dead_letters: Vec<String> => value(read_topics, |topics| write_topics(topics)),
         key("dead_letters", NonEmpty(&String), Words("none"),
             "the topics for inputs that it gives up on. A dead letter counts as a result, and need not be in order");

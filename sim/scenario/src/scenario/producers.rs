@@ -68,10 +68,10 @@ section! {
     /// Loading a scenario replaces it with `values`.
     values_file: Option<String>,
         key("values_file", String, Words("none"),
-            "a JSON Lines file of at most 256 KiB, relative to this file, whose lines are the values in turn");
+            "a file of values to send in turn, relative to this file: JSON Lines or a JSON array, at most 256 KiB");
     id_field: Option<String>,
-        key("id_field", String, Words("none: the lines are sent as they are"),
-            "the field of those lines that is replaced with the record's unique number: `order.id`");
+        key("id_field", String, Words("none: the values are sent as they are"),
+            "the field of those values that is replaced with the record's unique number: `order.id`");
     id_template: Option<Template>,
         key("id_template", String, Words("`${id}`"), "the shape of that field where it is a string: `${uuid}`, `ORD-${id:6}`");
     value_schema: Option<String>,
