@@ -199,7 +199,7 @@ pub(super) fn id_candidates(text: &str) -> Vec<String> {
             .filter_map(|record| path.iter().try_fold(record, |value, step| value.get(step)));
         !path.is_empty() && values.map(Value::to_string).collect::<BTreeSet<_>>().len() == records.len()
     });
-    // Ids are named so, or grow from line to line.
+    // Ids are named so, or grow from record to record, or are written first.
     paths.sort_by_key(|path| {
         let name = path.last().map(|name| name.to_lowercase()).unwrap_or_default();
         let numbers = records
@@ -208,7 +208,8 @@ pub(super) fn id_candidates(text: &str) -> Vec<String> {
         let is_counter = numbers
             .collect::<Option<Vec<_>>>()
             .is_some_and(|numbers| numbers.is_sorted());
-        (name != "id", !name.ends_with("id"), !is_counter, path.len())
+        let position = path.last().and_then(|name| text.find(&format!("\"{name}\"")));
+        (name != "id", !name.ends_with("id"), !is_counter, path.len(), position)
     });
     paths.iter().map(|path| path.join(".")).collect()
 }
@@ -236,5 +237,7 @@ mod tests {
         let samples = "{\"amount\": 9, \"kind\": \"a\", \"order\": 1, \"user\": {\"id\": 5}}\n\
                        {\"amount\": 3, \"kind\": \"a\", \"order\": 2, \"user\": {\"id\": 5}}";
         assert_eq!(id_candidates(samples), ["order", "amount"]);
+        let counters = r#"[{"order": 1, "amount": 2}, {"order": 2, "amount": 3}]"#;
+        assert_eq!(id_candidates(counters), ["order", "amount"]);
     }
 }
