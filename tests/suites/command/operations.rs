@@ -83,7 +83,7 @@ fn operations_that_are_impossible_are_refused_with_their_place(place: &Place) {
         ("remove_broker = 1", String::new(), "is a voter of the metadata quorum"),
         (from_file, plan(0, "[1,9]"), "there is no broker 9"),
         (from_file, plan(0, "[1,1]"), "listed twice"),
-        (from_file, plan(0, "[0,1]"), "numbered from 1"),
+        (from_file, plan(0, "[10,20]"), "`broker_ids`"),
         (from_file, plan(2, "[1,2]"), "has no partition 2"),
         (
             from_file,

@@ -406,6 +406,7 @@ pub fn scenario(contract: Contract) -> Scenario {
             aliases: Vec::new(),
             brokers: 3,
             spare_brokers: 0,
+            broker_ids: Vec::new(),
             dedicated_controllers: 0,
             combined_controllers: 3,
             config: BrokerConfig {

@@ -5,7 +5,6 @@ use std::fs::{self, FileType};
 use std::path::{Component, Path, PathBuf};
 
 use super::include::with_included;
-use super::plans::with_plans;
 use super::samples::with_samples;
 use super::schemas::with_schemas;
 use super::shipped;
@@ -180,7 +179,6 @@ pub fn load(found: &Found) -> Result<Loaded, ScenarioError> {
     let parsed = parse_sources(&found.name, sources.clone(), &[])?;
     let parsed = with_samples(&found.path, &sources, parsed)?;
     let parsed = with_schemas(&found.path, &sources, parsed)?;
-    let parsed = with_plans(&found.path, &sources, parsed)?;
     Ok(Loaded {
         path: found.path.clone(),
         sources,
@@ -223,7 +221,6 @@ fn for_real_clients(found: &Found, sources: Sources, time: Option<Time>) -> Resu
     let parsed = sim_scenario::scenario::parse::parse_with_time(&found.name, sources.clone(), time)?;
     let parsed = with_samples(&found.path, &sources, parsed)?;
     let parsed = with_schemas(&found.path, &sources, parsed)?;
-    let parsed = with_plans(&found.path, &sources, parsed)?;
     Ok(Loaded {
         path: found.path.clone(),
         sources,

@@ -4,10 +4,11 @@ use core::ops::Range;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use sim_scenario::scenario::plan_file;
 use toml::de::DeTable;
 
 use super::shipped;
-use super::source_file::{canonical, read, read_bytes, show};
+use super::source_file::{MOST_BYTES, canonical, read, read_bytes, show};
 use crate::scenario::{keys, rate_file};
 use crate::toml_file::error::{Problem, ScenarioError};
 use crate::toml_file::sources::{Attachment, Sources};
@@ -24,6 +25,7 @@ const MOST_CHAIN_BYTES: usize = 2 << 20;
 pub(super) fn with_included(file: &Path) -> Result<Sources, ScenarioError> {
     let mut sources = Sources::one(&show(file), &read(file)?);
     attach_rate_files(&mut sources, file);
+    let folder = file.parent().unwrap_or(Path::new(""));
     let (mut file, mut seen) = (file.to_owned(), vec![canonical(file)]);
     while let Some((name, span)) = included(sources.last()) {
         let next = beside(&file, &name);
@@ -54,7 +56,22 @@ pub(super) fn with_included(file: &Path) -> Result<Sources, ScenarioError> {
         let problems = vec![problem];
         return Err(ScenarioError::Invalid { sources, problems });
     }
+    attach_plans(&mut sources, folder);
     Ok(sources)
+}
+
+/// Reads the reassignment plans, which are relative to the scenario's `folder` even in an included file.
+fn attach_plans(sources: &mut Sources, folder: &Path) {
+    for (name, span) in plan_file::named_in(sources) {
+        let path = folder.join(name);
+        let attachment = Attachment {
+            path: show(&path),
+            content: read_bytes(&path, MOST_BYTES)
+                .map(Into::into)
+                .map_err(|error| error.to_string()),
+        };
+        sources.attach(span.start, attachment);
+    }
 }
 
 /// Reads the files of rates that the last of the sources names, which is `file`.

@@ -2,7 +2,6 @@
 
 pub mod files;
 mod include;
-mod plans;
 mod samples;
 mod schemas;
 pub mod shipped;

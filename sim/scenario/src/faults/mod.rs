@@ -81,6 +81,7 @@ pub use primitives::{Drift, Fate, Filter, Node, Passing, PassingBytes, Primitive
 pub use surroundings::{Objection, Programs, Surroundings, TopicShape, valid_topic_name};
 pub use target::Target;
 pub use trigger::Trigger;
+pub(crate) use zones::distinct_zones;
 
 /// A kind of fault in the registry.
 #[derive(Debug)]

@@ -1,7 +1,15 @@
 //! Zones as the targets of faults.
 
+use std::collections::BTreeSet;
+
 use super::surroundings::{Wrong, did_you_mean};
 use super::{Draw, Fault, Surroundings, Target};
+
+/// The zones in the order of their first mention.
+pub(crate) fn distinct_zones(zones: &[String]) -> Vec<&String> {
+    let mut seen = BTreeSet::new();
+    zones.iter().filter(|zone| seen.insert(*zone)).collect()
+}
 
 impl Surroundings {
     /// Whether the cluster has such a zone.
@@ -19,14 +27,15 @@ impl Surroundings {
 
     /// The brokers and dedicated controllers in a zone.
     pub(super) fn servers_in(&self, zone: &str) -> Vec<Target> {
-        let numbers = |count| {
-            (1..=count)
-                .zip(self.zones.iter().cycle())
-                .filter(|(_, its)| *its == zone)
-        };
-        let brokers = numbers(self.brokers).map(|(number, _)| Target::Broker(number));
-        let controllers = numbers(self.controllers).map(|(number, _)| Target::ControllerNode(number));
-        brokers.chain(controllers).collect()
+        let brokers = (1..=self.brokers).map(Target::Broker).zip(self.zones.iter().cycle());
+        let controllers = (1..=self.controllers)
+            .map(Target::ControllerNode)
+            .zip(distinct_zones(&self.zones).into_iter().cycle());
+        let servers = brokers.chain(controllers);
+        servers
+            .filter(|(_, name)| *name == zone)
+            .map(|(server, _)| server)
+            .collect()
     }
 
     /// The same targets with each zone replaced by its servers.
@@ -55,7 +64,7 @@ impl Draw<'_> {
             let servers = self.scenario.servers_in(zone);
             (1..=self.room as usize).contains(&servers.len()) && servers.iter().all(|server| self.free.contains(server))
         };
-        let zones: Vec<&String> = self.scenario.zones.iter().filter(fits).collect();
+        let zones: Vec<&String> = distinct_zones(&self.scenario.zones).into_iter().filter(fits).collect();
         self.one_of(&zones).map(|zone| Target::Zone(zone.clone()))
     }
 }

@@ -7,11 +7,12 @@ use broker_core::config::BrokerConfig;
 use super::hardware::{HARDWARE, Hardware, NETWORK, Network, PROFILES};
 use super::hosts::{self, DEFAULT_BROKER_ALIASES, HOST_AND_PORT};
 use super::profiles::Profile;
+use crate::faults::distinct_zones;
 use crate::toml_file::kafka_keys::Kind;
 use crate::toml_file::keys::{Form, Settings};
 use crate::toml_file::reader::{Table, Value};
 use crate::toml_file::section::{Fields as _, section, settings, together, value};
-use crate::toml_file::writer::{duration, texts};
+use crate::toml_file::writer::{duration, list, texts};
 
 /// The settings of nodes.
 const BROKER_SETTINGS: Settings = Settings {
@@ -49,7 +50,7 @@ section! {
         key("network", Table(&NETWORK), Value("{}"), "baseline latency");
     zones: Vec<String> => value(read_zones, |zones| (!zones.is_empty()).then(|| texts(zones))),
         key("zones", List(&Form(&ZONE_NAME)), Value("[]"),
-            "availability zones. Brokers and dedicated controllers are put into them in turn, by their numbers");
+            "availability zones. Brokers and dedicated controllers are put into them in turn; a repeated zone gets more brokers");
     is_rack_aware: bool => value(|value| value.boolean(), |is_aware| (!zones.is_empty()).then(|| is_aware.to_string())),
         key("rack_aware", Boolean, Value("true"), "with `zones`: each broker has its zone as its `broker.rack`");
     zone_latency: Duration => value(|value| value.duration(), |latency| (!zones.is_empty()).then(|| duration(*latency))),
@@ -58,6 +59,10 @@ section! {
         => value(hosts::read_addresses, |aliases| (*aliases != DEFAULT_BROKER_ALIASES).then(|| texts(aliases))),
         key("aliases", List(&Form(&HOST_AND_PORT)), Value("[\"localhost:9092\", \"kafka:9092\"]"),
             "addresses at which programs in virtual time reach a broker, besides those in `KAFKA_BOOTSTRAP_SERVERS`");
+    broker_ids: Vec<u32>
+        => value(read_broker_ids, |ids| (!ids.is_empty()).then(|| list(ids.iter().map(u32::to_string)))),
+        key("broker_ids", List(&Whole(0, 2_147_483_647)), Value("[]"),
+            "the ids that brokers 1, 2, 3 and so on have in your cluster; only the `file` of a `reassign` uses them");
 }
 
 impl Cluster {
@@ -72,11 +77,17 @@ impl Cluster {
         self.aliases != DEFAULT_BROKER_ALIASES
     }
 
-    /// The zone of the broker or the dedicated controller with this number, from 1.
+    /// The zone of the broker with this number, from 1.
     #[must_use]
     pub fn zone_of(&self, number: u32) -> Option<&str> {
         let index = (number as usize).checked_sub(1)?.checked_rem(self.zones.len())?;
         Some(&self.zones[index])
+    }
+
+    /// The `zones`, each once. Dedicated controllers take these in turn.
+    #[must_use]
+    pub fn distinct_zones(&self) -> Vec<&String> {
+        distinct_zones(&self.zones)
     }
 
     /// The `broker.rack` of the broker with this number, from 1.
@@ -110,13 +121,30 @@ fn read_zones(value: &Value<'_>) -> Option<Vec<String>> {
         if name.is_empty() || name == "and" || !name.chars().all(is_legal) {
             let hint = "use letters, digits, `.`, `_` and `-`, as in `eu-west-1a`; `and` joins targets";
             item.problem(format!("`{name}` is not a valid zone name"), hint);
-        } else if zones.iter().any(|zone| zone == name) {
-            item.problem(format!("two zones are called `{name}`"), "rename one");
         } else {
             zones.push(name.to_owned());
         }
     }
+    if zones.len() > 1 && distinct_zones(&zones).len() == 1 {
+        value.problem(
+            format!("two zones are called `{}`, and there is no other", zones[0]),
+            "rename one",
+        );
+    }
     Some(zones)
+}
+
+fn read_broker_ids(value: &Value<'_>) -> Option<Vec<u32>> {
+    let mut ids = Vec::new();
+    for item in value.list()? {
+        let id = item.count()?;
+        if ids.contains(&id) {
+            item.problem(format!("two brokers have the id {id}"), "list each id once");
+            return None;
+        }
+        ids.push(id);
+    }
+    Some(ids)
 }
 
 impl Cluster {

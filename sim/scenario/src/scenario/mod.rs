@@ -30,6 +30,7 @@ mod nemesis;
 pub mod notes;
 pub mod parse;
 mod pipelines;
+pub mod plan_file;
 mod producers;
 mod profiles;
 mod programs;

@@ -76,6 +76,7 @@ pub fn notes(scenario: &Scenario, marks: &Marks) -> Vec<Note> {
     );
     add(Level::Important, sample.problems_of_any_seed(offsets_topic));
     add(Level::Important, sample.problems_of_any_seed(transaction_topic));
+    add(Level::Important, sample.problems_of_any_seed(inferred_broker_ids));
     add(Level::Important, sample.problems_of_any_seed(safer::claims));
     add(Level::Important, unmodelled::librdkafka(marks));
     add(Level::Important, unmodelled::with_effect(marks));
@@ -130,6 +131,22 @@ fn not_deployable(refused: &[Problem], marks: &Marks) -> Option<Problem> {
     let keys = Vec::from_iter(keys).join("`, `");
     let message = format!("not deployable: Kafka refuses this scenario's `{keys}`");
     (!refused.is_empty()).then(|| Problem::new(place(marks, "deployable"), message))
+}
+
+/// `broker_ids` that the file does not state were inferred from its reassignment plans.
+fn inferred_broker_ids(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
+    let ids = &scenario.cluster.broker_ids;
+    if ids.is_empty() || marks.contains_key("cluster.broker_ids.0") {
+        return Vec::new();
+    }
+    let plan = marks.iter().find(|(path, _)| path.ends_with(".reassign.file"));
+    let span = plan.map(|(_, span)| span.clone()).unwrap_or_default();
+    let message = format!(
+        "the plan's broker ids do not count from 1, so Trial reads {ids:?} as brokers 1 to {}",
+        ids.len()
+    );
+    let hint = format!("to confirm or change that, write `broker_ids = {ids:?}` in `[cluster]`");
+    vec![Problem::new(span, message).hint(hint)]
 }
 
 /// `__consumer_offsets` is not created until there are as many brokers as it has replicas.

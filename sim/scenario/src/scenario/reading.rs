@@ -3,6 +3,7 @@
 
 use toml::de::DeTable;
 
+use super::plan_file::Plans;
 use super::{Evidence, Scenario, TOP, Time, keys, rate_file, validate};
 use crate::toml_file::dotted::join_keys;
 use crate::toml_file::draws::{Draws, Numbers, draw};
@@ -52,6 +53,7 @@ pub(super) fn read_case(
     seed: u64,
 ) -> Result<Case, Vec<Problem>> {
     let shared = keys::OF_ALL_SEEDS.map(|key| (key, document.get(key).map(|value| value.span()).unwrap_or_default()));
+    let plans = Plans::read(document, sources);
     let numbers = Numbers::of(document, &TOP, seed);
     let mut document = document.clone();
     let (draws, mut problems) = draw(&mut document, &TOP, seed, &numbers);
@@ -81,8 +83,13 @@ pub(super) fn read_case(
     }
     read_rate_files(&mut scenario, sources, &marks).map_err(|problem| vec![problem])?;
     scenario.register_schemas(&marks).map_err(|problem| vec![problem])?;
+    let plans = plans.map_err(|problem| vec![problem])?;
+    let mut conflicts = validate::problems(&scenario, &marks, own);
+    if conflicts.is_empty() {
+        conflicts.extend(plans.insert_into(&mut scenario).err());
+    }
     Ok(Case {
-        conflicts: validate::problems(&scenario, &marks, own),
+        conflicts,
         parsed: Parsed { scenario, marks },
         draws,
     })

@@ -98,6 +98,9 @@ fn read_mechanisms(value: &Value<'_>) -> Option<Vec<Mechanism>> {
 }
 
 impl Security {
+    /// The most `users`.
+    pub const MAX_USERS: usize = 100;
+
     /// Whether nobody is served without a password or a private key.
     #[must_use]
     pub fn demands_secret(&self) -> bool {
@@ -123,4 +126,16 @@ section! {
     password_env: Option<String>,
         key("password_env", String, Words("none: Trial generates the password"),
             "the environment variable with the password; if it is not set, Trial generates one and sets it for programs");
+}
+
+impl User {
+    /// The longest common name of a certificate.
+    pub(super) const LONGEST_NAME: usize = 64;
+
+    /// Whether a user can have this name, which also names its files and its certificate.
+    #[must_use]
+    pub fn is_valid_name(name: &str) -> bool {
+        let is_legal = |letter: char| letter.is_ascii_alphanumeric() || "._-@$".contains(letter);
+        (1..=User::LONGEST_NAME).contains(&name.len()) && name.chars().all(is_legal)
+    }
 }

@@ -3,6 +3,7 @@
 mod cases;
 mod lint;
 mod notes;
+mod plans;
 mod programs;
 mod rates;
 mod records;

@@ -11,11 +11,16 @@ impl Scenario {
             return groups.find(|(_, name, _)| *name == group)?.2;
         }
         let (kind, number) = node.split_once(' ')?;
-        let number = number
-            .parse()
-            .ok()
-            .filter(|_| matches!(kind, "broker" | "controller"))?;
-        self.cluster.zone_of(number)
+        let number: u32 = number.parse().ok()?;
+        match kind {
+            "broker" => self.cluster.zone_of(number),
+            "controller" => {
+                let zones = self.cluster.distinct_zones();
+                let index = (number as usize).checked_sub(1)?.checked_rem(zones.len())?;
+                Some(zones[index])
+            }
+            _ => None,
+        }
     }
 
     /// Each group of clients: its table and its index there, its name, and its zone.

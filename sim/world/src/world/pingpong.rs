@@ -61,6 +61,7 @@ pub(crate) fn bare_scenario(brokers: u32) -> Scenario {
             aliases: Vec::new(),
             brokers,
             spare_brokers: 0,
+            broker_ids: Vec::new(),
             dedicated_controllers: 0,
             combined_controllers: 1,
             config: BrokerConfig::default(),

@@ -31,6 +31,18 @@ fn servers_take_zones_in_turn_and_brokers_have_them_as_racks() {
 }
 
 #[test]
+fn a_repeated_zone_gets_more_brokers_but_no_more_controllers() {
+    let scenario = with_zones(
+        "dedicated_controllers = 3\nzones = ['a', 'a', 'a', 'b', 'c']\n[[faults]]\nat = '1s'\nkill = 'zone a'",
+    )
+    .unwrap();
+    let nodes = ["broker 3", "broker 4", "controller 2", "controller 3"];
+    assert_eq!(nodes.map(|node| scenario.zone_of(node).unwrap()), ["a", "b", "b", "c"]);
+    let (killed, _) = scenario.surroundings(&[]).affected_by(&scenario.faults[0].fault, 8);
+    assert_eq!(killed, 4);
+}
+
+#[test]
 fn impossible_zones_are_refused() {
     let fault = |fault: &str| format!("{ZONES}[[faults]]\nat = \"1s\"\n{fault}");
     for (rest, message) in [

@@ -1,11 +1,7 @@
 //! Validates `[security]`.
 
 use super::Judge;
-use crate::scenario::{ClientAuth, Mechanism};
-
-const MOST_USERS: usize = 100;
-/// The longest common name of a certificate.
-const LONGEST_NAME: usize = 64;
+use crate::scenario::{ClientAuth, Mechanism, Security, User};
 
 impl Judge<'_> {
     pub(super) fn security(&mut self) {
@@ -31,21 +27,19 @@ impl Judge<'_> {
                 "add `users = [{ name = \"billing\" }]`",
             );
         }
-        if users.len() > MOST_USERS {
+        if users.len() > Security::MAX_USERS {
             return self.add(
                 "security.users",
-                format!("there are more than {MOST_USERS} users"),
+                format!("there are more than {} users", Security::MAX_USERS),
                 "remove some",
             );
         }
-        let consists_of = |text: &str, marks: &str| {
-            !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || marks.contains(c))
-        };
+        let is_variable = |text: &str| !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
         for (index, user) in users.iter().enumerate() {
             let path = format!("security.users.{index}.name");
             // It becomes the name of files, perhaps on a file system that ignores case.
-            if !consists_of(&user.name, "._-@$") || user.name.len() > LONGEST_NAME {
-                let hint = format!("use 1 to {LONGEST_NAME} ASCII letters, digits and `._-@$`");
+            if !User::is_valid_name(&user.name) {
+                let hint = format!("use 1 to {} ASCII letters, digits and `._-@$`", User::LONGEST_NAME);
                 self.add(&path, "this cannot be the name of a user", hint);
             } else if users[..index]
                 .iter()
@@ -53,7 +47,7 @@ impl Judge<'_> {
             {
                 self.add(&path, format!("`{}` is named twice", user.name), "remove one");
             }
-            if user.password_env.as_ref().is_some_and(|name| !consists_of(name, "_")) {
+            if user.password_env.as_ref().is_some_and(|name| !is_variable(name)) {
                 self.add(
                     &format!("security.users.{index}.password_env"),
                     "this is not the name of an environment variable",

@@ -193,8 +193,9 @@ impl Catalog<'_> {
             let limit = lasting(NOW, seconds(15), SetQuota::for_each_client(quota, TIGHT_QUOTA));
             self.add(operation(Kind::QuotaExceeded, vec![limit]).variant(quota.key()));
         }
-        if cluster.zones.len() > 2 {
-            for zone in &cluster.zones {
+        let zones = cluster.distinct_zones();
+        if zones.len() > 2 {
+            for zone in zones {
                 let outage = lasting(NOW, seconds(20), Kill(Target::Zone(zone.clone())));
                 self.add(operation(Kind::ZoneFails, vec![outage]).variant(zone));
             }

@@ -1,0 +1,215 @@
+//! `reassign.file`: a plan in the JSON of `kafka-reassign-partitions.sh`.
+//!
+//! The loader attaches the files that [`named_in`] lists. Each seed's scenario then gets their content, with the ids of
+//! the user's cluster translated to a trial's broker numbers, so that kept scenarios do not depend on the files.
+
+use core::ops::Range;
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::Deserialize;
+use toml::Spanned;
+use toml::de::{DeTable, DeValue};
+
+use super::Scenario;
+use super::reading::document;
+use crate::faults::reassign::{Plan, Reassign};
+use crate::faults::{Assignment, FaultKind as _};
+use crate::toml_file::error::Problem;
+use crate::toml_file::sources::{Attachment, Sources};
+
+/// Kept scenarios contain the plan, and have a limit themselves.
+const MAX_PARTITIONS: usize = 10_000;
+
+/// Where the ids of a cluster usually start, besides 1. ZooKeeper generates them from 1001.
+const FIRST_IDS: [u32; 2] = [0, 1001];
+
+const FORM: &str = r#"write {"version": 1, "partitions": [{"topic": "orders", "partition": 0, "replicas": [2, 3]}]}; of what `--generate` prints, keep only the last line"#;
+
+/// Other fields, such as `log_dirs`, mean nothing to a broker with one log directory.
+#[derive(Deserialize)]
+struct File {
+    version: Option<u32>,
+    partitions: Vec<Entry>,
+}
+
+#[derive(Deserialize)]
+struct Entry {
+    topic: String,
+    partition: u16,
+    replicas: Vec<u32>,
+}
+
+/// A plan with the ids of the user's cluster.
+struct PlanFile<'a> {
+    path: &'a str,
+    /// Where the scenario names the file.
+    span: Range<usize>,
+    entries: Vec<Entry>,
+}
+
+/// The plan files that any seed may use, each with the place of its name.
+#[must_use]
+pub fn named_in(sources: &Sources) -> BTreeMap<String, Range<usize>> {
+    document(sources).map(|document| names(&document)).unwrap_or_default()
+}
+
+fn names(document: &DeTable<'_>) -> BTreeMap<String, Range<usize>> {
+    /// Finds the strings below the nested `keys`. Lists and draws may stand between them.
+    fn visit(value: &Spanned<DeValue<'_>>, keys: &[&str], names: &mut BTreeMap<String, Range<usize>>) {
+        match value.get_ref() {
+            DeValue::String(name) if keys.is_empty() => {
+                names.insert(name.to_string(), value.span());
+            }
+            DeValue::Array(items) => items.iter().for_each(|item| visit(item, keys, names)),
+            DeValue::Table(table) => {
+                for (key, item) in table {
+                    let is_next = keys.first().is_some_and(|next| key.get_ref() == next);
+                    visit(item, &keys[usize::from(is_next)..], names);
+                }
+            }
+            _ => {}
+        }
+    }
+    let mut names = BTreeMap::new();
+    if let Some(faults) = document.get("faults") {
+        visit(faults, &["reassign", "file"], &mut names);
+    }
+    names
+}
+
+/// The attached plans of a scenario, by the names that it gives them.
+pub(super) struct Plans<'a>(BTreeMap<String, PlanFile<'a>>);
+
+impl<'a> Plans<'a> {
+    /// `document` is the scenario before any draw, so that all seeds read the ids in the same way.
+    pub fn read(document: &DeTable<'_>, sources: &'a Sources) -> Result<Plans<'a>, Problem> {
+        let mut plans = BTreeMap::new();
+        for (name, span) in names(document) {
+            let Some(Attachment { path, content }) = sources.attachment(span.start) else {
+                continue;
+            };
+            let content = content.as_ref().map_err(|why| {
+                Problem::new(span.clone(), why.clone()).hint("give a JSON file, relative to the scenario file")
+            })?;
+            let mut plan = PlanFile {
+                path,
+                span,
+                entries: Vec::new(),
+            };
+            plan.entries = entries(content).map_err(|why| plan.problem(&why, FORM))?;
+            plans.insert(name, plan);
+        }
+        Ok(Plans(plans))
+    }
+
+    /// Replaces each `file` with its plan, and sets `broker_ids` if they were inferred.
+    pub fn insert_into(&self, scenario: &mut Scenario) -> Result<(), Problem> {
+        if self.0.is_empty() {
+            return Ok(());
+        }
+        let brokers = scenario.cluster.all_brokers();
+        if scenario.cluster.broker_ids.is_empty() {
+            let entries = self.0.values().flat_map(|plan| &plan.entries);
+            let named = entries.flat_map(|entry| entry.replicas.iter().copied()).collect();
+            scenario.cluster.broker_ids = infer_ids(&named, brokers).unwrap_or_default();
+        }
+        let surroundings = scenario.surroundings(&[]);
+        for planned in &mut scenario.faults {
+            let Some(Reassign {
+                plan: Plan::File(name),
+                procedure,
+            }) = planned.fault.of_kind()
+            else {
+                continue;
+            };
+            let Some(file) = self.0.get(name) else { continue };
+            let fault = Reassign {
+                plan: Plan::Explicit(file.assignments(&scenario.cluster.broker_ids, brokers)?),
+                procedure: *procedure,
+            };
+            if let Some(objection) = fault.problems(planned.at, &surroundings).first() {
+                return Err(file.problem(&objection.message, &objection.hint));
+            }
+            planned.fault = fault.into();
+        }
+        Ok(())
+    }
+}
+
+impl PlanFile<'_> {
+    fn problem(&self, why: &str, hint: &str) -> Problem {
+        Problem::new(self.span.clone(), format!("cannot use {}: {why}", self.path)).hint(hint)
+    }
+
+    fn assignments(&self, ids: &[u32], brokers: u32) -> Result<Vec<Assignment>, Problem> {
+        let assignment = |entry: &Entry| {
+            let replicas = entry.replicas.iter().map(|id| self.number(*id, ids, brokers));
+            Ok(Assignment {
+                topic: entry.topic.clone(),
+                partition: entry.partition.into(),
+                replicas: replicas.collect::<Result<_, Problem>>()?,
+            })
+        };
+        self.entries.iter().map(assignment).collect()
+    }
+
+    /// The number in a trial of the broker with this id.
+    fn number(&self, id: u32, ids: &[u32], brokers: u32) -> Result<u32, Problem> {
+        let hint = match ids.iter().position(|other| *other == id) {
+            Some(index) if index < brokers as usize => return Ok(index as u32 + 1),
+            None if ids.is_empty() && (1..=brokers).contains(&id) => return Ok(id),
+            Some(_) => format!("`broker_ids` lists it, but the cluster has only {brokers}; raise `spare_brokers`"),
+            None if ids.is_empty() => format!(
+                "the brokers are 1 to {brokers}; if yours have other ids, list them all as `broker_ids` in `[cluster]`, \
+                 and count new ones in `spare_brokers`"
+            ),
+            None => format!("`broker_ids` is {ids:?}; append a new broker's id, and count it in `spare_brokers`"),
+        };
+        Err(self.problem(&format!("there is no broker {id}"), &hint))
+    }
+}
+
+/// The ids of a cluster whose plans name these, if the ids are not a trial's numbers and have one likely reading.
+fn infer_ids(named: &BTreeSet<u32>, brokers: u32) -> Option<Vec<u32>> {
+    // Such a plan counts from 1, even if it names a broker that the scenario forgot to declare.
+    if (1..=brokers + 1).contains(named.first()?) {
+        return None;
+    }
+    let mut usual = FIRST_IDS.into_iter().map(|first| first..first + brokers);
+    match usual.find(|ids| named.iter().all(|id| ids.contains(id))) {
+        Some(ids) => Some(ids.collect()),
+        None => (named.len() == brokers as usize).then(|| named.iter().copied().collect()),
+    }
+}
+
+fn entries(content: &[u8]) -> Result<Vec<Entry>, String> {
+    let text = crate::encoding::decode(content).ok_or("it is not a text file")?;
+    let file: File = serde_json::from_str(&text).map_err(|error| error.to_string())?;
+    if let Some(version) = file.version.filter(|version| *version != 1) {
+        return Err(format!("version {version} is not supported"));
+    }
+    if !(1..=MAX_PARTITIONS).contains(&file.partitions.len()) {
+        return Err(format!(
+            "it has {} partitions; a plan has 1 to {MAX_PARTITIONS}",
+            file.partitions.len()
+        ));
+    }
+    for Entry {
+        topic,
+        partition,
+        replicas,
+    } in &file.partitions
+    {
+        if replicas.is_empty() {
+            return Err(format!("{topic}/{partition} has no replicas"));
+        }
+        let mut seen = BTreeSet::new();
+        if let Some(id) = replicas.iter().find(|id| !seen.insert(**id)) {
+            return Err(format!("broker {id} is listed twice for {topic}/{partition}"));
+        }
+        if let Some(id) = replicas.iter().find(|id| i32::try_from(**id).is_err()) {
+            return Err(format!("{id} is too large for a broker id"));
+        }
+    }
+    Ok(file.partitions)
+}
