@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::file::{File, Kept};
 use super::message::Message;
+use super::placement::RACK;
 use sim_scenario::toml_file::kafka_keys::Kind;
 use sim_scenario::toml_file::kafka_keys::definitions::matches;
 
@@ -138,6 +139,9 @@ fn merge(node: &mut File, has_controller: bool, config: &mut Vec<Kept>) {
                 &kept.name,
                 "a trial takes it from the controllers, and this node is a broker",
             );
+        } else if kept.key == RACK {
+            // Each broker may have its own, and `placement` turns them into zones.
+            node.kept.push(kept);
         } else if let Some(first) = config.iter().find(|it| it.key == kept.key && it.value != kept.value) {
             let hint = format!(
                 "all nodes of a trial have the same settings, and {} has another value",
@@ -171,11 +175,11 @@ fn dynamic_quorum(node: &File) -> Option<Kept> {
 const ROLES: &str = "process.roles";
 
 /// A node without roles is a broker of a cluster with ZooKeeper.
-fn is_broker(node: &File) -> bool {
+pub(crate) fn is_broker(node: &File) -> bool {
     node.text(ROLES).is_none_or(|roles| roles.contains("broker")) || !is_controller(node)
 }
 
-fn is_controller(node: &File) -> bool {
+pub(crate) fn is_controller(node: &File) -> bool {
     node.text(ROLES).is_some_and(|roles| roles.contains("controller"))
 }
 

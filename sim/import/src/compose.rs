@@ -4,28 +4,15 @@ use std::collections::BTreeMap;
 
 use sim_scenario::toml_file::kafka_keys::Kind;
 
+use super::container::{Container, PRODUCTS};
 use super::message::Message;
 use super::placeholders::{Syntax, UNRESOLVED, resolve};
 use super::properties::Property;
-use super::source::{Found, Options, Settings, Size, Source, count};
-use super::variables::{self, BITNAMI_PREFIX, Variables, starts_node};
+use super::source::{Found, Options, Source, count};
+use super::variables::{self, Variables, starts_node};
 use super::{properties, yaml};
 use yaml::Node;
 
-pub(crate) const IMAGES: [&str; 6] = [
-    "kafka",
-    "kafka-native",
-    "cp-kafka",
-    "cp-server",
-    "cp-enterprise-kafka",
-    "confluent-local",
-];
-/// These are 1 in Kafka's sample `server.properties`, which some images start from.
-const OF_SAMPLE: [&str; 3] = [
-    "offsets.topic.replication.factor",
-    "transaction.state.log.replication.factor",
-    "transaction.state.log.min.isr",
-];
 const MAX_EXTENDS: usize = 8;
 /// How often `env_file` and `extends` may open a file.
 const MAX_OPENED: usize = 256;
@@ -74,17 +61,6 @@ pub(crate) fn read(
             }
             continue;
         }
-        if [service.words("command"), service.words("volumes")].iter().any(|text| {
-            ["--override", "server.properties", "/mnt/shared/config"]
-                .iter()
-                .any(|word| text.contains(word))
-        }) {
-            found.leave_out(
-                &title,
-                "the settings in its command or volumes",
-                "give them with `--from`, as a properties file",
-            );
-        }
         let instances = match service.get("deploy.replicas").or(service.get("scale")) {
             Some(node) => count(
                 &node.location(),
@@ -93,22 +69,12 @@ pub(crate) fn read(
             )?,
             None => 1,
         };
-        let properties = settings(&title, &image.unwrap_or_default(), &variables, found);
-        let size = Size {
-            instances: Some(instances),
-            ..Size::default()
-        };
-        if instances > 0 {
-            found.add(
-                first.kind,
-                Settings {
-                    title,
-                    kinds: vec![Kind::Broker],
-                    properties,
-                    size,
-                    ..Settings::default()
-                },
-            );
+        if instances > 0 && first.kind.is_none_or(|kind| kind == Kind::Broker) {
+            found.count_nodes(&title, instances)?;
+            let container = Container::new(&title, &image.unwrap_or_default(), &service, &variables, &project);
+            let mut settings = container.settings(found)?;
+            settings.size.instances = Some(instances);
+            found.settings.push(settings);
         }
     }
     if !others.is_empty() {
@@ -117,32 +83,6 @@ pub(crate) fn read(
             .push(format!("{}: not Kafka nodes: {}", first.path, others.join(", ")));
     }
     Ok(applications)
-}
-
-/// The settings that an image makes of its variables.
-fn settings(title: &str, image: &str, variables: &Variables, found: &mut Found) -> Vec<Property> {
-    let is_bitnami = image.contains("bitnami");
-    let is_known = is_bitnami || image.contains("apache/") || image.contains("confluentinc/");
-    let mut settings = Vec::new();
-    for variable in variables.values() {
-        let Some(setting) = variables::setting(variable) else {
-            continue;
-        };
-        if !is_known || variable.name.starts_with(BITNAMI_PREFIX) == is_bitnami {
-            settings.push(setting);
-        } else if Kind::Broker.has(&setting.name) {
-            let why = "Bitnami's image takes settings from `KAFKA_CFG_NAME`, and the others from `KAFKA_NAME`";
-            found.leave_out(&variable.location(), &format!("`{}`", variable.name), why);
-        }
-    }
-    if is_bitnami || image.ends_with("confluent-local") || image.contains("apache/") && settings.is_empty() {
-        for name in OF_SAMPLE {
-            if settings.iter().all(|it| it.name != name) {
-                settings.push(Property::implied(format!("{title}, assumed for its image"), name, "1"));
-            }
-        }
-    }
-    settings
 }
 
 /// The definitions of a service, of which each overrides those before it.
@@ -178,7 +118,7 @@ impl Service {
         let command = self.words("entrypoint") + &self.words("command");
         let runs = |words: &[&str]| words.iter().any(|word| command.contains(word));
         let is_kafka = match image {
-            Some(image) if image != UNRESOLVED => IMAGES.contains(&image.rsplit('/').next().unwrap_or_default()),
+            Some(image) if image != UNRESOLVED => PRODUCTS.contains(&image.rsplit('/').next().unwrap_or_default()),
             _ => {
                 self.get("build").is_none()
                     && settings
@@ -186,9 +126,12 @@ impl Service {
                         .any(|it| Kind::Broker.has(&it.name) && !Kind::Producer.has(&it.name))
             }
         };
-        match command.is_empty() || runs(&["kafka-server-start", "docker/run", "run.sh"]) {
-            true => is_kafka || starts_node(&settings),
-            false => starts_node(&settings) && !runs(&["kafka-topics", "kafka-configs", "kafka-console"]),
+        if runs(&["kafka-server-start"]) {
+            true
+        } else if matches!(&*command, "" | "start") || runs(&["docker/run", "run.sh", "start-kafka", "--override"]) {
+            is_kafka || starts_node(&settings)
+        } else {
+            starts_node(&settings) && !runs(&["kafka-topics", "kafka-configs", "kafka-console"])
         }
     }
 }
@@ -197,7 +140,7 @@ pub(crate) struct Project<'a> {
     /// What placeholders stand for.
     variables: Variables,
     syntax: Syntax,
-    options: Options<'a>,
+    pub options: Options<'a>,
     opened: usize,
 }
 
@@ -247,9 +190,16 @@ impl<'a> Project<'a> {
         resolve(self.syntax, text, &|name| Some(&self.variables.get(name)?.value))
     }
 
-    /// An image without its tag, which is often a placeholder without a value.
+    /// An image without its tag. The tag and the registry are often placeholders without a value.
     pub fn repository(&self, image: &str) -> String {
-        let image = self.interpolate(image.split(":$").next().unwrap_or_default());
+        let untagged = image.split(":$").next().unwrap_or_default();
+        let after_registry = untagged.split_once('}').map_or("", |(_, rest)| rest);
+        let candidates = [image, untagged, after_registry].map(|text| self.interpolate(text));
+        let is_usable = |text: &String| text != UNRESOLVED && !text.is_empty() && !text.starts_with([':', '@']);
+        let image = candidates
+            .into_iter()
+            .find(is_usable)
+            .unwrap_or_else(|| UNRESOLVED.to_owned());
         let name = image.rfind('/').unwrap_or(0);
         image[..image[name..].find([':', '@']).map_or(image.len(), |tag| name + tag)].to_owned()
     }

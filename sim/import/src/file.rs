@@ -8,11 +8,11 @@ use toml::Value;
 use super::message::Message;
 use super::placeholders::is_unresolved;
 use super::properties::Property;
-use super::source::{Settings, Size};
+use super::source::{ConfiguredBy, Settings, Size};
 use sim_scenario::nearest::nearest;
 use sim_scenario::toml_file::interpret::{Meaning, interpret};
 use sim_scenario::toml_file::kafka_keys::Kind;
-use sim_scenario::toml_file::kafka_keys::definitions::KAFKA;
+use sim_scenario::toml_file::kafka_keys::definitions::{KAFKA, matches};
 use sim_scenario::toml_file::kafka_keys::groups::{self, Effect, SECURITY};
 use sim_scenario::toml_file::kafka_keys::librdkafka::{self, CLIENT_KEY, Client};
 use sim_scenario::toml_file::settings::bounds;
@@ -37,8 +37,12 @@ pub(crate) struct File {
     pub kind: Kind,
     pub client: Client,
     pub size: Size,
+    pub node_ids: Vec<u32>,
+    pub configured_by: ConfiguredBy,
     pub properties: Vec<Property>,
     pub kept: Vec<Kept>,
+    /// Names by the key of the scenario that stands for them.
+    pub carried_over: BTreeMap<&'static str, Vec<String>>,
     /// Names by the reason why they change nothing.
     pub ignored: BTreeMap<&'static str, Vec<String>>,
     /// What may change the outcome on a real cluster.
@@ -64,6 +68,8 @@ impl File {
         let mut file = File {
             path: settings.title.clone(),
             size: settings.size,
+            node_ids: settings.node_ids.clone(),
+            configured_by: settings.configured_by,
             stem: if kinds.len() == 1 {
                 name.clone()
             } else {
@@ -77,6 +83,7 @@ impl File {
             },
             properties: properties.to_vec(),
             kept: Vec::new(),
+            carried_over: BTreeMap::new(),
             ignored: BTreeMap::new(),
             left_out: Vec::new(),
             errors: Vec::new(),
@@ -114,10 +121,30 @@ impl File {
         property.map(|it| it.value.as_str())
     }
 
+    /// The line of a setting, or the file if it lacks the setting.
+    pub fn location_of(&self, name: &str) -> String {
+        let property = self.properties.iter().rfind(|property| property.name == name);
+        property.map_or_else(|| self.path.clone(), Property::location)
+    }
+
+    pub fn kept(&self, key: &str) -> Option<&Kept> {
+        self.kept.iter().find(|kept| kept.key == key)
+    }
+
+    /// Records that the scenario's `key` stands for the settings that match `patterns`, so they are not ignored.
+    pub fn carry_over(&mut self, patterns: &[&str], key: &'static str) {
+        for names in self.ignored.values_mut() {
+            for name in names.extract_if(.., |name| patterns.iter().any(|pattern| matches(pattern, name))) {
+                self.carried_over.entry(key).or_default().push(name);
+            }
+        }
+        self.ignored.retain(|_, names| !names.is_empty());
+    }
+
     /// Whether the scenario takes anything that was stated here.
     pub fn contributes(&self) -> bool {
         let is_kept = |it: &Property| it.line.is_some() && self.kept.iter().any(|kept| kept.name == it.name);
-        self.size != Size::default() || self.properties.iter().any(is_kept)
+        self.size != Size::default() || !self.carried_over.is_empty() || self.properties.iter().any(is_kept)
     }
 
     /// Removes a setting that the scenario states in another way.
@@ -143,6 +170,8 @@ impl File {
         let Property { name, value: text, .. } = property;
         let meaning = interpret(self.kind, self.client, name, text);
         match meaning {
+            // The summary lists only what the user wrote.
+            Meaning::Unmodelled(Effect::None, _) if property.line.is_none() => {}
             Meaning::Unmodelled(Effect::None, reason) => self.ignore(name, reason),
             Meaning::Unmodelled(Effect::Minor, reason) => self.leave_out(property, reason),
             Meaning::Unmodelled(Effect::Major, reason) => {

@@ -1,9 +1,11 @@
 //! From the settings of brokers, topics and clients to a scenario, for `trial init --from`.
 //!
-//! Only the values of modelled settings are ever copied, and no value is ever reported, so secrets stay in their files.
+//! Only user names and the values of modelled settings are copied, and no message quotes a line, so secrets stay in
+//! their files.
 //!
-//! `formats` turns the sources into settings under Kafka's names, `file` decides which of them are kept, `cluster`
-//! counts the nodes, and `text` writes the scenario.
+//! `formats` turns the sources into settings under Kafka's names, with `container` for the nodes of Compose. `file`
+//! decides which settings are kept, `cluster` counts the nodes, `placement` finds their ids and zones, `security`
+//! chooses a listener, and `text` writes the scenario.
 //! `deployment` reads Compose's other services for `trial init --exec`, and copies their variables without secrets.
 //!
 //! Internal to Trial: depend on `sim`, which re-exports what is stable.
@@ -11,13 +13,17 @@
 
 mod cluster;
 mod compose;
+mod container;
 mod deployment;
 mod file;
 mod formats;
 mod message;
 mod owner;
 mod placeholders;
+mod placement;
 mod properties;
+mod replicas;
+mod security;
 mod source;
 mod spring;
 mod strimzi;
@@ -31,6 +37,7 @@ mod tests;
 
 use cluster::Cluster;
 use file::File;
+use placement::Placement;
 use sim_scenario::scenario::notes::notes;
 use sim_scenario::scenario::parse::parse;
 use sim_scenario::toml_file::error::{Problem, ScenarioError};
@@ -58,7 +65,7 @@ pub struct Import {
 /// # Errors
 /// What cannot be read, what the real broker or client would not start with, or that nothing would be kept.
 pub fn import(sources: &[Source], options: Options<'_>) -> Result<Import, Vec<Message>> {
-    let found = formats::read(sources, options)?;
+    let mut found = formats::read(sources, options)?;
     let mut files = Vec::new();
     for settings in &found.settings {
         files.extend(
@@ -68,15 +75,22 @@ pub fn import(sources: &[Source], options: Options<'_>) -> Result<Import, Vec<Me
                 .map(|kind| File::new(settings, *kind, options.client)),
         );
     }
-    let errors = collect(&files, |file| &file.errors);
+    let errors = distinct(files.iter().flat_map(|file| &file.errors));
     if !errors.is_empty() {
         return Err(errors);
     }
-    let cluster = Cluster::of(&mut files);
+    let mut cluster = Cluster::of(&mut files);
+    let placement = Placement::of(&mut cluster, &mut files, &mut found);
+    let security = security::read(&mut files, &mut found);
     let mut summary = found.notes;
     summary.extend(files.iter().flat_map(describe));
-    let mut warnings = [found.left_out, collect(&files, |file| &file.left_out)].concat();
-    if !cluster.has_evidence && !files.iter().any(File::contributes) {
+    let mut warnings = distinct(
+        found
+            .left_out
+            .iter()
+            .chain(files.iter().flat_map(|file| &file.left_out)),
+    );
+    if !cluster.has_evidence && security.is_none() && !files.iter().any(File::contributes) {
         let paths = Vec::from_iter(sources.iter().map(|source| source.path.as_str())).join(", ");
         let lines = summary
             .iter()
@@ -95,7 +109,7 @@ pub fn import(sources: &[Source], options: Options<'_>) -> Result<Import, Vec<Me
         true => format!("nodes: {nodes}; the load and faults are examples, so check them and the topics' sizes"),
         false => format!("assumed: {nodes}, and an example of load and faults; check them and the topics' sizes"),
     });
-    let text = Text::of(&cluster, &mut files, &warnings);
+    let text = Text::of(&cluster, &placement, security.as_ref(), &mut files, &warnings);
     warnings.extend(found.misread);
 
     let message = |problem: Problem| {
@@ -112,6 +126,9 @@ pub fn import(sources: &[Source], options: Options<'_>) -> Result<Import, Vec<Me
             .filter(|note| note.level.is_warning())
             .map(|note| message(note.problem)),
     );
+    if cluster.is_counted {
+        warnings.extend(replicas::warnings(&parsed.scenario, &files));
+    }
     Ok(Import {
         scenario: text.toml,
         summary,
@@ -119,11 +136,11 @@ pub fn import(sources: &[Source], options: Options<'_>) -> Result<Import, Vec<Me
     })
 }
 
-/// Some messages of all files. A file that is for two kinds has each once.
-fn collect(files: &[File], messages: impl Fn(&File) -> &Vec<Message>) -> Vec<Message> {
+/// The messages without repetitions. A file that a producer and a consumer share gives each of its messages twice.
+fn distinct<'a>(messages: impl Iterator<Item = &'a Message>) -> Vec<Message> {
     let mut seen = std::collections::BTreeSet::new();
-    let all = files.iter().flat_map(messages);
-    all.filter(|it| seen.insert((&it.location, &it.text)))
+    messages
+        .filter(|message| seen.insert((&message.location, &message.text)))
         .cloned()
         .collect()
 }
@@ -139,9 +156,34 @@ fn describe(file: &File) -> Vec<String> {
         (kind, Client::Java) => format!("a Java {}", kind.name()),
         (kind, Client::Librdkafka) => format!("a librdkafka {}", kind.name()),
     };
-    let (kept, all) = (file.kept.len(), file.properties.len());
-    let title = format!("{}: {owner}; kept {kept} of {all} settings", file.path);
-    let ignored = file.ignored.iter();
-    let ignored = ignored.map(|(reason, names)| format!("  ignored {}: {reason}", names.join(", ")));
-    [title].into_iter().chain(ignored).collect()
+    let is_stated = |name: &str| {
+        file.properties
+            .iter()
+            .any(|property| property.name == name && property.line.is_some())
+    };
+    let (stated, defaults): (Vec<&str>, Vec<&str>) = file
+        .kept
+        .iter()
+        .map(|kept| kept.name.as_str())
+        .partition(|name| is_stated(name));
+    let kept = stated.len() + file.carried_over.values().map(Vec::len).sum::<usize>();
+    let all = file
+        .properties
+        .iter()
+        .filter(|property| property.line.is_some())
+        .count();
+    let mut lines = vec![format!("{}: {owner}; kept {kept} of {all} settings", file.path)];
+    if !defaults.is_empty() {
+        lines.push(format!(
+            "  applied the defaults of its image or framework: {}",
+            defaults.join(", ")
+        ));
+    }
+    for (key, names) in &file.carried_over {
+        lines.push(format!("  carried {} over to `{key}`", names.join(", ")));
+    }
+    for (reason, names) in &file.ignored {
+        lines.push(format!("  ignored {}: {reason}", names.join(", ")));
+    }
+    lines
 }

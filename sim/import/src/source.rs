@@ -74,6 +74,22 @@ pub(crate) struct Settings {
     pub client: Option<Client>,
     pub properties: Vec<Property>,
     pub size: Size,
+    /// The ids of the nodes, if an operator assigns them.
+    pub node_ids: Vec<u32>,
+    pub configured_by: ConfiguredBy,
+}
+
+/// Where a node's owner changes its settings.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(crate) enum ConfiguredBy {
+    #[default]
+    File,
+    /// Environment variables with this prefix.
+    Variables(&'static str),
+    /// `--override` in its command.
+    Command,
+    /// An image or a file that the import cannot look into, and which may have more settings.
+    Unknown,
 }
 
 /// The numbers that a deployment states besides its settings.
@@ -89,6 +105,9 @@ pub(crate) struct Size {
 #[derive(Default)]
 pub(crate) struct Found {
     pub settings: Vec<Settings>,
+    nodes: u32,
+    /// The names of users that are declared outside of Kafka's settings.
+    pub users: Vec<String>,
     /// Lines for the summary.
     pub notes: Vec<String>,
     /// What may change the outcome on a real cluster.
@@ -105,11 +124,28 @@ impl Found {
         }
     }
 
+    /// Counts a deployment's nodes before their settings are read, so that too many are refused at once.
+    pub fn count_nodes(&mut self, location: &str, instances: u32) -> Result<(), Message> {
+        self.nodes += instances;
+        if self.nodes > MAX_NODES {
+            let text = format!("there are more than {MAX_NODES} nodes");
+            return Err(Message::new(
+                location,
+                text,
+                "a trial has at most 100 brokers and 100 controllers",
+            ));
+        }
+        Ok(())
+    }
+
     pub fn leave_out(&mut self, location: &str, what: &str, why: &str) {
         self.left_out
             .push(Message::new(location, format!("left out {what}"), why));
     }
 }
+
+/// A scenario has at most 100 brokers and 100 dedicated controllers.
+const MAX_NODES: u32 = 200;
 
 /// A number of nodes, partitions, replicas or consumers.
 pub(crate) fn count(location: &str, name: &str, text: &str) -> Result<u32, Message> {

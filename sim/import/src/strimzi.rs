@@ -1,4 +1,4 @@
-//! Strimzi's `Kafka`, `KafkaNodePool` and `KafkaTopic` resources.
+//! Strimzi's `Kafka`, `KafkaNodePool`, `KafkaTopic` and `KafkaUser` resources.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,10 @@ use super::source::{Found, Settings, Size, Source, count};
 use super::yaml::Node;
 
 const NOT_MODELLED: [(&str, &str); 4] = [
-    ("spec.kafka.rack", "name the `zones` in `[cluster]` instead"),
+    (
+        "spec.kafka.rack",
+        "the racks are labels of Kubernetes nodes; list them as `zones` in `[cluster]`",
+    ),
     (
         "spec.kafka.quotas",
         "a trial cannot run quota plugins; Kafka's own quotas go in `[[quotas]]`",
@@ -20,17 +23,20 @@ const NOT_MODELLED: [(&str, &str); 4] = [
 ];
 
 pub(crate) fn is_resource(node: &Node) -> bool {
-    matches!(node.text_at("kind"), Some("Kafka" | "KafkaNodePool" | "KafkaTopic"))
-        && node
-            .text_at("apiVersion")
-            .is_none_or(|version| version.contains("strimzi"))
+    matches!(
+        node.text_at("kind"),
+        Some("Kafka" | "KafkaNodePool" | "KafkaTopic" | "KafkaUser")
+    ) && node
+        .text_at("apiVersion")
+        .is_none_or(|version| version.contains("strimzi"))
 }
 
 /// Reads the resources of one cluster, which may come from several files.
 pub(crate) fn read(resources: &[(&Source, Node)], found: &mut Found) -> Result<(), Message> {
-    let has_pools = resources
+    let pools = resources
         .iter()
-        .any(|(_, it)| is_resource(it) && it.text_at("kind") == Some("KafkaNodePool"));
+        .filter(|(_, it)| is_resource(it) && it.text_at("kind") == Some("KafkaNodePool"))
+        .count();
     let (mut clusters, mut seen) = (BTreeSet::new(), BTreeSet::new());
     for (source, resource) in resources {
         let kind = resource.text_at("kind").unwrap_or("document");
@@ -62,7 +68,11 @@ pub(crate) fn read(resources: &[(&Source, Node)], found: &mut Found) -> Result<(
         };
         let config = |path| resource.get(path).map(Node::flattened).unwrap_or_default();
         let mut size = Size::default();
-        let (kind, properties) = match kind {
+        let (kind, mut properties) = match kind {
+            "KafkaUser" => {
+                found.users.push(name.to_owned());
+                continue;
+            }
             // The topic operator used to list Kafka's own topics too.
             "KafkaTopic" if name.starts_with("__") => {
                 found.notes.push(format!("{title}: skipped this internal topic"));
@@ -84,7 +94,7 @@ pub(crate) fn read(resources: &[(&Source, Node)], found: &mut Found) -> Result<(
                 (Kind::Broker, vec![roles.property("process.roles")])
             }
             // The pools have the nodes, and these settings are those of every role.
-            _ if has_pools => {
+            _ if pools > 0 => {
                 size.instances = Some(0);
                 let roles = Property::implied(title.clone(), "process.roles", "broker,controller");
                 (Kind::Broker, [config("spec.kafka.config"), vec![roles]].concat())
@@ -101,6 +111,19 @@ pub(crate) fn read(resources: &[(&Source, Node)], found: &mut Found) -> Result<(
                 (Kind::Broker, config("spec.kafka.config"))
             }
         };
+        found.count_nodes(&title, size.instances.unwrap_or(0))?;
+        properties.extend(listeners(resource, &title));
+        let node_ids = match resource.get("status.nodeIds") {
+            Some(ids) => ids.items().iter().filter_map(|id| id.text()?.parse().ok()).collect(),
+            // Strimzi counts from 0, but several pools share the ids in the order of their creation.
+            None if pools <= 1 && !chooses_ids(resource) => (0..size.instances.unwrap_or(0)).collect(),
+            None => Vec::new(),
+        };
+        if node_ids.is_empty() && size.instances > Some(0) {
+            found
+                .notes
+                .push(format!("{title}: its node ids are unknown without `status.nodeIds`"));
+        }
         warn(resource, found);
         found.add(
             source.kind,
@@ -108,13 +131,67 @@ pub(crate) fn read(resources: &[(&Source, Node)], found: &mut Found) -> Result<(
                 title,
                 name: name.to_owned(),
                 kinds: vec![kind],
-                client: None,
                 properties,
                 size,
+                node_ids,
+                ..Settings::default()
             },
         );
     }
     Ok(())
+}
+
+fn chooses_ids(pool: &Node) -> bool {
+    let mut annotations = pool.get("metadata.annotations").into_iter().flat_map(Node::entries);
+    annotations.any(|(name, _)| name == "strimzi.io/next-node-ids")
+}
+
+/// The broker settings that the operator makes of `spec.kafka.listeners`.
+fn listeners(resource: &Node, title: &str) -> Vec<Property> {
+    let mut settings = Vec::new();
+    let mut set = |name: &str, value: &str| settings.push(Property::implied(title.to_owned(), name, value));
+    let mut addresses = Vec::new();
+    let mut protocols = Vec::new();
+    for (index, listener) in resource
+        .get("spec.kafka.listeners")
+        .into_iter()
+        .flat_map(Node::items)
+        .enumerate()
+    {
+        let is_on = |path| matches!(listener.text_at(path), Some("true" | "True" | "yes"));
+        let mechanism = match listener.text_at("authentication.type") {
+            Some("scram-sha-512") => Some("SCRAM-SHA-512"),
+            Some("oauth") => Some("OAUTHBEARER"),
+            Some("tls") => {
+                set(&format!("listener.name.{index}.ssl.client.auth"), "required");
+                None
+            }
+            _ => None,
+        };
+        if let Some(mechanism) = mechanism {
+            set(&format!("listener.name.{index}.sasl.enabled.mechanisms"), mechanism);
+        }
+        for custom in listener
+            .get("authentication.listenerConfig")
+            .into_iter()
+            .flat_map(Node::flattened)
+        {
+            set(&format!("listener.name.{index}.{}", custom.name), &custom.value);
+        }
+        let protocol = match (mechanism.is_some() || is_on("authentication.sasl"), is_on("tls")) {
+            (true, true) => "SASL_SSL",
+            (true, false) => "SASL_PLAINTEXT",
+            (false, true) => "SSL",
+            (false, false) => "PLAINTEXT",
+        };
+        addresses.push(format!("{index}://"));
+        protocols.push(format!("{index}:{protocol}"));
+    }
+    if !addresses.is_empty() {
+        set("listeners", &addresses.join(","));
+        set("listener.security.protocol.map", &protocols.join(","));
+    }
+    settings
 }
 
 fn cluster(resource: &Node) -> Option<&str> {

@@ -1,6 +1,9 @@
 //! Properties files in, scenarios and messages out.
 
+mod containers;
 mod deployments;
+mod placement;
+mod security;
 
 use broker_core::config::{AcksSetting, AutoOffsetReset, CleanupPolicy, Partitioner};
 use proptest::prelude::*;

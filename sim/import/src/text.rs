@@ -8,9 +8,11 @@ use reports::escape;
 use super::cluster::Cluster;
 use super::file::{File, Kept};
 use super::message::Message;
+use super::placement::Placement;
+use sim_scenario::scenario::{ClientAuth, Security};
 use sim_scenario::toml_file::kafka_keys::Kind;
 use sim_scenario::toml_file::kafka_keys::librdkafka::{CLIENT_KEY, Client};
-use sim_scenario::toml_file::writer::{quoted, texts};
+use sim_scenario::toml_file::writer::{duration, list, quoted, texts};
 
 const HEAD: &str = r#"#:schema ./trial.schema.json
 # Written by `trial init --from`. Settings come from the files named beside them, and the others have the defaults of their
@@ -34,7 +36,13 @@ pub(crate) struct Text {
 }
 
 impl Text {
-    pub fn of(cluster: &Cluster, files: &mut [File], left_out: &[Message]) -> Text {
+    pub fn of(
+        cluster: &Cluster,
+        placement: &Placement,
+        security: Option<&Security>,
+        files: &mut [File],
+        left_out: &[Message],
+    ) -> Text {
         let mut text = Text::default();
         text.line(HEAD);
         if !left_out.is_empty() {
@@ -53,7 +61,11 @@ impl Text {
         }
         let (key, voters) = cluster.voters;
         text.line(&format!("\n[cluster]\nbrokers = {}\n{key} = {voters}", cluster.brokers));
+        text.placement(placement);
         text.settings("cluster.config", None, &cluster.config);
+        if let Some(security) = security {
+            text.security(security);
+        }
 
         let mut topics = Vec::new();
         let mut partitions = 0;
@@ -88,6 +100,47 @@ impl Text {
     pub fn origin(&self, span: &Range<usize>) -> &str {
         let origin = self.origins.iter().find(|(line, _)| line.contains(&span.start));
         origin.map_or("", |(_, location)| location)
+    }
+
+    fn placement(&mut self, placement: &Placement) {
+        if let Some(first) = placement.broker_ids.first() {
+            self.line(&format!(
+                "# Reassignment plans in JSON use these ids. Faults and reports count from 1: `broker 1` has the id {first}."
+            ));
+            self.line(&format!(
+                "broker_ids = {}",
+                list(placement.broker_ids.iter().map(u32::to_string))
+            ));
+        }
+        if !placement.zones.is_empty() {
+            self.line(&format!("zones = {} # the brokers' racks", texts(&placement.zones)));
+        }
+    }
+
+    fn security(&mut self, security: &Security) {
+        self.line(
+            "\n# For real clients, under `trial exec` and `trial serve`. No password, key or certificate was copied.",
+        );
+        self.line(&format!("[security]\nprotocol = {}", quoted(security.protocol.name())));
+        if security.protocol.has_sasl() {
+            let names = security.mechanisms.iter().map(|mechanism| quoted(mechanism.name()));
+            self.line(&format!("mechanisms = {}", list(names)));
+        }
+        if security.client_auth != ClientAuth::None {
+            self.line(&format!("client_auth = {}", quoted(security.client_auth.name())));
+        }
+        if let Some(lifetime) = security.max_reauth {
+            self.line(&format!("max_reauth = {}", duration(lifetime)));
+        }
+        for user in &security.users {
+            self.line(&format!("\n[[security.users]]\nname = {}", quoted(&user.name)));
+            if let Some(variable) = &user.password_env {
+                self.line(&format!(
+                    "password_env = {} # Trial sets it unless you do",
+                    quoted(variable)
+                ));
+            }
+        }
     }
 
     fn producers(&mut self, file: Option<&File>, topics: &[String]) {

@@ -12,11 +12,12 @@ use super::source::Source;
 
 pub(crate) type Variables = BTreeMap<String, Property>;
 
+pub(crate) const PREFIX: &str = "KAFKA_";
 pub(crate) const BITNAMI_PREFIX: &str = "KAFKA_CFG_";
 
 /// What the images' scripts read themselves, written as settings.
 const OF_IMAGES: &str = "opts *.opts jmx.* log4j.* tools.* *cluster.id enable.kraft version tls.* ssl.* *.user *.users \
-                         *.password *.passwords client.listener.name";
+                         *.password *.passwords client.listener.name *host.name port advertised.port rest.*";
 
 /// Reads a `.env` file as Compose does. Its placeholders may name earlier lines, and `outer`.
 pub(crate) fn parse(source: &Source, outer: &Variables) -> Result<Variables, Message> {
@@ -94,7 +95,7 @@ pub(crate) fn setting(variable: &Property) -> Option<Property> {
     let name = variable
         .name
         .strip_prefix(BITNAMI_PREFIX)
-        .or(variable.name.strip_prefix("KAFKA_"))?;
+        .or(variable.name.strip_prefix(PREFIX))?;
     let name = name
         .to_lowercase()
         .replace('_', ".")

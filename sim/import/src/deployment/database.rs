@@ -1,12 +1,11 @@
 //! The server that stands in for a database's image.
 
-use std::path::Path;
-
 use sim_scenario::scenario::{Database, DatabaseKind};
 
 use super::Program;
 use crate::compose::{Project, Service};
-use crate::placeholders::is_secret;
+use crate::container::Mount;
+use crate::placeholders::{UNRESOLVED, is_secret};
 use crate::source::{Found, folder};
 use crate::yaml::Node;
 
@@ -100,17 +99,9 @@ pub(super) fn read(
 
 /// The files and folders that are mounted as init scripts, in the order in which the image runs them.
 fn scripts(service: &Service, project: &Project<'_>) -> Vec<String> {
-    let volumes = service.all("volumes").into_iter().flat_map(Node::items);
-    let mut mounts = Vec::from_iter(volumes.filter_map(|node| {
-        let long = || Some(format!("{}:{}", node.text_at("source")?, node.text_at("target")?));
-        let mount = node.text().map(str::to_owned).or_else(long)?;
-        let mount = project.interpolate(&mount.replace("${PWD}", ".").replace("$PWD", "."));
-        let (source, target) = mount
-            .split_once(':')
-            .filter(|(_, target)| target.starts_with(INIT_FOLDER))?;
-        let path = folder(node.path()).join(Path::new(source.trim_start_matches("./")));
-        Some((target.to_owned(), path.display().to_string()))
-    }));
-    mounts.sort();
-    mounts.into_iter().map(|(_, path)| path).collect()
+    let mut mounts = Mount::all(service, "volumes", project);
+    mounts.retain(|mount| mount.target.starts_with(INIT_FOLDER) && mount.source != UNRESOLVED);
+    mounts.sort_by(|left, right| left.target.cmp(&right.target));
+    let path = |mount: &Mount<'_>| folder(mount.node.path()).join(&mount.source).display().to_string();
+    mounts.iter().map(path).collect()
 }

@@ -10,7 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use sim_scenario::faults::valid_topic_name;
 use sim_scenario::scenario::{Database, DatabaseKind};
 
-use crate::compose::{IMAGES, Project, Service};
+use crate::compose::{Project, Service};
+use crate::container::PRODUCTS;
 use crate::formats;
 use crate::message::Message;
 use crate::placeholders::{Syntax, UNRESOLVED};
@@ -131,7 +132,7 @@ pub fn deployment(sources: &[Source], options: Options<'_>) -> Result<Deployment
             deployment.brokers.extend(listeners(&variables));
         } else if product.ends_with("schema-registry") {
             registries.push(format!("http://{name}:"));
-        } else if !IMAGES.contains(&product) && !product.ends_with("zookeeper") {
+        } else if !PRODUCTS.contains(&product) && !product.ends_with("zookeeper") {
             program.env = copied(&variables, &mut found);
             program.is_job = services.values().any(|other| awaits_exit(other, name));
             if let Some(kind) = DatabaseKind::of_product(product) {

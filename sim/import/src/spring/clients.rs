@@ -15,14 +15,16 @@ use crate::source::{Found, Settings, Size, count};
 type Convert = fn(&str) -> Option<String>;
 
 /// Spring's own keys, and the settings that they stand for.
-const KEYS: [(&str, &str, Convert); 19] = [
+const KEYS: [(&str, &str, Convert); 22] = [
     ("client-id", "client.id", same),
+    ("security.protocol", "security.protocol", same),
     ("producer.acks", "acks", same),
     ("producer.batch-size", "batch.size", bytes),
     ("producer.buffer-memory", "buffer.memory", bytes),
     ("producer.client-id", "client.id", same),
     ("producer.compression-type", "compression.type", same),
     ("producer.retries", "retries", same),
+    ("producer.security.protocol", "security.protocol", same),
     ("producer.transaction-id-prefix", "transactional.id", same),
     ("consumer.auto-commit-interval", "auto.commit.interval.ms", millis),
     ("consumer.auto-offset-reset", "auto.offset.reset", same),
@@ -35,10 +37,11 @@ const KEYS: [(&str, &str, Convert); 19] = [
     ("consumer.isolation-level", "isolation.level", isolation),
     ("consumer.max-poll-interval", "max.poll.interval.ms", millis),
     ("consumer.max-poll-records", "max.poll.records", same),
+    ("consumer.security.protocol", "security.protocol", same),
 ];
 
 /// How the relaxed names start that change nothing in a trial.
-const WITHOUT_EFFECT: &str = "bootstrapservers ssl security jaas admin template keyserializer valueserializer \
+const WITHOUT_EFFECT: &str = "bootstrapservers ssl jaas admin template keyserializer valueserializer \
                               keydeserializer valuedeserializer propertiesspring listenerobservation listenermissingtopics";
 
 const NOT_READ: [(&str, &str); 4] = [
@@ -84,12 +87,14 @@ pub(super) fn read(
         found.notes.push(format!("{title}: has nothing below `spring.kafka`"));
         return Ok(());
     }
-    let (mut bound, mut instances) = (Vec::new(), None);
+    let mut bound = Vec::new();
+    let mut concurrency = 1;
     for (key, property) in all.into_iter().filter(|(_, it)| !it.value.is_empty()) {
         match relaxed(&key).as_str() {
             "listenerconcurrency" if !is_unresolved(&property.value) => {
-                instances = Some(count(&property.location(), "concurrency", &property.value)?);
+                concurrency = count(&property.location(), "concurrency", &property.value)?;
             }
+            "jaasoptionsusername" => found.users.push(property.value),
             "listenerackmode" if relaxed(&property.value) == "batch" => {}
             "templatetransactionidprefix"
                 if environment.get("spring.kafka.producer.transaction-id-prefix").is_none() =>
@@ -140,9 +145,10 @@ pub(super) fn read(
                 .into_values()
                 .collect(),
             size: Size {
-                instances: instances.filter(|_| kind == Consumer),
+                instances: Some(if kind == Consumer { concurrency } else { 1 }),
                 ..Size::default()
             },
+            ..Settings::default()
         };
         found.add(wanted, settings);
     }

@@ -123,7 +123,7 @@ fn each_image_reads_its_own_variables() {
         (
             "bitnami/kafka:3.9",
             [
-                "num.partitions = 2",
+                "num.replica.fetchers = 2",
                 "offsets.topic.replication.factor = 1",
                 "brokers = 1",
             ],
@@ -131,14 +131,14 @@ fn each_image_reads_its_own_variables() {
         (
             "apache/kafka",
             [
-                "num.partitions = 4",
-                "left out `KAFKA_CFG_NUM_PARTITIONS`",
+                "num.replica.fetchers = 4",
+                "left out `KAFKA_CFG_NUM_REPLICA_FETCHERS`",
                 "brokers = 1",
             ],
         ),
     ] {
         let text = format!(
-            "services:\n k:\n  image: {image}\n  environment: [KAFKA_CFG_NUM_PARTITIONS=2, KAFKA_NUM_PARTITIONS=4]"
+            "services:\n k:\n  image: {image}\n  environment: [KAFKA_CFG_NUM_REPLICA_FETCHERS=2, KAFKA_NUM_REPLICA_FETCHERS=4]"
         );
         assert_has(try_import(&[("stack", &text)]), &expected);
     }
@@ -146,6 +146,15 @@ fn each_image_reads_its_own_variables() {
         try_import(&[(".env", "N=7\nKAFKA_CFG_NUM_PARTITIONS=$N")]),
         &["num.partitions = 7"],
     );
+}
+
+#[test]
+fn spring_without_settings_gives_its_defaults() {
+    let (import, scenario) = imported(&[("application.yml", "spring.kafka.bootstrap-servers: h:1")]);
+    assert_eq!(import.warnings, []);
+    let workers = &scenario.workers[0];
+    assert_eq!((workers.count, workers.commit), (1, CommitMode::After));
+    assert_eq!(workers.consumer.auto_offset_reset, AutoOffsetReset::Latest);
 }
 
 #[test]
@@ -247,6 +256,11 @@ fn what_cannot_be_imported_is_refused_by_name() {
             &STRIMZI.replace("replicas: 5", "replicas: 3"),
             "f.yaml, KafkaTopic Orders_v1: ",
         ),
+        (
+            "f.yaml",
+            "services: { a: { image: kafka, scale: 201 } }",
+            "more than 200 nodes",
+        ),
         ("f.yaml", "services: { a: { extends: a } }", "`extends`"),
         (".env", "KAFKA_X=\"hunter2", ".env:1: this quote is never closed"),
         (
@@ -254,11 +268,7 @@ fn what_cannot_be_imported_is_refused_by_name() {
             "services: { db: { image: postgres } }",
             "nothing here would be kept",
         ),
-        (
-            "f.yaml",
-            "spring.kafka.bootstrap-servers: h",
-            "nothing here would be kept",
-        ),
+        ("f.yaml", "spring.application.name: shop", "nothing here would be kept"),
         (
             "client.properties",
             "ssl.key.password=hunter2",

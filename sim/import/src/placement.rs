@@ -1,0 +1,160 @@
+//! What tells the brokers apart: their ids and their racks.
+
+use std::collections::BTreeSet;
+
+use sim_scenario::toml_file::kafka_keys::Kind;
+
+use crate::cluster::{Cluster, is_broker, is_controller};
+use crate::file::File;
+use crate::message::Message;
+use crate::source::Found;
+
+pub(crate) const RACK: &str = "broker.rack";
+
+/// The keys of `[cluster]` that have an item for each broker. An empty list stands for the default.
+pub(crate) struct Placement {
+    pub broker_ids: Vec<u32>,
+    pub zones: Vec<String>,
+}
+
+struct Broker<'a> {
+    id: Option<u32>,
+    is_voter: bool,
+    /// A broker that only appears in a list of voters has no file.
+    file: Option<&'a File>,
+}
+
+impl Placement {
+    /// A rack that all brokers share is added to the cluster's settings instead.
+    pub fn of(cluster: &mut Cluster, files: &mut [File], found: &mut Found) -> Placement {
+        let brokers = brokers(cluster, files);
+        let placement = Placement {
+            broker_ids: ids(cluster, &brokers, found),
+            zones: zones(cluster, &brokers, files, found),
+        };
+        for file in files {
+            if !placement.broker_ids.is_empty() && is_broker(file) {
+                file.carry_over(&["node.id", "broker.id"], "broker_ids");
+            }
+            // A consumer finds its replica by the name of the rack.
+            for kept in file.kept.iter_mut().filter(|kept| kept.key == "client.rack") {
+                if placement.zones.contains(&zone_name(&kept.text)) {
+                    kept.text = zone_name(&kept.text);
+                }
+            }
+        }
+        placement
+    }
+}
+
+/// The brokers that the files name, in the order of their numbers in a trial: the voters first, and then by id.
+fn brokers<'a>(cluster: &Cluster, files: &'a [File]) -> Vec<Broker<'a>> {
+    let nodes = files.iter().filter(|file| file.kind == Kind::Broker && is_broker(file));
+    let mut brokers: Vec<Broker<'a>> = Vec::new();
+    for file in nodes.clone() {
+        let stated = file.text("node.id").or(file.text("broker.id")).and_then(parse_id);
+        let is_repeated = stated.is_some() && brokers.iter().any(|broker| broker.id == stated);
+        let instances = file
+            .size
+            .instances
+            .unwrap_or(u32::from(!cluster.is_counted && !is_repeated));
+        brokers.extend((0..instances as usize).map(|index| Broker {
+            id: file.node_ids.get(index).copied().or(stated),
+            is_voter: is_controller(file),
+            file: Some(file),
+        }));
+    }
+    let voters = nodes
+        .filter(|file| is_controller(file))
+        .find_map(|file| file.text("controller.quorum.voters"));
+    for voter in voters.unwrap_or_default().split(',') {
+        let id = voter.split('@').next().and_then(parse_id);
+        if brokers.len() < cluster.brokers as usize && brokers.iter().all(|broker| broker.id != id) {
+            brokers.push(Broker {
+                id,
+                is_voter: true,
+                file: None,
+            });
+        }
+    }
+    brokers.sort_by_key(|broker| (!broker.is_voter, broker.id));
+    brokers
+}
+
+/// A negative id asks ZooKeeper to generate one.
+fn parse_id(text: &str) -> Option<u32> {
+    text.trim().parse::<i32>().ok()?.try_into().ok()
+}
+
+fn ids(cluster: &Cluster, brokers: &[Broker<'_>], found: &mut Found) -> Vec<u32> {
+    let mut seen = BTreeSet::new();
+    if let Some(twin) = brokers
+        .iter()
+        .find(|broker| broker.id.is_some_and(|id| !seen.insert(id)))
+    {
+        found.left_out.push(Message::new(
+            twin.file.map_or("", |file| &file.path),
+            "two brokers have the same id, so they cannot be in one cluster on Kafka; the scenario has both",
+            "give each broker its own id, or import one cluster at a time",
+        ));
+        return Vec::new();
+    }
+    let ids = Vec::from_iter(brokers.iter().filter_map(|broker| broker.id));
+    if ids.len() != cluster.brokers as usize {
+        if ids.iter().any(|id| !(1..=cluster.brokers).contains(id)) {
+            let note =
+                "ids: the files do not give every broker's id; set `broker_ids` before you use a reassignment plan";
+            found.notes.push(note.to_owned());
+        }
+        return Vec::new();
+    }
+    if ids.iter().copied().eq(1..=cluster.brokers) {
+        Vec::new()
+    } else {
+        ids
+    }
+}
+
+fn zones(cluster: &mut Cluster, brokers: &[Broker<'_>], files: &[File], found: &mut Found) -> Vec<String> {
+    let Some(first) = files.iter().find_map(|file| file.kept(RACK)) else {
+        return Vec::new();
+    };
+    let racks = Vec::from_iter(brokers.iter().filter_map(|broker| broker.file?.kept(RACK)));
+    if racks.len() != cluster.brokers as usize {
+        let why = format!(
+            "the files give the racks of {} of {} brokers; give a file for each, or list the `zones` in `[cluster]`",
+            racks.len(),
+            cluster.brokers
+        );
+        found.leave_out(&first.location, "`broker.rack`", &why);
+        return Vec::new();
+    }
+    let distinct = BTreeSet::from_iter(racks.iter().map(|rack| &rack.text)).len();
+    if distinct == 1 {
+        cluster.config.push(racks[0].clone());
+        return Vec::new();
+    }
+    let mut zones = Vec::from_iter(racks.iter().map(|rack| zone_name(&rack.text)));
+    if BTreeSet::from_iter(&zones).len() < distinct {
+        let why = "the racks differ only in characters that a zone's name cannot have; list the `zones` in `[cluster]`";
+        found.leave_out(&first.location, "`broker.rack`", why);
+        return Vec::new();
+    }
+    if let Some(controller) = files.iter().find(|file| !is_broker(file) && file.text(RACK).is_some()) {
+        let why = "a trial spreads dedicated controllers evenly over the brokers' zones";
+        found.leave_out(&controller.location_of(RACK), "the racks of the controllers", why);
+    }
+    // Brokers take the zones in turn, so one round is enough if the others repeat it.
+    if zones.chunks(distinct).all(|round| zones.starts_with(round)) {
+        zones.truncate(distinct);
+    }
+    zones
+}
+
+/// A rack's name with only the characters that a zone's may have: `/eu/1` becomes `_eu_1`.
+fn zone_name(rack: &str) -> String {
+    rack.replace(
+        |letter: char| !letter.is_ascii_alphanumeric() && !matches!(letter, '.' | '-'),
+        "_",
+    )
+}
