@@ -45,7 +45,8 @@ pub fn of(name: &str) -> Vec<String> {
         texts.push(columns(title, &TARGETS));
     }
     if matches!(name, "trigger" | "triggers") {
-        let title = "triggers: events that a fault can wait for with `when`, starting at `at`; it begins `delay` after the event";
+        let title = "triggers: events that a fault can wait for with `when`, starting at `at`; it begins `delay` \
+            after the event";
         texts.push(columns(title, &TRIGGERS));
     }
     if matches!(name, "unit" | "units") {

@@ -41,7 +41,8 @@ Examples:
 /// Simulates a Kafka cluster under load and faults, and checks Kafka's guarantees. A scenario is a TOML file that
 /// describes the cluster, its clients and the faults. A trial is one run of a scenario with one random seed.
 #[derive(Parser, Debug)]
-#[command(name = "trial", version, after_help = format!("{EXAMPLES}\n\n{}", Exit::MEANINGS), disable_help_subcommand = true)]
+#[command(name = "trial", version, disable_help_subcommand = true)]
+#[command(after_help = format!("{EXAMPLES}\n\n{}", Exit::MEANINGS))]
 pub struct CommandLine {
     /// What to do.
     #[command(subcommand)]

@@ -21,7 +21,7 @@ use crate::mark;
 /// A handle on a consumer.
 ///
 /// [`ConsumerClient::subscribe`] makes it a member of the group of its `group.id`; [`ConsumerClient::assign`] gives it
-/// partitions manually. Poll it again and again: a member that does not poll for `max.poll.interval.ms` leaves its group.
+/// partitions manually. Keep polling it: a member that does not poll for `max.poll.interval.ms` leaves its group.
 /// The library lives on when the handle is dropped, until its process ends; [`ConsumerClient::close`] leaves
 /// gracefully.
 pub struct ConsumerClient {
