@@ -9,6 +9,7 @@
 #![expect(clippy::disallowed_types, reason = "this crate is where real time enters a trial")]
 
 mod channel;
+mod clock;
 mod command;
 mod connection;
 pub mod control;

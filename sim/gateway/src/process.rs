@@ -11,8 +11,8 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
-use sim_history::history::SimTime;
 
+use crate::clock::Clock;
 use crate::command::{Command, Echo, Invocation, Sink};
 use crate::lines::{Lines, Splitter};
 use crate::tail::Tail;
@@ -21,16 +21,6 @@ use crate::tail::Tail;
 const KEEPER: &str = r#"trap '' HUP INT TERM; echo; read _
 for file in $(grep -lszx "$1=1" /proc/[0-9]*/environ); do pid=${file#/proc/}; kill -9 "${pid%/*}"; done
 kill -9 0"#;
-
-/// An instant and the trial's time then, once the cluster is ready.
-#[derive(Clone, Copy, Default)]
-pub(crate) struct Clock(pub Option<(Instant, SimTime)>);
-
-impl Clock {
-    pub fn time(self, now: Instant) -> SimTime {
-        self.0.map_or(SimTime(0), |(instant, time)| time + (now - instant))
-    }
-}
 
 /// One run of a command. Dropping it kills whatever is left of it.
 pub(crate) struct Process {
@@ -42,7 +32,7 @@ pub(crate) struct Process {
 }
 
 impl Process {
-    pub fn spawn(command: &Command, invocation: Invocation, lines: &Lines, clock: Clock) -> io::Result<Process> {
+    pub fn spawn(command: &Command, invocation: Invocation, lines: &Lines, clock: &Clock) -> io::Result<Process> {
         static SPAWNED: AtomicU64 = AtomicU64::new(0);
         let marker = format!(
             "TRIAL_CHILD_{}_{}",
@@ -93,10 +83,11 @@ impl Process {
             .zip(sinks)
             .zip(lines.splitters(command))
         {
+            let clock = clock.clone();
             let copier = thread::Builder::new().stack_size(128 << 10);
             process
                 .copiers
-                .push(copier.spawn(move || copy(pipe, sink, splitter, clock))?);
+                .push(copier.spawn(move || copy(pipe, sink, splitter, &clock))?);
         }
         if let Some((mut pipe, input)) = process.child.stdin.take().zip(invocation.input) {
             // A command need not read all of its input.
@@ -142,14 +133,14 @@ impl Drop for Process {
     }
 }
 
-fn copy(mut pipe: impl Read, mut sink: Sink, mut splitter: Splitter, clock: Clock) {
+fn copy(mut pipe: impl Read, mut sink: Sink, mut splitter: Splitter, clock: &Clock) {
     let mut buffer = [0; 16 << 10];
     loop {
         match pipe.read(&mut buffer) {
-            Ok(count @ 1..) => splitter.push(&sink.write(&buffer[..count]), clock.time(Instant::now())),
+            Ok(count @ 1..) => splitter.push(&sink.write(&buffer[..count]), clock.time_of_output(Instant::now())),
             Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
             _ => break,
         }
     }
-    splitter.finish(&sink.finish(), clock.time(Instant::now()));
+    splitter.finish(&sink.finish(), clock.time_of_output(Instant::now()));
 }

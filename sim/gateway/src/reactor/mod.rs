@@ -21,7 +21,6 @@ use crate::control::Token;
 use crate::lifecycle::Lifecycle;
 use crate::listener::Listener;
 use crate::pacing::{Paced, Request, Tick};
-use crate::process::Clock;
 use crate::server::{Schemas, Server, WAKER, raise_file_limit};
 use processes::Processes;
 
@@ -245,9 +244,10 @@ impl Reactor {
         emission: Emission,
         ready: impl FnOnce(&Addresses),
     ) -> io::Result<()> {
+        self.processes.clock.note_emission(time);
         match emission {
             Emission::Ready => {
-                self.processes.clock = Clock(Some((now, time)));
+                self.processes.clock.start(now, time);
                 ready(&self.addresses);
                 self.lifecycle.begin(time, &mut self.processes);
             }

@@ -8,10 +8,11 @@ use std::time::Duration;
 
 use rustix::process::Signal;
 
+use crate::clock::Clock;
 use crate::command::{Command, Invocation};
 use crate::lifecycle::Backend;
 use crate::lines::Lines;
-use crate::process::{Clock, Process};
+use crate::process::Process;
 use crate::tail::Tail;
 
 /// Loopback answers at once unless the listener's queue is full, and the reactor must not wait for that.
@@ -34,7 +35,7 @@ impl Processes {
 
 impl Backend for Processes {
     fn start(&mut self, client: usize, _: u32, command: &Command, invocation: Invocation) -> io::Result<[Tail; 2]> {
-        let mut process = Process::spawn(command, invocation, &self.lines, self.clock)?;
+        let mut process = Process::spawn(command, invocation, &self.lines, &self.clock)?;
         let tails = std::mem::take(&mut process.tails);
         self.running.insert(client, process);
         Ok(tails)
