@@ -106,6 +106,8 @@ impl Lifecycle {
         let running = self.clients[client].running.as_mut().filter(|run| run.number == number);
         match (order, running) {
             (Order::Start, _) => self.start(client, number, now, backend),
+            // An exit that has not been noticed yet is no answer to this order, and may be a failure.
+            (Order::Stop, Some(_)) if backend.exit_status(client).is_some() => {}
             (Order::Stop, Some(run)) => {
                 run.stop_by.get_or_insert(now + GRACE);
                 backend.terminate(client);
@@ -200,10 +202,9 @@ impl Lifecycle {
                 return true;
             };
             let is_listing = command.watch == Watch::Listing;
-            let needs_output = exit.failure.is_some() || is_listing;
             // The clients of `serve` live on, and need not close their connections.
             let may_send = sockets.is_connected(exit.client) && (!command.is_external() || sockets.has_backlog());
-            let is_read = !may_send && (!needs_output || exit.run.tails.iter().all(Tail::is_complete));
+            let is_read = !may_send && exit.run.tails.iter().all(Tail::is_complete);
             is_read || !is_listing && exit.at + LINGER <= now
         };
         for Exit {
@@ -228,3 +229,6 @@ impl Lifecycle {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;
