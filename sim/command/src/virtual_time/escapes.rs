@@ -25,7 +25,11 @@ fn is_kernels(path: &Path) -> bool {
 /// The files that the second run read and that have changed since the first began. Without any, those that the first
 /// left behind, whose existence may be what matters.
 pub(super) fn changed_files(first: &Account, second: &Account, since: Timestamp) -> Vec<PathBuf> {
-    let has_changed = |path: &&PathBuf| !is_kernels(path) && changed_at(path) >= Some(since);
+    let has_changed = |path: &&PathBuf| {
+        // The file system's clock ticks every few milliseconds, so an equal time may be from before the run.
+        let order = changed_at(path).cmp(&Some(since));
+        !is_kernels(path) && (order.is_gt() || order.is_eq() && first.written.contains(*path))
+    };
     let mut files: Vec<PathBuf> = second.read.iter().filter(has_changed).cloned().collect();
     if files.is_empty() {
         let is_relevant = |path: &&PathBuf| has_changed(path) || first.read.contains(*path) && !is_kernels(path);
