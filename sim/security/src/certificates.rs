@@ -27,7 +27,7 @@ impl<'a> Authority<'a> {
         let mut params = params("Trial CA", &[], entropy)?;
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
-        let issuer = CertifiedIssuer::self_signed(params, Key::generate(entropy).0)?;
+        let issuer = CertifiedIssuer::self_signed(params, Key::generate(entropy))?;
         Ok(Authority { issuer, entropy })
     }
 
@@ -51,11 +51,11 @@ impl<'a> Authority<'a> {
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = vec![purpose];
         params.use_authority_key_identifier_extension = true;
-        let (key, pkcs8) = Key::generate(self.entropy);
+        let key = Key::generate(self.entropy);
         Ok(Identity {
             certificate: params.signed_by(&key, &self.issuer)?.into(),
+            key_pem: pem("PRIVATE KEY", &key.to_pkcs8()),
             key,
-            key_pem: pem("PRIVATE KEY", &pkcs8),
         })
     }
 }

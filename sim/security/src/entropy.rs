@@ -1,18 +1,24 @@
-//! Random bytes, and the keys and signatures that need them.
+//! Random bytes, and the keys and key exchanges that need them.
 //!
 //! rustls and rcgen would take these from the system. A program's memory, and so its course in virtual time, depends on
-//! what it receives, down to the length of a signature.
+//! what it receives, down to the length of a signature. `ring` accepts no generator from its caller, so these
+//! operations use `p256` and `x25519-dalek`.
 
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use ring::rand::{SecureRandom, SystemRandom};
-use ring::signature::{ECDSA_P256_SHA256_ASN1_SIGNING, EcdsaKeyPair, KeyPair};
-use ring::{agreement, hmac};
+use p256::ecdsa::signature::Signer as _;
+use p256::ecdsa::{self, DerSignature};
+use p256::elliptic_curve::sec1::ToEncodedPoint;
+use p256::pkcs8::EncodePrivateKey;
+use p256::{EncodedPoint, PublicKey, SecretKey, ecdh};
+use ring::hmac;
+use ring::rand::SystemRandom;
 use rustls::crypto::{ActiveKeyExchange, CryptoProvider, GetRandomFailed, SharedSecret, SupportedKxGroup};
 use rustls::sign::{Signer, SigningKey};
 use rustls::{NamedGroup, PeerMisbehaved, SignatureAlgorithm, SignatureScheme};
+use x25519_dalek::{X25519_BASEPOINT_BYTES, x25519};
 
 /// A stream of random bytes: HMAC in counter mode. Clones share it.
 #[derive(Clone, Debug)]
@@ -48,11 +54,13 @@ impl Entropy {
         format!("{:032x}", u128::from_le_bytes(half))
     }
 
-    /// Runs an operation of `ring` that draws 32 bytes. One block in 2^32 is no valid scalar.
-    #[expect(deprecated, reason = "`ring` has no other way to take random bytes from its caller")]
-    fn supply<T, E>(&self, operation: impl Fn(&dyn SecureRandom) -> Result<T, E>) -> T {
-        let attempt = |_| operation(&ring::test::rand::FixedSliceRandom { bytes: &self.block() }).ok();
-        (0..8).find_map(attempt).expect("only the random bytes can be at fault")
+    fn p256_key(&self) -> SecretKey {
+        // One block in 2^32 is no valid scalar.
+        loop {
+            if let Ok(secret) = SecretKey::from_slice(&self.block()) {
+                return secret;
+            }
+        }
     }
 
     /// `ring`'s cipher suites with this stream. rustls wants static references, so a few hundred bytes are leaked.
@@ -61,20 +69,11 @@ impl Entropy {
         reason = "it lacks post-quantum key exchange, which a test cluster does not need"
     )]
     pub(crate) fn provider(&self) -> CryptoProvider {
-        let groups = [
-            (NamedGroup::X25519, &agreement::X25519),
-            (NamedGroup::secp256r1, &agreement::ECDH_P256),
-        ];
-        let groups = groups.map(|(name, algorithm)| -> &'static dyn SupportedKxGroup {
-            let entropy = self.clone();
-            Box::leak(Box::new(Group {
-                name,
-                algorithm,
-                entropy,
-            }))
-        });
         CryptoProvider {
-            kx_groups: groups.into(),
+            kx_groups: vec![
+                Box::leak(Box::new(X25519(self.clone()))),
+                Box::leak(Box::new(P256(self.clone()))),
+            ],
             secure_random: Box::leak(Box::new(self.clone())),
             ..rustls::crypto::ring::default_provider()
         }
@@ -91,80 +90,113 @@ impl rustls::crypto::SecureRandom for Entropy {
 }
 
 #[derive(Debug)]
-struct Group {
-    name: NamedGroup,
-    algorithm: &'static agreement::Algorithm,
-    entropy: Entropy,
+struct X25519(Entropy);
+
+struct X25519Exchange {
+    secret: [u8; 32],
+    public: [u8; 32],
 }
 
-impl SupportedKxGroup for Group {
+impl SupportedKxGroup for X25519 {
     fn start(&self) -> Result<Box<dyn ActiveKeyExchange>, rustls::Error> {
-        let private = self
-            .entropy
-            .supply(|random| agreement::EphemeralPrivateKey::generate(self.algorithm, random));
-        let public = private.compute_public_key().map_err(|_| GetRandomFailed)?;
-        Ok(Box::new(KeyExchange {
-            name: self.name,
-            private,
-            public,
-        }))
+        let secret = self.0.block();
+        let public = x25519(secret, X25519_BASEPOINT_BYTES);
+        Ok(Box::new(X25519Exchange { secret, public }))
     }
 
     fn name(&self) -> NamedGroup {
-        self.name
+        NamedGroup::X25519
     }
 }
 
-struct KeyExchange {
-    name: NamedGroup,
-    private: agreement::EphemeralPrivateKey,
-    public: agreement::PublicKey,
-}
-
-impl ActiveKeyExchange for KeyExchange {
+impl ActiveKeyExchange for X25519Exchange {
     fn complete(self: Box<Self>, peer: &[u8]) -> Result<SharedSecret, rustls::Error> {
-        let peer = agreement::UnparsedPublicKey::new(self.private.algorithm(), peer);
-        let secret = agreement::agree_ephemeral(self.private, &peer, |secret| secret.into());
-        secret.map_err(|_| PeerMisbehaved::InvalidKeyShare.into())
+        let peer = peer.try_into().map_err(|_| PeerMisbehaved::InvalidKeyShare)?;
+        let shared = x25519(self.secret, peer);
+        // A point of small order gives zero, which must be refused (RFC 8446, 7.4.2).
+        if shared == [0; 32] {
+            return Err(PeerMisbehaved::InvalidKeyShare.into());
+        }
+        Ok(shared[..].into())
     }
 
     fn pub_key(&self) -> &[u8] {
-        self.public.as_ref()
+        &self.public
     }
 
     fn group(&self) -> NamedGroup {
-        self.name
+        NamedGroup::X25519
     }
 }
 
-/// An ECDSA key on P-256, for rcgen and rustls. Ed25519 needs no randomness to sign, but Java 11 lacks it.
+#[derive(Debug)]
+struct P256(Entropy);
+
+struct P256Exchange {
+    secret: SecretKey,
+    public: EncodedPoint,
+}
+
+impl SupportedKxGroup for P256 {
+    fn start(&self) -> Result<Box<dyn ActiveKeyExchange>, rustls::Error> {
+        let secret = self.0.p256_key();
+        let public = secret.public_key().to_encoded_point(false);
+        Ok(Box::new(P256Exchange { secret, public }))
+    }
+
+    fn name(&self) -> NamedGroup {
+        NamedGroup::secp256r1
+    }
+}
+
+impl ActiveKeyExchange for P256Exchange {
+    fn complete(self: Box<Self>, peer: &[u8]) -> Result<SharedSecret, rustls::Error> {
+        // TLS allows only the uncompressed form (RFC 8446, 4.2.8.2).
+        if peer.len() != self.public.len() {
+            return Err(PeerMisbehaved::InvalidKeyShare.into());
+        }
+        let peer = PublicKey::from_sec1_bytes(peer).map_err(|_| PeerMisbehaved::InvalidKeyShare)?;
+        let shared = ecdh::diffie_hellman(self.secret.to_nonzero_scalar(), peer.as_affine());
+        Ok(shared.raw_secret_bytes()[..].into())
+    }
+
+    fn pub_key(&self) -> &[u8] {
+        self.public.as_bytes()
+    }
+
+    fn group(&self) -> NamedGroup {
+        NamedGroup::secp256r1
+    }
+}
+
+/// An ECDSA key on P-256, for rcgen and rustls. Its signatures need no randomness (RFC 6979). Java 11 lacks Ed25519.
 #[derive(Clone, Debug)]
 pub(crate) struct Key {
-    pair: Arc<EcdsaKeyPair>,
-    entropy: Entropy,
+    secret: ecdsa::SigningKey,
+    public: EncodedPoint,
 }
 
 impl Key {
-    /// Also returns it in PKCS #8.
-    pub fn generate(entropy: &Entropy) -> (Key, Vec<u8>) {
-        let algorithm = &ECDSA_P256_SHA256_ASN1_SIGNING;
-        let pkcs8 = entropy.supply(|random| EcdsaKeyPair::generate_pkcs8(algorithm, random));
-        let pair = Arc::new(entropy.supply(|random| EcdsaKeyPair::from_pkcs8(algorithm, pkcs8.as_ref(), random)));
-        let entropy = entropy.clone();
-        (Key { pair, entropy }, pkcs8.as_ref().to_vec())
+    pub fn generate(entropy: &Entropy) -> Key {
+        let secret = ecdsa::SigningKey::from(entropy.p256_key());
+        let public = secret.verifying_key().to_encoded_point(false);
+        Key { secret, public }
+    }
+
+    pub fn to_pkcs8(&self) -> Vec<u8> {
+        let document = SecretKey::from(&self.secret).to_pkcs8_der();
+        document.expect("a valid key can be encoded").as_bytes().to_vec()
     }
 
     fn signature(&self, message: &[u8]) -> Vec<u8> {
-        self.entropy
-            .supply(|random| self.pair.sign(random, message))
-            .as_ref()
-            .to_vec()
+        let signature: DerSignature = self.secret.sign(message);
+        signature.as_bytes().to_vec()
     }
 }
 
 impl rcgen::PublicKeyData for Key {
     fn der_bytes(&self) -> &[u8] {
-        self.pair.public_key().as_ref()
+        self.public.as_bytes()
     }
 
     fn algorithm(&self) -> &'static rcgen::SignatureAlgorithm {

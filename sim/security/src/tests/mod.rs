@@ -2,5 +2,6 @@
 
 mod client;
 mod fuzz;
+mod keys;
 mod logins;
 mod secrets;
