@@ -53,11 +53,11 @@ CASES: dict[str, dict[str, list[Step]]] = {
         "scram, channel binding": [lambda p: p.login("SCRAM-SHA-256", "y,,n=billing,r=abc")],
         "scram, delegation token": [lambda p: p.login("SCRAM-SHA-256", "n,,n=billing,r=abc,tokenauth=true")],
         "scram, no nonce": [lambda p: p.login("SCRAM-SHA-256", "n,,n=billing,r=")],
-        "token": [lambda p: p.bearer(token(exp=7200, iat=0))],
+        "token": [lambda p: p.bearer(token(exp=7200, iat=-1))],
         "token, extensions": [lambda p: p.bearer(token(exp=600), extensions="cluster=a\1")],
         "token, undeclared user": [lambda p: p.bearer(token(sub="nobody", exp=600))],
         "token, expired": [lambda p: p.bearer(token(exp=-60))],
-        "token, expired within the skew": [lambda p: p.bearer(token(exp=-15)), lambda p: p.wait(0.5)],
+        "token, just expired": [lambda p: p.bearer(token(exp=-15))],
         "token, no expiry": [lambda p: p.bearer(token())],
         "token, no subject": [lambda p: p.bearer(token(sub="", exp=600))],
         "token, from the future": [lambda p: p.bearer(token(exp=600, iat=300))],
@@ -67,7 +67,11 @@ CASES: dict[str, dict[str, list[Step]]] = {
         "token, no separators": [lambda p: p.login("OAUTHBEARER", "n,,auth=Bearer abc")],
         "token, other scheme": [lambda p: p.login("OAUTHBEARER", "n,,\1auth=Basic abc\1\1")],
         "token, session expires": [lambda p: p.bearer(token(exp=1)), lambda p: p.wait(4)],
-        "token, renewed late": [lambda p: p.bearer(token(exp=-15)), lambda p: p.bearer(token(exp=600))],
+        "token, renewed late": [
+            lambda p: p.bearer(token(exp=1)),
+            lambda p: p.wait(4),
+            lambda p: p.bearer(token(exp=600)),
+        ],
     },
     "expiring": {
         "long token": [lambda p: p.bearer(token(exp=7200))],
@@ -83,6 +87,6 @@ CASES: dict[str, dict[str, list[Step]]] = {
     "mutual": {"no TLS": []},
 }
 
-TIMED = {"token, session expires", "again, twice in a second"}
+TIMED = {"token, session expires", "token, renewed late", "again, twice in a second"}
 """A loaded machine can change their results, so the short form leaves them out."""
 DIFFERS = {"sasl: only a handshake": "request-during-login"}

@@ -56,8 +56,7 @@ class SecureKafka(Kafka):
         modules = [
             f"plain.PlainLoginModule required user_billing={password} user_audit={password}",
             *["scram.ScramLoginModule required"] * 2,
-            'oauthbearer.OAuthBearerLoginModule required unsecuredLoginStringClaim_sub="broker"'
-            ' unsecuredValidatorAllowableClockSkewMs="30000"',
+            'oauthbearer.OAuthBearerLoginModule required unsecuredLoginStringClaim_sub="broker"',
         ]
         lines = [
             f"listener.name.{listener}.{mechanism.lower()}.sasl.jaas.config=org.apache.kafka.common.security.{module};"

@@ -6,8 +6,9 @@ use serde_json::Value;
 use super::exchange::{Denial, Exchange, MALFORMED, OTHER_IDENTITY, Policy, Progress, attribute, split_header};
 use crate::users::{Failure, User};
 
-/// Kafka's default for `sasl.oauthbearer.clock.skew.seconds`. No two nodes of a trial have quite the same time.
-const CLOCK_SKEW_MS: i64 = 30_000;
+/// How far `iat` may lie ahead. Kafka allows nothing, but a simulated broker's clock may be behind its client's even
+/// without a fault, and would then refuse every fresh token.
+const ISSUE_LEEWAY_MS: i64 = 30_000;
 const INVALID_TOKEN: &str = r#"{"status":"invalid_token"}"#;
 
 #[derive(Default)]
@@ -61,10 +62,10 @@ fn validate(policy: &Policy, token: &str, wall_ms: i64) -> Result<(String, i64),
     let millis = |claim: &str| claims[claim].as_f64().map(|seconds| (seconds * 1_000.0).round() as i64);
     let subject = claims["sub"].as_str().filter(|name| !name.trim().is_empty());
     let (subject, expires) = subject.zip(millis("exp")).ok_or("the token lacks `sub` or `exp`")?;
-    if expires <= wall_ms - CLOCK_SKEW_MS {
+    if expires <= wall_ms {
         return Err("the token has expired".into());
     }
-    let is_issued = millis("iat").is_some_and(|issued| issued <= wall_ms + CLOCK_SKEW_MS && issued < expires);
+    let is_issued = millis("iat").is_some_and(|issued| issued <= wall_ms + ISSUE_LEEWAY_MS && issued < expires);
     if !claims["iat"].is_null() && !is_issued {
         return Err("the token's `iat` is not a time in the past and before `exp`".into());
     }

@@ -66,7 +66,13 @@ pub fn serves_metadata(sasl: &mut Sasl) -> bool {
 
 /// Valid for ten more minutes.
 pub fn token() -> String {
-    let parts = [r#"{"alg":"none"}"#, r#"{"sub":"billing","iat":999,"exp":1600}"#, ""];
+    token_with(999.0, 1_600.0)
+}
+
+/// The times are in seconds, and the broker's clock shows 1,000.
+pub fn token_with(issued: f64, expires: f64) -> String {
+    let claims = format!(r#"{{"sub":"billing","iat":{issued},"exp":{expires}}}"#);
+    let parts = [r#"{"alg":"none"}"#, &claims, ""];
     parts.map(|part| BASE64_URL_SAFE_NO_PAD.encode(part)).join(".")
 }
 

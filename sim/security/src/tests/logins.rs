@@ -40,6 +40,24 @@ fn a_wrong_password_fails() {
 }
 
 #[test]
+fn a_token_is_valid_until_the_millisecond_of_its_expiry() {
+    let realm = realm(1);
+    for (issued, expires, is_valid) in [
+        (900.0, 990.0, false),
+        (900.0, 1_000.0, false),
+        (900.0, 1_000.001, true),
+        (1_000.1, 1_600.0, true),
+        (1_031.0, 1_600.0, false),
+    ] {
+        let mut sasl = realm.sasl().unwrap();
+        let message = format!("n,,\x01auth=Bearer {}\x01\x01", token_with(issued, expires));
+        send(&mut sasl, handshake(1, "OAUTHBEARER")).unwrap();
+        send(&mut sasl, authenticate(2, message.into())).unwrap();
+        assert_eq!(serves_metadata(&mut sasl), is_valid, "{issued} to {expires}");
+    }
+}
+
+#[test]
 fn a_revoked_user_keeps_its_session_but_cannot_renew_it() {
     let realm = realm(1);
     for (mechanism, seconds) in MECHANISMS.into_iter().zip([3_600, 3_600, 600]) {
