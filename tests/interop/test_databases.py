@@ -92,8 +92,12 @@ def test_a_changed_script_is_run_again_and_its_error_is_shown(tmp_path: Path) ->
 
 
 def test_real_time_needs_a_free_port(tmp_path: Path) -> None:
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        port = listener.getsockname()[1]
+    # A bound socket that does not listen keeps the kernel from giving the port to another test.
+    with socket.socket() as reservation:
+        reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        reservation.bind(("127.0.0.1", 0))
+        port = reservation.getsockname()[1]
         keys = f'database = {{ kind = "postgresql", port = {port} }}'
-        assert "another `port`" in execute(tmp_path, keys, "true", "--real-time", code=64).stderr
-    execute(tmp_path, keys, f"psql -X -h 127.0.0.1 -p {port} -U postgres -c 'SELECT 1'", "--real-time")
+        with socket.create_server(("127.0.0.1", port)):
+            assert "another `port`" in execute(tmp_path, keys, "true", "--real-time", code=64).stderr
+        execute(tmp_path, keys, f"psql -X -h 127.0.0.1 -p {port} -U postgres -c 'SELECT 1'", "--real-time")

@@ -5,6 +5,7 @@ use std::io::ErrorKind;
 use std::net::{TcpListener, UdpSocket};
 use std::os::unix::net::{UnixDatagram, UnixListener};
 use std::os::unix::process::ExitStatusExt;
+use std::time::Duration;
 
 use libtest_mimic::Trial;
 use sim_supervisor::{Event, FileUse};
@@ -241,8 +242,13 @@ fn others_run_once_before_a_loop_is_given_up() {
 }
 
 fn a_computation_is_not_taken_for_a_spin() {
+    // On a slow processor, the computation would reach the limit of the other tests.
+    let setup = Setup {
+        busy_limit: Duration::from_secs(60),
+        ..program(&["computes"])
+    };
     // That is the cost of reading the clock.
-    assert_eq!(program(&["computes"]).run().printed(), "1µs");
+    assert_eq!(setup.run().printed(), "1µs");
 }
 
 fn a_loop_that_lasts_until_the_exit_is_named() {

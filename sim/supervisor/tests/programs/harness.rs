@@ -33,6 +33,7 @@ pub struct Setup<'a> {
     pub arguments: &'a [&'a str],
     pub seed: u64,
     pub namespaces: bool,
+    pub busy_limit: Duration,
 }
 
 pub fn program<'a>(arguments: &'a [&'a str]) -> Setup<'a> {
@@ -40,6 +41,7 @@ pub fn program<'a>(arguments: &'a [&'a str]) -> Setup<'a> {
         arguments,
         seed: 1,
         namespaces: true,
+        busy_limit: Duration::from_secs(1),
     }
 }
 
@@ -53,7 +55,7 @@ impl Setup<'_> {
         let work = || {
             let options = Options {
                 seed: self.seed,
-                busy_limit: Duration::from_secs(1),
+                busy_limit: self.busy_limit,
                 namespaces: self.namespaces,
             };
             let mut supervisor = Supervisor::start(&options).unwrap();

@@ -71,7 +71,7 @@ fn assert_absent(folder: &Path, text: &str) {
 
 /// Hunts in the project `ci`, moves that to `my laptop`, and returns the finding.
 fn hunt_and_move(place: &Place, script: &str) -> String {
-    place.write("ci/src/job.sh", "echo broken; exit 1");
+    place.write("ci/src/job.sh", r#"echo $$ >"$TRIAL_STATE/pid"; echo broken; exit 1"#);
     let programs = format!("programs = [{{ name = \"job\", command = [\"sh\", {script:?}] }}]");
     place.write(
         "ci/tests/scenario.toml",
@@ -112,9 +112,18 @@ fn a_finding_replays_in_a_copy_without_a_repository(place: &Place) {
     run_in(place, "my laptop/a", "replay b/bug.toml --exec")
         .ended(1)
         .prints(SAME);
-    run_in(place, "my laptop/a", "exec b/bug.toml --real-time")
-        .ended(1)
-        .prints("broken");
+    // The shrunk duration is a fraction of a second, so a command keeps the trial open until the job is gone.
+    place.write(
+        "my laptop/a/await.sh",
+        r#"until read -r pid <"$TRIAL_STATE/pid" && ! kill -0 "$pid"; do sleep 0.02; done 2>/dev/null"#,
+    );
+    run_in(
+        place,
+        "my laptop/a",
+        "exec b/bug.toml --real-time -- timeout 60 sh await.sh",
+    )
+    .ended(1)
+    .prints("job/1 exited with code 1 after printing `broken`");
 }
 
 fn a_finding_replays_its_own_origin_and_not_a_namesake(place: &Place) {

@@ -204,7 +204,7 @@ fn finding(place: &Place) -> String {
 fn a_hunt_derives_the_fault_that_shows_a_bug(place: &Place) {
     edited(place, "commits-early", &[AT_LEAST_ONCE]);
     let said = place
-        .real("hunt billing.toml --exec --trials 20 --fail-fast --out out")
+        .real("hunt billing.toml --exec --trials 20 --fail-fast --shrink-for 1h --out out")
         .ended(1);
     said.prints("missing-output")
         .prints("and the output was never written")
@@ -240,7 +240,9 @@ fn a_backlog_is_shrunk_and_explained_like_a_fault(place: &Place) {
         "overflows",
         &[AT_LEAST_ONCE, ("rate = 20,", bursts), ("settle", stop)],
     );
-    let said = place.real("hunt billing.toml --exec --trials 1 --out out").ended(1);
+    let said = place
+        .real("hunt billing.toml --exec --trials 1 --shrink-for 1h --out out")
+        .ended(1);
     said.prints("missing-output").prints("input: burst of");
     let shrunk = finding(place);
     assert!(

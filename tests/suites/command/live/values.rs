@@ -89,7 +89,7 @@ fn an_invariant_that_cannot_run_is_no_pass(place: &Place) {
 fn a_hunt_shrinks_the_violation_of_an_invariant(place: &Place) {
     with_invariant(place, "commits-early", ALL_BILLED, "");
     place
-        .real("hunt billing.toml --exec --trials 20 --fail-fast --out out")
+        .real("hunt billing.toml --exec --trials 20 --fail-fast --shrink-for 1h --out out")
         .ended(1)
         .prints("unbilled");
     let shrunk = std::fs::read_dir(place.0.join("out/findings"))

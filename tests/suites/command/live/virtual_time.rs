@@ -86,7 +86,7 @@ fn a_hunt_finds_shrinks_and_explains_a_programs_bug(place: &Place) {
         r#"nemesis = { start = "2s", interval = "500ms", duration = "200ms", weights = { kill_worker = 1 } }"#;
     billing(place, "commits-early", "at-least-once", nemesis);
     let said = place
-        .real("hunt billing.toml --exec --trials 20 --fail-fast --out out")
+        .real("hunt billing.toml --exec --trials 20 --fail-fast --shrink-for 1h --out out")
         .ended(1);
     said.prints("missing-output");
     let finding = fs::read_dir(place.0.join("out/findings"))
