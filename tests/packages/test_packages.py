@@ -71,6 +71,15 @@ def test_pytest_under_xdist(python):
 
 
 @WHEEL
+def test_only_failed_tests_keep_their_files(python: Project) -> None:
+    root = python.folder / "outcomes"
+    root.mkdir()
+    output = python.run("pytest --rootdir outcomes", shutil.copy(python.folder / "outcomes.py", root), code=1)
+    assert [path.name.split("-")[1] for path in root.glob("trial-runs/*")] == ["kept"] * 7, output
+    assert python.reports(output) == set(root.rglob("report.html"))
+
+
+@WHEEL
 @pytest.mark.skipif((sys.platform, os.uname().machine) != ("linux", "x86_64"), reason="there is no virtual time")
 def test_pytest_in_virtual_time(python):
     command = "trial exec cluster.toml --virtual-time --no-plots --json --out virtual -- pytest"
@@ -94,7 +103,8 @@ os.kill(os.getpid(), 9)
 
 @WHEEL
 def test_the_released_api_remains(python: Project) -> None:
-    python.run("", sys.executable, "-m", "mypy", "--strict", "--python-executable=tools/bin/python", "released.py")
+    typed = ["released.py", "outcomes.py"]
+    python.run("", sys.executable, "-m", "mypy", "--strict", "--python-executable=tools/bin/python", *typed)
     assert "trial_scenario" in python.run("pytest --help")
     assert "@pytest.mark.trial(scenario=None, args=()" in python.run("pytest --markers")
 
@@ -120,6 +130,11 @@ def test_junit_and_spring_boot(tmp_path):
     assert ["Trial's verdict: violation" in text and "lost-write" in text for text in failed] == [True, True], output
     assert project.reports("\n".join(failed)) == project.kept()
     assert len(project.kept()) == 2
+
+    shutil.rmtree(project.folder / "trial-runs")
+    output = project.run(maven, "surefire:test", "-Dtest=Outcomes", code=1)
+    kept = sorted(path.name.split("-")[0] for path in project.folder.glob("trial-runs/*"))
+    assert kept == ["FailsAfterAll", "failsDynamically"], output
 
 
 def test_npm(tmp_path):

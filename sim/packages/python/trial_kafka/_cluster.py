@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
-from ._server import Server, TrialError, Verdict
+from ._server import Server, TrialError, Verdict, failure_message
 
 
 class Fault:
@@ -111,20 +111,24 @@ class Cluster:
         """
         __tracebackhide__ = True
         verdict = self.stop()
-        if not (verdict and self._server):
+        if not verdict:
             return
         if test_failed:
             print(verdict.text, file=sys.stderr)
         elif verdict.ok:
-            self._server.remove_files()
+            self._remove_files()
         else:
-            raise AssertionError(f"Trial's verdict: {verdict.result.get('verdict', 'error')}\n{verdict.text}")
+            raise AssertionError(failure_message(verdict))
 
     def __enter__(self) -> Cluster:
         return self
 
     def __exit__(self, error: type[BaseException] | None, *_: object) -> None:
         self.close(test_failed=error is not None)
+
+    def _remove_files(self) -> None:
+        if self._server:
+            self._server.remove_files()
 
     def _heal(self, fault: int) -> None:
         if not self._is_stopped:

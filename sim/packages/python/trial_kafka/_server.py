@@ -32,6 +32,10 @@ class Verdict:
     """The line of `--json`, with `verdict` and `findings`. It is empty if the trial was not judged."""
 
 
+def failure_message(verdict: Verdict) -> str:
+    return f"Trial's verdict: {verdict.result.get('verdict', 'error')}\n{verdict.text}"
+
+
 class Server:
     def __init__(self, arguments: Iterable[str], runs: Path, name: str) -> None:
         runs.mkdir(parents=True, exist_ok=True)

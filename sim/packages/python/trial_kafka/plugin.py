@@ -3,15 +3,28 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Generator, Iterator, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from ._cluster import Cluster
+from ._server import failure_message
 
+
+@dataclass
+class _Run:
+    """One run of a test that has a cluster."""
+
+    cluster: Cluster
+    has_failed: bool = False
+    verdict_error: BaseException | None = None
+    is_verdict_shown: bool = False
+
+
+_RUN = pytest.StashKey[_Run]()
 _TEAR_DOWN = pytest.StashKey[Callable[[], None]]()
-_HAS_PASSED = pytest.StashKey[bool]()
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -32,12 +45,9 @@ def kafka(request: pytest.FixtureRequest) -> Iterator[Cluster]:
     __tracebackhide__ = True
     marker = request.node.get_closest_marker("trial")
     cluster = _start(request, *marker.args, **marker.kwargs) if marker else _start(request)
-    request.node.stash[_HAS_PASSED] = False
+    request.node.stash[_RUN] = _Run(cluster)
     yield cluster
-    try:
-        cluster.close(test_failed=not request.node.stash[_HAS_PASSED])
-    except AssertionError as verdict:
-        raise pytest.fail.Exception(str(verdict), pytrace=False) from None
+    cluster.stop()
 
 
 def _start(request: pytest.FixtureRequest, scenario: str | Path | None = None, args: Sequence[str] = ()) -> Cluster:
@@ -60,6 +70,33 @@ def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
     """Tears the cluster down early, after the fixtures that use it. Later, the test would already count as passed."""
     __tracebackhide__ = True
     yield
-    if _TEAR_DOWN in item.stash:
-        item.stash[_HAS_PASSED] = True
-        item.stash[_TEAR_DOWN]()
+    run = item.stash.get(_RUN, None)
+    if not run:
+        return
+    item.stash[_TEAR_DOWN]()
+    verdict = run.cluster.stop()
+    if verdict and not verdict.ok:
+        run.verdict_error = pytest.fail.Exception(failure_message(verdict), pytrace=False)
+        raise run.verdict_error
+
+
+@pytest.hookimpl(wrapper=True, tryfirst=True)
+def pytest_runtest_makereport(
+    item: pytest.Item, call: pytest.CallInfo[None]
+) -> Generator[None, pytest.TestReport, pytest.TestReport]:
+    """Keeps the files of a failed test. Only reports tell: skips raise exceptions, but unittest and subtests do not."""
+    report = yield
+    run = item.stash.get(_RUN, None)
+    if not run:
+        return report
+    if report.failed:
+        run.has_failed = True
+        run.is_verdict_shown |= call.excinfo is not None and call.excinfo.value is run.verdict_error
+    if report.when == "teardown":
+        del item.stash[_RUN]
+        verdict = run.cluster.stop()
+        if not run.has_failed:
+            run.cluster._remove_files()
+        elif verdict and not run.is_verdict_shown:
+            report.sections.append(("Captured stderr teardown", verdict.text))
+    return report

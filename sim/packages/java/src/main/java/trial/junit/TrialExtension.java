@@ -1,16 +1,20 @@
 package trial.junit;
 
+import org.junit.jupiter.api.extension.AfterAllCallback;
 import org.junit.jupiter.api.extension.AfterEachCallback;
 import org.junit.jupiter.api.extension.BeforeAllCallback;
 import org.junit.jupiter.api.extension.BeforeEachCallback;
+import org.junit.jupiter.api.extension.DynamicTestInvocationContext;
 import org.junit.jupiter.api.extension.ExtensionContext;
+import org.junit.jupiter.api.extension.InvocationInterceptor;
+import org.opentest4j.TestAbortedException;
 
 /**
  * A cluster for {@code @RegisterExtension}: one for each test in an instance field, and one for the class in a static
  * field. That test or class fails if Trial's checks find a violation. Faults end with the test that injected them.
  */
 public final class TrialExtension extends TrialCluster
-        implements BeforeAllCallback, BeforeEachCallback, AfterEachCallback {
+        implements BeforeAllCallback, BeforeEachCallback, AfterEachCallback, AfterAllCallback, InvocationInterceptor {
     private volatile boolean isShared;
     private volatile boolean hasTestFailed;
 
@@ -34,17 +38,41 @@ public final class TrialExtension extends TrialCluster
     public void beforeEach(ExtensionContext context) {
         if (!isShared) {
             start(context.getDisplayName());
+            hasTestFailed = false;
+        }
+    }
+
+    /** The failure of a dynamic test does not reach {@link #afterEach}. */
+    @Override
+    public void interceptDynamicTest(
+            Invocation<Void> invocation, DynamicTestInvocationContext test, ExtensionContext context) throws Throwable {
+        try {
+            invocation.proceed();
+        } catch (Throwable thrown) {
+            noteFailure(thrown);
+            throw thrown;
         }
     }
 
     @Override
     public void afterEach(ExtensionContext context) {
-        boolean hasFailed = context.getExecutionException().isPresent();
+        context.getExecutionException().ifPresent(this::noteFailure);
         if (isShared) {
-            hasTestFailed |= hasFailed;
             heal();
         } else {
-            close(hasFailed);
+            close(hasTestFailed);
+        }
+    }
+
+    @Override
+    public void afterAll(ExtensionContext context) {
+        context.getExecutionException().ifPresent(this::noteFailure);
+    }
+
+    /** An assumption that does not hold skips its test, which is no failure. */
+    private void noteFailure(Throwable thrown) {
+        if (!(thrown instanceof TestAbortedException)) {
+            hasTestFailed = true;
         }
     }
 
