@@ -76,7 +76,7 @@ def test_only_failed_tests_keep_their_files(python: Project) -> None:
     root.mkdir()
     output = python.run("pytest --rootdir outcomes", shutil.copy(python.folder / "outcomes.py", root), code=1)
     assert [path.name.split("-")[1] for path in root.glob("trial-runs/*")] == ["kept"] * 7, output
-    assert python.reports(output) == set(root.rglob("report.html"))
+    assert [path for path in root.glob("trial-runs/*") if str(path) not in output] == []
 
 
 @WHEEL

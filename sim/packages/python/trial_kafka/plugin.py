@@ -92,6 +92,9 @@ def pytest_runtest_makereport(
     if report.failed:
         run.has_failed = True
         run.is_verdict_shown |= call.excinfo is not None and call.excinfo.value is run.verdict_error
+    if report.when == "setup" and report.failed and run.cluster._server:
+        # After an error in the setup, pytest does not show the teardown's output.
+        report.sections.append(("Captured stderr setup", f"Trial's files: {run.cluster._server.folder}"))
     if report.when == "teardown":
         del item.stash[_RUN]
         verdict = run.cluster.stop()
