@@ -91,7 +91,7 @@ impl<'a> Scene<'a> {
         notes: &Notes,
         evidence: impl FnOnce() -> E,
     ) {
-        self.rule_counting(check, ruling, shape, notes, Count::ONE, evidence);
+        self.report(check, ruling, shape, notes, Count::ONE, Box::new(|| evidence().into()));
     }
 
     /// The same scene at the time of something that is judged only now.
@@ -117,11 +117,25 @@ impl<'a> Scene<'a> {
         count: Count,
         evidence: impl FnOnce() -> E,
     ) {
+        self.report(check, ruling, shape, notes, count, Box::new(|| evidence().into()));
+    }
+
+    /// The body of [`Scene::rule_counting`]. It is not generic, because each of the many callers would get a copy.
+    #[inline(never)]
+    fn report(
+        &mut self,
+        check: Check,
+        ruling: Ruling,
+        shape: &str,
+        notes: &Notes,
+        count: Count,
+        evidence: Box<dyn FnOnce() -> Evidence + '_>,
+    ) {
         let (at, nodes) = (self.at, self.nodes);
         let clause = ruling.clause();
         self.findings
             .report(check, ruling.worded(), at, count, |check, ruling| {
-                let mut evidence: Evidence = evidence().into();
+                let mut evidence = evidence();
                 self.drafts.extend(evidence.take_draft(check, at));
                 Finding {
                     check,
@@ -137,6 +151,7 @@ impl<'a> Scene<'a> {
 
     /// Adds a violation, as [`Scene::rule`] does.
     #[cold]
+    #[inline(never)]
     pub fn violation<E: Into<Evidence>>(
         &mut self,
         check: Check,
@@ -144,6 +159,7 @@ impl<'a> Scene<'a> {
         notes: &Notes,
         evidence: impl FnOnce() -> E,
     ) {
-        self.rule(check, Ruling::Violation, shape, notes, evidence);
+        let evidence = Box::new(|| evidence().into());
+        self.report(check, Ruling::Violation, shape, notes, Count::ONE, evidence);
     }
 }

@@ -240,6 +240,13 @@ impl Section {
     /// # Panics
     /// When the key has no default value, or `read` does not take it.
     pub fn default_of<T>(&self, name: &str, read: impl Fn(Value<'_>) -> Option<T>) -> T {
+        let mut result = None;
+        self.with_default(name, &mut |value| result = read(value));
+        result.expect("a default is of its key's type")
+    }
+
+    /// Passes the default of the key `name` to `read`. It is not generic, because each key would get a copy.
+    fn with_default(&self, name: &str, read: &mut dyn FnMut(Value<'_>)) {
         let Some(&Key {
             takes,
             default: keys::Default::Value(text),
@@ -257,7 +264,7 @@ impl Section {
             path: join(self.name, name),
             span: 0..0,
         };
-        read(value).expect("a default is of its key's type")
+        read(value);
     }
 }
 
