@@ -7,6 +7,10 @@ permissions:
   contents: read
 jobs:
   gate:
+    strategy:
+      fail-fast: false
+      matrix:
+        stage: [lint, test, interop, packages, kafka]
     runs-on: ubuntu-latest
     timeout-minutes: 60
     steps:
@@ -17,16 +21,28 @@ jobs:
             ~/.cargo/registry
             ~/.cargo/git
             target
-          key: ${{ runner.os }}-${{ hashFiles('Cargo.lock') }}
-      - run: .ci/run
+          key: ${{ runner.os }}-${{ matrix.stage }}-${{ hashFiles('Cargo.lock') }}
+      - run: .ci/run ${{ matrix.stage }}
       - uses: actions/upload-artifact@v4
         if: failure()
         with:
-          name: trial-runs
+          name: trial-runs-${{ matrix.stage }}
           path: |
             trial-runs
             target/tmp/scenarios
           if-no-files-found: ignore
+  oldest-rust:
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+      - name: Install the Rust version that Cargo.toml names
+        run: |
+          version=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
+          rustup toolchain install --profile minimal "$version"
+          rustup override set "$version"
+      - run: cargo run --locked -- run scenarios/tour
+      - run: cargo test --workspace --locked
   # Advisories come over the network, and cargo-deny takes minutes to compile: not a part of the gate, in which
   # tests/suites/dependencies.rs checks licences and sources.
   deny:
