@@ -24,7 +24,7 @@ build() (
     cd "$1"
     bench=$(cargo bench --locked -p tests --bench speed --no-run 2>&1 | sed -n 's#.*Executable.*(\(.*\))#\1#p')
     cp "$bench" "$scratch/$2.bench"
-    cargo build --locked --release --quiet
+    cargo build --locked --release --quiet -p sim
     cp target/release/trial "$scratch/$2.trial"
 )
 

@@ -2,7 +2,7 @@
 # Sourced by the scripts of this folder: installs Chromium and the npm packages, and enters a copy of the sources beside them.
 set -euo pipefail
 browser=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-[[ ${TRIAL:-} ]] || (cd "$browser/../.." && cargo build --release --locked)
+[[ ${TRIAL:-} ]] || (cd "$browser/../.." && cargo build --release --locked -p sim)
 # shellcheck source=../interop/env.sh
 source "$browser/../interop/env.sh"
 work=$root/target/browser

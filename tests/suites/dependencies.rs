@@ -70,9 +70,9 @@ fn permits(licence: &str, allowed: &[&str]) -> bool {
     })
 }
 
-/// Otherwise `cargo test -p PACKAGE` compiles the core again. Add what is missing to `tests/features`.
+/// Otherwise `cargo run` or `cargo test -p PACKAGE` compiles the core again. Add what is missing to `tests/features`.
 #[test]
-fn testing_one_package_uses_the_features_of_the_workspace() {
+fn running_the_command_and_testing_one_package_use_the_features_of_the_workspace() {
     let tree = |selection: &str| -> BTreeSet<String> {
         let output = Command::new(env!("CARGO"))
             .args(["tree", "--locked", "--prefix=none", "--format={p} {f}", selection])
@@ -83,8 +83,17 @@ fn testing_one_package_uses_the_features_of_the_workspace() {
         text.lines().map(|line| line.replace(" (*)", "")).collect()
     };
     let workspace = tree("--workspace");
-    for package in ["broker-core", "sim-check", "sim", "tests"] {
-        let different = &tree(&format!("--package={package}")) - &workspace;
-        assert!(different.is_empty(), "{package}: {different:#?}");
+    // The first selection is that of `cargo run`: the default members, without dev-dependencies.
+    for selection in [
+        "--edges=no-dev",
+        "-pbroker-core",
+        "-psim-check",
+        "-psim-engine",
+        "-psim-command",
+        "-psim",
+        "-ptests",
+    ] {
+        let different = &tree(selection) - &workspace;
+        assert!(different.is_empty(), "{selection}: {different:#?}");
     }
 }

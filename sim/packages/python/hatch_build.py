@@ -32,7 +32,7 @@ def compile_binary(root: str) -> str:
     for name, separator in [("RUSTFLAGS", " "), ("CARGO_ENCODED_RUSTFLAGS", "\x1f")]:
         if name in environment:
             environment[name] = separator.join(filter(None, [environment[name], "--cfg", "madsim"]))
-    command = ["cargo", "build", "--release", "--locked", "--bin", "trial", "--message-format=json-render-diagnostics"]
+    command = ["cargo", "build", "--release", "--locked", "-p", "sim", "--message-format=json-render-diagnostics"]
     messages = map(json.loads, subprocess.check_output(command, cwd=root, env=environment).splitlines())
     return next(str(message["executable"]) for message in messages if message.get("executable"))
 
