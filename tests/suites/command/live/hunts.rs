@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixDatagram;
 use std::process::{Child, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process};
@@ -56,16 +58,35 @@ fn hunt(place: &Place, flags: &str) -> Vec<Value> {
     place.real(&format!("{HUNT} --json {flags}")).ended(0).json()
 }
 
-/// Kills a hunt once it has saved a trial, and resumes it for one more. Returns the trials that counted, whose number
-/// depends on when the kill lands.
-fn killed_and_resumed(place: &Place, flags: &str, out: &str) -> Vec<Value> {
+/// A standard output that takes one write and blocks at the next, and its other end. It is padded with empty messages.
+fn output_for_one_line() -> (Stdio, UnixDatagram) {
+    let (writer, reader) = UnixDatagram::pair().unwrap();
+    writer.set_nonblocking(true).unwrap();
+    while writer.send(&[]).is_ok() {}
+    writer.set_nonblocking(false).unwrap();
+    reader.set_nonblocking(true).unwrap();
+    reader.recv(&mut [0]).unwrap();
+    (Stdio::from(OwnedFd::from(writer)), reader)
+}
+
+/// Kills a hunt after its first trial, and resumes it. Returns the `trials` that counted.
+fn killed_and_resumed(place: &Place, flags: &str, out: &str, trials: usize) -> Vec<Value> {
     let flags = format!("{flags} --out {out}");
     let saved = || sim::hunt::Corpus::load(&place.0.join(out)).map_or(0, |corpus| corpus.trials() as usize);
-    let child = spawn(place, &format!("{flags} --json --for 1h"));
+    // A hunt prints a trial before it saves it, so it cannot save a second one, however late the kill comes.
+    let (output, reader) = output_for_one_line();
+    let mut command = real(place, &format!("{HUNT} {flags} --json --trials {trials}"));
+    let child = command.stdout(output).stderr(Stdio::piped()).spawn().unwrap();
     eventually("a trial was saved", || (saved() > 0).then_some(()));
-    let mut lines = signal(child, Signal::KILL).ended(-1).json();
-    lines.truncate(saved());
-    lines.extend(hunt(place, &format!("{flags} --trials 1")));
+    signal(child, Signal::KILL).ended(-1);
+    assert_eq!(saved(), 1);
+    let mut buffer = vec![0; 64 << 10];
+    let mut length = 0;
+    while length == 0 {
+        length = reader.recv(&mut buffer).unwrap();
+    }
+    let mut lines: Vec<Value> = vec![serde_json::from_slice(&buffer[..length]).unwrap()];
+    lines.extend(hunt(place, &format!("{flags} --trials {}", trials - 1)));
     lines
 }
 
@@ -86,8 +107,7 @@ fn replay(place: &Place, said: &Said) -> Said {
 fn hunts_on_one_corpus_repeat_no_fault_despite_a_kill(place: &Place) {
     service(place, "correct");
     let mut lines = hunt(place, "--trials 2 --seed 1 --out first");
-    lines.extend(killed_and_resumed(place, "--seed 2 --corpus first", "second"));
-    let earlier = lines.len();
+    lines.extend(killed_and_resumed(place, "--seed 2 --corpus first", "second", 3));
     lines.extend(hunt(place, "--trials 2 --seed 3 --corpus second --profile ci"));
     let tried = faults(&lines);
     assert_eq!(BTreeSet::from_iter(&tried).len(), tried.len(), "{tried:?}");
@@ -96,7 +116,7 @@ fn hunts_on_one_corpus_repeat_no_fault_despite_a_kill(place: &Place) {
     let headline = format!(
         "tried {} of {total} faults ({} in this hunt)",
         tried.len(),
-        faults(&lines[earlier..]).len()
+        faults(&lines[5..]).len()
     );
     for page in ["summary.md", "index.html"] {
         let text = place.text(&format!("trial-runs/ci/{page}"));
@@ -111,22 +131,18 @@ fn hunts_on_one_corpus_repeat_no_fault_despite_a_kill(place: &Place) {
 fn four_shards_try_what_one_hunt_does_despite_a_kill(place: &Place) {
     service(place, "correct");
     hunt(place, "--trials 1 --out corpus");
-    let mut parts = killed_and_resumed(place, "--corpus corpus --shard 4/4", "s4");
-    let per_shard = parts.len();
-    let total = 4 * per_shard;
-    let whole = hunt(place, &format!("--trials {total} --corpus corpus --out whole"));
+    let whole = hunt(place, "--trials 8 --corpus corpus --out whole");
+    let mut parts = killed_and_resumed(place, "--corpus corpus --shard 4/4", "s4", 2);
     for shard in 1..=3 {
         parts.extend(hunt(
             place,
-            &format!("--trials {per_shard} --corpus corpus --shard {shard}/4 --out s{shard}"),
+            &format!("--trials 2 --corpus corpus --shard {shard}/4 --out s{shard}"),
         ));
     }
     let digests = |lines: &[Value]| BTreeSet::from_iter(lines.iter().map(|line| line["digest"].to_string()));
     assert_eq!(digests(&parts), digests(&whole));
     let merged = place.real("merge s1 s2 s3 s4 --shards 4 --out merged").ended(0);
-    merged
-        .prints("took effect/tried")
-        .prints(&format!("nothing found in {total} trials"));
+    merged.prints("took effect/tried").prints("nothing found in 8 trials");
     assert_eq!(table(place, "merged"), table(place, "whole"));
     let next = hunt(place, "--trials 1 --corpus merged --out next");
     assert!(faults(&next).iter().all(|fault| !faults(&whole).contains(fault)));
