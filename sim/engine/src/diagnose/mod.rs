@@ -1,4 +1,4 @@
-//! From a failed trial to its cause: [`shrink`] finds a smaller scenario that fails with the same signature, and [`why`]
+//! From a failed trial to its cause: `shrink` finds a smaller scenario that fails with the same signature, and `why`
 //! finds what the failure needs and when it became likely.
 //!
 //! Both edit the scenario as a TOML `document`, so every candidate is an ordinary file that the parser has accepted.
@@ -31,7 +31,7 @@ pub use shrink::{Shrinking, shrink};
 pub use why::why;
 pub use why::why_outcome;
 
-/// The number of trials from which [`why`] estimates each chance, by default.
+/// The number of trials from which `why` estimates each chance, by default.
 pub const RERUNS: u32 = 32;
 /// The same for real programs, whose trials take a second or more.
 pub const PROGRAM_RERUNS: u32 = 6;
