@@ -76,6 +76,7 @@ fn running_the_command_and_testing_one_package_use_the_features_of_the_workspace
     let tree = |selection: &str| -> BTreeSet<String> {
         let output = Command::new(env!("CARGO"))
             .args(["tree", "--locked", "--prefix=none", "--format={p} {f}", selection])
+            .current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/.."))
             .output()
             .expect("cargo runs");
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
