@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use super::file::{File, Kept};
 use super::message::Message;
-use super::placement::RACK;
 use sim_scenario::toml_file::kafka_keys::Kind;
 use sim_scenario::toml_file::kafka_keys::definitions::matches;
 
@@ -27,6 +26,8 @@ const OF_BOTH: [&str; 5] = [
 
 /// The size of a cluster, and the replicas of a topic, where no file tells.
 const ASSUMED: u32 = 3;
+
+pub(crate) const RACK: &str = "broker.rack";
 
 pub(crate) struct Cluster {
     pub brokers: u32,

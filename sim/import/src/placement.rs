@@ -4,12 +4,10 @@ use std::collections::BTreeSet;
 
 use sim_scenario::toml_file::kafka_keys::Kind;
 
-use crate::cluster::{Cluster, is_broker, is_controller};
+use crate::cluster::{Cluster, RACK, is_broker, is_controller};
 use crate::file::File;
 use crate::message::Message;
 use crate::source::Found;
-
-pub(crate) const RACK: &str = "broker.rack";
 
 /// The keys of `[cluster]` that have an item for each broker. An empty list stands for the default.
 pub(crate) struct Placement {
