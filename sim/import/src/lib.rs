@@ -3,7 +3,7 @@
 //! Only user names and the values of modelled settings are copied, and no message quotes a line, so secrets stay in
 //! their files.
 //!
-//! `formats` turns the sources into settings under Kafka's names, with `container` for the nodes of Compose. `file`
+//! `formats` turns the sources into settings under Kafka's names, with `compose` for the nodes of Compose. `file`
 //! decides which settings are kept, `cluster` counts the nodes, `placement` finds their ids and zones, `security`
 //! chooses a listener, and `text` writes the scenario.
 //! `deployment` reads Compose's other services for `trial init --exec`, and copies their variables without secrets.
@@ -13,7 +13,6 @@
 
 mod cluster;
 mod compose;
-mod container;
 mod deployment;
 mod file;
 mod formats;

@@ -3,8 +3,8 @@
 use sim_scenario::scenario::{Database, DatabaseKind};
 
 use super::Program;
+use crate::compose::container::Mount;
 use crate::compose::{Project, Service};
-use crate::container::Mount;
 use crate::placeholders::{UNRESOLVED, is_secret};
 use crate::source::{Found, folder};
 use crate::yaml::Node;

@@ -10,8 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use sim_scenario::faults::valid_topic_name;
 use sim_scenario::scenario::{Database, DatabaseKind};
 
+use crate::compose::container::PRODUCTS;
 use crate::compose::{Project, Service};
-use crate::container::PRODUCTS;
 use crate::formats;
 use crate::message::Message;
 use crate::placeholders::{Syntax, UNRESOLVED};

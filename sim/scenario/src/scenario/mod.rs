@@ -11,6 +11,7 @@ mod cluster;
 mod consumers;
 pub mod cost;
 mod database;
+mod document;
 mod evidence;
 pub mod examples;
 mod expectation;

@@ -9,7 +9,8 @@ use std::sync::Arc;
 
 use toml::de::DeTable;
 
-use super::reading::{Case, Imposed, document, read_case};
+use super::document::document;
+use super::reading::{Case, Imposed, read_case};
 use super::{Evidence, Scenario, Time};
 use crate::toml_file::error::{Problem, ScenarioError};
 use crate::toml_file::reader::Marks;

@@ -11,7 +11,7 @@ use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
 use super::Scenario;
-use super::reading::document;
+use super::document::document;
 use crate::faults::reassign::{Plan, Reassign};
 use crate::faults::{Assignment, FaultKind as _};
 use crate::toml_file::error::Problem;

@@ -5,10 +5,8 @@ use toml::de::DeTable;
 
 use super::plan_file::Plans;
 use super::{Evidence, Scenario, TOP, Time, keys, rate_file, validate};
-use crate::toml_file::dotted::join_keys;
 use crate::toml_file::draws::{Draws, Numbers, draw};
 use crate::toml_file::error::Problem;
-use crate::toml_file::overlay::overlay;
 use crate::toml_file::reader::{Marks, Notes, Table};
 use crate::toml_file::sources::{Attachment, Sources};
 
@@ -40,7 +38,7 @@ pub(super) struct Imposed {
     pub time: Option<Time>,
 }
 
-/// Reads the case of `seed` from a [`document`]. `own` are the programs of a user, by name and number of instances.
+/// Reads the case of `seed` from a `document`. `own` are the programs of a user, by name and number of instances.
 ///
 /// # Errors
 /// What is wrong for every seed that draws it.
@@ -119,30 +117,4 @@ fn read_rate_files(scenario: &mut Scenario, sources: &Sources, marks: &Marks) ->
         group.schedule.extend(steps);
     }
     Ok(())
-}
-
-/// A file laid over those that it includes.
-pub(super) fn document(sources: &Sources) -> Result<DeTable<'_>, Vec<Problem>> {
-    let (mut whole, mut problems) = (DeTable::new(), Vec::new());
-    for (depth, text) in sources.texts().enumerate().rev() {
-        // A date or a number that no table of TOML holds is found by the parser as well as wrong brackets.
-        let (document, errors) = DeTable::parse_recoverable(text);
-        problems.extend(
-            errors
-                .into_iter()
-                .map(|error| Problem::new(error.span().unwrap_or(0..0), error.message().trim().replace('\n', ", "))),
-        );
-        let mut document = document.into_inner();
-        join_keys(&mut document, &TOP, &mut problems);
-        let include = document.remove(keys::INCLUDE);
-        if let Some(include) = include.filter(|_| depth + 1 == sources.texts().len()) {
-            let problem = Problem::new(include.span(), "no file can be included here");
-            problems.push(
-                problem.hint("in a scenario file, write `include = \"other.toml\"`; elsewhere, say all in one text"),
-            );
-        }
-        whole = overlay(whole, document, Some(&TOP));
-    }
-    problems.dedup();
-    if problems.is_empty() { Ok(whole) } else { Err(problems) }
 }

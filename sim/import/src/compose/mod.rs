@@ -1,16 +1,18 @@
 //! The Kafka nodes and the Spring applications among the services of Compose files.
 
+pub(crate) mod container;
+
 use std::collections::BTreeMap;
 
 use sim_scenario::toml_file::kafka_keys::Kind;
 
-use super::container::{Container, PRODUCTS};
 use super::message::Message;
 use super::placeholders::{Syntax, UNRESOLVED, resolve};
 use super::properties::Property;
 use super::source::{Found, Options, Source, count};
 use super::variables::{self, Variables, starts_node};
 use super::{properties, yaml};
+use container::{Container, PRODUCTS};
 use yaml::Node;
 
 const MAX_EXTENDS: usize = 8;

@@ -1,0 +1,35 @@
+//! Parses the texts of a scenario into one TOML document.
+
+use toml::de::DeTable;
+
+use super::{TOP, keys};
+use crate::toml_file::dotted::join_keys;
+use crate::toml_file::error::Problem;
+use crate::toml_file::overlay::overlay;
+use crate::toml_file::sources::Sources;
+
+/// A file laid over those that it includes.
+pub(super) fn document(sources: &Sources) -> Result<DeTable<'_>, Vec<Problem>> {
+    let (mut whole, mut problems) = (DeTable::new(), Vec::new());
+    for (depth, text) in sources.texts().enumerate().rev() {
+        // A date or a number that no table of TOML holds is found by the parser as well as wrong brackets.
+        let (document, errors) = DeTable::parse_recoverable(text);
+        problems.extend(
+            errors
+                .into_iter()
+                .map(|error| Problem::new(error.span().unwrap_or(0..0), error.message().trim().replace('\n', ", "))),
+        );
+        let mut document = document.into_inner();
+        join_keys(&mut document, &TOP, &mut problems);
+        let include = document.remove(keys::INCLUDE);
+        if let Some(include) = include.filter(|_| depth + 1 == sources.texts().len()) {
+            let problem = Problem::new(include.span(), "no file can be included here");
+            problems.push(
+                problem.hint("in a scenario file, write `include = \"other.toml\"`; elsewhere, say all in one text"),
+            );
+        }
+        whole = overlay(whole, document, Some(&TOP));
+    }
+    problems.dedup();
+    if problems.is_empty() { Ok(whole) } else { Err(problems) }
+}
