@@ -265,7 +265,10 @@ impl Commits {
     fn end(&mut self, step: &mut Step<'_>, commit: &Commit, error: ErrorCode) {
         self.parting.take_if(|id| *id == commit.id);
         step.want(Action::Notify(completed(commit.id, &commit.offsets, error)));
-        if commit.occasion == Occasion::Interval && is_transient(error) {
+        // Kafka's KIP-848 consumer waits for the next interval: it would back off only after a
+        // RetriableCommitFailedException, which its auto-commits never fail with.
+        let is_classic = step.config.group_protocol == GroupProtocol::Classic;
+        if is_classic && commit.occasion == Occasion::Interval && is_transient(error) {
             self.auto_due = Some(step.now + millis(step.config.retry_backoff_ms));
         }
     }

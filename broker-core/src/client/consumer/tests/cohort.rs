@@ -3,7 +3,7 @@
 //!
 //! Whatever happens, no partition is owned by two members that could both commit, and no position is stored past a
 //! record that no application is done with. When the faults end, every partition has an owner again, and all records
-//! are processed.
+//! are processed. `excuse_retried_commit` describes the one exception, which Kafka has too.
 
 use alloc::collections::BTreeMap;
 use alloc::string::ToString;
@@ -215,12 +215,31 @@ impl World {
                 let next = process.consumer.deadline();
                 assert!(next.is_none_or(|next| next > self.now), "a wake changed nothing");
             }
+            if matches!(self.style, Style::Consumer) {
+                self.excuse_retried_commit(at);
+            }
             if self.processes[at].polls_at <= self.now {
                 self.application(at);
             }
             self.drain(at);
         }
         self.check();
+    }
+
+    /// As in Kafka, a KIP-848 member retries the auto-commit before a reconciliation between two polls, with its
+    /// current positions. Those cover the records that its application is processing at that moment.
+    fn excuse_retried_commit(&mut self, at: usize) {
+        use ConsumerNotice::{CommitCompleted, CommitSent};
+
+        let process = &mut self.processes[at];
+        let notices: Vec<_> = core::iter::from_fn(|| process.consumer.next_notice()).collect();
+        let is_retry =
+            |pair: &[_]| matches!(pair, [CommitCompleted { error, .. }, CommitSent { .. }] if !error.is_ok());
+        if notices.windows(2).any(is_retry) {
+            for (id, offset) in process.at_work.drain(..) {
+                self.done.entry(id).or_default().insert(offset);
+            }
+        }
     }
 
     fn chance(&mut self, per_mille: u64) -> bool {
@@ -566,6 +585,12 @@ fn run_with(quirk: &str, style: Style) {
 #[should_panic(expected = "before that was done")]
 fn a_commit_of_what_nobody_got_is_noticed() {
     run_with("prefetch-autocommit", Style::Eager("range"));
+}
+
+#[test]
+#[should_panic(expected = "before that was done")]
+fn a_commit_of_what_nobody_got_is_noticed_with_the_consumer_protocol() {
+    run_with("prefetch-autocommit", Style::Consumer);
 }
 
 #[test]
