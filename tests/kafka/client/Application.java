@@ -9,7 +9,10 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.Executors;
 import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.ScheduledExecutorService;
+import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
 import org.apache.kafka.clients.consumer.CloseOptions;
 import org.apache.kafka.clients.consumer.ConsumerGroupMetadata;
@@ -25,6 +28,7 @@ import org.apache.kafka.clients.consumer.RoundRobinAssignor;
 import org.apache.kafka.clients.consumer.StickyAssignor;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
+import org.apache.kafka.clients.producer.internals.Sender;
 import org.apache.kafka.common.KafkaException;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.errors.ProducerFencedException;
@@ -49,6 +53,7 @@ public final class Application implements ConsumerRebalanceListener {
 
     private final String number;
     private final BlockingQueue<String> lines = new LinkedBlockingQueue<>();
+    private final ScheduledExecutorService timer = Executors.newSingleThreadScheduledExecutor();
     private KafkaProducer<String, String> producer;
     private KafkaConsumer<String, String> consumer;
     private boolean polling;
@@ -62,6 +67,7 @@ public final class Application implements ConsumerRebalanceListener {
     public static void main(String[] args) throws IOException {
         Map<String, Application> applications = new HashMap<>();
         var input = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
+        System.out.println("ready");
         for (String line = input.readLine(); line != null; line = input.readLine()) {
             String[] parts = line.split(" ", 2);
             applications.computeIfAbsent(parts[0], Application::start).lines.add(parts[1]);
@@ -102,6 +108,7 @@ public final class Application implements ConsumerRebalanceListener {
             case "Consumer" -> consumer = new KafkaConsumer<>(config(args), new StringDeserializer(), new StringDeserializer());
             case "send" -> args.forEach(value -> send(0, value));
             case "send-to" -> send(Integer.parseInt(args.get(0)), args.get(1));
+            case "keep-awake" -> keepAwake();
             case "subscribe" -> consumer.subscribe(List.of(FIRST.topic()), this);
             case "assign" -> consumer.assign(List.of(FIRST));
             case "poll" -> polling = true;
@@ -158,6 +165,18 @@ public final class Application implements ConsumerRebalanceListener {
         } catch (KafkaException | IllegalStateException e) {
             refused.set(true);
             say(letter + " was refused");
+        }
+    }
+
+    /** Wakes the sender thread regularly, as other traffic would. An idle one can oversleep a request's timeout. */
+    private void keepAwake() {
+        try {
+            var field = KafkaProducer.class.getDeclaredField("sender");
+            field.setAccessible(true);
+            var sender = (Sender) field.get(producer);
+            timer.scheduleWithFixedDelay(sender::wakeup, 0, POLL.toMillis(), TimeUnit.MILLISECONDS);
+        } catch (ReflectiveOperationException e) {
+            throw new IllegalStateException(e);
         }
     }
 
@@ -220,6 +239,7 @@ public final class Application implements ConsumerRebalanceListener {
 
     private void dispose() {
         disposed = true;
+        timer.shutdown();
         if (producer != null) {
             producer.close(Duration.ZERO);
         } else {

@@ -1,37 +1,32 @@
-//! Runs the Java client through a situation, in real time and over loopback.
+//! Runs the Java client through a situation, over loopback. `main.py` puts both processes in virtual time.
 
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
-use std::process::{Child, ChildStdin, Command, Stdio};
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::process::{Child, Command, Stdio};
+use std::sync::mpsc::{self, Receiver};
 use std::time::{Duration, Instant};
 
 use broker_core::config::BrokerConfig;
 use broker_core::trace::{Event, PartitionChanged, TopicCreated};
 use broker_core::types::{LeaderEpoch, NodeId, Offset, PartitionEpoch};
 use bytes::{Buf, Bytes, BytesMut};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use wire::{Action, Catalog, Context, Session};
 
 use crate::cluster::{BROKERS, Cluster, Reply, TOPIC};
 use crate::situation::{Situation, property};
 use crate::transcript::Transcript;
 
-const TICK: Duration = Duration::from_millis(4);
+/// How long a request takes to be answered, as for Trial's client.
+const LATENCY: Duration = Duration::from_millis(1);
 
-/// How much longer a step may take on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(2);
-
-/// What each application has seen, by its number.
-type Seen = Arc<Mutex<BTreeMap<u64, Vec<String>>>>;
-
-/// The process of `Application.java`, which runs any number of clients. It ends with its input.
+/// The process of `Application.java`, which runs one client after another. It ends with its input.
 pub struct Jvm {
     process: Child,
-    input: Mutex<Option<ChildStdin>>,
-    seen: Seen,
-    applications: AtomicU64,
+    output: Receiver<String>,
+    /// The number of the current application. An earlier one may still print while it closes.
+    application: u64,
 }
 
 impl Jvm {
@@ -41,89 +36,69 @@ impl Jvm {
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()?;
-        let output = BufReader::new(process.stdout.take().expect("it is piped"));
-        let seen = Seen::default();
-        let shared = Arc::clone(&seen);
-        std::thread::spawn(move || {
-            for line in output.lines().map_while(Result::ok) {
-                if let Some((Ok(number), text)) = line.split_once(' ').map(|(number, text)| (number.parse(), text)) {
-                    let mut seen = shared.lock().expect("nobody panics with it");
-                    seen.entry(number).or_default().push(text.to_owned());
-                }
-            }
-        });
-        let input = Mutex::new(process.stdin.take());
+        let mut lines = BufReader::new(process.stdout.take().expect("the output is piped")).lines();
+        // The first line says that the JVM is ready.
+        lines.next().ok_or(ErrorKind::UnexpectedEof)??;
+        let (sender, output) = mpsc::channel();
+        std::thread::spawn(move || lines.map_while(Result::ok).try_for_each(|line| sender.send(line)));
         Ok(Jvm {
             process,
-            input,
-            seen,
-            applications: AtomicU64::new(0),
+            output,
+            application: 0,
         })
     }
 
-    fn tell(&self, application: u64, command: &str) -> io::Result<()> {
-        let mut input = self.input.lock().expect("nobody panics with it");
-        let input = input.as_mut().expect("it is open until the end");
-        input.write_all(format!("{application} {command}\n").as_bytes())
+    /// Each step lasts exactly as long as for Trial's client.
+    pub fn run(&mut self, situation: &Situation) -> io::Result<Transcript> {
+        self.application += 1;
+        let prefix = format!("{} ", self.application);
+        let mut server = Server::new(situation.version)?;
+        let mut commands = vec![opening_command(situation, &server.ports)];
+        let mut transcript = Transcript::new();
+        let mut end = Duration::ZERO;
+        for step in &situation.steps {
+            server.cluster.begin_step();
+            let for_application = step.commands().filter(|command| !server.cluster.command(command));
+            commands.extend(for_application.map(|words| words.join(" ")));
+            server.update_catalog();
+            self.tell(&commands.join(";"))?;
+            commands.clear();
+            end += step.duration();
+            server.serve_until(end)?;
+            for line in self.output.try_iter() {
+                if let Some(text) = line.strip_prefix(&prefix) {
+                    server.cluster.observe(text.to_owned());
+                }
+            }
+            transcript.push((step.0.clone(), server.cluster.lanes(end)));
+        }
+        self.tell("dispose")?;
+        Ok(transcript)
     }
 
-    /// A step lasts as long as for Trial's client. If Java's lines are not `expected` by then, it gets more time.
-    pub fn run(&self, situation: &Situation, expected: &Transcript) -> io::Result<Transcript> {
-        let (mut server, number) = (
-            Server::new(situation.version)?,
-            self.applications.fetch_add(1, Ordering::Relaxed),
-        );
-        let addresses = server
-            .ports
-            .iter()
-            .map(|port| format!("{}:{port}", Ipv4Addr::LOCALHOST));
-        let mut open = format!(
-            "{:?} bootstrap.servers={}",
-            situation.client,
-            addresses.collect::<Vec<_>>().join(",")
-        );
-        open.extend(
-            situation
-                .config
-                .iter()
-                .map(|(key, value)| format!(" {key}={}", property(value))),
-        );
-        let (start, mut transcript, mut open) = (Instant::now(), Transcript::new(), Some(open));
-        for (step, (_, expected)) in situation.steps.iter().zip(expected) {
-            server.cluster.begin_step();
-            let commands = step.commands().filter(|command| !server.cluster.command(command));
-            let commands: Vec<String> = open
-                .take()
-                .into_iter()
-                .chain(commands.map(|words| words.join(" ")))
-                .collect();
-            server.update_catalog();
-            self.tell(number, &commands.join(";"))?;
-            let end = start.elapsed() + step.duration();
-            let lanes = loop {
-                std::thread::sleep(TICK);
-                let now = start.elapsed();
-                server.serve(now)?;
-                let seen = self.seen.lock().expect("nobody panics with it").remove(&number);
-                seen.into_iter().flatten().for_each(|line| server.cluster.observe(line));
-                if let Some(lanes) = (now >= end).then(|| server.cluster.lanes(now))
-                    && (lanes == *expected || now >= end + PATIENCE)
-                {
-                    break lanes;
-                }
-            };
-            transcript.push((step.0.clone(), lanes));
-        }
-        self.tell(number, "dispose")?;
-        Ok(transcript)
+    fn tell(&mut self, command: &str) -> io::Result<()> {
+        let input = self.process.stdin.as_mut().expect("the input is piped");
+        input.write_all(format!("{} {command}\n", self.application).as_bytes())
     }
 }
 
 impl Drop for Jvm {
     fn drop(&mut self) {
-        self.input = Mutex::new(None);
+        // `wait` closes the input first.
         _ = self.process.wait();
     }
+}
+
+/// The command that creates the situation's client.
+fn opening_command(situation: &Situation, ports: &[u16]) -> String {
+    let addresses: Vec<String> = ports
+        .iter()
+        .map(|port| format!("{}:{port}", Ipv4Addr::LOCALHOST))
+        .collect();
+    let settings = situation.config.iter();
+    let mut command = format!("{:?} bootstrap.servers={}", situation.client, addresses.join(","));
+    command.extend(settings.map(|(key, value)| format!(" {key}={}", property(value))));
+    command
 }
 
 /// The sockets of a [`Cluster`].
@@ -136,6 +111,7 @@ struct Server {
     connections: BTreeMap<u64, Connection>,
     /// Counts connections and frames.
     count: u64,
+    started: Instant,
 }
 
 struct Connection {
@@ -166,6 +142,7 @@ impl Server {
             },
             connections: BTreeMap::new(),
             count: 0,
+            started: Instant::now(),
         };
         server.update_catalog();
         Ok(server)
@@ -192,6 +169,36 @@ impl Server {
                 partition_epoch: PartitionEpoch(0),
             }));
         }
+    }
+
+    fn serve_until(&mut self, end: Duration) -> io::Result<()> {
+        loop {
+            std::thread::sleep(LATENCY);
+            let now = self.started.elapsed();
+            if now >= end {
+                return Ok(());
+            }
+            self.serve(now)?;
+            let due = self.cluster.deadline().map_or(end, |deadline| deadline.min(end));
+            self.wait_for_input(due.saturating_sub(now + LATENCY))?;
+        }
+    }
+
+    fn wait_for_input(&self, timeout: Duration) -> io::Result<()> {
+        let listeners = self
+            .listeners
+            .iter()
+            .map(|listener| PollFd::new(listener, PollFlags::IN));
+        let streams = self
+            .connections
+            .values()
+            .map(|connection| PollFd::new(&connection.stream, PollFlags::IN));
+        let mut sockets: Vec<PollFd<'_>> = listeners.chain(streams).collect();
+        poll(
+            &mut sockets,
+            Some(&Timespec::try_from(timeout).map_err(io::Error::other)?),
+        )?;
+        Ok(())
     }
 
     fn serve(&mut self, now: Duration) -> io::Result<()> {

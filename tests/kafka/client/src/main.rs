@@ -1,9 +1,10 @@
 //! Runs Kafka's Java client and Trial's model of it through the same situations, and compares them. See `README.md`.
 
-use std::io;
+use std::fs::File;
+use std::io::{self, Write};
+use std::path::PathBuf;
 
 use clap::Parser;
-use rayon::prelude::*;
 
 mod cluster;
 mod errors;
@@ -14,18 +15,12 @@ mod trial;
 
 use java::Jvm;
 use situation::Situation;
-use transcript::{Difference, Transcript};
 
-/// Most of a situation is waiting.
-const AT_ONCE: usize = 8;
-
-/// Chance and a busy machine can move a request of the Java client into another step. A difference counts if it shows
-/// this many times in a row, which a real one does. Even one that shows every second time then fails 1 run in 4,096.
-const ATTEMPTS: usize = 12;
-
-/// Prints each difference as a line of JSON.
 #[derive(Parser)]
 struct Flags {
+    /// The file that gets each difference as a line of JSON.
+    #[arg(long)]
+    differences: PathBuf,
     /// Run only the situations of the short form.
     #[arg(long)]
     short: bool,
@@ -42,31 +37,23 @@ struct Flags {
 
 fn main() -> io::Result<()> {
     let flags = Flags::parse();
-    let jvm = Jvm::start(&flags.java)?;
-    let pool = rayon::ThreadPoolBuilder::new()
-        .num_threads(AT_ONCE)
-        .build()
-        .map_err(io::Error::other)?;
+    let mut jvm = Jvm::start(&flags.java)?;
+    let mut differences = File::create(&flags.differences)?;
     for suite in situation::suites() {
         let is_chosen = |situation: &&Situation| {
             let is_named = flags.only.is_empty() || flags.only.iter().any(|text| situation.name.contains(text));
             is_named && (situation.is_short || !flags.short)
         };
         let chosen: Vec<&Situation> = suite.situations.iter().filter(is_chosen).collect();
-        // The JVM loads a client's classes too slowly for several situations at once.
-        if let Some(first) = chosen.first() {
-            run(&jvm, first)?;
-        }
-        let runs = chosen.par_iter().with_max_len(1).map(|situation| run(&jvm, situation));
-        let runs: Vec<_> = pool.install(|| runs.collect::<io::Result<_>>())?;
-        eprintln!("{}: {} situations", suite.name, runs.len());
         let mut stored = transcript::load(&suite);
-        for (situation, (java, differences)) in chosen.iter().zip(runs) {
-            stored.insert(situation.name.clone(), java);
-            for difference in differences {
-                println!("{}", serde_json::to_string(&difference)?);
+        for situation in &chosen {
+            let java = jvm.run(situation)?;
+            for difference in transcript::compare(situation, &java, &trial::run(situation)) {
+                writeln!(differences, "{}", serde_json::to_string(&difference)?)?;
             }
+            stored.insert(situation.name.clone(), java);
         }
+        eprintln!("{}: {} situations", suite.name, chosen.len());
         if flags.record {
             transcript::store(&suite, &stored)?;
         }
@@ -74,28 +61,14 @@ fn main() -> io::Result<()> {
     Ok(())
 }
 
-/// Java's transcript, and where Trial's differs from it.
-fn run(jvm: &Jvm, situation: &Situation) -> io::Result<(Transcript, Vec<Difference>)> {
-    let (trial, mut attempts) = (trial::run(situation), 0);
-    loop {
-        let java = jvm.run(situation, &trial)?;
-        let differences = transcript::compare(situation, &java, &trial);
-        attempts += 1;
-        match differences.iter().find(|difference| difference.row.is_none()) {
-            // A situation that often appears here has a race, which its steps should remove.
-            Some(difference) if attempts < ATTEMPTS => eprintln!("trying again: {}", difference.location),
-            _ => return Ok((java, differences)),
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::transcript::Difference;
 
     #[test]
     fn trials_client_does_what_the_java_client_did() {
-        let table = std::fs::read_to_string(situation::folder("../../../docs/kafka.md")).unwrap();
+        let table = std::fs::read_to_string("../../../docs/kafka.md").unwrap();
         let mut problems = Vec::new();
         for suite in situation::suites() {
             let stored = transcript::load(&suite);

@@ -98,13 +98,9 @@ pub fn number<T: std::str::FromStr>(word: &str) -> T {
     word.parse().unwrap_or_else(|_| panic!("`{word}` is not a number"))
 }
 
-pub fn folder(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join(name)
-}
-
 /// Every file of `situations`.
 pub fn suites() -> Vec<Suite> {
-    let files = std::fs::read_dir(folder("situations")).expect("the folder `situations` is readable");
+    let files = std::fs::read_dir("situations").expect("this runs in the folder of its crate");
     let mut paths: Vec<PathBuf> = files.map(|file| file.expect("it can be listed").path()).collect();
     paths.sort();
     paths.iter().map(|path| read(path)).collect()

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 use std::path::PathBuf;
 
-use crate::situation::{Situation, Suite, folder};
+use crate::situation::{Situation, Suite};
 
 /// The first line of a file.
 const HEADER: &str = "# format 1, kafka-clients 4.1.2";
@@ -57,7 +57,7 @@ pub fn compare(situation: &Situation, java: &Transcript, trial: &Transcript) -> 
 }
 
 fn path(suite: &Suite) -> PathBuf {
-    folder("transcripts").join(format!("{}.txt", suite.name))
+    format!("transcripts/{}.txt", suite.name).into()
 }
 
 /// The stored transcripts of a suite, by the names of their situations.

@@ -174,7 +174,7 @@ impl Cluster {
         let mut replies = Vec::new();
         for (connection, mut queue) in std::mem::take(&mut self.connections) {
             while let Some(arrival) = queue.pop_front() {
-                if self.waits(&arrival, now) {
+                if self.due(&arrival).is_none_or(|due| now < due) {
                     queue.push_front(arrival);
                     break;
                 }
@@ -198,6 +198,14 @@ impl Cluster {
         replies
     }
 
+    /// When `poll` next has something to serve.
+    pub fn deadline(&self) -> Option<Duration> {
+        self.connections
+            .values()
+            .filter_map(|queue| self.due(queue.front()?))
+            .min()
+    }
+
     /// The lines of this step so far.
     pub fn lanes(&self, now: Duration) -> Lanes {
         let mut lanes = self.log.lanes.clone();
@@ -218,11 +226,12 @@ impl Cluster {
         self.held.contains(&api(request))
     }
 
-    fn waits(&self, arrival: &Arrival, now: Duration) -> bool {
+    /// When a request is served, or `None` while it is held.
+    fn due(&self, arrival: &Arrival) -> Option<Duration> {
         match &arrival.request {
-            request if self.is_held(request) => true,
-            Request::Fetch(fetch) => now < arrival.at + Duration::from_millis(fetch.max_wait_ms.into()),
-            _ => false,
+            request if self.is_held(request) => None,
+            Request::Fetch(fetch) => Some(arrival.at + Duration::from_millis(fetch.max_wait_ms.into())),
+            _ => Some(arrival.at),
         }
     }
 
