@@ -126,8 +126,9 @@ def test_quotas_of_users(server):
     kafka(server, "configs --alter --user-defaults --add-config producer_byte_rate=4096")
     described = kafka(server, "configs --describe --entity-type users --entity-type clients")
     assert "user-principal 'ann', client-id 'billing' are consumer_byte_rate=2048.0" in described
-    described = kafka(server, "configs --describe --entity-type users")
-    assert "default user-principal are producer_byte_rate=4096.0" in described
+    for entity in ("--user-defaults", "--entity-type users"):
+        described = kafka(server, f"configs --describe {entity}")
+        assert "default user-principal are producer_byte_rate=4096.0" in described
 
 
 def test_librdkafka_obeys_a_quota(server):
