@@ -53,8 +53,9 @@ def test_the_javascript_service_survives_a_pause_beyond_its_session(tmp_path):
     assert "commit failed" in (tmp_path / "programs/javascript-paused/0/billing-1.log").read_text()
 
 
-def test_spring_commits_for_a_partition_that_it_has_lost(tmp_path):
-    result = trial("exec", PROGRAMS / "spring-stale-commit.toml", "--no-plots", "--out", tmp_path)
+@pytest.mark.parametrize("library", ["spring", "kafka-go"])
+def test_a_library_commits_for_a_partition_that_it_has_lost(library, tmp_path):
+    result = trial("exec", PROGRAMS / f"{library}-stale-commit.toml", "--no-plots", "--out", tmp_path)
     assert "stale-owner-commit" in [finding["check"] for finding in result["findings"]]
 
 
