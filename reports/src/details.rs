@@ -30,6 +30,19 @@ pub struct Details {
     /// The batches of each topic that stored compressed ones.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub compression: BTreeMap<String, Batches>,
+    /// The known weaknesses of Kafka that explain findings, by name.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub weaknesses: BTreeMap<String, WeaknessCount>,
+}
+
+/// How often a known weakness of Kafka showed.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct WeaknessCount {
+    /// In how many trials.
+    pub trials: u64,
+    /// The section of the manual that explains it.
+    pub link: String,
 }
 
 /// Errors by their name in Kafka, such as `INVALID_TIMESTAMP`.
@@ -98,9 +111,27 @@ impl Details {
         for (topic, batches) in other.compression {
             self.compression.entry(topic).or_default().merge(batches);
         }
+        for (name, count) in &other.weaknesses {
+            self.count_weakness(name, &count.link, count.trials);
+        }
     }
 
-    /// One line for each error with its cause, and one for each compressed topic.
+    /// Adds trials in which a weakness of Kafka showed.
+    pub fn count_weakness(&mut self, name: &str, link: &str, trials: u64) {
+        let count = self.weaknesses.entry(name.to_owned()).or_default();
+        count.trials += trials;
+        link.clone_into(&mut count.link);
+    }
+
+    /// One line for each weakness of Kafka.
+    pub fn weakness_lines(&self) -> impl Iterator<Item = String> {
+        self.weaknesses.iter().map(|(name, count)| {
+            let trials = counted(count.trials, "trial");
+            format!("Kafka's weakness {name} showed in {trials}: see {}", count.link)
+        })
+    }
+
+    /// One line for each weakness of Kafka, each error with its cause, and each compressed topic.
     #[must_use]
     pub fn lines(&self) -> Vec<String> {
         let kinds = [
@@ -119,7 +150,7 @@ impl Details {
             })
         });
         let compression = self.compression.iter().map(|(topic, batches)| batches.line(topic));
-        errors.chain(compression).collect()
+        self.weakness_lines().chain(errors).chain(compression).collect()
     }
 }
 

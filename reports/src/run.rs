@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
+use crate::details::Details;
 use crate::summary::SummaryRow;
 use crate::verdict::Word;
 use crate::whole;
@@ -205,6 +206,20 @@ impl RunSummary {
             .filter(|scenario| !scenario.row.verdict.is_as_expected())
     }
 
+    /// One line for each weakness of Kafka, with its trials in all scenarios.
+    #[must_use]
+    pub fn weakness_lines(&self) -> Vec<String> {
+        let mut total = Details::default();
+        for (name, count) in self
+            .scenarios
+            .iter()
+            .flat_map(|scenario| &scenario.row.details.weaknesses)
+        {
+            total.count_weakness(name, &count.link, count.trials);
+        }
+        total.weakness_lines().collect()
+    }
+
     /// The summary as Markdown, for the page of a CI job.
     #[must_use]
     pub fn markdown(&self) -> String {
@@ -239,6 +254,9 @@ impl RunSummary {
                 row.sim_seconds,
                 escape::markdown(&row.detail)
             );
+        }
+        for line in self.weakness_lines() {
+            let _ = writeln!(text, "\n{}", escape::markdown(&line));
         }
         for message in &self.not_deterministic {
             let _ = writeln!(text, "\n**Error:** {}", escape::markdown(message));

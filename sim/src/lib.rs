@@ -96,7 +96,7 @@ pub mod trial {
         At, Decision, Environment, ProcessOutcome, SimTime, TransactionNumber, TransactionStep, Uid,
     };
     #[doc(inline)]
-    pub use sim_history::verdict::{Clause, Unit};
+    pub use sim_history::verdict::{Clause, Unit, Weakness};
 }
 
 // Internals. They keep the paths under which they were released.

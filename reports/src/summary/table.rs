@@ -173,6 +173,7 @@ fn in_short(row: &SummaryRow) -> String {
     let commits = details.failed_commits.values().map(|error| error.count).sum();
     let commits = with_errors(commits, "failed", &details.failed_commits);
     let mut parts = vec![row.detail.clone()];
+    parts.extend(details.weakness_lines());
     parts.extend(row.allowed.iter().map(allowed));
     parts.extend(sends(row));
     parts.extend(commits.map(|commits| format!("commits: {commits}")));

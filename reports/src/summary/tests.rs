@@ -40,6 +40,7 @@ fn details() -> Details {
         unknown_sends: error("REQUEST_TIMED_OUT", 3_400, "no response came"),
         failed_commits: error("NOT_COORDINATOR", 1, "the coordinator has moved"),
         compression: [("logs".into(), batches)].into(),
+        ..Details::default()
     }
 }
 

@@ -8,7 +8,7 @@ use broker_core::types::NodeId;
 use sim_schemas::Registry;
 
 use crate::scenario::{ConsumerGroup, Invariant, Pipeline, ProducerGroup, Scenario, Time, WorkerGroup};
-use crate::verdict::Check;
+use crate::verdict::{Check, Weakness};
 
 /// All that the checks know before a trial starts. Planned faults are not part of it: only their effects count.
 #[derive(Clone, Default, Debug)]
@@ -50,6 +50,8 @@ pub struct Contract {
     pub pipelines: Vec<Pipeline>,
     /// The checks whose allowed findings fail the trial. No rule reads this: it only selects findings to explain.
     pub(crate) forbidden: Vec<Check>,
+    /// The weaknesses of Kafka whose findings do not fail the trial.
+    pub(crate) allowed_weaknesses: Vec<Weakness>,
     /// The commands that judge the trial.
     pub invariants: Vec<Invariant>,
     /// The schemas that are registered at the start.
@@ -120,6 +122,11 @@ impl Contract {
                 .forbid
                 .iter()
                 .filter_map(|name| Check::from_name(name))
+                .collect(),
+            allowed_weaknesses: scenario
+                .allow
+                .iter()
+                .filter_map(|name| Weakness::from_name(name))
                 .collect(),
             invariants: scenario.invariants.clone(),
             registry: scenario.registry.clone(),

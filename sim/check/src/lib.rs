@@ -16,6 +16,7 @@ macro_rules! scene {
             at: $at,
             node: $node,
             nodes: &$checks.nodes,
+            allowed: &$checks.allowed,
             findings: &mut $checks.findings,
             drafts: &mut $checks.drafts,
         }
@@ -60,7 +61,7 @@ use sim_scenario::scenario;
 
 use crate::history::{At, Entry, Environment, Link, Neglect, Observer, Printed, Traffic};
 use crate::scenario::Scenario;
-use crate::verdict::Findings;
+use crate::verdict::{Findings, Weakness};
 use deadline::{Deadline, Excuses, Who, slack};
 use liveness::settling::Settling;
 use model::Model;
@@ -87,6 +88,7 @@ pub struct Checks {
     model: Model,
     nodes: Nodes,
     rules: Rules,
+    allowed: Vec<Weakness>,
     findings: Findings,
     drafts: Vec<Draft>,
     output: Vec<Printed>,
@@ -116,7 +118,8 @@ pub struct Judged {
     pub promised: u64,
     /// What all consumer groups together did.
     pub groups: GroupTotals,
-    /// The cluster did all that it could: what is still waited for is explained by findings about its clients.
+    /// The cluster did all that it could: what is still waited for is explained by findings about its clients,
+    /// or by a weakness of Kafka.
     pub is_explained: bool,
     /// When and where more replicas had lost records than their topic is made for, if ever.
     pub over_budget: Option<String>,
@@ -150,6 +153,7 @@ impl Checks {
             model: Model::new(contract),
             nodes,
             rules,
+            allowed: contract.allowed_weaknesses.clone(),
             findings: Findings::default(),
             drafts: Vec::new(),
             output: Vec::new(),
@@ -206,7 +210,9 @@ impl Checks {
         let is_explained = (end.settled || !has_cluster_settled) && self.settling().judge(&end, &mut findings);
         self.findings = findings;
         self.settle_groups(self.now);
-        self.place_sends((has_cluster_settled || is_explained) && end.cut_off.is_none());
+        let is_drained =
+            has_cluster_settled || is_explained && !self.model.partitions.iter().any(model::Partition::is_stranded);
+        self.place_sends(is_drained && end.cut_off.is_none());
         let (totals, promised) = self.model.totals();
         let scene = &mut scene!(self, self.now, NodeId::default());
         self.rules.finish(scene, &self.model, &end);

@@ -178,6 +178,8 @@ hooks! {
     fn client_asked(model: &Model, request: &Request);
     /// A broker responded. `asked` is the request and when it was sent, except for Produce.
     fn client_answered(model: &Model, asked: Option<(At, &Request)>, response: &Response);
+    /// The response of `server` reached the client. The request, which is not Produce, was `sent` then.
+    fn client_received(model: &Model, server: NodeId, sent: At, request: &Request, response: &Response);
 
     // Requests other than Produce and Fetch. The scene's node is the client. Most traffic skips these hooks, so prefer
     // them where they suffice.

@@ -212,7 +212,7 @@ rules! {
     sequence_gaps: external::producers::SequenceGaps,
     hasty_retries: external::producers::HastyRetries,
     commits: external::consumers::Commits,
-    owners: external::consumers::Owners,
+    owners: external::owners::Owners,
     skips: external::consumers::Skips,
     resets: external::consumers::Resets,
     programs: external::progress::Programs,

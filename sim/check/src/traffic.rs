@@ -137,6 +137,7 @@ fn control_response_received(
 ) {
     let client = exchange.link.client;
     model.wire.heartbeats.returned(client, exchange.sent, response);
+    model.note_shared_epoch(scene, request, response);
     rules.control_response_received(scene, model, exchange, response);
     model.groups.response_received(client, request, response);
     rules.group_response_received(scene, model, request, response);

@@ -1,8 +1,11 @@
 //! Rulings as rules pass them around. They become sentences only in a [`Finding`].
 
 use core::fmt::Display;
+use core::iter::{once, once_with};
 
 pub(crate) use sim_history::verdict::{Ruling as Worded, *};
+
+use crate::history::At;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Ruling {
@@ -11,6 +14,16 @@ pub(crate) enum Ruling {
     Allowed(Clause, Option<String>),
     /// It cannot be decided, for this reason.
     Unknown(String),
+    /// Kafka itself breaks the guarantee here. [`Ruling::report`] decides whether that fails the trial.
+    Weakness(Weakness),
+}
+
+/// The parts of a [`Finding`] that are worked out only if it is kept.
+pub(crate) struct Description<'a> {
+    pub shape: &'a str,
+    pub evidence: String,
+    pub at: At,
+    pub witness: Vec<String>,
 }
 
 impl Ruling {
@@ -19,34 +32,96 @@ impl Ruling {
         Ruling::Allowed(clause, Some(detail.to_string()))
     }
 
-    pub fn clause(&self) -> Option<Clause> {
+    /// The clause that allows a finding of `check` with this ruling.
+    pub fn clause(&self, check: Check) -> Option<Clause> {
         match self {
             Ruling::Allowed(clause, _) => Some(*clause),
+            Ruling::Weakness(weakness) => weakness.clause(check),
             Ruling::Violation | Ruling::Unknown(_) => None,
         }
     }
 
-    /// This ruling, or the next if this is a violation.
+    /// This ruling, or the next if that is more lenient.
     pub fn or_else(self, next: impl FnOnce() -> Ruling) -> Ruling {
-        if self == Ruling::Violation { next() } else { self }
+        Ruling::any(once(self).chain(once_with(next)))
     }
 
-    /// The first of these rulings that is no violation.
+    /// The first of these rulings that cannot fail a trial, or else a weakness among them, or else a violation.
     pub fn any(rulings: impl IntoIterator<Item = Ruling>) -> Ruling {
-        rulings
-            .into_iter()
-            .find(|ruling| *ruling != Ruling::Violation)
-            .unwrap_or(Ruling::Violation)
+        let mut fallback = Ruling::Violation;
+        for ruling in rulings {
+            match ruling {
+                Ruling::Violation => {}
+                Ruling::Weakness(_) => fallback = ruling,
+                Ruling::Allowed(..) | Ruling::Unknown(_) => return ruling,
+            }
+        }
+        fallback
     }
 
-    /// The ruling as users see it.
-    pub fn worded(&self) -> Worded {
+    /// The ruling as users see it, in a scenario that has `allowed` these weaknesses.
+    fn worded(&self, check: Check, allowed: &[Weakness]) -> Worded {
         match self {
             Ruling::Violation => Worded::Violation,
             Ruling::Allowed(clause, None) => (*clause).into(),
             Ruling::Allowed(clause, Some(detail)) => clause.with(detail),
             Ruling::Unknown(reason) => Worded::Unknown(reason.clone()),
+            Ruling::Weakness(weakness) => match weakness.clause(check) {
+                Some(clause) => clause.into(),
+                None if allowed.contains(weakness) => {
+                    Worded::Allowed(format!("{}: `allow` names this weakness", weakness.name()))
+                }
+                None => Worded::Violation,
+            },
         }
+    }
+
+    /// Adds a finding with this ruling, in a scenario that has `allowed` these weaknesses.
+    pub fn report<'a>(
+        &self,
+        findings: &mut Findings,
+        allowed: &[Weakness],
+        check: Check,
+        at: At,
+        count: Count,
+        describe: impl FnOnce(&Worded) -> Description<'a>,
+    ) {
+        let worded = self.worded(check, allowed);
+        if let Ruling::Weakness(weakness) = self {
+            findings.attribute(check, &worded, *weakness);
+        }
+        findings.report(check, worded, at, count, |check, worded| {
+            let description = describe(&worded);
+            self.finding(check, worded, description)
+        });
+    }
+
+    fn finding(&self, check: Check, ruling: Worded, description: Description<'_>) -> Finding {
+        let mut shape = description.shape.to_owned();
+        let mut evidence = description.evidence;
+        if let Ruling::Weakness(weakness) = self {
+            let name = weakness.name();
+            evidence += &format!("; this is a known weakness of Kafka: `trial explain {name}`");
+            // A signature of its own keeps hunts and shrinking from mixing it up with other failures of the check.
+            if ruling == Worded::Violation {
+                shape += &format!(" (Kafka's weakness {name})");
+            }
+        }
+        Finding {
+            check,
+            ruling,
+            clause: self.clause(check),
+            shape,
+            evidence,
+            at: description.at,
+            witness: description.witness,
+        }
+    }
+}
+
+impl From<Weakness> for Ruling {
+    fn from(weakness: Weakness) -> Ruling {
+        Ruling::Weakness(weakness)
     }
 }
 

@@ -5,7 +5,7 @@ use clap::Args;
 use reports::escape::printable;
 use sim_engine::load::files::Loaded;
 use sim_history::verdict::Check;
-use sim_scenario::scenario::parse::{check_hint, quirk_hint, quirk_set};
+use sim_scenario::scenario::parse::{allow_hint, allowed_id, quirk_hint, quirk_set};
 
 #[derive(Args, Clone, Debug, Default)]
 pub struct Overrides {
@@ -39,9 +39,10 @@ impl Overrides {
         }
         scenario.quirk_set = quirk_set(&scenario.quirks);
         for name in &self.allow {
-            let check = Check::from_name(name).ok_or_else(|| OverrideError::Check(name.clone()))?;
-            let id = check.id().to_owned();
-            if scenario.forbid.contains(&id) {
+            let id = allowed_id(name)
+                .ok_or_else(|| OverrideError::Check(name.clone()))?
+                .to_owned();
+            if let Some(check) = Check::from_name(name).filter(|_| scenario.forbid.contains(&id)) {
                 let (check, file) = (check.name(), loaded.path.display().to_string());
                 return Err(OverrideError::Forbidden { check, file });
             }
@@ -70,7 +71,7 @@ impl OverrideError {
     pub fn hint(&self) -> String {
         match self {
             OverrideError::Quirk(UnknownQuirk(name)) => quirk_hint(name),
-            OverrideError::Check(name) => check_hint(name),
+            OverrideError::Check(name) => allow_hint(name),
             OverrideError::Forbidden { .. } => "leave out the flag, or remove the check from `forbid`".to_owned(),
         }
     }

@@ -8,6 +8,7 @@ mod clause;
 mod findings;
 mod unit;
 mod way_out;
+mod weakness;
 
 pub use caught::{CAUGHT, Caught};
 pub use checks::title;
@@ -17,6 +18,7 @@ pub use findings::{Count, Findings};
 pub use reports::verdict::Word;
 pub use unit::Unit;
 pub use way_out::{cause_of, way_out_of, with_way_out};
+pub use weakness::Weakness;
 
 /// How a check ruled on a finding.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -14,7 +14,7 @@ use crate::model::names::error_text;
 use crate::model::{Harm, Model, Notes, Partition, Scene};
 use crate::rule::{Rule, Tier};
 use crate::units::show_seconds;
-use crate::verdict::{Check, Ruling};
+use crate::verdict::{Check, Ruling, Weakness};
 
 /// A single retry without a back-off may have a cause, such as the same leader in a new epoch. This many in a row have none.
 const HASTY: u32 = 4;
@@ -164,7 +164,19 @@ fn gave_up(scene: &mut Scene<'_>, model: &Model, fact: &BatchCompleted, timeout:
         let budget = recovery.max(timeout / 2);
         let since = model.quorum.led_since().max(partition.promise.since.min(now));
         if scene.is_overdue(Deadline::new(who, Excuses::AnyFault, since, budget).without_slack()) {
-            scene.finds(Check::L5, "a producer gave up on a batch without a cause", || {
+            // A transaction cannot go on while one of its partitions has no leader.
+            let last = model
+                .transactions
+                .begun
+                .values()
+                .rfind(|transaction| transaction.node == producer);
+            let ruling = if last.is_some_and(|transaction| model.sends_to_stranded(transaction)) {
+                Weakness::DroppedReplicaEligible.into()
+            } else {
+                Ruling::Violation
+            };
+            let shape = "a producer gave up on a batch without a cause";
+            scene.rule(Check::L5, ruling, shape, &Notes::default(), || {
                 text(format!("there had been no fault for {}", show_seconds(budget)))
             });
         }

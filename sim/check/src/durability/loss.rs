@@ -10,7 +10,7 @@ use crate::model::nodes::Nodes;
 use crate::model::sends::{Ack, Send};
 use crate::model::witness::{Line, Note, Noted, shown};
 use crate::model::{LeaderAppend, Model, Scene};
-use crate::verdict::{Check, Clause, Count, Finding, Ruling};
+use crate::verdict::{Check, Clause, Count, Description, Ruling};
 use crate::words;
 
 /// The ruling on an acknowledged send that was never committed where its ack says.
@@ -64,10 +64,13 @@ pub(super) fn report(scene: &mut Scene<'_>, model: &Model, send: &Send, ack: Ack
     let lost_at = version.map(|version| version.at).or_else(|| loss()?.at());
     // The guarantee is broken when both the loss and the ack have happened.
     let at = lost_at.unwrap_or_default().max(ack.at);
-    let clause = ruling.clause();
-    scene
-        .findings
-        .report(Check::LostWrite, ruling.worded(), at, Count::ONE, |check, ruling| {
+    ruling.report(
+        scene.findings,
+        scene.allowed,
+        Check::LostWrite,
+        at,
+        Count::ONE,
+        |ruling| {
             let causes = loss().map(|loss| loss.causes(send, nodes)).unwrap_or_default();
             let (sender, acks) = (model.sends.sender(send, nodes), words::acks(ack.acks));
             let acked = Line {
@@ -92,16 +95,14 @@ pub(super) fn report(scene: &mut Scene<'_>, model: &Model, send: &Send, ack: Ack
             let mut text =
                 format!("{record} was acknowledged with acks={acks} {place} {label} and is not in the committed log");
             text.extend(reuse.map(|reuse| format!(": {}", reuse.text)));
-            Finding {
-                check,
-                evidence: with_reason(text, &ruling),
-                ruling,
-                clause,
-                shape: shape.to_owned(),
+            Description {
+                shape,
+                evidence: with_reason(text, ruling),
                 at,
                 witness: shown(lines),
             }
-        });
+        },
+    );
 }
 
 /// What happened to the logs that had a lost record.

@@ -25,7 +25,7 @@ use crate::model::nodes::Nodes;
 use crate::model::sends::Send;
 use crate::model::witness::{Evidence, Line};
 use crate::model::{Commit, Model, Partition, Scene};
-use crate::verdict::{Check, Count, Finding, Ruling, Worded};
+use crate::verdict::{Check, Count, Description, Ruling, Worded};
 
 /// A record at an offset of a partition. After a loss another record may take that offset, so the uid is part of it.
 #[derive(Clone, Copy)]
@@ -107,25 +107,19 @@ impl Site<'_> {
         evidence: impl FnOnce() -> E,
     ) {
         let nodes = scene.nodes;
-        let clause = ruling.clause();
-        scene
-            .findings
-            .report(check, ruling.worded(), at, count, |check, ruling| {
-                let mut evidence = evidence().into().and(self.history(nodes));
-                let at = evidence.latest().map_or(at, |latest| latest.max(at));
-                Finding {
-                    check,
-                    witness: self.partition.notes.witness(check, at, &mut evidence, nodes),
-                    evidence: with_reason(
-                        format!("{} offset {}: {}", self.partition.label, self.offset, evidence.text),
-                        &ruling,
-                    ),
+        ruling.report(scene.findings, scene.allowed, check, at, count, |ruling| {
+            let mut evidence = evidence().into().and(self.history(nodes));
+            let at = evidence.latest().map_or(at, |latest| latest.max(at));
+            Description {
+                witness: self.partition.notes.witness(check, at, &mut evidence, nodes),
+                evidence: with_reason(
+                    format!("{} offset {}: {}", self.partition.label, self.offset, evidence.text),
                     ruling,
-                    clause,
-                    shape: shape.to_owned(),
-                    at,
-                }
-            });
+                ),
+                shape,
+                at,
+            }
+        });
     }
 }
 

@@ -1,10 +1,8 @@
-//! Commits, ownership and skipped records, as far as the wire shows them.
+//! Commits and skipped records, as far as the wire shows them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use broker_core::digest::digest_of;
-use broker_core::protocol::consumer_protocol::Assignment;
-use broker_core::protocol::{ErrorCode, Request, Response, SyncGroupRequest};
+use broker_core::protocol::{ErrorCode, Request, Response};
 use broker_core::types::{GroupId, MemberId, NodeId, Offset, TopicPartition};
 
 use crate::history::At;
@@ -116,87 +114,6 @@ fn check_owner(
                 .because(since, format!("{owner} was assigned {label}"))
                 .because(sent, text)
         },
-    );
-}
-
-/// No partition is assigned to two members at once.
-#[derive(Default)]
-pub(crate) struct Owners;
-
-impl Rule for Owners {
-    const EVIDENCE: Tier = Tier::Requests;
-
-    fn client_answered(
-        &mut self,
-        scene: &mut Scene<'_>,
-        model: &Model,
-        asked: Option<(At, &Request)>,
-        response: &Response,
-    ) {
-        let members = &model.external.members;
-        match (asked.map(|(_, request)| request), response) {
-            (Some(Request::SyncGroup(sync)), Response::SyncGroup(body))
-                if body.error.is_ok() && !members.foreign.contains(&sync.group) =>
-            {
-                check_assignments(scene, sync);
-            }
-            (Some(Request::ConsumerGroupHeartbeat(heartbeat)), Response::ConsumerGroupHeartbeat(body)) => {
-                let others = members.of(&heartbeat.group).filter(|(id, _)| **id != heartbeat.member);
-                for (_, other) in others {
-                    for id in body
-                        .assignment
-                        .iter()
-                        .flatten()
-                        .filter(|id| other.reported.contains(id))
-                    {
-                        let (name, other, label) = (scene.name(), scene.nodes.named(other.node), model.label(*id));
-                        overlap(
-                            scene,
-                            &label,
-                            "a partition was assigned before its owner had released it",
-                            || {
-                                format!(
-                                    "group {} assigned {label} to {name} while {other} owned it",
-                                    heartbeat.group
-                                )
-                            },
-                        );
-                    }
-                }
-            }
-            _ => {}
-        }
-    }
-}
-
-fn check_assignments(scene: &mut Scene<'_>, sync: &SyncGroupRequest) {
-    let (mut owners, name) = (BTreeMap::new(), scene.name());
-    for (member, bytes) in &sync.assignments {
-        for (topic, indexes) in Assignment::decode(bytes).unwrap_or_default().partitions {
-            for label in indexes.iter().map(|index| format!("{topic}/{index}")) {
-                let Some(other) = owners.insert(label.clone(), member).filter(|other| *other != member) else {
-                    continue;
-                };
-                overlap(scene, &label, "the group's leader assigned a partition twice", || {
-                    let (group, generation) = (&sync.group, sync.generation);
-                    format!(
-                        "{name} assigned {label} to {other} and to {member} in generation {generation} of group {group}"
-                    )
-                });
-            }
-        }
-    }
-}
-
-fn overlap(scene: &mut Scene<'_>, label: &str, shape: &str, text: impl FnOnce() -> String) {
-    let count = Count::id(digest_of(&label));
-    scene.rule_counting(
-        Check::OverlappingOwners,
-        Ruling::Violation,
-        shape,
-        &Notes::default(),
-        count,
-        text,
     );
 }
 

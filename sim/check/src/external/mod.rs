@@ -10,6 +10,8 @@ pub(crate) mod consumers;
 mod crashes;
 mod evictions;
 pub(crate) mod invariants;
+mod migration;
+pub(crate) mod owners;
 pub(crate) mod producers;
 pub(crate) mod progress;
 mod route;

@@ -26,9 +26,14 @@ impl Checks {
             Traffic::Answered(id, response) => {
                 let request = model.external.request(link, id);
                 rules.client_answered(scene, model, request.map(|(sent, request)| (*sent, request)), response);
-                model.wire_answered(link, id, response);
+                model.wire_answered(link, id);
             }
-            Traffic::Returned(id, response) => model.wire_returned(scene, link, id, response),
+            Traffic::Returned(id, response) => {
+                if let Some((sent, request)) = model.external.request(link, id) {
+                    rules.client_received(scene, model, link.server, *sent, request, response);
+                }
+                model.wire_returned(scene, link, id, response);
+            }
             Traffic::Closed | Traffic::Lost => {
                 let ending = if matches!(traffic, Traffic::Closed) {
                     Ending::Abandoned

@@ -10,7 +10,7 @@ use crate::model::groups::coordinators::Term;
 use crate::model::witness::Evidence;
 use crate::model::{Model, Scene};
 use crate::rule::{Rule, Tier};
-use crate::verdict::Check;
+use crate::verdict::{Check, Ruling, Weakness};
 
 #[derive(Default)]
 pub(crate) struct Assignments;
@@ -34,8 +34,20 @@ impl Rule for Assignments {
                 !is_same && (other.assigned.contains(partition) || other.revoking.contains(partition))
             });
             let Some((holder, _)) = holder else { continue };
+            let mut ruling = Ruling::Violation;
+            // Such an upgrade restates the targets from before the downgrade, which say nothing of who owns what now.
+            if members.upgraded_early_at == members.upgraded_at && members.upgraded_in == Some(fact.epoch) {
+                let is_owned = group
+                    .owners
+                    .live(nodes, *partition)
+                    .any(|owner| owner.member == *holder);
+                if !is_owned || !group.owners.is_running(nodes, &fact.member) {
+                    continue;
+                }
+                ruling = Weakness::UpgradeAfterDowngrade.into();
+            }
             let shape = "a partition was assigned before its owner had revoked it";
-            scene.violation(Check::G4, shape, &group.notes, || {
+            scene.rule(Check::G4, ruling, shape, &group.notes, || {
                 let (new, old) = (group.owners.name(nodes, &fact.member), group.owners.name(nodes, holder));
                 let (id, epoch, label) = (&group.id, fact.epoch, model.label(*partition));
                 let text = format!("group {id} assigned {label} to {new} in epoch {epoch} while {old} still held it");

@@ -42,7 +42,7 @@ use crate::verdict::Ruling;
 
 /// The ruling on something that only a coordinator does that has forgotten what it knew at `since`: it is allowed if the
 /// offsets topic has lost records of this group since, in a way that the contract allows.
-fn after_state_loss(model: &Model, group: &Group, since: At, now: At) -> Ruling {
+pub(crate) fn after_state_loss(model: &Model, group: &Group, since: At, now: At) -> Ruling {
     // What a coordinator decided before a loss may reach a member after it.
     let since = SimTime(since.time.0.saturating_sub(slack::RECOVERY.as_nanos() as u64));
     group.log(model).map_or(Ruling::Violation, |log| {

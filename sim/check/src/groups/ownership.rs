@@ -15,7 +15,7 @@ use crate::model::reads::Poll;
 use crate::model::witness::{Evidence, Notes};
 use crate::model::{Extent, Harm, Model, Scene};
 use crate::rule::{Rule, Tier};
-use crate::verdict::{Check, Clause, Count, Ruling, Unit};
+use crate::verdict::{Check, Clause, Count, Ruling, Unit, Weakness};
 
 #[derive(Default)]
 pub(crate) struct Ownership {
@@ -181,8 +181,13 @@ impl Ownership {
             {
                 self.outlived
                     .insert((other.node, partition), Clause::UpgradedWhileRevoking);
+                let ruling = if members.upgraded_early_at > Some(other.since) {
+                    Weakness::UpgradeAfterDowngrade.into()
+                } else {
+                    Clause::UpgradedWhileRevoking.into()
+                };
                 (
-                    Clause::UpgradedWhileRevoking.into(),
+                    ruling,
                     "a classic member has not revoked a partition since its group was upgraded",
                 )
             } else if [node, other.node]

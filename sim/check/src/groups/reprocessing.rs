@@ -65,8 +65,8 @@ impl Reprocessing {
                     .map(|log| log.excuse(extent.at(offset).group(group.index))),
             )
         };
-        let moved =
-            Ruling::any([Harm::Displaced, Harm::Sought].map(|harm| damage(harm.since(first.ended.time)))).clause();
+        let moved = Ruling::any([Harm::Displaced, Harm::Sought].map(|harm| damage(harm.since(first.ended.time))))
+            .clause(Check::Reprocessed);
         let between = Between::new(group, partition, first, node, moved);
         let is_transactional = model
             .groups

@@ -5,5 +5,6 @@ pub(crate) mod outages;
 pub(crate) mod overdue;
 pub(crate) mod settling;
 pub(crate) mod stalls;
+mod stranded;
 mod transactions;
 pub(crate) mod wait;

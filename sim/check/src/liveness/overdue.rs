@@ -13,13 +13,13 @@ use crate::deadline::slack;
 use crate::history::SimTime;
 use crate::model::Partition;
 use crate::model::witness::{Evidence, Line, Notes, SHOWN, shown};
-use crate::verdict::{Check, Finding, Findings, Ruling};
+use crate::verdict::{Check, Count, Description, Findings, Ruling, Weakness};
 
 /// A producer that still sends this long after `duration` is behind its schedule: the cluster cannot take its load.
 const BEHIND: Duration = slack::RECOVERY.saturating_mul(3);
 
 impl<'a> Settling<'a> {
-    /// Reports what is still missing. Returns whether findings about clients explain all of it.
+    /// Reports what is still missing. Returns whether findings about clients, or a weakness of Kafka, explain all of it.
     pub fn judge(self, end: &Finish<'_>, findings: &mut Findings) -> bool {
         let sends = &self.model.sends;
         if !sends.are_healed() {
@@ -32,11 +32,21 @@ impl<'a> Settling<'a> {
         let timed_out = !end.settled && end.cut_off.is_none();
         // It keeps the trial from settling, and is a finding of its own.
         let has_stuck_producer = timed_out && self.model.has_stuck_producer(self.nodes);
-        let only_recent = timed_out && !has_stuck_producer && waits.iter().all(is_recent);
+        let stranded: Vec<Wait> = waits
+            .extract_if(.., |wait| timed_out && self.is_stranded(wait))
+            .collect();
+        for wait in stranded
+            .iter()
+            .filter(|wait| wait.check != Check::L6 && !is_recent(wait))
+        {
+            self.report(wait, &Weakness::DroppedReplicaEligible.into(), findings);
+        }
+        let cannot_settle = has_stuck_producer || !stranded.is_empty();
+        let only_recent = timed_out && !cannot_settle && waits.iter().all(is_recent);
         waits.retain(|wait| only_recent || !timed_out || !is_recent(wait));
         // A producer that cannot reach a partition at all is not merely late.
         let is_load_late = !end.settled
-            && !has_stuck_producer
+            && !cannot_settle
             && sends.is_behind(BEHIND)
             && sends.unreached(self.nodes).next().is_none()
             && waits
@@ -61,11 +71,9 @@ impl<'a> Settling<'a> {
             limit => limit.as_ref().map(|limit| format!("the trial was cut off: {limit}")),
         };
         let is_explained =
-            unknown.is_none() && (has_stuck_producer || !waits.is_empty()) && self.explain(&mut waits, findings);
+            unknown.is_none() && (cannot_settle || !waits.is_empty()) && self.explain(&mut waits, findings);
         let ruling = unknown.map_or(Ruling::Violation, Ruling::Unknown);
-        waits
-            .iter()
-            .for_each(|wait| findings.add(self.finding(wait, ruling.clone())));
+        waits.iter().for_each(|wait| self.report(wait, &ruling, findings));
         is_explained && waits.is_empty()
     }
 
@@ -120,7 +128,7 @@ impl<'a> Settling<'a> {
                 Some(Fate::CatchingUp(rate)) => {
                     none_is_slow = false;
                     let reason = format!("it was still catching up, at {rate:.0} records/s: raise `settle`");
-                    findings.add(self.finding(&wait, Ruling::Unknown(reason)));
+                    self.report(&wait, &Ruling::Unknown(reason), findings);
                 }
                 Some(Fate::Gone | Fate::Found(_)) => {}
             }
@@ -133,7 +141,14 @@ impl<'a> Settling<'a> {
         none_is_slow
     }
 
-    fn finding(self, wait: &Wait, ruling: Ruling) -> Finding {
+    fn report(self, wait: &Wait, ruling: &Ruling, findings: &mut Findings) {
+        let allowed = &self.model.contract.allowed_weaknesses;
+        ruling.report(findings, allowed, wait.check, self.now, Count::ONE, |_| {
+            self.describe(wait)
+        });
+    }
+
+    fn describe(self, wait: &Wait) -> Description<'static> {
         let shape = match wait.check {
             Check::L1 => "no single controller after the heal",
             Check::L2 => "a partition did not recover after the heal",
@@ -155,11 +170,8 @@ impl<'a> Settling<'a> {
             at: self.now,
             text: waiting,
         }]));
-        Finding {
-            check: wait.check,
-            ruling: ruling.worded(),
-            clause: ruling.clause(),
-            shape: shape.to_owned(),
+        Description {
+            shape,
             evidence,
             at: self.now,
             witness,

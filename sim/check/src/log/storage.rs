@@ -10,7 +10,7 @@ use crate::history::{Entry, Environment, What};
 use crate::model::format::{self, Intact};
 use crate::model::{Evidence, Log, Model, Recovered, Scene};
 use crate::rule::{Rule, Tier, violation};
-use crate::verdict::{Check, with_way_out};
+use crate::verdict::{Check, Ruling, Weakness, with_way_out};
 
 /// D1: what a node treats as flushed is synced to its disk.
 #[derive(Default)]
@@ -52,8 +52,19 @@ impl Rule for Recovery {
             log.violation(scene, Check::D2, shape, moved_start);
         }
         if let Some(offset) = found.foreign {
-            violation!(scene, log, Check::D2 => "a log recovered records that were never written to it",
-                "recovered other records at offset {offset} than it had written");
+            let ruling = if found.has_stale_segment {
+                Weakness::StaleSegment.into()
+            } else {
+                Ruling::Violation
+            };
+            let shape = "a log recovered records that were never written to it";
+            let name = scene.name();
+            scene.rule(Check::D2, ruling, shape, log.notes, || {
+                format!(
+                    "{}: {name} recovered other records at offset {offset} than it had written",
+                    log.notes.about
+                )
+            });
         }
         let (end, reached, flushed) = (found.kept_end, found.end_before, found.flushed_before);
         let cut = found.fact.map_or(0, |fact| fact.cut_bytes);

@@ -11,7 +11,7 @@ use broker_core::types::{LeaderEpoch, Offset, ProducerId};
 
 use super::change::{Append, Restart, Truncation, Update};
 use super::{Batch, Harm, LeaderAppend, Loss, NO_END, Noted, Partition, Scene, WatermarkHistory, originals, recovery};
-use crate::verdict::Clause;
+use crate::verdict::{Clause, Weakness};
 
 impl<'a> Partition {
     /// A new run of the node opened the log; without a fact it has no files.
@@ -39,6 +39,10 @@ impl<'a> Partition {
         replica.mirror.segments_found(segments.collect());
         replica.mirror.forget_records(&self.ledger.batches);
         replica.mirror.regain(&self.ledger.batches);
+        if let Some(base) = restart.log.foreign.filter(|_| restart.log.has_stale_segment) {
+            let stale = Harm::StaleRecords.since(now).over(base..replica.mirror.end());
+            self.record_damage(Weakness::StaleSegment, stale.node(scene.node));
+        }
         self.losses.extend(restart.log.lost_from.map(|from| Loss {
             failed_at: restart.ended,
             at: scene.at,
@@ -168,6 +172,9 @@ impl<'a> Partition {
         replica.history.truncate(to);
         (replica.active, replica.lowered, replica.cut) = (None, scene.at.time, scene.at.time);
         scene.note(&mut self.notes, Noted::Truncated { from, to, epoch, cause });
+        for stale in self.damage_mut(Harm::StaleRecords.over(to..NO_END).node(scene.node)) {
+            stale.offsets.end = to;
+        }
         self.note_shortened(scene, slot);
         Update::Truncated(Truncation {
             fact,

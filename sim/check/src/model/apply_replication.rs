@@ -51,6 +51,7 @@ impl<'a> Partition {
         scene.note(&mut self.notes, noted);
         let before = before?;
         let joined = before.expansion_to(&state);
+        self.track_dropped_eligible(&state, joined);
         // The proposal that completes a reassignment may include the replicas that go.
         let (proposed_in, dropped) = match joined.len() {
             0 => (epoch, Default::default()),
@@ -135,6 +136,7 @@ impl<'a> Partition {
         }
         (self.unclean_pending, self.last_known_pending) = (false, false);
         self.replicas[slot].has_new_folder = false;
+        self.end_damage(Harm::DroppedEligible.ongoing().node(scene.node), scene.at.time);
         first_lost.is_some()
     }
 

@@ -10,7 +10,7 @@ use crate::model::Partition;
 use crate::model::ledger::Commit;
 use crate::model::mirror::Batch;
 use crate::model::nodes::{DiskLoss, Nodes};
-use crate::verdict::{Clause, Ruling};
+use crate::verdict::{Check, Clause, Ruling, Weakness};
 
 /// Whether a committed batch may be missing in the log with which `leader` begins to lead.
 pub(crate) fn committed_loss(
@@ -27,8 +27,13 @@ pub(crate) fn committed_loss(
         .dropped_expansions
         .may_lack(leader, batch.epoch, commit.at, commit.isr)
     {
-        return Clause::LateIsrExpansion.into();
+        return Weakness::LateIsrExpansion.into();
     }
+    loss_on_disks(partition, nodes, leader, batch, commit).or_else(|| partition.excuse_dropped(leader))
+}
+
+/// Whether power losses and damaged disks explain that `leader` lacks a committed batch.
+fn loss_on_disks(partition: &Partition, nodes: &Nodes, leader: usize, batch: &Batch, commit: &Commit) -> Ruling {
     let commit = &partition.keepers(commit);
     let is_in_new_folder = |slot: usize| partition.has_new_folder(slot, nodes);
     let is_damaged = |slot: usize| partition.replicas[slot].mirror.has_lost_to_damage(batch.base);
@@ -120,9 +125,9 @@ impl Partition {
         failed_at > due && had_time && nodes.could_write(node, commit.at.time, due)
     }
 
-    /// The ruling on a consequence of a loss in this partition: it is allowed if the loss was.
+    /// The ruling on a consequence of a loss in this partition: it is allowed if the loss was, and shares its weakness.
     pub fn after_loss(&self, loss: &Ruling) -> Ruling {
-        match loss.clause() {
+        match loss.clause(Check::LostWrite) {
             Some(clause) => Ruling::allowed(
                 Clause::AfterLoss,
                 format_args!("{} lost records ({})", self.label, clause.name()),

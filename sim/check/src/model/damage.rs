@@ -28,7 +28,8 @@ pub(crate) enum Harm {
     LostMarker,
     /// A node has records of a transaction but not its marker: from the first record to the producer's next marker.
     MissedMarker,
-    /// In `__transaction_state`: states of a producer id are gone, until it completes a transaction in a sound epoch.
+    /// In `__transaction_state`: the coordinator has lost track of who has the epochs of a producer id, until it
+    /// completes a transaction in a sound epoch.
     LostTransactionState,
     /// In `__transaction_state`: a deposed coordinator refused a request of a producer id, at that time.
     StaleRefusal,
@@ -48,6 +49,11 @@ pub(crate) enum Harm {
     RefusedSequence,
     /// A batch was too large, and its producer may have split it, at that time.
     SplitBatch,
+    /// A replica stayed in the ELR when a reassignment dropped it: that node, until it catches up, leads or can no
+    /// longer be elected.
+    DroppedEligible,
+    /// A restart recovered truncated records: that node and their offsets, until it truncates them again.
+    StaleRecords,
 }
 
 /// How far damage extends, or where a finding needs it. What is not set is not restricted.

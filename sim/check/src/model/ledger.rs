@@ -18,7 +18,7 @@ use crate::model::mirror::{Batch, Kind, Mirror, count_below};
 use crate::model::replica_set::ReplicaSet;
 use crate::model::transaction_index::{Marker, Status, TransactionIndex};
 use crate::model::witness::Note;
-use crate::verdict::{Clause, Ruling};
+use crate::verdict::Ruling;
 
 /// What is committed, and what was.
 #[derive(Default)]
@@ -48,8 +48,7 @@ pub(crate) struct Ledger {
 
 pub(super) struct LostBatch {
     pub batch: Batch,
-    /// `None` if the loss is a violation.
-    pub clause: Option<Clause>,
+    pub ruling: Ruling,
     /// Where the log was cut, and when.
     pub cut: (Offset, SimTime),
 }
@@ -237,7 +236,7 @@ impl Ledger {
             let cut = (base, at.time);
             self.newly_lost.push(LostBatch {
                 batch,
-                clause: ruling.clause(),
+                ruling: ruling.clone(),
                 cut,
             });
         }
@@ -321,7 +320,7 @@ impl Ledger {
         let cut = (version.base, at.time);
         self.newly_lost.push(LostBatch {
             batch,
-            clause: ruling.clause(),
+            ruling: ruling.clone(),
             cut,
         });
         version.batches.push(batch);

@@ -48,11 +48,11 @@ impl Model {
     #[cold]
     fn assess_log(&mut self, at: At, log: usize) {
         let batches = take(&mut self.partitions[log].ledger.newly_lost);
-        for run in batches.chunk_by(|one, next| (one.cut, one.clause) == (next.cut, next.clause)) {
+        for run in batches.chunk_by(|one, next| one.cut == next.cut && one.ruling == next.ruling) {
             let lost = Lost {
                 log,
                 batches: run.iter().map(|lost| lost.batch).collect(),
-                cause: self.partitions[log].after_loss(&run[0].clause.map_or(Ruling::Violation, Ruling::from)),
+                cause: self.partitions[log].after_loss(&run[0].ruling),
                 cut: run[0].cut,
                 until: at.time,
             };

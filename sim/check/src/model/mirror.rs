@@ -369,10 +369,17 @@ impl Mirror {
         }
     }
 
-    /// The batches from `start` to `end`, as they were written.
+    /// The batches of an indexed segment from `start` to `end`, as they were written.
     pub fn between<'a>(&self, start: Offset, end: Offset) -> impl Iterator<Item = Found<'a>> {
-        let indexes = count_below(&self.batches, start)..count_below(&self.batches, end);
-        indexes.map(|index| Found::Known(self.batches[index], self.records(index).cloned()))
+        // Only what is durable has an index. After a truncation that is not, the segment is one that it deleted.
+        let has_segment = |uncut: &&Uncut| uncut.to < start && uncut.batches.iter().any(|batch| batch.next == end);
+        let may_be_stale = self.has_unsynced_cut() && self.undone.is_none() && self.flushed < start;
+        let uncut = self.uncut.iter().rfind(has_segment).filter(|_| may_be_stale);
+        let batches = uncut.map_or(&self.batches, |uncut| &uncut.batches);
+        (count_below(batches, start)..count_below(batches, end)).map(move |index| {
+            let records = self.records(index).filter(|_| uncut.is_none());
+            Found::Known(batches[index], records.cloned())
+        })
     }
 
     /// What a restart found, as it was written.
@@ -523,6 +530,24 @@ impl Mirror {
             uncut.start.max(self.start).min(found.log_start_offset),
         );
         self.flushed = self.flushed.min(shared);
+    }
+
+    /// Whether the segments that a restart found from `base` on were deleted by a truncation that is not durable, and
+    /// follow what was appended since without a step back in leader epochs.
+    pub fn are_stale_segments(&self, found: &LogRecovered, base: Offset) -> bool {
+        let previous = self.batches[..count_below(&self.batches, base)].last();
+        let has_returned = |uncut: &Uncut| {
+            let deleted = |offset| uncut.batches.get(count_below(&uncut.batches, offset));
+            let mut stale = found.batches.iter().filter(|batch| batch.base_offset() >= base);
+            uncut.to < base
+                && previous
+                    .zip(deleted(base))
+                    .is_some_and(|(previous, first)| previous.epoch <= first.epoch)
+                && stale.all(|batch| deleted(batch.base_offset()).is_some_and(|old| old.same(&Batch::behind(0, batch))))
+        };
+        self.has_unsynced_cut()
+            && found.files.iter().any(|file| file.base_offset == base)
+            && self.uncut.iter().any(has_returned)
     }
 
     /// Whether its first `count` batches are those of `others`.

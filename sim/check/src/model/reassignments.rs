@@ -4,7 +4,8 @@ use broker_core::trace::{BrokerUnregistered, PartitionReassigning};
 use broker_core::types::{LeaderEpoch, Offset, PartitionEpoch};
 
 use super::change::Change;
-use super::{Commit, ControllerState, Model, Noted, Partition, ReplicaSet, Scene};
+use super::{Commit, ControllerState, Harm, Model, Noted, Partition, ReplicaSet, Scene};
+use crate::verdict::{Ruling, Weakness};
 
 /// What the model keeps of a partition's reassignments.
 #[derive(Default)]
@@ -78,6 +79,34 @@ impl Partition {
         self.unclean_pending |= before.is_cancelled_by(state) && before.isr.without(before.adding).len() == 0;
     }
 
+    /// Starts and ends [`Harm::DroppedEligible`] for a new state, in which the replicas `caught_up` joined the ISR.
+    pub(super) fn track_dropped_eligible(&mut self, state: &ControllerState, caught_up: ReplicaSet) {
+        let now = state.since.time;
+        for slot in 0..self.replicas.len() {
+            let node = self.replicas[slot].node;
+            let is_candidate = state.isr.with(state.elr).contains(slot) || state.last_known_leader == Some(slot);
+            if state.elr.without(state.replicas).contains(slot) {
+                self.record_damage(
+                    Weakness::DroppedReplicaEligible,
+                    Harm::DroppedEligible.since(now).node(node),
+                );
+            } else if !is_candidate || caught_up.contains(slot) {
+                self.end_damage(Harm::DroppedEligible.ongoing().node(node), now);
+            }
+        }
+    }
+
+    /// The ruling on a replica that can lead although it lacks committed records, as far as reassignments explain it.
+    pub fn excuse_dropped(&self, slot: usize) -> Ruling {
+        self.excuse(Harm::DroppedEligible.ongoing().node(self.replicas[slot].node))
+    }
+
+    /// Whether the partition has no leader because all of its eligible replicas were dropped by reassignments.
+    pub fn is_stranded(&self) -> bool {
+        let state = self.state.as_ref().filter(|_| self.deleted.is_none());
+        state.is_some_and(|state| state.leader.is_none() && state.elr.len() > 0 && state.electable().len() == 0)
+    }
+
     /// The fewest and the most replicas that its leader may believe it to have.
     pub(super) fn replica_counts(&self) -> (u32, u32) {
         let count = self.state.as_ref().map_or(u32::MAX, |state| state.replicas.len());
@@ -124,6 +153,11 @@ impl Partition {
 }
 
 impl Model {
+    /// Whether a partition of this topic is [stranded](Partition::is_stranded).
+    pub fn is_topic_stranded(&self, topic: &str) -> bool {
+        self.partitions_of(topic).any(Partition::is_stranded)
+    }
+
     pub(super) fn unregister(&mut self, fact: &BrokerUnregistered) -> Change<'static> {
         self.brokers.remove(&fact.broker);
         self.unregistered.insert(fact.broker);

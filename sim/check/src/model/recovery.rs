@@ -28,6 +28,8 @@ pub(crate) struct Recovered<'a> {
     pub is_shorter: bool,
     /// The first batch found that was never written.
     pub foreign: Option<Offset>,
+    /// That batch starts a truncated segment, which a power loss has brought back.
+    pub has_stale_segment: bool,
     /// The first unflushed offset that was lost.
     pub lost_from: Option<Offset>,
 }
@@ -41,7 +43,8 @@ pub(super) fn recover<'a>(
 ) -> Recovered<'a> {
     let crashes = scene.nodes.crashes_since(scene.node, mirror.life);
     let life = scene.nodes.life(scene.node);
-    let mut may_lose = crashes.iter().any(|crash| matches!(crash, DiskLoss::Unflushed(_)));
+    let has_lost_power = crashes.iter().any(|crash| matches!(crash, DiskLoss::Unflushed(_)));
+    let mut may_lose = has_lost_power;
     if let Some(fact) = fact.filter(|_| may_lose) {
         mirror.undo_cuts(fact);
     }
@@ -109,6 +112,10 @@ pub(super) fn recover<'a>(
         kept_end: kept_end.max(live_start),
         is_shorter: kept < mirror.batches().len(),
         foreign,
+        has_stale_segment: has_lost_power
+            && fact
+                .zip(foreign)
+                .is_some_and(|(fact, base)| mirror.are_stale_segments(fact, base)),
         lost_from: (may_lose && lost_from < before).then_some(lost_from),
     };
     mirror.replace(start, first, &found);

@@ -7,7 +7,7 @@ use broker_core::types::NodeId;
 use super::witness::Draft;
 use super::{Evidence, Named, Nodes, Noted, Notes};
 use crate::history::{At, SimTime};
-use crate::verdict::{Check, Count, Finding, Findings, Ruling};
+use crate::verdict::{Check, Count, Description, Findings, Ruling, Weakness};
 
 /// How far a wall clock may be off without a fault, in milliseconds, with a wide margin.
 pub(crate) const CLOCKS: i64 = 1_000;
@@ -20,6 +20,8 @@ pub(crate) struct Scene<'a> {
     pub node: NodeId,
     /// What faults did to every node.
     pub nodes: &'a Nodes,
+    /// The weaknesses of Kafka that the scenario allows.
+    pub allowed: &'a [Weakness],
     /// Where findings go.
     pub findings: &'a mut Findings,
     /// Where the subjects of findings go.
@@ -100,6 +102,7 @@ impl<'a> Scene<'a> {
             at,
             node: self.node,
             nodes: self.nodes,
+            allowed: self.allowed,
             findings: self.findings,
             drafts: self.drafts,
         }
@@ -132,21 +135,16 @@ impl<'a> Scene<'a> {
         evidence: Box<dyn FnOnce() -> Evidence + '_>,
     ) {
         let (at, nodes) = (self.at, self.nodes);
-        let clause = ruling.clause();
-        self.findings
-            .report(check, ruling.worded(), at, count, |check, ruling| {
-                let mut evidence = evidence();
-                self.drafts.extend(evidence.take_draft(check, at));
-                Finding {
-                    check,
-                    ruling,
-                    clause,
-                    shape: shape.to_owned(),
-                    at,
-                    witness: notes.witness(check, at, &mut evidence, nodes),
-                    evidence: evidence.text,
-                }
-            });
+        ruling.report(self.findings, self.allowed, check, at, count, |_| {
+            let mut evidence = evidence();
+            self.drafts.extend(evidence.take_draft(check, at));
+            Description {
+                shape,
+                at,
+                witness: notes.witness(check, at, &mut evidence, nodes),
+                evidence: evidence.text,
+            }
+        });
     }
 
     /// Adds a violation, as [`Scene::rule`] does.

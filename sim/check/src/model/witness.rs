@@ -404,7 +404,7 @@ pub(crate) struct Draft {
 
 impl Draft {
     pub fn is_of(&self, finding: &Finding) -> bool {
-        self.check == finding.check && self.at == finding.at && self.text == finding.evidence
+        self.check == finding.check && self.at == finding.at && finding.evidence.starts_with(&self.text)
     }
 }
 

@@ -8,10 +8,10 @@ use broker_core::types::{LeaderEpoch, Offset};
 
 use crate::Finish;
 use crate::model::{
-    Append, Model, PerReplica, ReplicaRef, Restart, RoleChange, Scene, StateChange, Truncation, Watermark,
+    Append, Harm, Model, PerReplica, ReplicaRef, Restart, RoleChange, Scene, StateChange, Truncation, Watermark,
 };
 use crate::rule::{Rule, Tier, violation};
-use crate::verdict::{Check, Clause, Ruling};
+use crate::verdict::{Check, Ruling, Weakness};
 use crate::words;
 
 /// R1, replica-divergence: what a replica has below its high watermark is what was committed.
@@ -56,8 +56,17 @@ fn check_prefix(scene: &mut Scene<'_>, replica: ReplicaRef<'_>) {
     let high_watermark = replica.high_watermark;
     // A power loss may undo a reset in part: the log starts at the new offset, and has nothing below its high watermark.
     if let Some(offset) = divergence(replica, high_watermark).filter(|_| replica.mirror.start < high_watermark) {
-        violation!(scene, replica, Check::R1 => "an entry below the high watermark is not the committed one",
-            "has other records at offset {offset} than were committed, with high watermark {high_watermark}");
+        let partition = replica.partition;
+        let ruling = partition.excuse(Harm::StaleRecords.ongoing().at(offset).node(replica.node));
+        let shape = "an entry below the high watermark is not the committed one";
+        let name = replica.name(scene);
+        scene.rule(Check::R1, ruling, shape, &partition.notes, || {
+            format!(
+                "{}: {name} has other records at offset {offset} than were committed, with high watermark \
+                 {high_watermark}",
+                partition.label
+            )
+        });
     }
 }
 
@@ -85,8 +94,14 @@ impl Rule for LeaderCompleteness {
         let Some(lost) = partition.ledger.versions.last().filter(|_| change.has_lost) else {
             return;
         };
-        let violation = lost.rulings.iter().find(|ruling| **ruling == Ruling::Violation);
-        let (ruling, node) = (violation.unwrap_or(&lost.rulings[0]).clone(), scene.name());
+        let leniency = |ruling: &&Ruling| (**ruling != Ruling::Violation, ruling.clause(Check::R3).is_some());
+        let ruling = lost
+            .rulings
+            .iter()
+            .min_by_key(leniency)
+            .expect("a batch was lost")
+            .clone();
+        let node = scene.name();
         scene.rule(
             Check::R3,
             ruling,
@@ -155,12 +170,13 @@ impl IsrCompleteness {
         if replica.mirror.has_lost(missing.base) {
             return;
         }
-        let ruling = match partition
+        let ruling = if partition
             .dropped_expansions
             .may_lack(replica.slot, missing.epoch, commit.at, commit.isr)
         {
-            true => Clause::LateIsrExpansion.into(),
-            false => Ruling::Violation,
+            Weakness::LateIsrExpansion.into()
+        } else {
+            partition.excuse_dropped(replica.slot)
         };
         let (label, name, shape) = (
             &partition.label,

@@ -7,7 +7,7 @@ use crate::model::{
     ControllerState, Election, Model, Partition, Proposal, Registration, ReplicaRef, Scene, StateChange, count_below,
 };
 use crate::rule::{Rule, Tier, violation};
-use crate::verdict::{Check, Clause};
+use crate::verdict::{Check, Weakness};
 
 /// R8: the controller commits only valid partition states.
 #[derive(Default)]
@@ -254,7 +254,7 @@ impl Rule for IsrExpansion {
             let shape = "an ISR grew by a proposal that its leader had dropped";
             return scene.rule(
                 Check::R7,
-                Clause::LateIsrExpansion.into(),
+                Weakness::LateIsrExpansion.into(),
                 shape,
                 &partition.notes,
                 || {

@@ -9,7 +9,7 @@ use crate::deadline::slack;
 use crate::history::SimTime;
 use crate::model::{DiskLoss, Leading, PerReplica, ReplicaRef, Restart, RoleChange, Scene, Watermark, count_below};
 use crate::rule::{Rule, Tier, violation};
-use crate::verdict::{Check, Clause, Ruling};
+use crate::verdict::{Check, Ruling, Weakness};
 
 /// R2, R6: a leader's high watermark only rises, and only over what its whole ISR has. No other replica's is ahead of it.
 #[derive(Default)]
@@ -86,7 +86,7 @@ fn check_advance(scene: &mut Scene<'_>, leader: ReplicaRef<'_>, leading: &Leadin
                 .is_some_and(|dropped| dropped.leader_epoch == epoch && leading.isr_since <= dropped.dropped_at.time)
         };
         let ruling = match ignored.iter().all(is_unknown) {
-            true => Clause::LateIsrExpansion.into(),
+            true => Weakness::LateIsrExpansion.into(),
             false => Ruling::Violation,
         };
         let (label, name, ignored) = (&partition.label, leader.name(scene), partition.names(ignored));

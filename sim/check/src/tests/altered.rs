@@ -429,6 +429,10 @@ impl Observer for Between {
 }
 
 pub(super) fn findings(text: &str, altered: Altered) -> Findings {
+    findings_of_seed(text, 0, altered)
+}
+
+pub(super) fn findings_of_seed(text: &str, seed: u64, altered: Altered) -> Findings {
     let read = |text: &str| parse("altered", "altered.toml", text).expect("it is valid").scenario;
     let scenario = read(text);
     let judged = match altered {
@@ -437,7 +441,7 @@ pub(super) fn findings(text: &str, altered: Altered) -> Findings {
     };
     let (report, Between(_, checks)) = run(
         &scenario,
-        0,
+        seed,
         Between(altered, Checks::new(&judged, &world::names(&judged))),
     );
     finish(checks, &report)

@@ -17,6 +17,7 @@ mod lookalikes;
 mod mutation;
 mod omissions;
 mod outages;
+mod owners;
 mod racks;
 mod readers;
 mod reassignments;
@@ -32,6 +33,7 @@ mod stage_retention;
 mod stage_wire;
 mod throttling;
 mod transactions;
+mod weaknesses;
 mod witness;
 
 use crate::Judged;

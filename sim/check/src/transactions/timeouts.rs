@@ -12,7 +12,7 @@ use crate::model::transactions::ids::{Id, Write};
 use crate::model::{Evidence, Model, Notes, Scene};
 use crate::rule::{Rule, Tier};
 use crate::units::show_duration;
-use crate::verdict::{Check, Clause, Count, Ruling, with_way_out};
+use crate::verdict::{Check, Clause, Count, Ruling, Weakness, with_way_out};
 
 #[derive(Default)]
 pub(crate) struct SlowTransactions;
@@ -64,10 +64,15 @@ fn report(scene: &mut Scene<'_>, model: &Model, expired: &[(&Transaction, &Write
         let mut between = own().filter(|other| (pair[0].0.number..pair[1].0.number).contains(&other.number));
         !between.any(|other| matches!(other.ended, Some((_, Decision::Commit))))
     });
-    let ruling = if is_repeated {
-        Ruling::Violation
-    } else {
+    let ruling = if !is_repeated {
         Clause::TransactionTimeout.into()
+    } else if expired
+        .iter()
+        .all(|(transaction, _)| model.sends_to_stranded(transaction))
+    {
+        Weakness::DroppedReplicaEligible.into()
+    } else {
+        Ruling::Violation
     };
     let (check, count) = (Check::TimedOutTransaction, expired.len() as u64);
     let shape = "a producer keeps its transactions open for longer than transaction.timeout.ms";

@@ -8,9 +8,9 @@ use broker_core::types::{EpochEndOffset, LeaderEpoch, Timestamp, TopicPartition}
 use crate::deadline::{Deadline, Excuses, Who, slack};
 use crate::model::transactions::ids::Id;
 use crate::model::wire::{Asked, Exchange, is_routine};
-use crate::model::{Leading, Model, Partition, Replica, Scene};
+use crate::model::{Harm, Leading, Model, Partition, Replica, Scene};
 use crate::rule::{Rule, Tier, violation};
-use crate::verdict::Check;
+use crate::verdict::{Check, Ruling, Weakness};
 use crate::words::error_name;
 
 /// Some errors are only caused by a defect in a client or a broker.
@@ -50,10 +50,37 @@ impl Rule for UnexpectedErrors {
             _ => false,
         };
         if let Some(error) = response.errors().into_iter().find(is_unexpected) {
-            violation!(scene, exchange, Check::WrongAnswer => "a request was rejected as malformed",
-                "it was rejected with {}", error_name(error));
+            let ruling = if error == ErrorCode::UnknownServerError && adds_dropped_replicas(model, exchange, response) {
+                Weakness::DroppedReplicaEligible.into()
+            } else {
+                Ruling::Violation
+            };
+            let shape = "a request was rejected as malformed";
+            exchange.rule(scene, Check::WrongAnswer, ruling, shape, || {
+                format!("it was rejected with {}", error_name(error))
+            });
         }
     }
+}
+
+/// Whether each move that failed with UNKNOWN_SERVER_ERROR adds a replica that was dropped but still eligible.
+fn adds_dropped_replicas(model: &Model, exchange: &Exchange, response: &Response) -> bool {
+    let (Some(Request::AlterPartitionReassignments(request)), Response::AlterPartitionReassignments(response)) =
+        (exchange.request(), response)
+    else {
+        return false;
+    };
+    let has_failed = |id| response.partitions.contains(&(id, ErrorCode::UnknownServerError));
+    let mut failed = request.partitions.iter().filter(|(id, _)| has_failed(*id));
+    response.error.is_ok()
+        && failed.all(|(id, target)| {
+            let was_eligible = |node| {
+                model
+                    .find(*id)
+                    .is_some_and(|log| log.is_damaged(Harm::DroppedEligible.since(exchange.sent).node(node)))
+            };
+            target.iter().flatten().copied().any(was_eligible)
+        })
 }
 
 /// A leader's errors and offsets are those that its role and its log call for.

@@ -3,7 +3,7 @@
 use core::fmt::Write as _;
 
 use broker_core::config::Quirks;
-use sim_history::verdict::{CAUGHT, Check, Clause};
+use sim_history::verdict::{CAUGHT, Check, Clause, Weakness};
 use sim_scenario::scenario::keys::TOP;
 use sim_scenario::toml_file::keys::Default;
 
@@ -64,6 +64,29 @@ pub fn clause(name: &str) -> Option<String> {
         clause.sentence(),
         checks.join(", ")
     ))
+}
+
+/// Explains a weakness of Kafka, and what it means for a trial.
+pub fn weakness(weakness: Weakness) -> String {
+    let name = weakness.name();
+    let mut text = format!("{name} (weakness of Kafka)\n  {}.\n", weakness.cause());
+    let _ = writeln!(text, "  It explains findings about: {}.", weakness.extent());
+    let allowed = Check::ALL.iter().filter(|check| weakness.clause(**check).is_some());
+    let allowed: Vec<&str> = allowed.map(|check| check.name()).collect();
+    if !allowed.is_empty() {
+        let _ = writeln!(
+            text,
+            "  Allowed unless the scenario forbids the check: {}.",
+            allowed.join(", ")
+        );
+    }
+    let _ = writeln!(
+        text,
+        "  To allow all that it explains: allow = [\"{name}\"], or --allow {name}"
+    );
+    let _ = writeln!(text, "  Shown by: trial run shipped:{}", weakness.scenario());
+    let _ = writeln!(text, "  See {}.", weakness.link());
+    text
 }
 
 /// What there is to say of a quirk of this name.

@@ -17,7 +17,7 @@ mod tests;
 use broker_core::config::Quirks;
 use sim_engine::follow;
 use sim_engine::load::shipped;
-use sim_history::verdict::{Check, Clause};
+use sim_history::verdict::{Check, Clause, Weakness};
 use sim_scenario::nearest::nearest;
 
 use super::columns::columns;
@@ -60,6 +60,8 @@ fn explanation(name: &str) -> Result<String, String> {
     texts.extend(glossary::named(name));
     texts.extend(absent::named(name));
     texts.extend(Check::from_name(name).map(findings::check));
+    let is_meant = |weakness: &Weakness| name == "weaknesses" || name == weakness.name();
+    texts.extend(Weakness::ALL.iter().copied().filter(is_meant).map(findings::weakness));
     texts.extend(findings::clause(name));
     texts.extend(findings::quirk(name));
     texts.extend(findings::covered(name));
@@ -85,7 +87,7 @@ fn explanation(name: &str) -> Result<String, String> {
 }
 
 fn unknown(name: &str) -> String {
-    let topics = meanings::NAMES.iter().copied().chain(["follow"]);
+    let topics = meanings::NAMES.iter().copied().chain(["follow", "weaknesses"]);
     let checks = Check::names();
     let quirks = Quirks::ALL.iter().map(|(name, _)| *name);
     let shipped = shipped::all()
@@ -96,6 +98,7 @@ fn unknown(name: &str) -> String {
     let names = topics
         .chain(checks)
         .chain(Clause::ALL.iter().map(|clause| clause.name()))
+        .chain(Weakness::NAMES.iter().copied())
         .chain(quirks)
         .chain(keys)
         .chain(settings)

@@ -157,6 +157,25 @@ fn a_property_of_reassignments_has_its_check() {
 }
 
 #[test]
+fn every_weakness_links_to_its_section_and_its_scenario() {
+    let manual = include_str!("../../../../docs/kafka.md");
+    let link = |heading: &str| {
+        format!(
+            "docs/kafka.md#{}",
+            heading.to_lowercase().replace(' ', "-").replace('\'', "")
+        )
+    };
+    let headings = manual.lines().filter_map(|line| line.strip_prefix("### "));
+    let links: Vec<String> = headings.map(link).collect();
+    for weakness in Weakness::ALL {
+        assert!(links.iter().any(|link| link == weakness.link()), "{weakness:?}");
+        assert!(said(weakness.name()).contains(weakness.link()));
+        assert!(said("weaknesses").contains(weakness.cause()));
+        assert!(said(weakness.scenario()).contains("(scenario)"));
+    }
+}
+
+#[test]
 fn every_clause_is_explained_with_the_checks_that_list_it() {
     for check in Check::ALL {
         for clause in check.clauses() {

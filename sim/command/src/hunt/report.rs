@@ -7,7 +7,8 @@ use reports::run::{RunSummary, ScenarioSummary};
 use crate::search::Corpus;
 use crate::voice::Voice;
 
-/// A line for each scenario. What the contract allowed is left to `summary.md`: a hunt provokes nearly all of it.
+/// A line for each scenario, and for each weakness of Kafka. What the contract allowed is left to `summary.md`: a
+/// hunt provokes nearly all of it.
 pub fn scenarios(whole: &RunSummary, corpus: &Corpus, voice: &mut Voice) {
     let names = whole.scenarios.iter().map(|summary| terminal(&summary.row.scenario));
     let width = names
@@ -18,6 +19,9 @@ pub fn scenarios(whole: &RunSummary, corpus: &Corpus, voice: &mut Voice) {
         let (name, verdict, trials) = (terminal(&row.scenario), row.verdict.to_string(), thousands(row.trials));
         let cases = thousands(corpus.scenarios[&row.scenario].cases.len() as u64);
         voice.say(format!("{name:<width$}  {verdict:<12} {trials:>10} {cases:>7}"));
+    }
+    for line in whole.weakness_lines() {
+        voice.say(terminal(&line));
     }
 }
 

@@ -109,11 +109,11 @@ impl Causes {
             error.cause = Some("usually the producer's process ended before the response arrived".to_owned());
         }
         Details {
-            notes: Vec::new(),
             failed_sends: errors(&self.failed_sends),
             unknown_sends,
             failed_commits: errors(&self.failed_commits),
             compression: self.compression(),
+            ..Details::default()
         }
     }
 

@@ -276,6 +276,10 @@ fn conclude(
     let reached = observers
         .reached
         .map(|reached| reached.finish(judged.over_budget.is_some()));
+    let mut details = observers.causes.details();
+    for weakness in judged.findings.weaknesses() {
+        details.count_weakness(weakness.name(), weakness.link(), 1);
+    }
     let mut outcome = Outcome {
         seed,
         judgement: Judgement::of(scenario, &judged.findings, &verdict, &measures),
@@ -289,7 +293,7 @@ fn conclude(
             .collect(),
         untested: warnings.iter().map(ToString::to_string).collect(),
         warnings,
-        details: observers.causes.details(),
+        details,
         digest: report.digest,
         events: report.events,
         sim_seconds: report.sim_time.seconds(),

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Check, Finding, Ruling};
+use super::{Check, Finding, Ruling, Weakness};
 use crate::history::{At, Uid};
 
 /// All findings of a trial.
@@ -39,6 +39,8 @@ struct Tally {
     kept: u64,
     /// When the last of those that are kept happened.
     latest: At,
+    /// The weaknesses of Kafka that explain some of them.
+    weaknesses: BTreeSet<Weakness>,
 }
 
 impl Count {
@@ -125,6 +127,23 @@ impl Findings {
         tally.latest = self.kept[last(&self.kept)].at;
     }
 
+    /// Notes that a weakness of Kafka explains a finding of `check` with this ruling.
+    #[doc(hidden)]
+    pub fn attribute(&mut self, check: Check, ruling: &Ruling, weakness: Weakness) {
+        let tally = self.tallies.entry((check, Kind::of(ruling))).or_default();
+        tally.weaknesses.insert(weakness);
+    }
+
+    /// The weaknesses of Kafka that explain some of the findings, allowed or not.
+    #[must_use]
+    pub fn weaknesses(&self) -> BTreeSet<Weakness> {
+        self.tallies
+            .values()
+            .flat_map(|tally| &tally.weaknesses)
+            .copied()
+            .collect()
+    }
+
     /// Allows the violations of `check` for a reason of the user's.
     pub fn allow(&mut self, check: Check, reason: &str) {
         let Some(violations) = self.tallies.remove(&(check, Kind::Violation)) else {
@@ -133,6 +152,7 @@ impl Findings {
         let allowed = self.tallies.entry((check, Kind::Allowed)).or_default();
         let counted_twice = violations.ids.into_iter().filter(|id| !allowed.ids.insert(*id)).count();
         allowed.count += violations.count - counted_twice as u64;
+        allowed.weaknesses.extend(violations.weaknesses);
         let is_meant = |finding: &mut Finding| finding.check == check && finding.ruling == Ruling::Violation;
         for finding in self.kept.extract_if(.., is_meant).collect::<Vec<_>>() {
             let ruling = Ruling::Allowed(reason.to_owned());

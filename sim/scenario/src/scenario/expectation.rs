@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::nearest::nearest;
 use crate::toml_file::reader::{Named, Value};
 use crate::toml_file::writer::{inline, text, texts};
-use crate::verdict::Check;
+use crate::verdict::{Check, Weakness};
 
 /// What must come out of every trial of the scenario.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -104,9 +104,13 @@ pub(super) fn forbidden(value: &Value<'_>, expect: &Expectation) -> Vec<String> 
 pub(super) fn allowed(value: &Value<'_>, forbid: &[String]) -> Vec<String> {
     let mut names = Vec::new();
     for value in &value.list().unwrap_or_default() {
-        let Some(name) = check(value) else { continue };
+        let Some(written) = value.text() else { continue };
+        let Some(name) = allowed_id(written).map(str::to_owned) else {
+            value.problem(format!("unknown check `{written}`"), allow_hint(written));
+            continue;
+        };
         if forbid.contains(&name) {
-            let message = format!("`{}` is allowed and forbidden", value.text().unwrap_or_default());
+            let message = format!("`{written}` is allowed and forbidden");
             value.problem(message, "remove it from `allow`, or from `forbid`");
         }
         names.push(name);
@@ -164,8 +168,27 @@ fn check(value: &Value<'_>) -> Option<String> {
 /// The way out when no check has this name.
 #[must_use]
 pub fn check_hint(name: &str) -> String {
+    if Weakness::from_name(name).is_some() {
+        return "that is a weakness of Kafka, which only `allow` takes: name the check that reports it".to_owned();
+    }
     match nearest(name, Check::names()) {
         Some(near) => format!("did you mean `{near}`?"),
         None => "`trial list` lists the checks".to_owned(),
+    }
+}
+
+/// How `allow` stores the name of a check, or of a weakness of Kafka.
+#[must_use]
+pub fn allowed_id(name: &str) -> Option<&'static str> {
+    let weakness = || Weakness::from_name(name).map(Weakness::name);
+    Check::from_name(name).map(Check::id).or_else(weakness)
+}
+
+/// The way out when `allow` has a name of neither.
+#[must_use]
+pub fn allow_hint(name: &str) -> String {
+    match nearest(name, Check::names().chain(Weakness::NAMES.iter().copied())) {
+        Some(near) => format!("did you mean `{near}`?"),
+        None => check_hint(name),
     }
 }

@@ -156,8 +156,9 @@ section! {
         |value| Some(expectation::allowed(value, &forbid)),
         |names| (!names.is_empty()).then(|| texts(names)),
     ),
-        key("allow", List(&Check), Value("[]"),
-            "checks whose findings are reported, but do not fail a trial: `allow = [\"undelivered-commit\"]`");
+        key("allow", List(&Either(&[Check, Word(crate::verdict::Weakness::NAMES)])), Value("[]"),
+            "checks, or weaknesses of Kafka, whose findings are reported but do not fail a trial: \
+             `allow = [\"undelivered-commit\"]`");
     at_most: Bounds => value(
         |value| Some(expectation::at_most(value, &forbid)),
         |bounds| Some(expectation::write_bounds(bounds)),

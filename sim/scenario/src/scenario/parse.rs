@@ -16,7 +16,7 @@ use crate::toml_file::error::{Problem, ScenarioError};
 use crate::toml_file::reader::Marks;
 use crate::toml_file::sources::Sources;
 
-pub use super::expectation::check_hint;
+pub use super::expectation::{allow_hint, allowed_id, check_hint};
 pub use super::quirks::{quirk_hint, quirk_set};
 pub use super::reading::Parsed;
 

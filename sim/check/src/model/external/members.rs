@@ -33,8 +33,6 @@ pub(crate) struct Member {
     pub assigned: BTreeMap<TopicPartition, At>,
     /// When it last received an assignment; `None` while it joins.
     pub synced: Option<At>,
-    /// What it last told its coordinator that it owns (KIP-848).
-    pub reported: BTreeSet<TopicPartition>,
 }
 
 impl Members {
@@ -99,31 +97,6 @@ impl Members {
         }
     }
 
-    /// A partition is released as soon as the coordinator reads that, whether or not its response is ever sent.
-    pub(super) fn received(&mut self, request: &Request) {
-        if let Request::ConsumerGroupHeartbeat(heartbeat) = request
-            && let Some((member, owned)) = self
-                .get_mut(&heartbeat.group, &heartbeat.member)
-                .zip(heartbeat.owned.as_ref())
-        {
-            member.reported.retain(|partition| owned.contains(partition));
-        }
-    }
-
-    pub(super) fn answered(&mut self, request: &Request, response: &Response) {
-        if let (Request::ConsumerGroupHeartbeat(heartbeat), Response::ConsumerGroupHeartbeat(body)) =
-            (request, response)
-            && let Some((member, owned)) = self
-                .get_mut(&heartbeat.group, &heartbeat.member)
-                .zip(heartbeat.owned.as_ref())
-            && body.error.is_ok()
-        {
-            // A late request may report what has since been released.
-            let owned = owned.iter().filter(|partition| member.assigned.contains_key(partition));
-            member.reported.extend(owned);
-        }
-    }
-
     pub(super) fn returned(
         &mut self,
         scene: &Scene<'_>,
@@ -180,7 +153,6 @@ impl Members {
                 node: scene.node,
                 assigned: BTreeMap::new(),
                 synced: None,
-                reported: BTreeSet::new(),
             });
         member.synced = Some(scene.at);
         member.assign(scene.at, (group, id), &partitions, out);
@@ -205,14 +177,6 @@ impl Members {
         if let Some(mut member) = self.members.get_mut(group).and_then(|members| members.remove(id)) {
             member.assign(at, (group, id), &[], out);
         }
-    }
-
-    /// A new coordinator may know less than its predecessor was told.
-    pub(super) fn forget_reports(&mut self) {
-        self.members
-            .values_mut()
-            .flat_map(BTreeMap::values_mut)
-            .for_each(|member| member.reported.clear());
     }
 
     pub(super) fn process_ended(&mut self, scene: &Scene<'_>, out: &mut Output) {

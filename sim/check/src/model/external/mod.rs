@@ -161,20 +161,12 @@ impl Model {
         let external = &mut self.external;
         external.handling.calls.advanced(link, id, Progress::Received);
         external.sends.received(link, id);
-        let connection = external.connections.get(&link.number);
-        if let Some((_, request)) = connection.and_then(|connection| connection.open.get(&id)) {
-            external.members.received(request);
-        }
     }
 
-    pub fn wire_answered(&mut self, link: Link, id: RequestId, response: &Response) {
+    pub fn wire_answered(&mut self, link: Link, id: RequestId) {
         let external = &mut self.external;
         external.handling.calls.advanced(link, id, Progress::Responded);
         external.sends.answered(link, id);
-        let connection = external.connections.get(&link.number);
-        if let Some((_, request)) = connection.and_then(|connection| connection.open.get(&id)) {
-            external.members.answered(request, response);
-        }
     }
 
     pub fn wire_returned(&mut self, scene: &Scene<'_>, link: Link, id: RequestId, response: &Response) {
@@ -190,6 +182,7 @@ impl Model {
         let out = &mut external.derived;
         external.transactions.returned(scene, (sent, &request), response, out);
         external.resets.returned(scene, &external.reads, &request, response);
+        self.note_shared_epoch(scene, &request, response);
         self.consumer_got(scene, link, &request, response);
         let (ids, topics, external) = (&self.ids, &self.topics, &mut self.external);
         let current = |name: &str| {
@@ -229,7 +222,6 @@ impl Model {
                     .members
                     .expel(scene.at, &fact.group, &fact.member, &mut external.derived)
             }
-            Event::CoordinatorLoaded(_) => external.members.forget_reports(),
             _ => {}
         }
     }

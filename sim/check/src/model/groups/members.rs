@@ -31,6 +31,10 @@ pub(crate) struct Members {
     pub upgraded_at: Option<At>,
     /// The epoch in which it was, whose assignment is that of the classic protocol.
     pub upgraded_in: Option<GroupEpoch>,
+    /// The group has not been stable since its last downgrade, so members may own more than their stored assignments.
+    is_downgrading: bool,
+    /// When it was last upgraded in that state.
+    pub upgraded_early_at: Option<At>,
     /// A static member of the classic protocol has returned since the last change of state, so without a rebalance.
     pub has_static_returned: bool,
     pub empty_since: Option<At>,
@@ -190,10 +194,23 @@ impl Members {
             epoch_since: same_epoch.map_or(at.time, |status| status.epoch_since),
         });
         match (self.last_state, state) {
-            (_, S::Empty | S::Dead) => self.downgraded_in = None,
+            (_, S::Empty | S::Dead) => {
+                self.downgraded_in = None;
+                self.is_downgrading = false;
+            }
             (None | Some(S::Empty | S::Dead), _) => {}
-            (_, S::PreparingRebalance) if !self.is_classic => self.downgraded_in = Some(epoch),
-            (_, S::Assigning) if self.is_classic => (self.upgraded_at, self.upgraded_in) = (Some(at), Some(fact.epoch)),
+            (_, S::PreparingRebalance) if !self.is_classic => {
+                self.downgraded_in = Some(epoch);
+                self.is_downgrading = true;
+            }
+            (_, S::Assigning) if self.is_classic => {
+                self.upgraded_at = Some(at);
+                self.upgraded_in = Some(epoch);
+                if self.is_downgrading {
+                    self.upgraded_early_at = Some(at);
+                }
+            }
+            (_, S::Stable) => self.is_downgrading = false,
             _ => {}
         }
         self.is_classic = match (self.last_state, state) {

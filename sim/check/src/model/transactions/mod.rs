@@ -8,6 +8,7 @@ pub(crate) mod ids;
 mod producers;
 mod protocols;
 pub(crate) mod settled;
+mod shared_epoch;
 mod strays;
 
 use broker_core::sorted::{SortedMap, SortedSet, partition_point_near_end};
@@ -37,6 +38,8 @@ pub(crate) struct Transactions {
     pub outputs: Vec<(At, Transformed)>,
     /// The lowest epoch of each producer id that no loss has affected.
     pub(super) sound_epochs: SortedMap<ProducerId, i32>,
+    /// The epochs that two producers have shared, each with the first node that went on from it to the next epoch.
+    shared_epochs: SortedMap<(ProducerId, ProducerEpoch), Option<NodeId>>,
 }
 
 /// A pending offset that a group coordinator appended.

@@ -12,6 +12,12 @@ use crate::model::{Harm, Model, Nodes};
 use crate::verdict::{Clause, Ruling};
 
 impl Model {
+    /// Whether a transaction has sent records to a topic with a stranded partition.
+    pub fn sends_to_stranded(&self, transaction: &Transaction) -> bool {
+        let mut sends = transaction.sends.iter().map(|send| &self.sends.sends[*send]);
+        sends.any(|send| self.is_topic_stranded(&self.sends.topic(send).0))
+    }
+
     /// Whether an id has been in its last epochs since then, in which a request may fail with UNKNOWN_SERVER_ERROR.
     pub fn has_reached_last_epoch(&self, id: &Id, since: SimTime) -> bool {
         let before = id.writes.partition_point(|write| write.at.time < since);
@@ -65,7 +71,11 @@ impl Model {
     pub fn ruling_of_false_duplicate(&self, send: &Send) -> Option<Ruling> {
         let (ack, transaction) = (self.sends.ack(send)?, self.transaction_of(send.uid)?);
         let there = self.partitions[ack.partition].ledger.at(ack.offset?)?.uid;
-        let earlier = self.transaction_of(there.filter(|uid| *uid < send.uid)?)?;
+        let earlier = self.transaction_of(there?)?;
+        // Only another producer can have appended a later record first.
+        if there >= Some(send.uid) && earlier.node == transaction.node {
+            return None;
+        }
         (earlier.producer == transaction.producer).then(|| {
             let mut between = self
                 .transactions

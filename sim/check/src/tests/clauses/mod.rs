@@ -4,6 +4,7 @@ mod groups;
 mod logs;
 mod transactions;
 mod trials;
+mod weaknesses;
 mod wire;
 
 use std::collections::BTreeSet;
@@ -123,6 +124,7 @@ fn pairs() -> impl Iterator<Item = Pair> {
         transactions::losses(),
         transactions::inputs(),
         trials::pairs(),
+        weaknesses::pairs(),
         wire::pairs(),
     ]
     .into_iter()

@@ -1,0 +1,330 @@
+//! overlapping-owners and G4, from requests and responses alone.
+//!
+//! A member holds a partition from the response that assigns it until its own request gives it up. No response tells
+//! when a coordinator removes a silent member and rightly reassigns its partitions. So an overlap is a violation only
+//! once the same coordinator has accepted a later heartbeat of the holder. An upgrade just after a downgrade makes that
+//! heartbeat fail, and there it is enough that the holder's session cannot have expired.
+
+use core::time::Duration;
+use std::collections::BTreeMap;
+
+use broker_core::digest::digest_of;
+use broker_core::protocol::consumer_protocol::{Assignment, Subscription};
+use broker_core::protocol::{ErrorCode, Request, Response, SyncGroupRequest};
+use broker_core::types::{GroupEpoch, GroupId, MemberId, NodeId, PartitionIndex, TopicName, TopicPartition};
+
+use super::migration::Migration;
+use crate::groups::after_state_loss;
+use crate::history::{At, SimTime};
+use crate::model::{Evidence, Model, Notes, Scene};
+use crate::rule::{Rule, Tier};
+use crate::verdict::{Check, Count, Ruling, Weakness};
+
+/// No partition is assigned to two members at once.
+#[derive(Default)]
+pub(crate) struct Owners {
+    groups: BTreeMap<GroupId, Group>,
+}
+
+#[derive(Default)]
+struct Group {
+    members: BTreeMap<MemberId, Member>,
+    migration: Migration,
+}
+
+#[derive(Default)]
+struct Member {
+    node: NodeId,
+    /// The run of its process.
+    life: usize,
+    /// `None` in the consumer protocol, where the brokers set it.
+    classic_session: Option<Duration>,
+    /// The broker that last accepted one of its requests, and when that request was sent.
+    coordinator: NodeId,
+    accepted: SimTime,
+    /// Its last assignment, and when it received that.
+    assigned: Vec<TopicPartition>,
+    assigned_at: At,
+    /// The partitions that it holds, each with since when.
+    held: BTreeMap<TopicPartition, At>,
+    /// The overlaps that count if it turns out to be a member still.
+    suspected: Vec<Overlap>,
+}
+
+/// A member received a partition that another held.
+struct Overlap {
+    partition: TopicPartition,
+    holder: NodeId,
+    held_since: At,
+    receiver: NodeId,
+    at: At,
+}
+
+impl Rule for Owners {
+    const EVIDENCE: Tier = Tier::Requests;
+
+    fn client_asked(&mut self, _: &mut Scene<'_>, model: &Model, request: &Request) {
+        match request {
+            Request::JoinGroup(join) => {
+                // Only a cooperative member lists partitions that it keeps.
+                let subscriptions = join
+                    .protocols
+                    .iter()
+                    .filter_map(|(_, bytes)| Subscription::decode(bytes).ok());
+                let owned = resolve(model, subscriptions.flat_map(|subscription| subscription.owned));
+                let members = &mut self.group(&join.group).members;
+                if let Some(member) = join.member.as_ref().and_then(|id| members.get_mut(id)) {
+                    member.held.retain(|partition, _| owned.contains(partition));
+                    member.suspected.clear();
+                }
+            }
+            Request::LeaveGroup(leave) => {
+                let members = &mut self.group(&leave.group).members;
+                members.retain(|id, _| leave.member.as_ref() != Some(id));
+            }
+            Request::ConsumerGroupHeartbeat(heartbeat) => {
+                let members = &mut self.group(&heartbeat.group).members;
+                if heartbeat.member_epoch <= GroupEpoch::ZERO {
+                    members.remove(&heartbeat.member);
+                } else if let Some(member) = members.get_mut(&heartbeat.member)
+                    && let Some(owned) = &heartbeat.owned
+                {
+                    member.held.retain(|partition, _| owned.contains(partition));
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn client_answered(
+        &mut self,
+        scene: &mut Scene<'_>,
+        model: &Model,
+        asked: Option<(At, &Request)>,
+        response: &Response,
+    ) {
+        match (asked.map(|(_, request)| request), response) {
+            (Some(Request::SyncGroup(sync)), Response::SyncGroup(body))
+                if body.error.is_ok()
+                    && !sync.assignments.is_empty()
+                    && !model.external.members.foreign.contains(&sync.group) =>
+            {
+                self.group(&sync.group).migration.rebalanced();
+                check_assignments(scene, sync);
+            }
+            (Some(Request::ConsumerGroupHeartbeat(heartbeat)), Response::ConsumerGroupHeartbeat(body)) => {
+                self.group(&heartbeat.group)
+                    .migration
+                    .heartbeat_answered(scene.at, heartbeat, body);
+            }
+            _ => {}
+        }
+    }
+
+    fn client_received(
+        &mut self,
+        scene: &mut Scene<'_>,
+        model: &Model,
+        server: NodeId,
+        sent: At,
+        request: &Request,
+        response: &Response,
+    ) {
+        match (request, response) {
+            (Request::JoinGroup(join), Response::JoinGroup(body)) if body.error.is_ok() => {
+                if let Some(id) = &body.member {
+                    let member = self.group(&join.group).accepted(scene, id, server, sent);
+                    member.classic_session = Some(join.session_timeout);
+                }
+            }
+            (Request::SyncGroup(sync), Response::SyncGroup(body))
+                if body.error.is_ok() && !model.external.members.foreign.contains(&sync.group) =>
+            {
+                let partitions = resolve(
+                    model,
+                    Assignment::decode(&body.assignment).unwrap_or_default().partitions,
+                );
+                let group = self.group(&sync.group);
+                let member = group.accepted(scene, &sync.member, server, sent);
+                member.held.retain(|partition, _| partitions.contains(partition));
+                member.hold(scene.at, &partitions);
+                group.assign(scene, model, &sync.group, &sync.member, &partitions);
+            }
+            (Request::Heartbeat(heartbeat), Response::Heartbeat(body)) => {
+                let group = self.group(&heartbeat.group);
+                match body.error {
+                    ErrorCode::None | ErrorCode::RebalanceInProgress => {
+                        let member = group.accepted(scene, &heartbeat.member, server, sent);
+                        member.confirm_overlaps(scene, model, &heartbeat.group, sent);
+                    }
+                    ErrorCode::UnknownMemberId | ErrorCode::FencedInstanceId => {
+                        _ = group.members.remove(&heartbeat.member)
+                    }
+                    _ => {}
+                }
+            }
+            (Request::ConsumerGroupHeartbeat(heartbeat), Response::ConsumerGroupHeartbeat(body))
+                if body.error.is_ok() && body.member_epoch > GroupEpoch::ZERO =>
+            {
+                let group = self.group(&heartbeat.group);
+                let member = group.accepted(scene, &heartbeat.member, server, sent);
+                member.confirm_overlaps(scene, model, &heartbeat.group, sent);
+                // The coordinator takes an unreported partition for revoked, so only a reported one is held.
+                let assigned = body.assignment.as_ref().unwrap_or(&member.assigned);
+                let mut owned = heartbeat.owned.clone().unwrap_or_default();
+                owned.retain(|partition| assigned.contains(partition));
+                member.hold(scene.at, &owned);
+                if let Some(partitions) = &body.assignment {
+                    group.assign(scene, model, &heartbeat.group, &heartbeat.member, partitions);
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
+impl Owners {
+    fn group(&mut self, id: &GroupId) -> &mut Group {
+        self.groups.entry(id.clone()).or_default()
+    }
+}
+
+impl Group {
+    /// `server` has accepted a request that the scene's node `sent` as this member.
+    fn accepted(&mut self, scene: &Scene<'_>, id: &MemberId, server: NodeId, sent: At) -> &mut Member {
+        let member = self.members.entry(id.clone()).or_default();
+        if member.coordinator != server {
+            member.suspected.clear();
+        }
+        member.node = scene.node;
+        member.life = scene.nodes.life(scene.node);
+        member.coordinator = server;
+        member.accepted = sent.time;
+        member
+    }
+
+    /// A member has received an assignment, in response to its last accepted request.
+    fn assign(
+        &mut self,
+        scene: &mut Scene<'_>,
+        model: &Model,
+        group: &GroupId,
+        id: &MemberId,
+        partitions: &[TopicPartition],
+    ) {
+        self.members
+            .retain(|_, member| scene.nodes.is_in_run(member.node, member.life));
+        let Some(receiver) = self.members.get_mut(id) else {
+            return;
+        };
+        receiver.assigned = partitions.to_vec();
+        receiver.assigned_at = scene.at;
+        let coordinator = receiver.coordinator;
+        let requested = receiver.accepted;
+        for (_, holder) in self.members.iter_mut().filter(|(other, _)| *other != id) {
+            for &partition in partitions {
+                // A response that was delayed may be older than the holder's.
+                let Some(&held_since) = holder.held.get(&partition).filter(|since| since.time < requested) else {
+                    continue;
+                };
+                if model.may_be_confused(partition, held_since.time) {
+                    continue;
+                }
+                let overlap = Overlap {
+                    partition,
+                    holder: holder.node,
+                    held_since,
+                    receiver: scene.node,
+                    at: scene.at,
+                };
+                let is_in_session = holder
+                    .classic_session
+                    .is_some_and(|session| scene.at.time < holder.accepted + session);
+                if is_in_session && self.migration.upgraded_early_at > Some(holder.assigned_at) {
+                    for check in [Check::G4, Check::OverlappingOwners] {
+                        overlap.report(scene, model, group, check, Weakness::UpgradeAfterDowngrade.into());
+                    }
+                } else if holder.coordinator == coordinator {
+                    holder.suspected.push(overlap);
+                }
+            }
+        }
+    }
+}
+
+impl Member {
+    fn hold(&mut self, at: At, partitions: &[TopicPartition]) {
+        for partition in partitions {
+            self.held.entry(*partition).or_insert(at);
+        }
+    }
+
+    /// Reports the overlaps from before a heartbeat that was `sent` then and accepted.
+    fn confirm_overlaps(&mut self, scene: &mut Scene<'_>, model: &Model, id: &GroupId, sent: At) {
+        for overlap in self.suspected.extract_if(.., |overlap| overlap.at < sent) {
+            let group = model.groups.named(&id.0);
+            let ruling = Ruling::any(group.map(|group| after_state_loss(model, group, overlap.held_since, scene.at)));
+            overlap.report(scene, model, id, Check::OverlappingOwners, ruling);
+        }
+    }
+}
+
+impl Overlap {
+    fn report(&self, scene: &mut Scene<'_>, model: &Model, group: &GroupId, check: Check, ruling: Ruling) {
+        let holder = scene.nodes.named(self.holder);
+        let receiver = scene.nodes.named(self.receiver);
+        let other = if self.holder == self.receiver {
+            "another member in "
+        } else {
+            ""
+        };
+        let label = model.label(self.partition);
+        let shape = "a partition was assigned before its owner had released it";
+        let count = Count::id(digest_of(&label));
+        scene
+            .earlier(self.at)
+            .rule_counting(check, ruling, shape, &Notes::default(), count, || {
+                Evidence::from(format!(
+                    "group {group} assigned {label} to {receiver} while {other}{holder} owned it"
+                ))
+                .because(self.held_since, format!("{holder} took ownership of {label}"))
+                .because(self.at, format!("{receiver} was assigned {label}"))
+            });
+    }
+}
+
+/// The partitions that the classic protocol lists by topic name.
+fn resolve(model: &Model, topics: impl IntoIterator<Item = (TopicName, Vec<PartitionIndex>)>) -> Vec<TopicPartition> {
+    let mut partitions = Vec::new();
+    for (name, indexes) in topics {
+        if let Some(known) = model
+            .partitions_of(&name.0)
+            .find(|partition| partition.deleted.is_none())
+        {
+            partitions.extend(indexes.iter().map(|index| TopicPartition::new(known.id.topic, index.0)));
+        }
+    }
+    partitions
+}
+
+/// A group's leader gives each partition to one member.
+fn check_assignments(scene: &mut Scene<'_>, sync: &SyncGroupRequest) {
+    let (mut owners, name) = (BTreeMap::new(), scene.name());
+    for (member, bytes) in &sync.assignments {
+        for (topic, indexes) in Assignment::decode(bytes).unwrap_or_default().partitions {
+            for label in indexes.iter().map(|index| format!("{topic}/{index}")) {
+                let Some(other) = owners.insert(label.clone(), member).filter(|other| *other != member) else {
+                    continue;
+                };
+                let shape = "the group's leader assigned a partition twice";
+                let count = Count::id(digest_of(&label));
+                scene.rule_counting(Check::OverlappingOwners, Ruling::Violation, shape, &Notes::default(), count, || {
+                    let (group, generation) = (&sync.group, sync.generation);
+                    format!(
+                        "{name} assigned {label} to {other} and to {member} in generation {generation} of group {group}"
+                    )
+                });
+            }
+        }
+    }
+}

@@ -1,0 +1,69 @@
+//! What cannot finish while a partition waits for a replica that a reassignment has dropped.
+
+use broker_core::types::{GroupId, NodeId, TopicPartition};
+
+use super::settling::Settling;
+use super::wait::{On, Wait};
+use crate::model::Partition;
+use crate::model::transactions::ids::{Id, Write, is_unfinished};
+
+impl Settling<'_> {
+    /// Whether a wait depends on a [stranded](Partition::is_stranded) partition.
+    pub(super) fn is_stranded(self, wait: &Wait) -> bool {
+        let model = self.model;
+        match &wait.on {
+            On::Quorum | On::Node(_) => false,
+            On::Partition(index) => model.partitions[*index].is_stranded(),
+            On::Reader(index) => self.blocks_readers(&model.partitions[*index]),
+            On::Transaction(id) => self.blocks_transactions(&model.transactions.ids[id]),
+            On::Group(id, partition) => self.blocks_group(id, *partition),
+            On::Send(index) => {
+                let send = &model.sends.sends[*index];
+                model.is_topic_stranded(&model.sends.topic(send).0)
+                    || self.blocks_program(model.sends.nodes[send.program as usize])
+            }
+        }
+    }
+
+    /// A transaction needs its coordinator's log, and a leader for each of its records and markers.
+    fn blocks_transactions(self, id: &Id) -> bool {
+        let log = &self.model.partitions[id.log];
+        let entry = id.current(log).and_then(Write::entry);
+        let unfinished = entry.into_iter().filter(|entry| is_unfinished(entry.phase));
+        let partitions = unfinished.flat_map(|entry| &entry.partitions);
+        let mut begun = self.model.transactions.begun.values();
+        let last = begun.rfind(|transaction| transaction.id == id.name);
+        log.is_stranded()
+            || last.is_some_and(|transaction| self.model.sends_to_stranded(transaction))
+            || partitions
+                .filter_map(|id| self.model.find(*id))
+                .any(Partition::is_stranded)
+    }
+
+    /// A transaction that cannot end holds back the last stable offset.
+    fn blocks_readers(self, partition: &Partition) -> bool {
+        let open = partition.ledger.transactions.open();
+        let mut owners = open.filter_map(|span| self.model.transactions.owner(span.producer));
+        partition.is_stranded() || owners.any(|id| self.blocks_transactions(id))
+    }
+
+    /// Whether the program on `node` uses a transactional id that is blocked.
+    fn blocks_program(self, node: NodeId) -> bool {
+        let transactions = &self.model.transactions;
+        let mut begun = transactions.begun.values();
+        let last = begun.rfind(|transaction| self.model.groups.workers.is_one_program(transaction.node, node));
+        let id = last.and_then(|transaction| transactions.ids.get(&transaction.id));
+        id.is_some_and(|id| self.blocks_transactions(id))
+    }
+
+    fn blocks_group(self, id: &GroupId, partition: Option<TopicPartition>) -> bool {
+        let model = self.model;
+        let log = model.groups.named(&id.0).and_then(|group| group.log(model));
+        let mut needed = log.into_iter().chain(partition.and_then(|id| model.find(id)));
+        let mut members = model.wire.clients.members(self.nodes, id);
+        let mut outputs = model.groups.workers.of_group(id).flat_map(|workers| workers.outputs());
+        outputs.any(|topic| model.is_topic_stranded(topic))
+            || needed.any(|partition| self.blocks_readers(partition))
+            || members.any(|(node, _)| self.blocks_program(node))
+    }
+}

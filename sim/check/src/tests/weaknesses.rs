@@ -1,0 +1,163 @@
+//! Each weakness of Kafka has a case that it explains, and a near miss that stays a violation.
+
+use broker_core::protocol::Request;
+use broker_core::trace::Event;
+use broker_core::types::{NodeId, TransactionResult};
+
+use super::altered::{Altered, findings, findings_of_seed};
+use super::groups::{AFTER, ONE};
+use super::script::{PLAIN, judge};
+use super::{BEGIN, late_expansion};
+use crate::verdict::{Check, Findings, Weakness};
+
+const SHARED_EPOCH: &str = include_str!("../../../../scenarios/regressions/fenced-abort-taken-for-a-retry.toml");
+const DROPPED: &str = include_str!("../../../../scenarios/regressions/dropped-replica-in-elr.toml");
+const STALE_SEGMENT: &str = include_str!("../../../../scenarios/regressions/stale-segment.toml");
+
+const MOVE_BACK: &str = r#"
+    [[faults]]
+    at = "20s"
+    reassign = { partitions = [{ topic = "orders", partition = 0, replicas = [1, 2, 3] }] }
+"#;
+
+/// The checks do not see that the dropped replica is in the ELR.
+const NOT_ELIGIBLE: Altered = Altered::Facts(|event| {
+    if let Event::PartitionChanged(fact) = event {
+        fact.elr = fact.elr.iter().copied().filter(|node| *node != NodeId(2)).collect();
+    }
+});
+
+/// The scenario violates `check` by name, is clean if it allows the weakness, and even then fails on the near miss.
+#[track_caller]
+fn assert_explains(weakness: Weakness, check: Check, scenario: &str, near_miss: Altered) {
+    let found = findings(scenario, Altered::Nothing);
+    assert!(found.violations(check) > 0, "{found:#?}");
+    assert!(
+        found.worst().unwrap().signature().contains(weakness.name()),
+        "{found:#?}"
+    );
+
+    let allowing = format!("allow = [\"{}\"]\n{scenario}", weakness.name());
+    let allowed = findings(&allowing, Altered::Nothing);
+    assert!(allowed.is_clean() && allowed.allowed(check) > 0, "{allowed:#?}");
+    assert_eq!(allowed.weaknesses(), [weakness].into());
+
+    let missed = findings(&allowing, near_miss);
+    assert!(
+        missed.violations(check) > 0 && missed.weaknesses().is_empty(),
+        "{missed:#?}"
+    );
+}
+
+#[test]
+fn a_late_expansion_is_named_and_needs_no_allow() {
+    let found = |script| judge(&format!("{BEGIN}{script}"), PLAIN).findings;
+    let late = found(late_expansion::ALLOWED[0].script);
+    assert!(late.is_clean());
+    assert_eq!(late.weaknesses(), [Weakness::LateIsrExpansion].into());
+    assert!(found(late_expansion::NEAR_MISSES[0].script).weaknesses().is_empty());
+}
+
+#[test]
+fn only_an_abort_can_get_the_epoch_of_a_successor() {
+    let as_commits = Altered::Requests(|request| {
+        if let Request::EndTxn(end) = request {
+            end.result = TransactionResult::Commit;
+        }
+    });
+    assert_explains(Weakness::SharedProducerEpoch, Check::S4, SHARED_EPOCH, as_commits);
+}
+
+#[test]
+fn a_dropped_replica_explains_its_offline_partition() {
+    assert_explains(Weakness::DroppedReplicaEligible, Check::L2, DROPPED, NOT_ELIGIBLE);
+}
+
+#[test]
+fn a_dropped_replica_explains_a_refused_move() {
+    let scenario = format!("{DROPPED}{MOVE_BACK}");
+    assert_explains(
+        Weakness::DroppedReplicaEligible,
+        Check::WrongAnswer,
+        &scenario,
+        NOT_ELIGIBLE,
+    );
+}
+
+#[test]
+fn a_dropped_replica_explains_the_loss_at_its_election() {
+    let scenario = format!("{DROPPED}{MOVE_BACK}[[faults]]\nat = '18s'\nfor = '4s'\nstop = 'broker 2'");
+    assert_explains(
+        Weakness::DroppedReplicaEligible,
+        Check::LostWrite,
+        &scenario,
+        NOT_ELIGIBLE,
+    );
+}
+
+#[test]
+fn a_dropped_replica_explains_nothing_about_another_topic() {
+    // A change of `min.insync.replicas` clears the ELR, so this topic stays offline for another reason.
+    let scenario = format!(
+        r#"allow = ["dropped-replica-eligible"]
+        {DROPPED}
+        [[topics]]
+        name = "other"
+        partitions = 3
+        replication_factor = 1
+        [[faults]]
+        at = "11s"
+        alter_config = {{ topic = "other", config = {{ "min.insync.replicas" = 1 }} }}"#
+    );
+    let found = findings(&scenario, Altered::Nothing);
+    assert_eq!(
+        (found.allowed(Check::L2), found.violations(Check::L2)),
+        (1, 1),
+        "{found:#?}"
+    );
+}
+
+#[test]
+fn stale_records_are_explained_only_if_a_truncation_deleted_their_segment() {
+    let mut recovered = 0;
+    for seed in 0..6 {
+        let found = findings_of_seed(STALE_SEGMENT, seed, Altered::Nothing);
+        assert!(found.is_clean(), "{found:#?}");
+        recovered += found.allowed(Check::D2);
+        // The stale records seem to follow the new ones within one file.
+        let in_one_file = Altered::Facts(|event| {
+            if let Event::LogRecovered(fact) = event {
+                fact.files.truncate(1);
+            }
+        });
+        if found.allowed(Check::D2) > 0 {
+            let missed = findings_of_seed(STALE_SEGMENT, seed, in_one_file);
+            assert!(missed.violations(Check::D2) > 0 && missed.weaknesses().is_empty());
+        }
+    }
+    assert!(recovered > 0);
+}
+
+/// `w1` has yet to revoke partition 0 when the group is downgraded. After `between`, an upgrade gives it to `w2`.
+fn upgrade(between: &str) -> Findings {
+    let script = format!(
+        "{BEGIN}{ONE}
+        member w2 1 1; w2 owns 1; member w1 1 - releasing 0; group PreparingRebalance 1 2
+        {between}
+        group Assigning 1 2; member w2 1 0,1"
+    );
+    judge(&script.replace(';', "\n"), AFTER).findings
+}
+
+#[test]
+fn an_upgrade_after_a_downgrade_needs_two_live_owners() {
+    let both_live = upgrade("");
+    assert_eq!(both_live.violations(Check::G4), 1);
+    assert_eq!(both_live.weaknesses(), [Weakness::UpgradeAfterDowngrade].into());
+    for between in ["w1 gives 0", "kill 301", "kill 301; start 301", "kill 302"] {
+        assert_eq!(upgrade(between).found(Check::G4), 0, "{between}");
+    }
+    let after_rebalance = upgrade("group Stable 1 2");
+    assert_eq!(after_rebalance.violations(Check::G4), 1);
+    assert!(after_rebalance.weaknesses().is_empty());
+}

@@ -1,0 +1,96 @@
+//! The known cases in which Kafka itself breaks one of its guarantees.
+
+use super::{Check, Clause};
+
+/// `Variant = "name", "anchor in docs/kafka.md", "regression scenario": "cause", "extent";`
+macro_rules! weaknesses {
+    ($($variant:ident = $name:literal, $anchor:literal, $scenario:literal: $cause:literal, $extent:literal;)*) => {
+        /// A known way in which Kafka breaks one of its guarantees.
+        ///
+        /// A finding that it explains says so. The finding is still a violation, unless a [clause](Weakness::clause)
+        /// covers it or the scenario's `allow` names the weakness.
+        #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
+        #[non_exhaustive]
+        pub enum Weakness { $(#[doc = $cause] $variant,)* }
+
+        impl Weakness {
+            /// Every known weakness.
+            pub const ALL: &'static [Weakness] = &[$(Weakness::$variant,)*];
+            /// Their names, in the same order.
+            pub const NAMES: &'static [&'static str] = &[$($name,)*];
+
+            /// What Kafka does wrong, as a sentence without a full stop.
+            #[must_use]
+            pub fn cause(self) -> &'static str {
+                match self { $(Weakness::$variant => $cause,)* }
+            }
+
+            /// Which findings it explains: about whom, where and when.
+            #[must_use]
+            pub fn extent(self) -> &'static str {
+                match self { $(Weakness::$variant => $extent,)* }
+            }
+
+            /// The section of the manual that explains it.
+            #[must_use]
+            pub fn link(self) -> &'static str {
+                match self { $(Weakness::$variant => concat!("docs/kafka.md#", $anchor),)* }
+            }
+
+            /// The shipped scenario that shows it.
+            #[must_use]
+            pub fn scenario(self) -> &'static str {
+                match self { $(Weakness::$variant => concat!("regressions/", $scenario),)* }
+            }
+        }
+    };
+}
+
+weaknesses! {
+    LateIsrExpansion = "late-isr-expansion", "a-late-isr-expansion-loses-acknowledged-records", "late-isr-expansion":
+        "The controller accepts a delayed AlterPartition request after it has rejected the retry, so a replica joins \
+         the ISR without committed records",
+        "that replica, and the records that its leader committed without it after the rejection";
+    SharedProducerEpoch = "shared-producer-epoch", "a-fenced-producer-can-get-its-successors-epoch",
+        "fenced-abort-taken-for-a-retry":
+        "The coordinator takes the abort of a fenced producer for a retry, and gives it the epoch of its successor",
+        "that producer id, from the response until a transaction completes in a later epoch";
+    DroppedReplicaEligible = "dropped-replica-eligible", "a-dropped-replica-stays-eligible",
+        "empty-replica-elected-from-elr":
+        "A replica that a reassignment drops stays an eligible leader replica, although it deletes its log",
+        "that partition while only dropped replicas are eligible, the clients that wait for it, and the records that \
+         are lost if such a replica is elected before it has caught up";
+    UpgradeAfterDowngrade = "upgrade-after-downgrade", "an-upgrade-just-after-a-downgrade-skips-revocation",
+        "upgrade-after-downgrade":
+        "A group that is upgraded to the consumer protocol just after a downgrade forgets which partitions its \
+         classic members have yet to revoke",
+        "the partitions that a running classic member has held since before that upgrade";
+    StaleSegment = "stale-segment", "recovery-accepts-a-stale-segment", "stale-segment":
+        "A power loss brings back a segment that a truncation deleted, and recovery accepts it after newer records",
+        "that recovery of that replica, if the truncation was not synced and the segment is exactly as it was";
+}
+
+impl Weakness {
+    /// The stable name, such as `late-isr-expansion`.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        Weakness::NAMES[self as usize]
+    }
+
+    /// The weakness with this name.
+    #[must_use]
+    pub fn from_name(name: &str) -> Option<Weakness> {
+        Weakness::ALL.iter().copied().find(|weakness| weakness.name() == name)
+    }
+
+    /// The clause that allows its findings of `check` in every scenario, if there is one.
+    #[must_use]
+    pub fn clause(self, check: Check) -> Option<Clause> {
+        let clause = match self {
+            Weakness::LateIsrExpansion => Clause::LateIsrExpansion,
+            Weakness::UpgradeAfterDowngrade => Clause::UpgradedWhileRevoking,
+            Weakness::SharedProducerEpoch | Weakness::DroppedReplicaEligible | Weakness::StaleSegment => return None,
+        };
+        clause.excuses().contains(&check).then_some(clause)
+    }
+}
