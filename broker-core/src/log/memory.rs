@@ -86,6 +86,7 @@ impl Log {
             // The cleaner may join the segment with later ones before the index has been read.
             end: limit,
             max_bytes,
+            partial_len: 0,
             cuts: self.cuts,
         }
     }

@@ -18,6 +18,7 @@ mod read;
 mod recovery;
 mod retention;
 mod segment;
+mod slice;
 mod tail;
 #[cfg(test)]
 mod tests;
@@ -273,6 +274,8 @@ pub struct FileRead {
     /// No record of the result has this offset or a later one.
     end: Offset,
     max_bytes: u64,
+    /// How many of the `len` bytes are the start of a batch that does not fit.
+    partial_len: u64,
     /// How often the log had been cut then.
     cuts: u64,
 }

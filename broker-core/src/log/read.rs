@@ -98,6 +98,7 @@ impl Log {
             limit,
             end: below_limit[fitting - 1].last_offset.next(),
             max_bytes,
+            partial_len: 0,
             cuts: self.cuts,
         }))
     }
@@ -155,14 +156,17 @@ impl Log {
             return false;
         };
         let intact = batches.iter().flatten().map(RecordBatch::size).sum::<u64>();
-        if intact == read.len || read.cuts != self.cuts || self.has_to_read(read.from, read.limit) != Ok(true) {
+        if intact + read.partial_len == read.len
+            || read.cuts != self.cuts
+            || self.has_to_read(read.from, read.limit) != Ok(true)
+        {
             return false;
         }
         let mut rest = bytes.clone();
         while let Ok(batch) = RecordBatch::parse(&rest) {
             let _read = rest.split_to(batch.bytes().len());
         }
-        !rest.is_empty()
+        rest.len() as u64 > read.partial_len
     }
 
     /// The wanted batches in bytes of a file.

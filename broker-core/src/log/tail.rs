@@ -80,6 +80,13 @@ impl Tail {
         Some(batches)
     }
 
+    /// The batch that begins at `offset`, if it is here.
+    pub(super) fn batch_at(&self, offset: Offset) -> Option<&RecordBatch> {
+        self.batches
+            .get(self.index_of(offset))
+            .filter(|batch| batch.base_offset() == offset)
+    }
+
     /// Last offset and size in bytes of the batches from the one that holds `from` on; `None` if that one is not here any
     /// more.
     pub(super) fn sizes_from(&self, from: Offset) -> Option<impl Iterator<Item = (Offset, u64)>> {

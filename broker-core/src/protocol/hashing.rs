@@ -33,7 +33,7 @@ hash! {
     ProduceRequest { acks, timeout, partitions; transaction }
     FetchPartitionResponse {
         partition, error, high_watermark, last_stable_offset, log_start_offset, diverging_epoch, current_leader, records;
-        aborted_transactions, preferred_read_replica
+        aborted_transactions, preferred_read_replica, partial_batch
     }
     ProduceResponse { partitions; throttle_time_ms }
     FetchResponse { error, session_id, partitions; throttle_time_ms }

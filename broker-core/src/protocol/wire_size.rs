@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::api::{Request, Response};
-use crate::protocol::{Acks, FetchResponse, RecordBatch};
+use crate::protocol::{Acks, FetchResponse};
 
 /// A header with client id and correlation id, and the frame's length.
 const ENVELOPE: u64 = 32;
@@ -110,8 +110,7 @@ impl Response {
 impl FetchResponse {
     pub(crate) fn wire_size(&self) -> u64 {
         let sizes = self.partitions.iter().map(|answer| {
-            let records: u64 = answer.records.iter().map(RecordBatch::size).sum();
-            ENTRY + records + ABORTED_TRANSACTION * answer.aborted_transactions.len() as u64
+            ENTRY + answer.records_size() + ABORTED_TRANSACTION * answer.aborted_transactions.len() as u64
         });
         ENVELOPE + sizes.sum::<u64>()
     }

@@ -5,6 +5,8 @@ use alloc::vec::Vec;
 use core::ops::Range;
 use core::time::Duration;
 
+use bytes::Bytes;
+
 use crate::config::{QuotaKind, ThrottleSide};
 use crate::log::{FileRead, Read};
 use crate::machine::{Context, Instant, ReplyTo};
@@ -57,11 +59,16 @@ impl ReadingFetch {
             let mut fitting = 0;
             for batch in &answer.records {
                 if bytes > 0 && bytes + batch.size() > end {
+                    answer.partial_batch = batch.bytes().clone();
                     break;
                 }
                 (bytes, fitting) = (bytes + batch.size(), fitting + 1);
             }
             answer.records.truncate(fitting);
+            // Kafka sends nothing of a partition whose first batch is incomplete.
+            let room = if fitting == 0 { 0 } else { end.saturating_sub(bytes) };
+            answer.partial_batch.truncate(room as usize);
+            bytes += answer.partial_batch.len() as u64;
             let end = answer.records.last().map(RecordBatch::next_offset);
             let aborted = answer.aborted_transactions.iter().copied();
             answer.aborted_transactions = aborted.filter(|txn| Some(txn.first_offset) < end).collect();
@@ -312,6 +319,7 @@ impl Replicas {
         answer: AnswerId,
         index: usize,
         read: Result<Vec<RecordBatch>, ErrorCode>,
+        partial_batch: Bytes,
     ) {
         let Some(reading) = self.readings.get_mut(&answer) else {
             // Its connection closed.
@@ -321,6 +329,7 @@ impl Replicas {
             Ok(records) => reading.response.partitions[index].records = records,
             Err(error) => reading.response.partitions[index].error = error,
         }
+        reading.response.partitions[index].partial_batch = partial_batch;
         reading.reads -= 1;
         if reading.reads == 0
             && let Some(mut reading) = self.readings.remove(&answer)
@@ -499,10 +508,10 @@ fn find(
             .unwrap_or_else(|error| (refused(partition, fetch.partition, error), None));
         if is_withheld(over_rate, fetch.partition, partition) && (read.take().is_some() || !answer.records.is_empty()) {
             answer.records.clear();
+            answer.partial_batch.clear();
             found.withheld.push(fetch.partition);
         }
-        let in_memory = answer.records.iter().map(RecordBatch::size).sum::<u64>();
-        let size = in_memory + read.as_ref().map_or(0, |read| read.len);
+        let size = answer.records_size() + read.as_ref().map_or(0, |read| read.len);
         bytes += size;
         let is_wrong = !answer.error.is_ok() || answer.diverging_epoch.is_some();
         let high = (answer.high_watermark, answer.log_start_offset);
@@ -581,13 +590,17 @@ fn read_partition(
             if let Some(last) = records.last() {
                 answer.aborted_transactions = aborted(partition, reader, fetch.fetch_offset..last.next_offset());
             }
+            answer.partial_batch = partition
+                .log()
+                .partial_batch(&records, limit, room.bytes)
+                .unwrap_or_default();
             answer.records = records;
             Ok((answer, None))
         }
         // The index is consulted now: retention or a truncation may change it before the disk has answered.
         Read::OnDisk(read) => {
             answer.aborted_transactions = aborted(partition, reader, read.offsets());
-            Ok((answer, Some(read)))
+            Ok((answer, Some(partition.log().with_partial_batch(read))))
         }
     }
 }

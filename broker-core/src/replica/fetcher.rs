@@ -268,7 +268,7 @@ impl Replicas {
                 if !answer.records.is_empty() || partition.is_caught_up.is_none() {
                     partition.is_caught_up = Some(partition.log().log_end_offset() >= answer.high_watermark);
                 }
-                self.throttles.count_fetched(ctx.now, answer.partition, &answer.records);
+                self.throttles.count_fetched(ctx.now, answer);
                 let moved = Moved {
                     high_watermark: partition.high_watermark() > before,
                     ..Moved::default()

@@ -104,8 +104,9 @@ impl Replicas {
         };
         let (batches, is_damaged) = match replica {
             Ok(replica) if read.is_of_index() => match replica.log_mut().open_index(&read, result) {
-                Ok(Some(next)) => {
+                Ok(Some(mut next)) => {
                     if let ReadFor::Answer { answer, index } = purpose {
+                        next = replica.log().with_partial_batch(next);
                         self.list_aborted_again(answer, index, &next);
                     }
                     self.reads.begin(ctx, partition, next, purpose);
@@ -134,7 +135,10 @@ impl Replicas {
         }
         match purpose {
             ReadFor::Cut => {}
-            ReadFor::Answer { answer, index } => self.fill_answer(ctx, answer, index, batches),
+            ReadFor::Answer { answer, index } => {
+                let partial_batch = read.partial_batch(result, batches.as_deref().unwrap_or_default());
+                self.fill_answer(ctx, answer, index, batches, partial_batch);
+            }
             ReadFor::Offset { answer, index, search } => {
                 self.fill_offset(ctx, partition, (answer, index, search), batches)
             }

@@ -4,7 +4,7 @@
 
 use crate::config::{BrokerConfig, ThrottleSide, ThrottledReplicas};
 use crate::machine::{Context, Instant};
-use crate::protocol::{FetchResponse, FetchingReplica, RecordBatch};
+use crate::protocol::{FetchPartitionResponse, FetchResponse, FetchingReplica};
 use crate::rate::{Rate, Windows};
 use crate::replica::Replicas;
 use crate::replica::partition::Partition;
@@ -95,7 +95,7 @@ impl Throttles {
         }
         let listed = response.partitions.iter();
         let listed = listed.filter(|answer| self.lists(ThrottleSide::Leader, answer.partition));
-        let bytes: u64 = listed.map(|answer| size(&answer.records)).sum();
+        let bytes: u64 = listed.map(FetchPartitionResponse::records_size).sum();
         if let Some(sent) = &mut self.sent {
             sent.record(now, bytes.cast_signed());
         }
@@ -103,15 +103,11 @@ impl Throttles {
 
     /// Counts records that a leader has sent.
     #[inline]
-    pub fn count_fetched(&mut self, now: Instant, id: TopicPartition, records: &[RecordBatch]) {
-        if self.lists(ThrottleSide::Follower, id) {
-            self.fetched.record(now, size(records).cast_signed());
+    pub fn count_fetched(&mut self, now: Instant, answer: &FetchPartitionResponse) {
+        if self.lists(ThrottleSide::Follower, answer.partition) {
+            self.fetched.record(now, answer.records_size().cast_signed());
         }
     }
-}
-
-fn size(records: &[RecordBatch]) -> u64 {
-    records.iter().map(RecordBatch::size).sum()
 }
 
 #[cold]

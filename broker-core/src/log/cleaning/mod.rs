@@ -287,6 +287,7 @@ impl Pass {
                 limit: segment.end,
                 end: segment.end,
                 max_bytes: u64::MAX,
+                partial_len: 0,
                 cuts: log.cuts,
             });
         }

@@ -361,6 +361,7 @@ fn bytes_from_before_a_cut_are_not_the_logs() {
             limit: Offset(limit),
             end: Offset(limit),
             max_bytes,
+            partial_len: 0,
             cuts: 0,
         };
         let batches = rig.log.batches_of(bytes, &read, read.limit, RecordBatch::parse);

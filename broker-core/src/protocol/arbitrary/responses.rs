@@ -37,6 +37,7 @@ impl Arbitrary<'_> {
                     current_leader: draw.some(Self::leader),
                     records: draw.list(Self::batch),
                     aborted_transactions: draw.list(Self::aborted_transaction).into(),
+                    partial_batch: bytes::Bytes::new(),
                     preferred_read_replica: draw.some(Self::leader).and_then(|drawn| drawn.leader),
                 });
                 FetchResponse {

@@ -4,6 +4,8 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::ops::RangeInclusive;
 
+use bytes::Bytes;
+
 use crate::config::IsolationLevel;
 use crate::protocol::declaration::{Api, Route};
 use crate::protocol::{AbortedTransaction, ErrorCode, RecordBatch};
@@ -184,6 +186,8 @@ pub struct FetchPartitionResponse {
     pub current_leader: Option<LeaderIdAndEpoch>,
     /// Whole batches in offset order; the first may begin below the fetch offset.
     pub records: Vec<RecordBatch>,
+    /// The start of the next batch, if the byte limit fell within it. The reader discards it and fetches it again.
+    pub partial_batch: Bytes,
     /// For a `read_committed` reader: the transactions whose records it must skip.
     pub aborted_transactions: Box<[AbortedTransaction]>,
     /// The follower that a consumer should fetch from instead (KIP-392); then there are no records.
@@ -203,9 +207,15 @@ impl FetchPartitionResponse {
             diverging_epoch: None,
             current_leader: None,
             records: Vec::new(),
+            partial_batch: Bytes::new(),
             aborted_transactions: Box::default(),
             preferred_read_replica: None,
         }
+    }
+
+    /// The bytes of the log that were sent, including the partial batch.
+    pub(crate) fn records_size(&self) -> u64 {
+        self.records.iter().map(RecordBatch::size).sum::<u64>() + self.partial_batch.len() as u64
     }
 }
 

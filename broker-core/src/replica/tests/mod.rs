@@ -1,5 +1,6 @@
 //! Replicas without a world, driven by scripts.
 
+mod limits;
 mod offsets;
 mod selector;
 mod sessions;

@@ -143,9 +143,10 @@ fn isolation(level: i8) -> IsolationLevel {
 
 fn fetched(call: Call, isolation: IsolationLevel, read: &core::FetchPartitionResponse) -> PartitionData {
     let records = match &read.records[..] {
-        [batch] => batch.bytes().clone(),
+        [batch] if read.partial_batch.is_empty() => batch.bytes().clone(),
         batches => {
-            let parts: Vec<&[u8]> = batches.iter().map(RecordBatch::bytes).map(Bytes::as_ref).collect();
+            let whole = batches.iter().map(RecordBatch::bytes);
+            let parts: Vec<&[u8]> = whole.chain([&read.partial_batch]).map(Bytes::as_ref).collect();
             parts.concat().into()
         }
     };

@@ -40,6 +40,7 @@ mod scene;
 pub(crate) mod send_counts;
 pub(crate) mod sends;
 pub(crate) mod sent_keys;
+pub(crate) mod sizes;
 mod transaction_index;
 pub(crate) mod transactions;
 pub(crate) mod wire;

@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use broker_core::config::millis;
-use broker_core::protocol::{ApiKey, FetchPartitionResponse, RecordBatch, Request, Response};
+use broker_core::protocol::{ApiKey, FetchPartitionResponse, Request, Response};
 use broker_core::sorted::SortedMap;
 use broker_core::trace::Event;
 use broker_core::types::NodeId;
@@ -11,7 +11,7 @@ use broker_core::types::NodeId;
 use crate::deadline::{Deadline, Excuses, Who};
 use crate::history::{At, Link, SimTime};
 use crate::model::wire::{Asked, Connection, Exchange, ROOMY_FETCH};
-use crate::model::{Model, Scene};
+use crate::model::{Model, Scene, sizes};
 use crate::rule::{Rule, Tier};
 use crate::settings::*;
 
@@ -37,8 +37,9 @@ impl Rule for FetchLimits {
         };
         let (mut bytes, mut batches) = (0, 0);
         for partition in &response.partitions {
-            let size: u64 = partition.records.iter().map(RecordBatch::size).sum();
-            (bytes, batches) = (bytes + size, batches + partition.records.len());
+            let size = sizes::fetched(partition);
+            bytes += size;
+            batches += partition.records.len() + usize::from(!partition.partial_batch.is_empty());
             if batches > 1 {
                 scene.observe(of_partition, size, fetch.partition_bytes.into(), link);
             }

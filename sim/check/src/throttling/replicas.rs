@@ -1,7 +1,7 @@
 //! Replication throttles (KIP-73).
 
 use broker_core::config::ThrottleSide;
-use broker_core::protocol::{FetchResponse, RecordBatch, Response};
+use broker_core::protocol::{FetchResponse, Response};
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::{Event, ReplicaThrottled};
 use broker_core::types::{NodeId, TopicPartition};
@@ -9,7 +9,7 @@ use broker_core::types::{NodeId, TopicPartition};
 use super::{Counted, Usage, Windows, time_for};
 use crate::history::SimTime;
 use crate::model::wire::{Asked, Exchange};
-use crate::model::{Model, ReplicaRef, RoleChange, Scene};
+use crate::model::{Model, ReplicaRef, RoleChange, Scene, sizes};
 use crate::rule::{Rule, Tier, violation};
 use crate::units::show_seconds;
 use crate::verdict::Check;
@@ -154,7 +154,7 @@ impl ReplicationThrottles {
             if !model.limits.lists(scene, broker, side, id) {
                 continue;
             }
-            bytes += answer.records.iter().map(RecordBatch::size).sum::<u64>();
+            bytes += sizes::fetched(answer);
             let is_catching_up = match side {
                 ThrottleSide::Leader => is_out_of_sync(model, id, (broker, follower), from) == Some(true),
                 ThrottleSide::Follower => was_lagging,

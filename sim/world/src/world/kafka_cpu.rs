@@ -62,7 +62,10 @@ impl Work {
         self
     }
 
-    fn with_fetched(self, response: &FetchResponse) -> Work {
+    fn with_fetched(mut self, response: &FetchResponse) -> Work {
+        for partition in &response.partitions {
+            self.bytes += partition.partial_batch.len() as u64;
+        }
         self.with(response.partitions.iter().map(|partition| &partition.records[..]))
     }
 
