@@ -113,11 +113,18 @@ fn place_partitions(
         };
     }
     let has_leader = view.image.brokers.keys().any(|broker| view.is_active(*broker));
-    if replication_factor == 0 || !has_leader || replication_factor > view.image.brokers.len() {
+    // Kafka's `UsableBrokerIterator` skips a broker in controlled shutdown until it is fenced.
+    let usable = || {
+        view.image
+            .brokers
+            .iter()
+            .filter(|(_, broker)| broker.fenced || !broker.in_controlled_shutdown)
+    };
+    if replication_factor == 0 || !has_leader || replication_factor > usable().count() {
         return Err(ErrorCode::InvalidReplicationFactor);
     }
     let mut racks: SortedMap<Option<&RackId>, Rack> = SortedMap::new();
-    for (id, broker) in view.image.brokers.iter() {
+    for (id, broker) in usable() {
         let rack = racks.entry(broker.rack.as_ref()).or_default();
         match view.is_active(*id) {
             true => rack.active.push(*id),

@@ -230,7 +230,19 @@ fn a_controlled_shutdown_survives_a_failover() {
     };
     assert!(!cell.heartbeat_with(request.clone()).should_shut_down);
     cell.fail_over();
-    let partition = cell.create_placed(&[1, 2]);
+    let topic = NewTopic {
+        name: TopicName::from("assigned"),
+        partitions: 1,
+        replication_factor: 2,
+        config: TopicConfig::default(),
+        assignments: [nodes(&[1, 2])].into(),
+        overrides: Vec::new(),
+    };
+    cell.ask(CreateTopicsRequest {
+        topics: [topic].into(),
+        validate_only: false,
+    });
+    let partition = TopicPartition::new(cell.topic("assigned"), 0);
     assert_eq!(cell.state(partition).1, [1], "the new controller keeps it out of ISRs");
     assert!(cell.heartbeat_with(request).should_shut_down);
 }
@@ -257,4 +269,26 @@ fn producer_ids_are_given_once() {
     };
     assert_eq!(ask(&mut cell, stale).0, ErrorCode::StaleBrokerEpoch);
     assert_eq!(cell.committed.next_producer_id, ProducerId(3000));
+}
+
+#[test]
+fn a_broker_in_controlled_shutdown_gets_no_replica_until_it_is_fenced() {
+    let mut cell = Cell::active();
+    cell.join(&[1, 2, 3]);
+    cell.create_placed(&[2, 1, 3]);
+    let request = BrokerHeartbeatRequest {
+        want_shut_down: true,
+        ..cell.heartbeat_of(2)
+    };
+    assert!(!cell.heartbeat_with(request.clone()).is_fenced);
+    assert_eq!(
+        cell.create("wide", 1, 3, TopicConfig::default()),
+        ErrorCode::InvalidReplicationFactor
+    );
+    assert_eq!(cell.create("narrow", 1, 2, TopicConfig::default()), ErrorCode::None);
+
+    cell.heartbeat(1);
+    cell.heartbeat(3);
+    assert!(cell.heartbeat_with(request).is_fenced);
+    assert_eq!(cell.create("wide", 1, 3, TopicConfig::default()), ErrorCode::None);
 }

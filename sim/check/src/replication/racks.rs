@@ -5,7 +5,7 @@ use core::time::Duration;
 use broker_core::protocol::{Request, Response};
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::{Event, FetchRedirected};
-use broker_core::types::{NodeId, Offset, PartitionEpoch, RackId, TopicName, TopicPartition};
+use broker_core::types::{BrokerEpoch, NodeId, Offset, PartitionEpoch, RackId, TopicName, TopicPartition};
 
 use crate::contract::Contract;
 use crate::deadline::Deadline;
@@ -15,12 +15,15 @@ use crate::model::{FollowerFetch, Model, ReplicaRef, Scene};
 use crate::rule::{Rule, Tier, violation};
 use crate::verdict::Check;
 
-/// R8: the replicas of a new partition are in as many racks as possible, unless a client has chosen them.
+/// R8: the replicas of a new partition are in as many racks as possible, and not on a broker in controlled shutdown,
+/// unless a client has chosen them.
 #[derive(Default)]
 pub(crate) struct RackPlacement {
     racks: SortedMap<NodeId, RackId>,
     /// The topics for which some request has named replicas.
     assigned: SortedSet<TopicName>,
+    /// The registrations that have asked for a controlled shutdown.
+    stopping: SortedSet<(NodeId, BrokerEpoch)>,
     /// The end of the metadata that has been judged. Every node applies it, and again after a restart.
     judged: Offset,
 }
@@ -33,6 +36,9 @@ impl Rule for RackPlacement {
             Request::CreateTopics(body) => {
                 let assigned = body.topics.iter().filter(|topic| !topic.assignments.is_empty());
                 self.assigned.extend(assigned.map(|topic| topic.name.clone()));
+            }
+            Request::BrokerHeartbeat(body) if body.want_shut_down => {
+                self.stopping.insert((body.broker, body.broker_epoch));
             }
             Request::CreatePartitions(body) if !body.assignments.is_empty() => {
                 _ = self.assigned.insert(body.topic.clone())
@@ -64,12 +70,24 @@ impl Rule for RackPlacement {
                 .collect::<SortedSet<_>>()
                 .len()
         };
-        let (used, available) = (
-            racks_of(&mut created.replicas.iter()),
-            racks_of(&mut model.brokers.keys()),
-        );
         let is_assigned = |topic: &TopicName| model.partitions_of(&topic.0).any(|other| other.id == partition.id);
-        if used < available.min(created.replicas.len()) && !self.assigned.iter().any(is_assigned) {
+        if self.assigned.iter().any(is_assigned) {
+            return;
+        }
+        // A broker in the first ISR was still active: the controller had not acted on its request yet.
+        let is_stopping = |broker: &NodeId| {
+            let unfenced = model.brokers.get(broker).filter(|registration| !registration.fenced);
+            unfenced.is_some_and(|registration| self.stopping.contains(&(*broker, registration.epoch)))
+                && !created.isr.contains(broker)
+        };
+        if let Some(broker) = created.replicas.iter().copied().find(is_stopping) {
+            let broker = scene.nodes.named(broker);
+            violation!(scene, partition, Check::R8 => "a broker in controlled shutdown got a new replica",
+                "it was placed on {broker}, which is shutting down");
+        }
+        let used = racks_of(&mut created.replicas.iter());
+        let available = racks_of(&mut model.brokers.keys().filter(|broker| !is_stopping(broker)));
+        if used < available.min(created.replicas.len()) {
             violation!(scene, partition, Check::R8 => "the replicas of a new partition are not spread over racks",
                 "its {} replicas are in {used} of {available} racks", created.replicas.len());
         }

@@ -1,9 +1,11 @@
 //! Placement over racks and fetching from followers, in real trials that are altered on their way to the checks.
 
+use broker_core::protocol::Request;
 use broker_core::trace::Event;
 use broker_core::types::NodeId;
 
 use super::altered::{Altered, findings};
+use super::omissions::assert_found;
 use crate::verdict::{Check, Findings};
 
 const SCENARIO: &str = r#"
@@ -79,4 +81,31 @@ fn new_replicas_are_in_as_many_racks_as_there_are() {
             fact.rack = ["a", "a", "b", "a"][fact.broker.0 as usize - 1].into();
         }
     })));
+}
+
+#[test]
+fn a_rack_is_left_out_only_while_its_brokers_shut_down() {
+    let text = r#"duration = "6s"
+cluster = { brokers = 4, zones = ["a", "b", "a", "c"], config = { "broker.heartbeat.interval.ms" = 3000 } }
+topics = [{ name = "orders", partitions = 6 }]
+faults = [{ at = "3s", stop = "broker 4" }, { at = "4s", create_partitions = { topic = "orders", partitions = 7 } }]"#;
+    let not_stopping = Altered::Requests(|request| {
+        if let Request::BrokerHeartbeat(body) = request {
+            body.want_shut_down = false;
+        }
+    });
+    let placed_there = Altered::Facts(|event| {
+        if let Event::PartitionChanged(fact) = event
+            && !fact.replicas.contains(&NodeId(4))
+        {
+            fact.replicas.push(NodeId(4));
+        }
+    });
+    assert_found(
+        text,
+        &[
+            (not_stopping, "not spread over racks"),
+            (placed_there, "in controlled shutdown"),
+        ],
+    );
 }
