@@ -102,8 +102,8 @@ impl Consumer {
         match self.fetcher.replied(&self.assigned, from, reply) {
             Fetched::Partitions(partitions) => {
                 for partition in partitions {
-                    if let Some(place) = self.assigned.awaiting(partition.partition, from) {
-                        self.fetched(now, place, from, partition);
+                    if let Some(place) = self.assigned.awaiting(&partition, from) {
+                        self.fetched(now, place, partition);
                     }
                 }
             }
@@ -115,7 +115,7 @@ impl Consumer {
         }
     }
 
-    fn fetched(&mut self, now: Instant, place: usize, from: NodeId, mut answer: FetchPartitionResponse) {
+    fn fetched(&mut self, now: Instant, place: usize, mut answer: FetchPartitionResponse) {
         if let Some(leader) = answer.current_leader
             && self.metadata.learn_leader(answer.partition, leader)
         {
@@ -125,9 +125,9 @@ impl Consumer {
                 return;
             }
         }
-        if self.is_refused_by_follower(place, from, &answer) {
-            // The leader may well have the offset, so the position stays.
-            self.assigned.at_mut(place).read_replica = None;
+        // The leader may well have the offset, so the position stays. Java goes by the preference, not by who responded:
+        // once that is gone, a follower's error resets the position (`FetchCollector.handleInitializeErrors`).
+        if answer.error == ErrorCode::OffsetOutOfRange && self.assigned.at_mut(place).read_replica.take().is_some() {
             return self.back_off(now, place);
         }
         if let Some(replica) = answer.preferred_read_replica.filter(|_| answer.error.is_ok()) {

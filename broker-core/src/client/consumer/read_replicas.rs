@@ -6,7 +6,6 @@
 
 use crate::config::millis;
 use crate::machine::Instant;
-use crate::protocol::{ErrorCode, FetchPartitionResponse};
 use crate::types::NodeId;
 
 use super::Consumer;
@@ -18,17 +17,6 @@ impl Consumer {
         if self.config.client_rack.is_some() && preferred.is_none_or(|(known, _)| known != replica) {
             *preferred = Some((replica, now + millis(self.config.metadata_max_age_ms)));
         }
-    }
-
-    /// Whether a follower says that it does not have the offset.
-    pub(super) fn is_refused_by_follower(&self, place: usize, from: NodeId, response: &FetchPartitionResponse) -> bool {
-        response.error == ErrorCode::OffsetOutOfRange
-            && self.config.client_rack.is_some()
-            && self
-                .assigned
-                .at(place)
-                .leader()
-                .is_none_or(|(leader, _)| leader != from)
     }
 
     /// The connection to a broker was lost, or could not be established.

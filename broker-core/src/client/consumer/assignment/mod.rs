@@ -8,7 +8,7 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use super::ConsumerRecords;
-use crate::protocol::{AbortedTransaction, RecordBatch};
+use crate::protocol::{AbortedTransaction, ErrorCode, FetchPartitionResponse, RecordBatch};
 use crate::sorted::{SortedMap, SortedSet};
 use crate::types::{LeaderEpoch, NodeId, PartitionIndex, TopicName, TopicPartition};
 
@@ -163,9 +163,12 @@ impl Assignment {
     }
 
     /// The place of a partition for which the answer of this broker to a fetch still counts.
-    pub fn awaiting(&self, id: TopicPartition, from: NodeId) -> Option<usize> {
-        self.place(id)
-            .filter(|place| self.partitions[*place].awaits_records(from))
+    pub fn awaiting(&self, answer: &FetchPartitionResponse, from: NodeId) -> Option<usize> {
+        self.place(answer.partition).filter(|place| {
+            let partition = &self.partitions[*place];
+            partition.awaits_records(from)
+                || answer.error == ErrorCode::OffsetOutOfRange && partition.is_at_fetch_offset(from)
+        })
     }
 
     /// The partition in a place.
@@ -216,6 +219,7 @@ impl Assignment {
     pub fn set_fetched(&mut self, place: usize, from: Option<NodeId>) {
         let partition = &mut self.partitions[place];
         partition.fetched = from.map(|from| (from, partition.turn));
+        partition.fetch_offset = partition.position.map(|position| position.offset);
     }
 
     /// Whether partitions have left, or have other ids, since this was last asked.

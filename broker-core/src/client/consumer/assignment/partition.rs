@@ -61,6 +61,8 @@ pub(in super::super) struct Assigned {
     last_leader: Option<NodeId>,
     /// The follower that it is fetched from instead (KIP-392), and when that expires.
     pub read_replica: Option<(NodeId, Instant)>,
+    /// The offset that its latest fetch asked for.
+    pub(super) fetch_offset: Option<Offset>,
     pub(super) tenure: Tenure,
     /// The application wants no records of it for now.
     pub(super) is_paused: bool,
@@ -110,6 +112,7 @@ impl Assigned {
             leader: None,
             last_leader: None,
             read_replica: None,
+            fetch_offset: None,
             tenure: Tenure::Owned,
             is_paused: false,
             stage,
@@ -155,6 +158,13 @@ impl Assigned {
         self.fetched == Some((from, self.turn))
     }
 
+    /// Whether the position is valid and is the one that this broker was asked for, perhaps in an earlier leader epoch.
+    pub fn is_at_fetch_offset(&self, from: NodeId) -> bool {
+        self.stage == Stage::Fetch
+            && self.fetched_from() == Some(from)
+            && self.fetch_offset == self.position.map(|position| position.offset)
+    }
+
     /// What it needs next.
     pub fn stage(&self) -> Stage {
         self.stage
@@ -191,10 +201,10 @@ impl Assigned {
             return false;
         }
         self.leader = leader;
-        self.read_replica = None;
         // A new leader is asked without back-off.
         self.retry_at = Instant(0);
         let Some((node, epoch)) = leader else { return false };
+        self.read_replica = None;
         let has_moved = self.last_leader.replace(node).is_some_and(|last| last != node);
         let Some(position) = &mut self.position else {
             return false;

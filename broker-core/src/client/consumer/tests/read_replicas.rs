@@ -79,3 +79,36 @@ fn the_choice_expires_after_metadata_max_age() {
     bench.respond(&fetch, response(ErrorCode::None, None));
     assert_returns_to_leader(bench);
 }
+
+#[test]
+fn out_of_range_resets_the_position_once_the_choice_has_expired() {
+    let (mut bench, fetch) = redirected();
+    bench.logs[0].append(3);
+    bench.pass(ms(10_001));
+    bench.settle();
+    bench.respond(&fetch, response(ErrorCode::OffsetOutOfRange, None));
+    bench.settle();
+    assert_eq!(bench.resets(), [(Some(2), 5, ResetCause::OutOfRange)]);
+}
+
+#[test]
+fn out_of_range_resets_a_position_that_was_validated_in_a_new_epoch() {
+    let (mut bench, fetch) = redirected();
+    // A position is validated only after a record has given it an epoch.
+    bench.logs[0].append(1);
+    let records = bench.logs[0].read(LEADER, &fetch.fetch().partitions[0]);
+    bench.respond(&fetch, FetchResponse::of_all(vec![records]).into());
+    assert_eq!(bench.take().len(), 1);
+    let fetch = bench.request();
+    assert_eq!((fetch.to, fetch.fetched()), (FOLLOWER, vec![(0, 3)]));
+
+    bench.logs[0].epoch += 1;
+    bench.consumer.metadata.request_update();
+    bench.take();
+    bench.pass(ms(1_000));
+    bench.settle();
+    bench.logs[0].append(2);
+    bench.respond(&fetch, response(ErrorCode::OffsetOutOfRange, None));
+    bench.settle();
+    assert_eq!(bench.resets(), [(Some(3), 5, ResetCause::OutOfRange)]);
+}
