@@ -66,6 +66,14 @@ pub enum FileName {
         /// Distinguishes the deleted segments of a log.
         number: u64,
     },
+    /// `<partition>/<number>.stray`: a segment of a replica that the broker lost while it was down. Nothing reads or
+    /// removes it.
+    Stray {
+        /// Whose log.
+        partition: TopicPartition,
+        /// Distinguishes the stray segments of a partition.
+        number: u64,
+    },
 }
 
 impl fmt::Display for FileName {
@@ -78,6 +86,7 @@ impl fmt::Display for FileName {
             FileName::SegmentIndex { partition, base_offset } => write!(f, "{partition}/{:020}.index", base_offset.0),
             FileName::LogBeginning { partition } => write!(f, "{partition}/log-beginning"),
             FileName::Deleted { partition, number } => write!(f, "{partition}/{number}.deleted"),
+            FileName::Stray { partition, number } => write!(f, "{partition}/{number}.stray"),
         }
     }
 }
@@ -119,6 +128,10 @@ impl FromStr for FileName {
         if let Some(number) = file.strip_suffix(".deleted") {
             let number = number.parse().map_err(|_| UnknownFile)?;
             return Ok(FileName::Deleted { partition, number });
+        }
+        if let Some(number) = file.strip_suffix(".stray") {
+            let number = number.parse().map_err(|_| UnknownFile)?;
+            return Ok(FileName::Stray { partition, number });
         }
         let (base, kind) = file.split_once('.').ok_or(UnknownFile)?;
         if base.len() != 20 || !base.bytes().all(|digit| digit.is_ascii_digit()) {
@@ -176,7 +189,7 @@ pub enum DiskOp {
         bytes: Bytes,
     },
     /// Makes a hard link, if the file is there: its content stays on the disk when it is removed or replaced. The link need
-    /// not survive a power loss.
+    /// not survive a power loss until it is synced.
     Link {
         /// The file.
         file: FileName,
@@ -241,6 +254,10 @@ mod tests {
         let partition = TopicPartition::new(TopicId(100), 3);
         for (name, path) in [
             (FileName::QuorumState, "quorum-state"),
+            (
+                FileName::Stray { partition, number: 7 },
+                "AAAAAAAAAAAAAAAAAAAAZA-3/7.stray",
+            ),
             (FileName::CleanShutdown, ".kafka_cleanshutdown"),
             (FileName::HighWatermarkCheckpoint, "replication-offset-checkpoint"),
             (

@@ -69,6 +69,7 @@ impl Boot {
                             self.indexed.insert((partition, base_offset), len);
                         }
                         FileName::Deleted { .. } => _ = ctx.out.disk(DiskOp::Remove { file }),
+                        FileName::Stray { .. } => {}
                         _ => self.read(ctx, file, 0, len),
                     }
                 }
@@ -143,7 +144,7 @@ impl Disk {
                 log.segments.push((base_offset, bytes));
             }
             FileName::LogBeginning { partition } => self.logs.entry(partition).or_default().beginning = bytes,
-            FileName::SegmentIndex { .. } | FileName::Deleted { .. } => {}
+            FileName::SegmentIndex { .. } | FileName::Deleted { .. } | FileName::Stray { .. } => {}
         }
     }
 

@@ -491,6 +491,7 @@ impl Running {
             | FileName::SegmentIndex { .. }
             | FileName::LogBeginning { .. }
             | FileName::Deleted { .. }
+            | FileName::Stray { .. }
             | FileName::HighWatermarkCheckpoint => {
                 let replicas = self.broker.as_mut().map(|broker| &mut broker.replicas);
                 if let Some(replicas) = replicas.or_else(|| self.shutdown.as_mut()?.flushing()) {

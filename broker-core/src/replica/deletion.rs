@@ -23,7 +23,7 @@ impl Replicas {
         }
         if !self.quirks.topic_recreate_confusion {
             for id in of_topic(self.found.keys().copied(), topic) {
-                self.delete_found(ctx, id);
+                self.keep_as_stray(ctx, id);
             }
         }
         self.watched.retain(|watched| *watched != topic);
@@ -46,8 +46,9 @@ impl Replicas {
         self.notify_all_readers(ctx, id);
     }
 
-    /// Removes the files of a partition of which this run of the broker has no replica.
-    pub(super) fn delete_found(&mut self, ctx: &mut Context<'_>, id: TopicPartition) {
+    /// Sets aside a log that was found at the start and is no longer this broker's. Its segments keep their disk space,
+    /// since Kafka only renames the folder (`LogManager.loadLog`).
+    pub(super) fn keep_as_stray(&mut self, ctx: &mut Context<'_>, id: TopicPartition) {
         self.checkpoint.remove(&id);
         let Some(files) = self.found.remove(&id) else { return };
         if !files.beginning.is_empty() {
@@ -56,15 +57,18 @@ impl Replicas {
             });
         }
         let partition = id;
-        for (base_offset, _) in files.segments {
-            ctx.out.disk(DiskOp::Remove {
-                file: FileName::Segment { partition, base_offset },
-            });
-        }
         for base_offset in files.indexes.keys().copied() {
             ctx.out.disk(DiskOp::Remove {
                 file: FileName::SegmentIndex { partition, base_offset },
             });
+        }
+        for (base_offset, _) in files.segments {
+            let file = FileName::Segment { partition, base_offset };
+            let number = ctx.rng.next_u64();
+            let link = FileName::Stray { partition, number };
+            ctx.out.disk(DiskOp::Link { file, link });
+            ctx.out.disk(DiskOp::Remove { file });
+            ctx.out.disk(DiskOp::Sync { file: link });
         }
     }
 

@@ -22,7 +22,7 @@ impl Replicas {
         self.stop_cleaning(ctx, id);
         self.reads.orphan(id);
         self.delete(ctx, id, ErrorCode::NotLeaderOrFollower);
-        self.delete_found(ctx, id);
+        self.keep_as_stray(ctx, id);
         self.answer_deletions(ctx);
         self.correct_checkpoint(ctx.now);
         // A broker without partitions has no timer for that.

@@ -53,7 +53,7 @@ fn new_partitions_reach_clients_and_have_leaders() {
 
 /// What brokers know of a topic that was deleted, and perhaps recreated: its files, and what they answer.
 #[test]
-fn a_deleted_topic_leaves_nothing_behind() {
+fn a_deleted_topic_leaves_no_log_behind() {
     let mut cluster = Cluster::new(Quirks::default());
     let old = cluster.create_topic("orders");
     let other = cluster.create_topic("payments");
@@ -104,6 +104,43 @@ fn a_deleted_topic_leaves_nothing_behind() {
     for node in BROKERS {
         assert!(cluster.has_files(node, new), "node {node}");
         assert_eq!(cluster.log_len(node, new), cluster.log_len(leader, new), "node {node}");
+    }
+}
+
+#[test]
+fn a_replica_that_is_lost_while_its_broker_is_down_keeps_its_disk_space() {
+    for (is_deleted, is_down) in [(false, true), (true, true), (false, false)] {
+        let mut cluster = Cluster::new(Quirks::default());
+        let orders = cluster.create_topic("orders");
+        let leader = cluster.describe(1, "orders").leader.expect("it has one").0;
+        assert_eq!(cluster.produce(leader, orders), ErrorCode::None);
+        let follower = leader % 3 + 1;
+        let size = cluster.log_len(follower, orders).expect("it has the record");
+        if is_down {
+            cluster.kill(follower);
+            cluster.pass(20 * SECOND);
+        }
+        if is_deleted {
+            cluster.delete_topic(leader, "orders");
+        } else {
+            let request = crate::protocol::AlterPartitionReassignmentsRequest {
+                partitions: [(orders, Some([NodeId(leader)].into()))].into(),
+                allow_replication_factor_change: true,
+            };
+            cluster.ask(leader, request);
+        }
+        if is_down {
+            cluster.start(follower);
+        }
+        cluster.pass(90 * SECOND);
+        cluster.kill(follower);
+        cluster.start(follower);
+        cluster.pass(20 * SECOND);
+
+        assert!(!cluster.has_files(follower, orders));
+        let mut files = cluster.nodes[&follower].files.iter();
+        let stray = files.find(|(file, _)| matches!(file, FileName::Stray { .. }));
+        assert_eq!(stray.map(|(_, bytes)| bytes.len()), is_down.then_some(size));
     }
 }
 

@@ -113,6 +113,7 @@ impl Words<'_> {
             FileName::Segment { partition, .. }
             | FileName::SegmentIndex { partition, .. }
             | FileName::Deleted { partition, .. }
+            | FileName::Stray { partition, .. }
             | FileName::LogBeginning { partition } => {
                 path.replacen(&partition.to_string(), &self.0.partition(partition), 1)
             }

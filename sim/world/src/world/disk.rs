@@ -141,7 +141,7 @@ impl Disk {
         file.pending.push_back((self.sequence, Pending::Truncate { len }));
     }
 
-    /// Gives the cached file a second name, which never becomes durable. The bytes count twice until the first name goes.
+    /// Gives the cached file a second name, durable once synced. The bytes count twice until the first name goes.
     pub(super) fn link(&mut self, name: FileName, link: FileName) {
         if let Some(cache) = self.files.get(&name).and_then(|file| file.cache.clone()) {
             self.size += cache.len();
@@ -191,6 +191,10 @@ impl Disk {
     pub(super) fn done(&mut self, name: FileName, point: SyncPoint) {
         if let Some(file) = self.files.get_mut(&name) {
             file.make_durable(point.0);
+            // A link has content without any write.
+            if file.pending.is_empty() && file.durable.is_none() {
+                file.durable.clone_from(&file.cache);
+            }
         }
         let is_covered =
             |(sequence, other): &(u64, FileName)| *sequence <= point.0 && partition_of(*other) == partition_of(name);
@@ -453,6 +457,7 @@ pub(super) fn partition_of(name: FileName) -> Option<TopicPartition> {
         FileName::Segment { partition, .. }
         | FileName::SegmentIndex { partition, .. }
         | FileName::Deleted { partition, .. }
+        | FileName::Stray { partition, .. }
         | FileName::LogBeginning { partition } => Some(partition),
         FileName::QuorumState | FileName::CleanShutdown | FileName::HighWatermarkCheckpoint => None,
     }
@@ -490,6 +495,22 @@ mod tests {
                 base_offset: Offset(i64::from(file)),
             },
         }
+    }
+
+    #[test]
+    fn a_link_survives_a_power_loss_once_it_is_synced() {
+        let partition = TopicPartition::new(TopicId(100), 0);
+        let [synced, unsynced] = [1, 2].map(|number| FileName::Stray { partition, number });
+        let mut disk = Disk::default();
+        disk.write(name(1), 0, vec![1; 700].into());
+        disk.link(name(1), synced);
+        disk.link(name(1), unsynced);
+        disk.remove(name(1));
+        let (point, _) = disk.sync(synced);
+        disk.done(synced, point);
+        disk.lose_power(&mut Random::new(1, "link"));
+        assert_eq!(disk.list(), [(synced, 700)]);
+        assert_eq!(disk.size(), 700);
     }
 
     proptest! {
