@@ -6,7 +6,7 @@ use crate::config::millis;
 use crate::log::{AppendOrigin, Writer};
 use crate::machine::Context;
 use crate::protocol::{Acks, DescribeProducersRequest, DescribeProducersResponse, ErrorCode, RecordBatch};
-use crate::replica::produce::{MarkerId, Waiter};
+use crate::replica::waiter::{MarkerId, Waiter};
 use crate::replica::{Replicas, not_led};
 use crate::types::TopicPartition;
 

@@ -52,6 +52,7 @@ mod tests;
 mod throttles;
 mod upkeep;
 mod verification;
+mod waiter;
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -77,7 +78,7 @@ use markers::Markers;
 use offsets::ReadingOffsets;
 use partition::{Moved, Partition, Transition};
 use partition_map::PartitionMap;
-use produce::{ParkedProduce, Waiter};
+use produce::ParkedProduce;
 use purgatory::{Parked, ParkedId, Waiting, came_over};
 use quotas::Quotas;
 use reads::{AnswerId, Reads};
@@ -90,9 +91,9 @@ use verification::Verifications;
 
 pub use crate::log::VerificationGuard;
 pub use fact::ReplicaFact;
-pub use produce::MarkerId;
 pub use state::PartitionState;
 pub use verification::{Verification, VerificationId, Verified};
+pub use waiter::MarkerId;
 
 /// All partitions of one broker.
 ///
@@ -352,10 +353,14 @@ impl Replicas {
 
     /// Nobody waits any more for answers over `connection`.
     pub fn on_closed(&mut self, connection: ConnectionId) {
-        self.produces
-            .discard(|request| matches!(&request.waiter, Waiter::Producer(to) if came_over(to, connection)));
-        self.verifications.on_closed(connection);
-        self.quotas.on_closed(connection);
+        let parked = self.produces.values_mut().map(|request| &mut request.waiter);
+        let mut is_producing = false;
+        for waiter in parked.chain(self.verifications.waiters()) {
+            is_producing |= waiter.disconnect(connection);
+        }
+        if !is_producing {
+            self.quotas.on_closed(connection);
+        }
         self.deletions
             .discard(|request| came_over(&request.reply_to, connection));
         self.sessions.end_all_of(connection);

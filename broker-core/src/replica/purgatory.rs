@@ -49,6 +49,10 @@ impl<T> Parked<T> {
         self.requests.get_mut(&id)
     }
 
+    pub fn values_mut(&mut self) -> impl Iterator<Item = &mut T> {
+        self.requests.values_mut()
+    }
+
     /// Takes a request out.
     pub fn remove(&mut self, id: ParkedId) -> Option<T> {
         self.requests.remove(&id)

@@ -74,6 +74,17 @@ impl Quotas {
         }
     }
 
+    /// Counts a Produce request that has outlived its connection. Only the client's other requests can be throttled.
+    #[cold]
+    pub fn charge_disconnected(&mut self, now: Instant, connection: ConnectionId) {
+        if let Some(bytes) = self.metered.get(&connection).map(|metered| metered.request_bytes)
+            && let Some((rate, _)) = self.rate(now, connection, QuotaKind::Produce)
+        {
+            rate.record(now, bytes.cast_signed());
+        }
+        self.on_closed(connection);
+    }
+
     /// Counts `bytes`, throttles the connection if they exceed its quota, and returns the throttle time in milliseconds.
     #[cold]
     pub fn charge(&mut self, ctx: &mut Context<'_>, reply_to: ReplyTo, kind: QuotaKind, bytes: u64) -> u32 {

@@ -8,9 +8,10 @@ use alloc::vec::Vec;
 
 use crate::config::millis;
 use crate::log::{AppendOrigin, VerificationGuard, Writer};
-use crate::machine::{ConnectionId, Context, Instant, ReplyTo};
+use crate::machine::{Context, Instant, ReplyTo};
 use crate::protocol::{ErrorCode, ProduceRequest, ProduceTransaction};
-use crate::replica::purgatory::{Parked, came_over};
+use crate::replica::purgatory::Parked;
+use crate::replica::waiter::Waiter;
 use crate::replica::{Replicas, not_led};
 use crate::sorted::SortedMap;
 use crate::types::{ProducerEpoch, ProducerId, Sequence, TopicPartition, TransactionVersion, TransactionalId};
@@ -62,17 +63,17 @@ struct Pending {
 }
 
 struct WaitingProduce {
-    /// `None` once the connection is closed. Kafka still appends the batches then.
-    reply_to: Option<ReplyTo>,
+    waiter: Waiter,
     request: ProduceRequest,
     retry_until: Instant,
 }
 
 impl Verifications {
-    pub(super) fn on_closed(&mut self, connection: ConnectionId) {
-        for produce in self.pending.values_mut().filter_map(|pending| pending.produce.as_mut()) {
-            produce.reply_to.take_if(|reply_to| came_over(reply_to, connection));
-        }
+    /// Who waits for each of the Produce requests.
+    pub(super) fn waiters(&mut self) -> impl Iterator<Item = &mut Waiter> {
+        self.pending
+            .values_mut()
+            .filter_map(|pending| Some(&mut pending.produce.as_mut()?.waiter))
     }
 
     pub(super) fn deadline(&self) -> Option<Instant> {
@@ -156,7 +157,7 @@ impl Replicas {
             .clone()
             .map(|(_, batch)| (batch.producer_id(), batch.producer_epoch()));
         let Some(producer) = producers.next() else {
-            return self.produce(ctx, Some(reply_to), &request, &SortedMap::new());
+            return self.produce(ctx, Waiter::Producer(reply_to), &request, &SortedMap::new());
         };
         if producers.any(|other| other != producer) {
             return self.refuse_produce(ctx, reply_to, &request, ErrorCode::InvalidProducerIdMapping);
@@ -168,7 +169,7 @@ impl Replicas {
             partitions: batches.map(|(id, batch)| (*id, batch.base_sequence())).collect(),
             results: SortedMap::new(),
             produce: Some(WaitingProduce {
-                reply_to: Some(reply_to),
+                waiter: Waiter::Producer(reply_to),
                 request,
                 retry_until: ctx.now + millis(retry_ms.min(self.config.request_timeout_ms)),
             }),
@@ -179,7 +180,7 @@ impl Replicas {
 
     fn refuse_produce(&mut self, ctx: &mut Context<'_>, reply_to: ReplyTo, request: &ProduceRequest, error: ErrorCode) {
         let refused = request.partitions.iter().map(|(id, _)| (*id, Err(error)));
-        self.produce(ctx, Some(reply_to), request, &refused.collect());
+        self.produce(ctx, Waiter::Producer(reply_to), request, &refused.collect());
     }
 
     pub(super) fn retry_verifications(&mut self, ctx: &mut Context<'_>) {
@@ -253,7 +254,7 @@ impl Replicas {
         for result in pending.results.values_mut() {
             *result = result.map_err(|error| produce_error(error, adds_partitions));
         }
-        self.produce(ctx, produce.reply_to, &produce.request, &pending.results);
+        self.produce(ctx, produce.waiter, &produce.request, &pending.results);
     }
 }
 

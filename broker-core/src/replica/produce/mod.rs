@@ -9,21 +9,11 @@ use crate::protocol::{Acks, ErrorCode, ProducePartitionResponse, ProduceRequest,
 use crate::replica::partition::{Moved, Partition};
 use crate::replica::purgatory::ParkedId;
 use crate::replica::state::View;
+use crate::replica::waiter::Waiter;
 use crate::replica::{Replicas, Verified, not_led};
 use crate::sorted::SortedMap;
 use crate::trace::{self, Event};
 use crate::types::{Offset, Timestamp, TimestampType, TopicPartition};
-
-/// Names one call of [`Replicas::append_marker`].
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub struct MarkerId(pub(super) u64);
-
-/// Who waits for appends.
-#[derive(Clone, Copy)]
-pub(super) enum Waiter {
-    Producer(ReplyTo),
-    Marker(MarkerId),
-}
 
 /// A produce request or a marker that waits for replicas, or for its own disk.
 pub(super) struct ParkedProduce {
@@ -50,7 +40,7 @@ impl Replicas {
     pub fn on_produce(&mut self, ctx: &mut Context<'_>, reply_to: ReplyTo, request: ProduceRequest) {
         match request.partitions.iter().any(|(_, batch)| batch.is_transactional()) {
             true => self.verify_produce(ctx, reply_to, request),
-            false => self.produce(ctx, Some(reply_to), &request, &SortedMap::new()),
+            false => self.produce(ctx, Waiter::Producer(reply_to), &request, &SortedMap::new()),
         }
     }
 
@@ -58,7 +48,7 @@ impl Replicas {
     pub(super) fn produce(
         &mut self,
         ctx: &mut Context<'_>,
-        reply_to: Option<ReplyTo>,
+        waiter: Waiter,
         request: &ProduceRequest,
         verified: &SortedMap<TopicPartition, Verified>,
     ) {
@@ -67,9 +57,7 @@ impl Replicas {
             Err(error) => self.refused(*id, error, false),
         };
         let appends = request.partitions.iter().map(append).collect();
-        if let Some(reply_to) = reply_to {
-            self.await_appends(ctx, Waiter::Producer(reply_to), request.acks, request.timeout, appends);
-        }
+        self.await_appends(ctx, waiter, request.acks, request.timeout, appends);
         self.settle_led(ctx);
     }
 
@@ -296,6 +284,7 @@ impl Replicas {
         let mut partitions = parked.partitions.into_iter().map(|append| append.response);
         match parked.waiter {
             Waiter::Marker(id) => self.markers.results.extend(partitions.map(|answer| (id, answer.error))),
+            Waiter::Disconnected(connection) => self.quotas.charge_disconnected(ctx.now, connection),
             // Nobody reads an answer. The end of the connection says that something is wrong, and the client asks for metadata
             // (Kafka `KafkaApis.handleProduceRequest`).
             Waiter::Producer(reply_to) if parked.acks == Acks::None => {

@@ -236,3 +236,21 @@ fn a_partial_batch_counts_against_both_throttles() {
         assert!(!bench.throttle(side, 1_800), "{side:?}");
     }
 }
+
+#[test]
+fn a_produce_counts_against_the_quota_after_its_connection_has_closed() {
+    let mut bench = Bench::new(&BrokerConfig::default(), &[1, 2]);
+    bench.set_quota(QuotaKind::Produce, 120);
+    assert!(bench.produce(Acks::All).is_none());
+    bench.replicas.on_closed(bench.connection);
+    bench.now = Instant(0) + Duration::from_secs(1);
+    assert!(bench.with(Replicas::on_wake).is_none());
+    assert!(!bench.replicas.quotas.is_metered(bench.connection));
+
+    // Each request takes 9 s of the quota, and a new client has 10 s.
+    bench.connection = ConnectionId::Inbound(2);
+    assert_eq!(
+        bench.produce(Acks::Leader).unwrap().throttle_time(),
+        Duration::from_secs(8)
+    );
+}

@@ -175,3 +175,24 @@ fn only_a_broker_config_may_be_refused_as_an_invalid_request() {
     assert!(!is_reported("broker_config = { 'log.retention.ms' = 60000 }"));
     assert!(is_reported("topic = 'orders', config = { 'retention.ms' = 60000 }"));
 }
+
+#[test]
+fn an_abandoned_produce_justifies_a_throttle_time_only_for_its_size() {
+    // The one batch is within the quota, but its attempts that wait for the follower are not.
+    let scenario = r#"duration = "10s"
+cluster = { brokers = 3, dedicated_controllers = 1 }
+topics = [{ name = "orders" }]
+quotas = [{ client_id = "producer", producer_byte_rate = 4000 }]
+faults = [{ at = "2s", for = "5s", pause = "a follower of orders/0" }]
+
+[[producers]]
+name = "shop"
+topic = "orders"
+rate = 1
+record_size = 30000
+start = "3s"
+stop = "5s"
+config = { "request.timeout.ms" = 1000 }"#;
+    let higher = Altered::Facts(|event| change_quota(event, QuotaKind::Produce, 8_000));
+    assert_found(scenario, &[(higher, "longer than its quota needs")]);
+}

@@ -2,14 +2,15 @@
 
 use core::time::Duration;
 
-use broker_core::config::{ANONYMOUS, ClientIdentity, QuotaKind};
+use broker_core::config::{ANONYMOUS, ClientIdentity, QuotaKind, millis};
 use broker_core::protocol::{RecordBatch, Request, Response};
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::Event;
 use broker_core::types::NodeId;
 
 use super::{Counted, Usage, Windows, time_for};
-use crate::deadline::{Excuses, Who};
+use crate::deadline::{Deadline, Excuses, Who};
+use crate::history::Link;
 use crate::model::wire::{Asked, Connection, Exchange};
 use crate::model::{Model, Scene};
 use crate::rule::{Rule, Tier, violation};
@@ -49,6 +50,10 @@ pub(crate) struct ThrottleTimes {
     latest: SortedMap<(NodeId, QuotaKind, String), Sample>,
     /// The brokers that got requests with acks=0. Nothing shows when they read those.
     has_unanswered: SortedSet<NodeId>,
+    /// By number, the connections whose broker has read a Produce request and not responded yet.
+    producing: SortedMap<usize, Link>,
+    /// The bytes of those requests whose connections have closed, while a measurement may have them.
+    abandoned: SortedMap<(NodeId, QuotaKind, String), u64>,
     largest_batch: u64,
 }
 
@@ -91,6 +96,13 @@ impl Rule for ThrottleTimes {
     }
 
     #[inline]
+    fn request_read(&mut self, _: &mut Scene<'_>, _: &Model, exchange: &Exchange) {
+        if matches!(exchange.asked, Asked::Produce { .. }) {
+            self.producing.insert(exchange.link.number, exchange.link);
+        }
+    }
+
+    #[inline]
     fn response_sent(&mut self, scene: &mut Scene<'_>, model: &Model, exchange: &Exchange, response: &Response) {
         if model.limits.has_quotas {
             self.count(scene, model, exchange, response);
@@ -99,6 +111,7 @@ impl Rule for ThrottleTimes {
 
     fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _awaited: &[NodeId], _hindered: &[NodeId]) {
         let windows = Windows::new(model.config.quota_window_num, model.config.quota_window_size_seconds);
+        self.count_abandoned(scene, model);
         for (key, sample) in core::mem::take(&mut self.latest) {
             self.check(scene, model, windows, &key, &sample);
         }
@@ -109,6 +122,47 @@ impl Rule for ThrottleTimes {
 }
 
 impl ThrottleTimes {
+    /// A Produce request whose connection has closed counts when it is committed or times out, which no response shows.
+    fn count_abandoned(&mut self, scene: &Scene<'_>, model: &Model) {
+        let windows = Windows::new(model.config.quota_window_num, model.config.quota_window_size_seconds);
+        self.abandoned.clear();
+        self.producing.retain(|_, link| {
+            let connection = &model.wire.connections[*link];
+            let Some((exchange, config)) = connection.pending().zip(model.wire.clients.producer(link.client)) else {
+                return false;
+            };
+            if connection.served.is_some() {
+                return true;
+            }
+            let Asked::Produce {
+                size, is_transactional, ..
+            } = exchange.asked
+            else {
+                return false;
+            };
+            let client_id = client_id(model, link.client).unwrap_or_default().to_owned();
+            *self
+                .abandoned
+                .entry((link.server, QuotaKind::Produce, client_id))
+                .or_default() += size;
+            let verification = if is_transactional {
+                model.config.request_timeout_ms
+            } else {
+                0
+            };
+            let budget = windows
+                .longest()
+                .saturating_add(millis(config.request_timeout_ms) + millis(verification));
+            scene.nodes.started_at(link.server).time <= exchange.turn
+                && !scene.is_overdue(Deadline::new(
+                    Who::Node(link.server),
+                    Excuses::Io,
+                    exchange.turn,
+                    budget,
+                ))
+        });
+    }
+
     #[cold]
     fn count(&mut self, scene: &Scene<'_>, model: &Model, exchange: &Exchange, response: &Response) {
         let (link, now, delay) = (exchange.link, scene.at.time, response.throttle_time());
@@ -166,14 +220,24 @@ impl ThrottleTimes {
             applied.quotas.applying_to(&ClientIdentity { user, client_id }, kind)
         };
         let quota = quota_of(client_id)?;
+        // Before the last change, another client may have shared the measurement.
+        let may_share = |other: &str| other == client_id || quota.shared_by.client_id.is_empty();
         let (mut least, mut most) = (0, 0);
         for ((.., other), usage) in self.usage.iter().filter(|(of, _)| (of.0, of.1) == (broker, kind)) {
             if quota_of(other).is_some_and(|other| other.shared_by == quota.shared_by) {
                 least += usage.at_least(scene, broker, windows, applied.quotas_since, counted);
             }
-            // Before the last change, another client may have shared the measurement.
-            if other == client_id || quota.shared_by.client_id.is_empty() {
+            if may_share(other) {
                 most += usage.at_most(scene, broker, windows, counted.until);
+            }
+        }
+        for ((.., other), bytes) in self
+            .abandoned
+            .iter()
+            .filter(|(key, _)| (key.0, key.1) == (broker, kind))
+        {
+            if may_share(other) {
+                most += bytes;
             }
         }
         if kind == QuotaKind::Fetch {
