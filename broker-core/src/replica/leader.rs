@@ -105,10 +105,15 @@ impl Leader {
     /// A reassignment adds replicas within an epoch. Removing one starts a new epoch.
     pub fn add_followers(&mut self, id: NodeId, state: &PartitionState) {
         for replica in state.replicas.iter().filter(|replica| **replica != id) {
-            if self.followers.iter().all(|follower| follower.id != *replica) {
+            if !self.has_follower(*replica) {
                 self.followers.push(Follower::new(*replica, None));
             }
         }
+    }
+
+    /// Whether this leader has heard that `broker` has a replica.
+    pub fn has_follower(&self, broker: NodeId) -> bool {
+        self.followers.iter().any(|follower| follower.id == broker)
     }
 
     /// Where this leader's epoch begins.

@@ -26,13 +26,16 @@ pub(super) struct Selector<'a> {
     own: &'a Own,
     /// `None` for a reader that only the leader serves.
     rack: Option<RackId>,
+    /// `None` for a consumer.
+    follower: Option<NodeId>,
 }
 
 impl<'a> Selector<'a> {
     #[inline]
     pub fn of(own: &'a Own, session: &Session) -> Selector<'a> {
         let rack = session.rack.clone().filter(|_| session.replica.is_none());
-        Selector { own, rack }
+        let follower = session.replica.map(|replica| replica.id);
+        Selector { own, rack, follower }
     }
 
     /// Whether the reader has a rack. What it is told may then change although the partition's log does not.
@@ -49,8 +52,17 @@ impl<'a> Selector<'a> {
     ) -> Result<&'p Partition, ErrorCode> {
         match (led(partition, fetch.current_leader_epoch), partition) {
             (Err(ErrorCode::NotLeaderOrFollower), Some(follower)) if self.has_rack() => Ok(follower),
+            // Adding a replica does not change the leader epoch, so the follower may have heard of it first
+            // (Kafka's `Partition.followerReplicaOrThrow`).
+            (Ok(partition), _) if self.is_unknown_follower(partition) => Err(ErrorCode::UnknownLeaderEpoch),
             (led, _) => led,
         }
+    }
+
+    fn is_unknown_follower(&self, partition: &Partition) -> bool {
+        self.follower
+            .zip(partition.as_leader())
+            .is_some_and(|(follower, leader)| !leader.has_follower(follower))
     }
 
     /// The follower that the reader is sent to: the most caught-up member of the ISR in its rack that has the offset, unless

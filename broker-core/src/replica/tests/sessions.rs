@@ -409,7 +409,7 @@ fn slots_are_few() {
             true,
         ),
     ] {
-        let mut bench = Bench::new(slots, &[1]);
+        let mut bench = Bench::new(slots, &[1, 2]);
         let held = holder.map(|holder| bench.begin(holder));
         bench.pass(age);
         let got = bench.begin(newcomer);

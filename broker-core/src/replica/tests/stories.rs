@@ -634,3 +634,22 @@ fn brokers_look_at_their_followers_out_of_phase() {
     assert_eq!(distinct.len(), 3, "{distinct:?}");
     assert!(checks.clone().all(|at| at <= Instant(0) + interval), "{distinct:?}");
 }
+
+#[test]
+fn an_added_replica_backs_off_if_its_leader_has_not_heard_of_it() {
+    let mut trio = Trio::new(min_isr(1), Quirks::default());
+    trio.state.replicas.pop();
+    trio.with(3, |replicas, ctx| replicas.remove(ctx, TP));
+    trio.elect(1, &[1, 2], &[1, 2]);
+    trio.produce(1, Acks::Leader);
+    trio.pass(Duration::from_secs(2));
+
+    trio.state.replicas.push(NodeId(3));
+    trio.state.partition_epoch.0 += 1;
+    trio.notify(&[3]);
+    trio.notify(&[1, 2]);
+    trio.pass(Duration::from_millis(999));
+    assert_eq!(trio.ends()[2], (0, 0));
+    trio.pass(Duration::from_millis(1));
+    assert_eq!(trio.ends()[2], (1, 1));
+}
