@@ -63,25 +63,9 @@ impl Rate {
         }
     }
 
-    /// A rate that has measured no bytes since `start`.
-    pub fn idle_since(windows: Windows, start: Instant, now: Instant) -> Rate {
-        let mut rate = Rate::new(windows);
-        let now = as_millis(now);
-        let first = as_millis(start).max(now.saturating_sub(windows.count * windows.length_ms));
-        for at in (first..=now).step_by(windows.length_ms as usize) {
-            rate.add(at, 0);
-            rate.samples[rate.current].last_ms = now.min(at + windows.length_ms - 1);
-        }
-        rate
-    }
-
     /// Counts bytes, or takes them back if the number is negative.
-    #[cold]
     pub fn record(&mut self, now: Instant, bytes: i64) {
-        self.add(as_millis(now), bytes);
-    }
-
-    fn add(&mut self, now: u64, bytes: i64) {
+        let now = as_millis(now);
         match self.samples.get(self.current) {
             None => self.samples.push(Sample::empty(now)),
             Some(sample) if now - sample.start_ms < self.windows.length_ms => {}
@@ -172,12 +156,11 @@ mod tests {
 
     #[test]
     fn replication_may_burst_only_as_far_as_it_has_been_idle() {
-        let windows = Windows::new(11, 1);
-        for (mut rate, burst) in [
-            (Rate::new(windows), 1_000),
-            (Rate::idle_since(windows, at(56_000), at(60_000)), 4_000),
-            (Rate::idle_since(windows, at(0), at(60_000)), 11_000),
-        ] {
+        for (idle_since, burst) in [(60_000, 1_000), (56_000, 4_000), (0, 11_000)] {
+            let mut rate = Rate::new(Windows::new(11, 1));
+            for now in (idle_since..60_000).step_by(500) {
+                rate.record(at(now), 0);
+            }
             rate.record(at(60_000), burst);
             assert!(!rate.exceeds(at(60_000), 1_000), "{burst}");
             rate.record(at(60_000), 1);

@@ -12,18 +12,20 @@ use crate::sorted::SortedMap;
 use crate::trace::{Event, ReplicaThrottled};
 use crate::types::{NodeId, TopicId, TopicPartition};
 
+// The fixed fields of a Fetch response of version 18, in bytes.
+const RESPONSE_HEADER: u64 = 16;
+const TOPIC_HEADER: u64 = 18;
+const PARTITION_HEADER: u64 = 36;
+
 /// The throttles of one broker.
 pub(super) struct Throttles {
     broker: NodeId,
-    windows: Windows,
-    /// The first and the last response to a follower, until `sent` takes over.
-    served: Option<(Instant, Instant)>,
     /// Only topics that list some replica.
     topics: SortedMap<TopicId, ThrottledReplicas>,
     /// Bytes per second, by side.
     limits: [Option<u64>; 2],
-    /// What was sent to followers, from the first time that a replica was listed.
-    sent: Option<Rate>,
+    /// What was sent to followers. Every response counts, so a new throttle finds its windows open.
+    sent: Rate,
     fetched: Rate,
 }
 
@@ -50,11 +52,9 @@ impl Throttles {
         );
         Throttles {
             broker,
-            windows,
-            served: None,
             topics: SortedMap::new(),
             limits: [None; 2],
-            sent: None,
+            sent: Rate::new(windows),
             fetched: Rate::new(windows),
         }
     }
@@ -72,7 +72,7 @@ impl Throttles {
             return false;
         };
         match side {
-            ThrottleSide::Leader => self.sent.as_mut().is_some_and(|sent| sent.exceeds(now, limit)),
+            ThrottleSide::Leader => self.sent.exceeds(now, limit),
             ThrottleSide::Follower => self.fetched.exceeds(now, limit),
         }
     }
@@ -86,19 +86,23 @@ impl Throttles {
         })
     }
 
-    /// Counts a response to a follower.
+    /// Counts a response to a follower, as if it had only the listed partitions (`KafkaApis.sizeOfThrottledPartitions`).
     #[inline]
     pub fn count_sent(&mut self, now: Instant, response: &FetchResponse) {
-        if self.sent.is_none() {
-            self.served = Some((self.served.map_or(now, |(first, _)| first), now));
-            return;
+        let mut bytes = RESPONSE_HEADER;
+        let mut topic = None;
+        for answer in &response.partitions {
+            if !self.lists(ThrottleSide::Leader, answer.partition) {
+                continue;
+            }
+            if topic.replace(answer.partition.topic) != Some(answer.partition.topic) {
+                bytes += TOPIC_HEADER;
+            }
+            let records = answer.records_size();
+            let length_varint = u64::from((records + 1).ilog2() / 7 + 1);
+            bytes += PARTITION_HEADER + length_varint + records;
         }
-        let listed = response.partitions.iter();
-        let listed = listed.filter(|answer| self.lists(ThrottleSide::Leader, answer.partition));
-        let bytes: u64 = listed.map(FetchPartitionResponse::records_size).sum();
-        if let Some(sent) = &mut self.sent {
-            sent.record(now, bytes.cast_signed());
-        }
+        self.sent.record(now, bytes.cast_signed());
     }
 
     /// Counts records that a leader has sent.
@@ -133,11 +137,5 @@ impl Replicas {
             return;
         }
         throttles.topics.insert(topic, replicas);
-        // Kafka samples every response to a follower, so a new throttle finds its windows open and empty.
-        let (windows, served) = (throttles.windows, throttles.served);
-        throttles.sent.get_or_insert_with(|| match served {
-            Some((first, last)) => Rate::idle_since(windows, first, last),
-            None => Rate::new(windows),
-        });
     }
 }

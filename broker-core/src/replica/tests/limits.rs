@@ -254,3 +254,15 @@ fn a_produce_counts_against_the_quota_after_its_connection_has_closed() {
         Duration::from_secs(8)
     );
 }
+
+#[test]
+fn a_leader_counts_the_headers_of_responses_without_records() {
+    let mut bench = Bench::new(&BrokerConfig::default(), &[1, 2]);
+    bench.fetch(follower_fetch(6, BATCH));
+    assert!(bench.throttle(ThrottleSide::Leader, 15));
+    assert!(!bench.throttle(ThrottleSide::Leader, 16));
+    // The partition is listed now, so its header and its topic's count too.
+    bench.fetch(follower_fetch(6, BATCH));
+    assert!(bench.throttle(ThrottleSide::Leader, 16 + 70));
+    assert!(!bench.throttle(ThrottleSide::Leader, 16 + 71));
+}

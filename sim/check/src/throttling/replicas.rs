@@ -34,7 +34,9 @@ type Throttle = (NodeId, ThrottleSide);
 fn of_follower<'a>(model: &Model, exchange: &Exchange, response: &'a Response) -> Option<&'a FetchResponse> {
     match (&exchange.asked, response) {
         _ if !model.limits.has_throttles => None,
-        (Asked::Fetch(fetch), Response::Fetch(body)) if !fetch.is_of_consumer && !fetch.is_of_metadata => Some(body),
+        (Asked::Fetch(fetch), Response::Fetch(body)) if !fetch.is_of_consumer && !fetch.is_of_metadata => {
+            body.error.is_ok().then_some(body)
+        }
         _ => None,
     }
 }
@@ -170,6 +172,14 @@ impl ReplicationThrottles {
             if side == ThrottleSide::Follower && !may_be_discarded && last.next_offset() < answer.high_watermark {
                 self.lagging.insert((broker, id));
             }
+        }
+        if side == ThrottleSide::Leader {
+            let listed: Vec<_> = body
+                .partitions
+                .iter()
+                .filter(|answer| model.limits.lists(scene, broker, side, answer.partition))
+                .collect();
+            bytes += sizes::replication_headers(&listed);
         }
         if bytes > 0 {
             let usage = self.usage.entry((broker, side)).or_default();
