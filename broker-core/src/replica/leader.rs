@@ -33,14 +33,14 @@ struct Proposal {
 
 struct Follower {
     id: NodeId,
-    /// The registration in which it fetched last in this epoch.
+    /// The registration in which it fetched last.
     broker_epoch: Option<BrokerEpoch>,
-    /// It has everything below; unknown until its first fetch in this epoch.
+    /// It has everything below; unknown until its first fetch from this leader.
     end: Option<Offset>,
     /// When it last had all that the leader had.
     caught_up_at: Option<Instant>,
     last_fetch: Option<(Instant, Offset)>,
-    /// Where its log begins; unknown until its first fetch in this epoch.
+    /// Where its log begins; unknown until its first fetch from this leader.
     start: Option<Offset>,
 }
 
@@ -99,6 +99,17 @@ impl Leader {
                 .map(|replica| Follower::new(*replica, state.isr.contains(replica).then_some(now)))
                 .collect(),
             quirks,
+        }
+    }
+
+    /// Keeps the followers' offsets from the epoch that this broker led just before (`Replica.resetReplicaState`).
+    pub fn continue_from(&mut self, previous: &Leader) {
+        for follower in &mut self.followers {
+            if let Some(known) = previous.followers.iter().find(|known| known.id == follower.id) {
+                follower.broker_epoch = known.broker_epoch;
+                follower.start = known.start;
+                follower.end = known.end;
+            }
         }
     }
 

@@ -237,8 +237,14 @@ impl Partition {
                 let moved = self.advance_high_watermark(ctx, view);
                 (Transition::IsrChanged, moved)
             }
-            (Some(_), true) if is_next_epoch => (Transition::EpochBumped, self.become_leader(ctx, view)),
-            (_, true) => (Transition::BecameLeader, self.become_leader(ctx, view)),
+            (Some(_), true) if is_next_epoch => {
+                let previous = self.leader.take();
+                (
+                    Transition::EpochBumped,
+                    self.become_leader(ctx, view, previous.as_ref()),
+                )
+            }
+            (_, true) => (Transition::BecameLeader, self.become_leader(ctx, view, None)),
             (_, false) => {
                 if new_epoch || self.leader.is_some() {
                     self.become_follower(ctx);
@@ -249,16 +255,14 @@ impl Partition {
         }
     }
 
-    fn become_leader(&mut self, ctx: &mut Context<'_>, view: View<'_>) -> Moved {
+    fn become_leader(&mut self, ctx: &mut Context<'_>, view: View<'_>, previous: Option<&Leader>) -> Moved {
         let epoch_start_offset = self.log.log_end_offset();
         self.log.begin_epoch(self.state.leader_epoch);
-        self.leader = Some(Leader::new(
-            view.id,
-            &self.state,
-            epoch_start_offset,
-            ctx.now,
-            self.quirks,
-        ));
+        let mut leader = Leader::new(view.id, &self.state, epoch_start_offset, ctx.now, self.quirks);
+        if let Some(previous) = previous {
+            leader.continue_from(previous);
+        }
+        self.leader = Some(leader);
         ctx.out.trace(Event::BecameLeader(trace::BecameLeader {
             partition: self.partition,
             leader_epoch: self.state.leader_epoch,

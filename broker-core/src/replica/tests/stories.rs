@@ -653,3 +653,20 @@ fn an_added_replica_backs_off_if_its_leader_has_not_heard_of_it() {
     trio.pass(Duration::from_millis(1));
     assert_eq!(trio.ends()[2], (1, 1));
 }
+
+#[test]
+fn a_leader_keeps_its_followers_offsets_when_a_move_bumps_the_epoch() {
+    // In an epoch that it has missed, another leader may have truncated the follower.
+    for (missed_epochs, high_watermark) in [(0, 1), (1, 0)] {
+        let mut trio = Trio::new(min_isr(2), Quirks::default());
+        trio.cut.insert((3, 1));
+        trio.produce(1, Acks::All);
+        assert_eq!(trio.ends()[0], (1, 0));
+
+        trio.cut.insert((2, 1));
+        trio.state.replicas.pop();
+        trio.state.leader_epoch.0 += missed_epochs;
+        trio.elect(1, &[1, 2], &[1]);
+        assert_eq!(trio.ends()[0], (1, high_watermark));
+    }
+}

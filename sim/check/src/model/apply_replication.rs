@@ -86,7 +86,12 @@ impl<'a> Partition {
         let isr = self.set(&fact.isr);
         let replica = &mut self.replicas[slot];
         let end = replica.mirror.end();
-        let was_leading = replica.leading.replace(Leading::new(isr, end, scene.at.time)).is_some();
+        let was_leading = replica.leading.is_some();
+        let mut leading = Leading::new(isr, end, scene.at.time);
+        if let Some(previous) = replica.leading.take().filter(|_| replica.epoch.0 + 1 == epoch.0) {
+            leading.continue_from(previous);
+        }
+        replica.leading = Some(leading);
         let epoch_before = replace(&mut replica.epoch, epoch);
         (replica.high_watermark, replica.is_removed) = (high_watermark, false);
         self.adopt_replicas(scene, slot, fact.partition_epoch);

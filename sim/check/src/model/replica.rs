@@ -140,6 +140,16 @@ impl Leading {
         }
     }
 
+    /// A leader that stays for the next epoch keeps its followers' offsets, but measures their lag anew.
+    pub(super) fn continue_from(&mut self, previous: Leading) {
+        self.fetched = previous.fetched;
+        for fetched in self.fetched.iter_mut().flatten() {
+            fetched.caught_up = None;
+            fetched.reached_end = None;
+            fetched.leader_end = self.start;
+        }
+    }
+
     pub fn fetched_by(&self, follower: usize) -> Option<Fetched> {
         self.fetched.get(follower).copied().flatten()
     }
@@ -156,7 +166,7 @@ impl Leading {
 pub(crate) struct Fetched {
     /// Its fetch offset.
     pub end: Offset,
-    /// Its highest fetch offset in this epoch. It may have restarted with less.
+    /// Its highest fetch offset at this leader. It may have restarted with less.
     pub most: Offset,
     /// When it last fetched at the leader's log end offset.
     pub caught_up: Option<SimTime>,
