@@ -134,8 +134,8 @@ impl Replicas {
             self.refuse_parked(ctx, parked);
         }
         let quota_limit = self.quotas.max_fetch_bytes(reply_to.connection);
-        let min_bytes = u64::from(request.min_bytes.min(quota_limit));
-        let max_bytes = request.max_bytes.min(quota_limit);
+        let max_bytes = request.max_bytes.min(self.config.fetch_max_bytes).min(quota_limit);
+        let min_bytes = u64::from(request.min_bytes.min(max_bytes));
         let max_wait = Duration::from_millis(u64::from(request.max_wait_ms));
         let session = match self.sessions.take(ctx.now, reply_to.connection, request) {
             Ok(session) => session,
@@ -234,7 +234,7 @@ impl Replicas {
             return refuse(ctx, reply_to, ErrorCode::FetchSessionIdNotFound);
         };
         let reader = Reader::of(session);
-        let max_bytes = u64::from(max_bytes.min(self.config.fetch_max_bytes));
+        let max_bytes = u64::from(max_bytes);
         let (replica, has_rack) = (session.replica, session.rack.is_some());
         let is_exceeded = replica.is_some() && self.throttles.is_exceeded(ThrottleSide::Leader, ctx.now);
         let over_rate = self.throttles.over_rate(is_exceeded, replica);

@@ -266,3 +266,20 @@ fn a_leader_counts_the_headers_of_responses_without_records() {
     assert!(bench.throttle(ThrottleSide::Leader, 16 + 70));
     assert!(!bench.throttle(ThrottleSide::Leader, 16 + 71));
 }
+
+#[test]
+fn a_fetch_does_not_wait_for_more_than_it_may_return() {
+    for (max_bytes, fetch_max_bytes, waits) in [(2_000, 9_000, false), (9_000, 2_000, false), (2_001, 2_001, true)] {
+        let config = BrokerConfig {
+            fetch_max_bytes,
+            ..BrokerConfig::default()
+        };
+        let request = FetchRequest {
+            max_wait_ms: 500,
+            min_bytes: 8_000,
+            max_bytes,
+            ..consumer_fetch(4, 9_000)
+        };
+        assert_eq!(Bench::new(&config, &[1]).fetch(request).is_none(), waits);
+    }
+}

@@ -57,6 +57,7 @@ impl Rule for FetchLimits {
             && (1..u64::from(fetch.min_bytes)).contains(&bytes)
             && fetch.max_bytes.min(fetch.partition_bytes) >= ROOMY_FETCH.max(fetch.min_bytes.saturating_mul(2))
             && response.partitions.iter().all(is_complete)
+            && fetch.min_bytes <= model.config.fetch_max_bytes
             && !model.may_cap_fetch(scene, link.server, fetch.min_bytes)
         {
             scene.observe_timer(FETCH_MIN_BYTES, (link.server, exchange.turn), fetch.max_wait, link);

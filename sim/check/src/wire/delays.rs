@@ -119,7 +119,7 @@ impl Rule for RecordDelays {
                     }
                 }
                 WaitsFor::Bytes {
-                    min: fetch.min_bytes,
+                    min: fetch.min_bytes.min(fetch.max_bytes),
                     is_of_consumer: fetch.is_of_consumer,
                     isolation: fetch.isolation,
                     timed_out,
