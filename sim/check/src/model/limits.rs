@@ -1,12 +1,13 @@
 //! Client quotas and replication throttles: what each broker has applied, and whom it has held back.
 
-use broker_core::config::{BrokerConfigs, ClientQuotas, QuotaKind, ThrottleSide, ThrottledReplicas, millis};
+use broker_core::config::{QuotaKind, ThrottleSide, millis};
 use broker_core::machine::ConnectionId;
 use broker_core::sorted::SortedMap;
 use broker_core::trace::{Event, ReplicaThrottled};
 use broker_core::types::{NodeId, TopicId, TopicPartition};
 
 use super::disturbances::Disturbances;
+use super::limit_settings::{Listed, Quotas, configured_rate};
 use super::{Model, Scene};
 use crate::history::SimTime;
 
@@ -25,15 +26,25 @@ pub(crate) struct Limits {
 #[derive(Default)]
 pub(crate) struct Applied {
     life: usize,
-    pub quotas: ClientQuotas,
+    pub quotas: Quotas,
     /// Since when it has had these quotas.
     pub quotas_since: SimTime,
     /// The lowest `consumer_byte_rate` that it has had. A fetch that waits keeps the limit with which it began.
     lowest_fetch_quota: Option<u64>,
-    configs: BrokerConfigs,
-    topics: SortedMap<TopicId, ThrottledReplicas>,
+    /// The throttled rates by side, as set for this broker and as the cluster's default.
+    own_rates: [Option<u64>; 2],
+    default_rates: [Option<u64>; 2],
+    topics: SortedMap<TopicId, [Listed; 2]>,
+    /// Since when it has throttled these partitions.
+    pub listed_since: SimTime,
     /// Since when it has had these throttles.
     pub throttles_since: SimTime,
+}
+
+impl Applied {
+    fn rate(&self, side: ThrottleSide) -> Option<u64> {
+        self.own_rates[side as usize].or(self.default_rates[side as usize])
+    }
 }
 
 impl Limits {
@@ -47,7 +58,7 @@ impl Limits {
     /// Whether a broker counts its replica of a partition against a throttle.
     pub fn lists(&self, scene: &Scene<'_>, broker: NodeId, side: ThrottleSide, id: TopicPartition) -> bool {
         let listed = self.of(scene, broker).and_then(|applied| applied.topics.get(&id.topic));
-        listed.is_some_and(|listed| listed.contains(side, id.partition, broker))
+        listed.is_some_and(|listed| listed[side as usize].contains(id.partition))
     }
 
     /// Whether a leader may have counted a partition against its throttle at some moment since `since`.
@@ -60,7 +71,7 @@ impl Limits {
 
     /// The bytes per second of a broker's throttle.
     pub fn rate(&self, scene: &Scene<'_>, broker: NodeId, side: ThrottleSide) -> Option<u64> {
-        self.of(scene, broker)?.configs.throttled_rate(broker, side)
+        self.of(scene, broker)?.rate(side)
     }
 
     /// When a throttle last held a follower back.
@@ -86,26 +97,30 @@ impl Limits {
             Event::QuotaChanged(fact) => {
                 self.has_quotas = true;
                 let applied = self.applied(scene);
-                applied.quotas.set((*fact.entity).clone(), fact.rates);
+                applied.quotas.0.insert((*fact.entity).clone(), fact.rates);
                 applied.quotas_since = now;
                 let rates = [applied.lowest_fetch_quota, fact.rates.get(QuotaKind::Fetch)];
                 applied.lowest_fetch_quota = rates.into_iter().flatten().min();
             }
             Event::BrokerConfigured(fact) => {
                 let applied = self.applied(scene);
-                let rates =
-                    |configs: &BrokerConfigs| ThrottleSide::ALL.map(|side| configs.throttled_rate(scene.node, side));
-                let before = rates(&applied.configs);
-                applied.configs.set(fact.broker, fact.configs.clone());
-                if rates(&applied.configs) != before {
+                let before = ThrottleSide::ALL.map(|side| applied.rate(side));
+                let rates = ThrottleSide::ALL.map(|side| configured_rate(&fact.configs, side));
+                match fact.broker {
+                    None => applied.default_rates = rates,
+                    Some(broker) if broker == scene.node => applied.own_rates = rates,
+                    Some(_) => {}
+                }
+                if ThrottleSide::ALL.map(|side| applied.rate(side)) != before {
                     applied.throttles_since = now;
                 }
             }
             Event::TopicConfigured(fact) => {
-                let listed = ThrottledReplicas::of(&fact.overrides);
-                self.has_throttles |= !listed.is_empty();
+                let listed = ThrottleSide::ALL.map(|side| Listed::parse(&fact.overrides, side, scene.node));
+                self.has_throttles |= listed.iter().any(|side| *side != Listed::default());
                 let applied = self.applied(scene);
                 if applied.topics.insert(fact.topic, listed.clone()).unwrap_or_default() != listed {
+                    applied.listed_since = now;
                     applied.throttles_since = now;
                 }
             }

@@ -12,7 +12,7 @@ use super::{Counted, Usage, Windows, time_for};
 use crate::deadline::{Deadline, Excuses, Who};
 use crate::history::Link;
 use crate::model::wire::{Asked, Connection, Exchange};
-use crate::model::{Model, Scene};
+use crate::model::{Model, Scene, sizes};
 use crate::rule::{Rule, Tier, violation};
 use crate::units::show_seconds;
 use crate::verdict::Check;
@@ -29,7 +29,7 @@ impl Rule for ThrottledClients {
         let Event::ClientThrottled(fact) = event else { return };
         let applied = model.limits.of(scene, scene.node);
         if applied
-            .and_then(|applied| applied.quotas.applying_to(&fact.identity, fact.kind))
+            .and_then(|applied| applied.quotas.of(&fact.identity, fact.kind))
             .is_none()
         {
             let (client, ClientIdentity { user, client_id }) = (scene.nodes.named(fact.client), &*fact.identity);
@@ -174,7 +174,11 @@ impl ThrottleTimes {
                 (
                     QuotaKind::Fetch,
                     exchange.turn,
-                    if delay.is_zero() { response.wire_size() } else { 0 },
+                    if delay.is_zero() {
+                        sizes::fetch_response(body)
+                    } else {
+                        0
+                    },
                 )
             }
             _ => return,
@@ -217,14 +221,14 @@ impl ThrottleTimes {
             .filter(|applied| applied.quotas_since < counted.from)?;
         let quota_of = |client_id: &str| {
             let (user, client_id) = (ANONYMOUS.to_owned(), client_id.to_owned());
-            applied.quotas.applying_to(&ClientIdentity { user, client_id }, kind)
+            applied.quotas.of(&ClientIdentity { user, client_id }, kind)
         };
         let quota = quota_of(client_id)?;
         // Before the last change, another client may have shared the measurement.
-        let may_share = |other: &str| other == client_id || quota.shared_by.client_id.is_empty();
+        let may_share = |other: &str| other == client_id || quota.is_per_user;
         let (mut least, mut most) = (0, 0);
         for ((.., other), usage) in self.usage.iter().filter(|(of, _)| (of.0, of.1) == (broker, kind)) {
-            if quota_of(other).is_some_and(|other| other.shared_by == quota.shared_by) {
+            if other == client_id || quota.is_per_user && quota_of(other).is_some_and(|other| other.is_per_user) {
                 least += usage.at_least(scene, broker, windows, applied.quotas_since, counted);
             }
             if may_share(other) {

@@ -11,7 +11,7 @@ use broker_core::types::{NodeId, TopicPartition};
 
 use crate::history::{Link, SimTime};
 use crate::model::nodes::Nodes;
-use crate::model::{Notes, Scene};
+use crate::model::{Notes, Scene, sizes};
 use crate::verdict::{Check, Ruling};
 
 /// Every connection, indexed by its link.
@@ -176,7 +176,7 @@ impl Connection {
             }
             _ if !request.is_answered() => return,
             Request::Produce(produce) => Asked::Produce {
-                size: request.wire_size(),
+                size: sizes::produce_request(produce),
                 largest_batch: produce
                     .partitions
                     .iter()

@@ -1,0 +1,92 @@
+//! Which quota or throttle applies, by Kafka's documentation. The core's own lookups are what the rules judge, so
+//! nothing here calls them.
+
+use broker_core::config::{ByteRates, ClientIdentity, EntityName, QuotaEntity, QuotaKind, ThrottleSide};
+use broker_core::sorted::SortedMap;
+use broker_core::types::{NodeId, PartitionIndex};
+
+/// The client quotas that a broker has applied.
+#[derive(Default)]
+pub(crate) struct Quotas(pub(super) SortedMap<QuotaEntity, ByteRates>);
+
+/// The quota of a client.
+pub(crate) struct Quota {
+    pub rate: u64,
+    /// Whether the other client ids of its user count against the same measurement.
+    pub is_per_user: bool,
+}
+
+impl Quotas {
+    /// Tries the entities in Kafka's order of precedence (KIP-55).
+    pub fn of(&self, client: &ClientIdentity, kind: QuotaKind) -> Option<Quota> {
+        for user in candidates(&client.user) {
+            for client_id in candidates(&client.client_id) {
+                let is_per_user = client_id.is_none();
+                let entity = QuotaEntity {
+                    user: user.clone(),
+                    client_id,
+                };
+                if let Some(rate) = self.0.get(&entity).and_then(|rates| rates.get(kind)) {
+                    return Some(Quota { rate, is_per_user });
+                }
+            }
+        }
+        None
+    }
+}
+
+/// The ways in which an entity can match a name, most specific first. An empty name has no default.
+fn candidates(name: &str) -> impl Iterator<Item = Option<EntityName>> {
+    let default = (!name.is_empty()).then_some(EntityName::Default);
+    [EntityName::Named(name.to_owned())]
+        .into_iter()
+        .chain(default)
+        .map(Some)
+        .chain([None])
+}
+
+/// The partitions of a topic that one side of one broker throttles.
+#[derive(Clone, PartialEq, Default)]
+pub(super) struct Listed {
+    has_all: bool,
+    partitions: Vec<PartitionIndex>,
+}
+
+impl Listed {
+    pub fn parse(topic_configs: &[(String, String)], side: ThrottleSide, broker: NodeId) -> Listed {
+        let mut listed = Listed::default();
+        for item in setting(topic_configs, side, "replicas")
+            .unwrap_or_default()
+            .split(',')
+            .map(str::trim)
+        {
+            listed.has_all |= item == "*";
+            if let Some((partition, replica)) = item.split_once(':')
+                && replica.parse() == Ok(broker.0)
+            {
+                listed.partitions.extend(partition.parse().map(PartitionIndex));
+            }
+        }
+        listed
+    }
+
+    pub fn contains(&self, partition: PartitionIndex) -> bool {
+        self.has_all || self.partitions.contains(&partition)
+    }
+}
+
+/// The bytes per second that these broker configs give one side.
+pub(super) fn configured_rate(configs: &[(String, String)], side: ThrottleSide) -> Option<u64> {
+    setting(configs, side, "rate")?.parse().ok()
+}
+
+fn setting<'a>(configs: &'a [(String, String)], side: ThrottleSide, suffix: &str) -> Option<&'a str> {
+    let prefix = match side {
+        ThrottleSide::Leader => "leader.replication.throttled.",
+        ThrottleSide::Follower => "follower.replication.throttled.",
+    };
+    let (_, value) = configs
+        .iter()
+        .find(|(key, _)| key.strip_prefix(prefix) == Some(suffix))?;
+    Some(value)
+}
