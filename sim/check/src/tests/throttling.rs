@@ -196,3 +196,42 @@ config = { "request.timeout.ms" = 1000 }"#;
     let higher = Altered::Facts(|event| change_quota(event, QuotaKind::Produce, 8_000));
     assert_found(scenario, &[(higher, "longer than its quota needs")]);
 }
+
+#[test]
+fn a_throttle_that_is_off_by_half_is_found_on_either_side() {
+    let rows = [
+        (
+            Altered::Facts(|event| change_rate(event, "2000")),
+            "faster than its throttle",
+        ),
+        (
+            Altered::Facts(|event| change_rate(event, "8000")),
+            "below its throttled rate",
+        ),
+    ];
+    for side in ["leader", "follower"] {
+        assert_found(&throttled(side).replace("rate = 1000,", "rate = 4000,"), &rows);
+    }
+}
+
+#[test]
+fn a_consumer_that_gets_half_of_its_quota_is_found() {
+    let scenario = QUOTAS.replace(
+        "name = \"audit\",",
+        "name = 'audit', config = { 'fetch.max.bytes' = 1100 },",
+    );
+    let doubled = Altered::Facts(|event| change_quota(event, QuotaKind::Fetch, 6_000));
+    assert_found(&scenario, &[(doubled, "longer than its quota needs")]);
+}
+
+#[test]
+fn a_follower_that_has_caught_up_does_not_hold_itself_back() {
+    let caught_up = Altered::Returned(|response| {
+        if let Response::Fetch(body) = response {
+            for partition in &mut body.partitions {
+                partition.high_watermark = partition.log_start_offset;
+            }
+        }
+    });
+    assert_found(&throttled("follower"), &[(caught_up, "without a throttle")]);
+}

@@ -8,7 +8,7 @@ use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::Event;
 use broker_core::types::NodeId;
 
-use super::{Counted, Usage, Windows, time_for};
+use super::{Counted, ROUNDING, Usage, Windows, time_for};
 use crate::deadline::{Deadline, Excuses, Who};
 use crate::history::Link;
 use crate::model::wire::{Asked, Connection, Exchange};
@@ -61,8 +61,8 @@ struct Sample {
     client: NodeId,
     counted: Counted,
     delay: Duration,
-    /// How many fetches of consumers the broker was working on. It counts each before its disk has been read.
-    fetches: u64,
+    /// The byte limits of the consumers' fetches that the broker was working on. It counts each before reading the disk.
+    fetch_limits: Vec<u64>,
 }
 
 /// What a Fetch response may have for each partition besides its records, with a wide margin.
@@ -189,19 +189,25 @@ impl ThrottleTimes {
         let (key, until) = ((link.server, kind, client_id.to_owned()), now);
         let counted = Counted { from, until, bytes };
         self.usage.entry(key.clone()).or_default().0.push_back(counted);
-        let is_fetching = |connection: &&Connection| {
-            let pending = connection.pending().filter(|_| connection.link.server == link.server);
-            pending.is_some_and(|exchange| matches!(&exchange.asked, Asked::Fetch(fetch) if fetch.is_of_consumer))
-        };
-        let others = match delay.is_zero() {
-            true => 0,
-            false => model.wire.connections.open().filter(is_fetching).count() as u64,
-        };
+        let mut fetch_limits = Vec::new();
+        if !delay.is_zero() {
+            let pending = model.wire.connections.open().filter_map(Connection::pending);
+            for other in pending
+                .chain([exchange])
+                .filter(|other| other.link.server == link.server)
+            {
+                if let Asked::Fetch(fetch) = &other.asked
+                    && fetch.is_of_consumer
+                {
+                    fetch_limits.push(fetch.max_bytes.into());
+                }
+            }
+        }
         let sample = Sample {
             client: link.client,
             counted,
             delay,
-            fetches: others + 1,
+            fetch_limits,
         };
         self.latest.insert(key, sample);
     }
@@ -226,10 +232,15 @@ impl ThrottleTimes {
         let quota = quota_of(client_id)?;
         // Before the last change, another client may have shared the measurement.
         let may_share = |other: &str| other == client_id || quota.is_per_user;
-        let (mut least, mut most) = (0, 0);
+        // A Fetch response may have been charged by an estimate, before the disk was read.
+        let mut least = if kind == QuotaKind::Produce { counted.bytes } else { 0 };
+        let mut most = 0;
+        let mut span = windows.shortest();
         for ((.., other), usage) in self.usage.iter().filter(|(of, _)| (of.0, of.1) == (broker, kind)) {
             if other == client_id || quota.is_per_user && quota_of(other).is_some_and(|other| other.is_per_user) {
-                least += usage.at_least(scene, broker, windows, applied.quotas_since, counted);
+                let certain = usage.at_least(scene, broker, windows, applied.quotas_since, counted);
+                least += certain.bytes;
+                span = span.max(certain.span);
             }
             if may_share(other) {
                 most += usage.at_most(scene, broker, windows, counted.until);
@@ -256,8 +267,9 @@ impl ThrottleTimes {
                 true => 0,
                 false => batches.map(u64::from).fold(self.largest_batch, u64::max),
             };
-            let each = capacity.max(largest).saturating_add(overhead);
-            most = most.saturating_add(each.saturating_mul(sample.fetches));
+            for limit in &sample.fetch_limits {
+                most += capacity.min(*limit).max(largest) + overhead;
+            }
         }
         let (server, client) = (scene.nodes.named(broker), scene.nodes.named(sample.client));
         let (setting, rate, time) = (kind.key(), quota.rate, counted.until);
@@ -269,7 +281,7 @@ impl ThrottleTimes {
         // A slow disk keeps a response from the checks long after it was counted, and a crash for good.
         let may_lack_bytes = kind == QuotaKind::Produce && self.has_unanswered.contains(&broker)
             || scene.is_excused(Who::Node(broker), Excuses::Io, counted.from, time);
-        let needed = time_for(most, rate).saturating_sub(windows.shortest()) + Duration::from_millis(2);
+        let needed = time_for(most, rate).saturating_sub(span) + ROUNDING;
         if !may_lack_bytes && delay > needed {
             violation!(scene, server, Check::UnjustifiedThrottle => "a client was throttled for longer than its quota needs",
                 "throttled {client} for {} at {time}, although at most {most} bytes can count against {setting}={rate}",

@@ -1,7 +1,7 @@
 //! `rate-above-limit` and `unjustified-throttle`: brokers hold clients and followers to their limits, and no further.
 //!
 //! The rules do not repeat Kafka's samples. They use what follows from them: a measurement has all bytes of the last N
-//! windows and none older than N + 1, and spans at most N + 1 windows.
+//! windows and none older than N + 1, and spans at most N + 1 windows, and at least the age of its oldest bytes.
 
 pub(crate) mod clients;
 pub(crate) mod replicas;
@@ -13,6 +13,9 @@ use broker_core::types::NodeId;
 
 use crate::history::SimTime;
 use crate::model::Scene;
+
+/// Kafka's clock counts whole milliseconds, at both ends of a span.
+const ROUNDING: Duration = Duration::from_millis(2);
 
 /// The windows over which a broker measures a rate.
 #[derive(Clone, Copy)]
@@ -29,14 +32,14 @@ impl Windows {
         }
     }
 
-    /// Bytes of this age or less are part of every measurement. Kafka's clock counts whole milliseconds.
+    /// Bytes of this age or less are part of every measurement.
     fn remembered(self) -> Duration {
-        self.length.saturating_mul(self.count) - Duration::from_millis(2)
+        self.length.saturating_mul(self.count) - ROUNDING
     }
 
     /// No measurement spans more, or has older bytes.
     fn longest(self) -> Duration {
-        self.length.saturating_mul(self.count.saturating_add(1)) + Duration::from_millis(2)
+        self.length.saturating_mul(self.count.saturating_add(1)) + ROUNDING
     }
 
     /// The measurement of a client spans at least this.
@@ -53,22 +56,41 @@ struct Counted {
     bytes: u64,
 }
 
+/// The two terms of a measured rate.
+#[derive(Default)]
+struct Measured {
+    bytes: u64,
+    span: Duration,
+}
+
 /// What counts against one limit of one broker, in the order of `until`.
 #[derive(Default)]
 struct Usage(VecDeque<Counted>);
 
 impl Usage {
-    /// The bytes that were certainly part of a measurement at some moment of `decision`.
-    fn at_least(&self, scene: &Scene<'_>, broker: NodeId, windows: Windows, since: SimTime, decision: Counted) -> u64 {
-        let age = |counted: &Counted| scene.nodes.clocks.elapsed(broker, counted.from, decision.until);
-        let earlier = self
-            .0
-            .iter()
-            .filter(|counted| counted.from > since && counted.until < decision.from);
-        earlier
-            .filter(|counted| age(counted) <= windows.remembered())
-            .map(|counted| counted.bytes)
-            .sum()
+    /// What a measurement at some moment of `decision` certainly had.
+    fn at_least(
+        &self,
+        scene: &Scene<'_>,
+        broker: NodeId,
+        windows: Windows,
+        since: SimTime,
+        decision: Counted,
+    ) -> Measured {
+        let elapsed = |from, until| scene.nodes.clocks.elapsed(broker, from, until);
+        let mut least = Measured::default();
+        for counted in &self.0 {
+            if counted.from > since
+                && counted.until < decision.from
+                && elapsed(counted.from, decision.until) <= windows.remembered()
+            {
+                least.bytes += counted.bytes;
+                least.span = least
+                    .span
+                    .max(elapsed(counted.until, decision.from).saturating_sub(ROUNDING));
+            }
+        }
+        least
     }
 
     /// The bytes that may have been part of a measurement at `time`.

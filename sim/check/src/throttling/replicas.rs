@@ -9,7 +9,7 @@ use broker_core::types::{NodeId, TopicPartition};
 use super::{Counted, Usage, Windows, time_for};
 use crate::history::SimTime;
 use crate::model::wire::{Asked, Exchange};
-use crate::model::{Model, ReplicaRef, RoleChange, Scene, sizes};
+use crate::model::{Model, ReplicaRef, RoleChange, Scene, format, sizes};
 use crate::rule::{Rule, Tier, violation};
 use crate::units::show_seconds;
 use crate::verdict::Check;
@@ -21,6 +21,8 @@ pub(crate) struct ReplicationThrottles {
     usage: SortedMap<Throttle, Usage>,
     /// The listed replicas that their last records left below the leader's high watermark.
     lagging: SortedSet<(NodeId, TopicPartition)>,
+    /// Since when the records that each follower got have taken it to the leader's high watermark.
+    caught_up: SortedMap<(NodeId, TopicPartition), SimTime>,
     /// Since the last tick, the last time that each throttle let a replica catch up, and the last time that it held one
     /// back. They are checked then, since the checks may see a response before the facts that preceded it.
     passed: SortedMap<Throttle, (TopicPartition, NodeId, Counted)>,
@@ -68,6 +70,7 @@ impl Rule for ReplicationThrottles {
 
     fn role_changed(&mut self, scene: &mut Scene<'_>, replica: ReplicaRef<'_>, _: &RoleChange<'_>) {
         self.lagging.remove(&(scene.node, replica.partition.id));
+        self.caught_up.remove(&(scene.node, replica.partition.id));
         self.role_changed.insert(scene.node, scene.at.time);
     }
 
@@ -122,6 +125,13 @@ impl ReplicationThrottles {
             && is_out_of_sync(model, partition, (broker, follower), scene.at.time) == Some(false)
         {
             "the follower is in the ISR".to_owned()
+        } else if side == ThrottleSide::Follower
+            && self
+                .caught_up
+                .get(&(broker, partition))
+                .is_some_and(|since| *since < scene.at.time)
+        {
+            "the follower has caught up".to_owned()
         } else {
             self.held.insert((broker, side), (partition, scene.at.time));
             return;
@@ -153,6 +163,18 @@ impl ReplicationThrottles {
             let id = answer.partition;
             let Some(last) = answer.records.last() else { continue };
             let was_lagging = side == ThrottleSide::Follower && self.lagging.remove(&(broker, id));
+            if side == ThrottleSide::Follower {
+                let is_appended = !may_be_discarded
+                    && answer
+                        .records
+                        .iter()
+                        .all(|batch| batch.crc() == format::content(batch.bytes()));
+                if is_appended && last.next_offset() >= answer.high_watermark {
+                    self.caught_up.entry((broker, id)).or_insert(until);
+                } else {
+                    self.caught_up.remove(&(broker, id));
+                }
+            }
             if !model.limits.lists(scene, broker, side, id) {
                 continue;
             }
@@ -215,7 +237,8 @@ impl ReplicationThrottles {
         let bytes = self
             .usage
             .get(&throttle)?
-            .at_least(scene, broker, windows, since, decision);
+            .at_least(scene, broker, windows, since, decision)
+            .bytes;
         if time_for(bytes, rate) > windows.longest() {
             let (label, follower, time) = (model.label(id), scene.nodes.named(follower), decision.until);
             violation!(scene, scene.nodes.named(broker), Check::RateAboveLimit => "a replica caught up faster than its throttle allows",
@@ -234,22 +257,35 @@ impl ReplicationThrottles {
         (id, time): (TopicPartition, SimTime),
     ) -> Option<()> {
         let (broker, side) = throttle;
-        let (rate, since) = (
-            model.limits.rate(scene, broker, side)?,
-            model.limits.of(scene, broker)?.throttles_since,
-        );
+        let rate = model.limits.rate(scene, broker, side)?;
+        let applied = model
+            .limits
+            .of(scene, broker)
+            .filter(|applied| applied.throttles_since < time)?;
         // The measurement may have bytes of replicas that were listed before.
-        if since >= time || scene.nodes.clocks.elapsed(broker, since, time) <= windows.longest() {
+        if scene.nodes.clocks.elapsed(broker, applied.listed_since, time) <= windows.longest() {
             return None;
         }
-        let bytes = self
-            .usage
-            .get(&throttle)
-            .map_or(0, |usage| usage.at_most(scene, broker, windows, time));
-        if time_for(bytes, rate) < windows.length {
+        let since = match side {
+            ThrottleSide::Leader => applied.listed_since,
+            ThrottleSide::Follower => *self.role_changed.get(&broker)?,
+        };
+        let decision = Counted {
+            from: time,
+            until: time,
+            bytes: 0,
+        };
+        let unused = Usage::default();
+        let usage = self.usage.get(&throttle).unwrap_or(&unused);
+        let bytes = usage.at_most(scene, broker, windows, time);
+        let span = usage
+            .at_least(scene, broker, windows, since, decision)
+            .span
+            .max(windows.length);
+        if time_for(bytes, rate) < span {
             violation!(scene, scene.nodes.named(broker), Check::UnjustifiedThrottle => "a replica was held back below its throttled rate",
-                "throttled the replication of {} at {time}, although only {bytes} bytes had counted against {}={rate}",
-                model.label(id), side.rate_key());
+                "throttled the replication of {} at {time}, although only {bytes} bytes had counted against {}={rate} in {}",
+                model.label(id), side.rate_key(), show_seconds(span));
         }
         Some(())
     }
