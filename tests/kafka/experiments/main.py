@@ -68,6 +68,7 @@ def compare(
 def main() -> int:
     flags = differences.parser(__doc__)
     flags.add_argument("patterns", nargs="*", default=["*"], help="which to run, such as 'groups/*'")
+    flags.add_argument("--seed", type=int, default=0, help="draws the experiments' sizes and limits")
     sides = flags.add_mutually_exclusive_group()
     sides.add_argument("--stored", action="store_true", help="use Kafka's stored results, and run only Trial")
     sides.add_argument("--kafka-only", action="store_true", help="run only Kafka")
@@ -79,7 +80,10 @@ def main() -> int:
         selected = [
             e for e in whole.experiments if any(fnmatch(f"{whole.name}/{e.name}", p) for p in arguments.patterns)
         ]
-        suite = replace(whole, experiments=[e for e in selected if e.short or not arguments.short])
+        selected = [e for e in selected if e.short or not arguments.short]
+        suite = replace(whole, experiments=[e.with_seed(arguments.seed) for e in selected])
+        if arguments.stored:
+            suite = suite.as_stored()
         if not suite.experiments:
             continue
         count += len(suite.experiments)

@@ -2,9 +2,10 @@
 
 import asyncio
 import json
+import random
 import time
 import tomllib
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 from typing import Self
 
@@ -26,6 +27,14 @@ class Experiment:
     """Whether the short form of the comparison runs it."""
     differs: dict[str, str] = field(default_factory=dict)
     """For each observation that is known to differ, the row of docs/kafka.md."""
+    draw: dict[str, list[int]] = field(default_factory=dict)
+    """The lowest and the highest value of each variable that is drawn."""
+    drawn: dict[str, int] = field(default_factory=dict)
+    """The values of those variables in this run."""
+
+    def with_seed(self, seed: int) -> Self:
+        generator = random.Random(f"{seed}/{self.name}")
+        return replace(self, drawn={name: generator.randint(*bounds) for name, bounds in self.draw.items()})
 
 
 @dataclass(frozen=True)
@@ -34,6 +43,10 @@ class Result:
     """If rounds disagree, all their results, joined by `|`."""
     timers: dict[str, list[float]]
     """The seconds of each round."""
+    drawn: dict[str, int] = field(default_factory=dict)
+
+    def to_json(self) -> str:
+        return json.dumps({key: value for key, value in asdict(self).items() if value or key != "drawn"})
 
 
 @dataclass(frozen=True)
@@ -80,6 +93,7 @@ class Suite:
         seen, started = Observations(), time.monotonic()
         for number in range(experiment.rounds):
             round_ = Round(cluster, f"{experiment.name}-{number}", number / experiment.rounds, seen)
+            round_.variables |= {name: str(value) for name, value in experiment.drawn.items()}
             try:
                 await round_.run(experiment.script)
             except ScriptError as error:
@@ -89,9 +103,9 @@ class Suite:
                 if self.faults:
                     await heal(round_)
         facts = {name: "|".join(sorted(results)) for name, results in seen.facts.items()}
-        values = "; ".join(f"{name} {value}" for name, value in (facts | seen.timers).items())
+        values = "; ".join(f"{name} {value}" for name, value in (experiment.drawn | facts | seen.timers).items())
         print(f"{where} ({time.monotonic() - started:.0f} s): {values}")
-        return Result(facts, dict(seen.timers))
+        return Result(facts, dict(seen.timers), experiment.drawn)
 
     @property
     def _path(self) -> Path:
@@ -105,11 +119,16 @@ class Suite:
             raise ValueError(f"{self._path} has format {file['format']}, not {FORMAT}: delete it and record it again")
         return {name: Result(**result) for name, result in file["experiments"].items()}
 
+    def as_stored(self) -> Self:
+        """The suite with the drawn values for which Kafka's results are stored."""
+        drawn = {name: result.drawn for name, result in self.stored().items()}
+        return replace(self, experiments=[replace(e, drawn=e.drawn | drawn.get(e.name, {})) for e in self.experiments])
+
     def store(self, results: dict[str, Result]) -> None:
         """Writes one line per experiment, and keeps the results of those that did not run."""
         merged = self.stored() | results
         names = [e.name for suite in self.all() if suite.name == self.name for e in suite.experiments]
-        lines = ",\n".join(f'  "{name}": {json.dumps(asdict(merged[name]))}' for name in names if name in merged)
+        lines = ",\n".join(f'  "{name}": {merged[name].to_json()}' for name in names if name in merged)
         self._path.write_text(f'{{"format": {FORMAT}, "kafka": "{KAFKA_VERSION}", "experiments": {{\n{lines}\n}}}}\n')
 
 

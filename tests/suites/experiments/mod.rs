@@ -59,6 +59,9 @@ struct Stored {
 struct KafkaResult {
     facts: BTreeMap<String, String>,
     timers: BTreeMap<String, Vec<f64>>,
+    /// The values that were drawn for the script's variables.
+    #[serde(default)]
+    drawn: BTreeMap<String, u64>,
 }
 
 pub fn trials() -> Vec<Trial> {
@@ -77,7 +80,7 @@ pub fn trials() -> Vec<Trial> {
                 format!("experiments::{name}/{}", experiment.name),
                 move || {
                     let kafka = kafka.ok_or("no result is stored: run `tests/kafka/compare --record experiments`")?;
-                    Ok(compare(&experiment, &kafka, &suite.run(&experiment)?)?)
+                    Ok(compare(&experiment, &kafka, &suite.run(&experiment, &kafka.drawn)?)?)
                 },
             ));
         }
@@ -105,8 +108,15 @@ impl Suite {
     }
 
     /// Runs all rounds of an experiment in a new cluster for each seed.
-    fn run(&self, experiment: &Experiment) -> Result<Observations, String> {
+    fn run(&self, experiment: &Experiment, drawn: &BTreeMap<String, u64>) -> Result<Observations, String> {
         let (scenario, rounds) = (self.scenario()?, experiment.rounds.unwrap_or(1));
+        // In reverse order, a name comes before its prefixes.
+        let script = drawn
+            .iter()
+            .rev()
+            .fold(experiment.script.clone(), |script, (name, value)| {
+                script.replace(&format!("${name}"), &value.to_string())
+            });
         let mut all = Observations::default();
         for seed in 0..SEEDS {
             let seen = gateway::run(&scenario, seed, async |host: Host| {
@@ -116,7 +126,7 @@ impl Suite {
                 for number in 0..rounds {
                     let share = f64::from(number) / f64::from(rounds);
                     let round = round(&format!("{}-{number}", experiment.name), share);
-                    seen.extend(round.run(&experiment.script).await?);
+                    seen.extend(round.run(&script).await?);
                     round.heal().await?;
                 }
                 Ok(seen)

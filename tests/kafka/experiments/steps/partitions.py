@@ -108,6 +108,7 @@ async def append(call: Call, records: list[str]) -> Any:
 async def fetch_response(call: Call, offset: int) -> Any:
     partitions = [{"partition": 0, "fetch_offset": offset, "partition_max_bytes": call.number("max_bytes", 1 << 20)}]
     limits = {"max_wait_ms": call.number("wait", 0), "min_bytes": call.number("min_bytes", 1)}
+    limits["max_bytes"] = call.number("response_bytes", 2**31 - 1)
     topics = [{"topic": call.topic, "partitions": partitions}]
     return await call.ask_leader("Fetch", **limits, topics=topics, rack_id=call.options.get("rack", ""))
 
@@ -132,6 +133,14 @@ def read_batches(response: Any, offset: int) -> tuple[list[str], int]:
 @step
 async def fetch(call: Call) -> str:
     return listed((await fetch_from(call, call.number("offset", 0)))[0])
+
+
+@step
+async def fetch_size(call: Call) -> int:
+    """The bytes of records in one response, including a batch that is cut off."""
+    partition = (await fetch_response(call, call.number("offset", 0))).responses[0].partitions[0]
+    check(partition.error_code)
+    return len(partition.records or b"")
 
 
 @step

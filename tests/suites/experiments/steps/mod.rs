@@ -34,6 +34,7 @@ pub async fn run(name: &str, call: Call) -> Outcome {
         "fetch" => Ok(listed(
             partitions::fetch(call, call.number("offset", 0).into()).await?.0,
         )),
+        "fetch_size" => partitions::fetch_size(call).await,
         "redirect" => partitions::redirect(call).await,
         "values" => partitions::values(call, 0).await,
         "log_start" => Ok(partitions::list_offset(call, partitions::EARLIEST).await?.to_string()),

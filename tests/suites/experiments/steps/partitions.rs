@@ -151,6 +151,13 @@ pub async fn fetch(call: &Call, offset: i64) -> Outcome<(Vec<String>, i64)> {
     read_batches(fetch_response(call, offset).await?, offset)
 }
 
+pub async fn fetch_size(call: &Call) -> Outcome {
+    let response = fetch_response(call, call.number("offset", 0).into()).await?;
+    let partition = &response.responses[0].partitions[0];
+    check(partition.error_code)?;
+    Ok(partition.records.as_deref().unwrap_or_default().len().to_string())
+}
+
 pub async fn redirect(call: &Call) -> Outcome {
     let response = fetch_response(call, call.number("offset", 0).into()).await?;
     let partition = &response.responses[0].partitions[0];
@@ -170,6 +177,7 @@ pub async fn fetch_response(call: &Call, offset: i64) -> Outcome<FetchResponse> 
         ])
         .with_max_wait_ms(call.number("wait", 0))
         .with_min_bytes(call.number("min_bytes", 1))
+        .with_max_bytes(call.number("response_bytes", i32::MAX))
         .with_rack_id(text(call.option("rack").unwrap_or_default()));
     call.ask_leader(12, &request).await
 }
@@ -181,7 +189,7 @@ pub fn read_batches(response: FetchResponse, mut offset: i64) -> Outcome<(Vec<St
     };
     check(partition.error_code)?;
     let (mut bytes, mut values) = (partition.records.unwrap_or_default(), Vec::new());
-    while !bytes.is_empty() {
+    while has_whole_batch(&bytes) {
         let batch = RecordBatch::parse(&bytes).map_err(|_| CORRUPT)?;
         for record in batch.records() {
             values.push(String::from_utf8_lossy(record.unwrap().value.as_deref().unwrap_or(b"null")).into_owned());
@@ -190,6 +198,12 @@ pub fn read_batches(response: FetchResponse, mut offset: i64) -> Outcome<(Vec<St
         offset = batch.next_offset().0;
     }
     Ok((values, offset))
+}
+
+/// A batch begins with its base offset and the length of the rest. The last one of a response may be cut off.
+fn has_whole_batch(bytes: &[u8]) -> bool {
+    let after_offset = bytes.get(size_of::<i64>()..).and_then(<[u8]>::split_first_chunk);
+    after_offset.is_some_and(|(length, rest)| rest.len() >= u32::from_be_bytes(*length) as usize)
 }
 
 pub async fn list_offset(call: &Call, timestamp: i64) -> Outcome<i64> {
