@@ -178,7 +178,7 @@ fn only_a_broker_config_may_be_refused_as_an_invalid_request() {
 
 #[test]
 fn an_abandoned_produce_justifies_a_throttle_time_only_for_its_size() {
-    // The one batch is within the quota, but its attempts that wait for the follower are not.
+    // The producer gives up on each attempt that waits for the follower, and the broker counts them all.
     let scenario = r#"duration = "10s"
 cluster = { brokers = 3, dedicated_controllers = 1 }
 topics = [{ name = "orders" }]
@@ -234,4 +234,19 @@ fn a_follower_that_has_caught_up_does_not_hold_itself_back() {
         }
     });
     assert_found(&throttled("follower"), &[(caught_up, "without a throttle")]);
+}
+
+#[test]
+fn the_last_request_of_a_killed_client_counts_against_the_quota_that_it_shared() {
+    let scenario = r#"duration = "9s"
+cluster = { brokers = 3, dedicated_controllers = 1 }
+topics = [{ name = "orders" }]
+quotas = [{ client_id = "producer", producer_byte_rate = 4000 }]
+producers = [
+    { name = "bulk", topic = "orders", rate = 5, record_size = 50000, start = "3s" },
+    { name = "shop", topic = "orders", rate = 5, start = "7s" },
+]
+faults = [{ at = "2s", for = "4s", pause = "a follower of orders/0" }, { at = "5s", kill = "client bulk/1" }]"#;
+    let higher = Altered::Facts(|event| change_quota(event, QuotaKind::Produce, 5_000));
+    assert_found(scenario, &[(higher, "longer than its quota needs")]);
 }

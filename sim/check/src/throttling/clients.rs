@@ -43,6 +43,8 @@ impl Rule for ThrottledClients {
 /// A throttle time is as long as it takes to bring the client's rate back to its quota.
 #[derive(Default)]
 pub(crate) struct ThrottleTimes {
+    /// The clients that have connected. Their requests may outlive their processes, whose settings the model forgets.
+    clients: SortedMap<NodeId, Client>,
     /// By broker, kind and client id.
     usage: SortedMap<(NodeId, QuotaKind, String), Usage>,
     /// The last response of each since the last tick. They are checked then, since the checks may see a response before
@@ -68,25 +70,41 @@ struct Sample {
 /// What a Fetch response may have for each partition besides its records, with a wide margin.
 const PARTITION_OVERHEAD: u64 = 256;
 
-fn client_id(model: &Model, node: NodeId) -> Option<&str> {
-    let clients = &model.wire.clients;
-    let of_producer = clients
-        .producer(node)
-        .map(|config| config.client_id.as_deref().unwrap_or("producer"));
-    of_producer.or_else(|| {
-        Some(
-            clients
-                .consumer(node)?
-                .config
-                .client_id
-                .as_deref()
-                .unwrap_or("consumer"),
-        )
-    })
+struct Client {
+    id: String,
+    request_timeout: Duration,
+}
+
+impl Client {
+    fn of(model: &Model, node: NodeId) -> Option<Client> {
+        let clients = &model.wire.clients;
+        let (id, timeout_ms) = if let Some(config) = clients.producer(node) {
+            (
+                config.client_id.as_deref().unwrap_or("producer"),
+                config.request_timeout_ms,
+            )
+        } else {
+            let config = &clients.consumer(node)?.config;
+            (
+                config.client_id.as_deref().unwrap_or("consumer"),
+                config.request_timeout_ms,
+            )
+        };
+        Some(Client {
+            id: id.to_owned(),
+            request_timeout: millis(timeout_ms),
+        })
+    }
 }
 
 impl Rule for ThrottleTimes {
     const EVIDENCE: Tier = Tier::Clients;
+
+    fn connecting(&mut self, scene: &mut Scene<'_>, model: &Model, _: &Connection) {
+        if let Some(client) = Client::of(model, scene.node) {
+            self.clients.insert(scene.node, client);
+        }
+    }
 
     #[inline]
     fn request_sent(&mut self, _: &mut Scene<'_>, model: &Model, connection: &Connection, request: &Request) {
@@ -128,7 +146,7 @@ impl ThrottleTimes {
         self.abandoned.clear();
         self.producing.retain(|_, link| {
             let connection = &model.wire.connections[*link];
-            let Some((exchange, config)) = connection.pending().zip(model.wire.clients.producer(link.client)) else {
+            let Some((exchange, client)) = connection.pending().zip(self.clients.get(&link.client)) else {
                 return false;
             };
             if connection.served.is_some() {
@@ -140,7 +158,7 @@ impl ThrottleTimes {
             else {
                 return false;
             };
-            let client_id = client_id(model, link.client).unwrap_or_default().to_owned();
+            let client_id = client.id.clone();
             *self
                 .abandoned
                 .entry((link.server, QuotaKind::Produce, client_id))
@@ -152,7 +170,7 @@ impl ThrottleTimes {
             };
             let budget = windows
                 .longest()
-                .saturating_add(millis(config.request_timeout_ms) + millis(verification));
+                .saturating_add(client.request_timeout + millis(verification));
             scene.nodes.started_at(link.server).time <= exchange.turn
                 && !scene.is_overdue(Deadline::new(
                     Who::Node(link.server),
@@ -183,10 +201,10 @@ impl ThrottleTimes {
             }
             _ => return,
         };
-        let Some(client_id) = client_id(model, link.client) else {
+        let Some(client) = self.clients.get(&link.client) else {
             return;
         };
-        let (key, until) = ((link.server, kind, client_id.to_owned()), now);
+        let (key, until) = ((link.server, kind, client.id.clone()), now);
         let counted = Counted { from, until, bytes };
         self.usage.entry(key.clone()).or_default().0.push_back(counted);
         let mut fetch_limits = Vec::new();
