@@ -41,6 +41,9 @@ struct Arguments {
     /// Draw only from the files whose paths contain one of these words
     #[arg(long, value_delimiter = ',', value_name = "WORDS")]
     files: Vec<String>,
+    /// Draw half of the mutants from the code for moves, quotas, throttles and zones
+    #[arg(long)]
+    operations: bool,
     /// Build in the dev profile, which builds sooner and runs slower
     #[arg(long)]
     dev: bool,
@@ -74,7 +77,7 @@ fn main() {
         arguments.seed
     );
     let (program, mutants) = loop {
-        let mutants = draw::draw(&sites, arguments.seed, arguments.count.into());
+        let mutants = draw::draw(&sites, arguments.seed, arguments.count.into(), arguments.operations);
         match copy::build(&root, &folder, arguments.dev, &mutants) {
             Ok(program) => break (program, mutants),
             Err(broken) => {

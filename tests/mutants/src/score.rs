@@ -31,6 +31,7 @@ pub fn table(results: &[(&Site, End)]) -> String {
         "|---|--:|--:|--:|--:|--:|".to_owned(),
         row("omissions", Site::is_omission),
         row("in transactions", |site| site.is_in_transactions),
+        row("in operations", |site| site.is_in_operations),
         row("all", |_| true),
     ]
     .join("\n")

@@ -9,6 +9,19 @@ use syn::visit::{self, Visit};
 use twox_hash::XxHash3_64;
 
 const TRANSACTION_WORDS: [&str; 5] = ["transaction", "txn", "marker", "verification", "aborted"];
+const OPERATION_WORDS: [&str; 11] = [
+    "reassign",
+    "/removal",
+    "quota",
+    "throttl",
+    "rate.rs",
+    "selector",
+    "placement",
+    "read_replica",
+    "_rack",
+    "broker_configs",
+    "/dynamic",
+];
 
 /// One defect that can be switched on.
 #[derive(Clone)]
@@ -23,6 +36,8 @@ pub struct Site {
     pub change: String,
     /// Whether its file or its function is named after a part of transactions.
     pub is_in_transactions: bool,
+    /// Whether they are named after moves, quotas, throttles, zones or dynamic broker configs.
+    pub is_in_operations: bool,
     range: Range<usize>,
     defect: Defect,
 }
@@ -152,6 +167,7 @@ impl Finder<'_> {
             line: whole.span().start().line,
             change,
             is_in_transactions: TRANSACTION_WORDS.iter().any(|word| function.contains(word)),
+            is_in_operations: OPERATION_WORDS.iter().any(|word| function.contains(word)),
             range,
             defect,
         });
