@@ -16,6 +16,8 @@ use crate::verdict::{Check, Weakness};
 pub struct Contract {
     /// The brokers' settings.
     pub config: BrokerConfig,
+    /// The `broker.rack` of each broker that has one.
+    pub(crate) racks: SortedMap<NodeId, String>,
     /// How many voters the metadata quorum has.
     pub voters: usize,
     /// An upper bound for a few consecutive round trips and disk syncs.
@@ -92,6 +94,9 @@ impl Contract {
         });
         Contract {
             config: cluster.config.clone(),
+            racks: (1..=cluster.brokers + cluster.spare_brokers)
+                .filter_map(|id| Some((NodeId(id), cluster.rack_of(id)?.to_owned())))
+                .collect(),
             voters: match cluster.dedicated_controllers {
                 0 => cluster.combined_controllers.min(cluster.brokers),
                 dedicated => dedicated,

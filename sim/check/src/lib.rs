@@ -30,6 +30,7 @@ mod dispatch;
 mod durability;
 mod external;
 mod groups;
+mod kafka;
 mod liveness;
 mod log;
 mod model;

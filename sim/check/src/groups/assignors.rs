@@ -92,6 +92,19 @@ impl Rule for Assignors {
                 let Some(group) = model.groups.named(&join.group.0) else {
                     return;
                 };
+                if !body.members.is_empty() && body.member != body.leader {
+                    let member = scene.name();
+                    scene.finds(
+                        Check::WrongAnswer,
+                        "a member other than the leader received the list of members",
+                        || {
+                            format!(
+                                "{member} received the subscriptions of group {}, which it does not lead",
+                                group.id
+                            )
+                        },
+                    );
+                }
                 self.of(group).joined(scene, group, join, body);
             }
             (Request::SyncGroup(sync), Response::SyncGroup(body)) => {

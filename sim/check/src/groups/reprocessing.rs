@@ -1,6 +1,5 @@
 //! A record is processed again only if its offset could not be committed: reprocessed and unexplained-reprocess.
 
-use broker_core::client::consumer::assignor::is_cooperative;
 use broker_core::config::GroupProtocol;
 use broker_core::protocol::ErrorCode;
 use broker_core::sorted::SortedMap;
@@ -85,7 +84,7 @@ impl Reprocessing {
             let mut strategies = workers.consumer.partition_assignment_strategy.iter();
             workers.commit == CommitMode::Auto
                 && workers.consumer.group_protocol == GroupProtocol::Classic
-                && strategies.all(|name| is_cooperative(&name.as_str().into()))
+                && strategies.all(|name| name == "cooperative-sticky")
         });
         // A commit that was given up on may arrive after its successors and move the offset back.
         let moved_back = || {

@@ -5,6 +5,7 @@ use broker_core::trace::ReplicaRole;
 use broker_core::types::Offset;
 use broker_core::types::TimestampType;
 
+use crate::kafka::codec_id;
 use crate::model::format;
 use crate::model::{Append, Log, ReplicaRef, Scene, span};
 use crate::rule::{Rule, Tier, violation};
@@ -72,13 +73,8 @@ impl Rule for BatchFormat {
         if let Some(flaw) = format::flaw_of_records(append.batch) {
             report_flaw(scene, replica.log(), append, flaw);
         }
-        let codec = replica
-            .partition
-            .promise
-            .compression_type
-            .codec()
-            .filter(|_| !append.batch.is_control());
-        if let Some(codec) = codec.filter(|codec| *codec as i16 != append.batch.compression()) {
+        let codec = replica.partition.promise.compression_type;
+        if !append.batch.is_control() && codec_id(codec).is_some_and(|id| id != append.batch.compression()) {
             violation!(scene, replica, Check::D3 => "a leader stored a batch without the codec of compression.type",
                 "appended {} without {codec:?} compression", span(append.batch));
         }

@@ -1,6 +1,6 @@
 //! Routes each event to the part of the model that it changes. Nothing here reports a finding.
 
-use broker_core::config::GroupConfig;
+use broker_core::config::millis;
 use broker_core::protocol::{ErrorCode, Response};
 use broker_core::trace::{BrokerChanged, Event, TopicCreated};
 use broker_core::types::{NodeId, TopicId, TopicName, TopicPartition};
@@ -50,8 +50,8 @@ impl Model {
                 .unwrap_or_else(|| self.configure_broker(fact)),
             Event::QuotaChanged(fact) => quorum.repeated(fact.offset, fact).unwrap_or(Change::None),
             Event::GroupConfigured(fact) => quorum.repeated(fact.offset, fact).unwrap_or_else(|| {
-                let timeouts =
-                    [*fact.config, GroupConfig::default()].map(|config| config.session_timeout(&self.config));
+                let default = self.config.group_consumer_session_timeout_ms;
+                let timeouts = [fact.config.session_timeout_ms.unwrap_or(default), default].map(millis);
                 self.groups.configure(&fact.group, timeouts);
                 let longest = &mut self.external.members.longest_session;
                 *longest = timeouts.into_iter().fold(*longest, Ord::max);

@@ -3,17 +3,19 @@
 //! Brokers apply a change one by one, so until all have, a partition only promises what both configs do. The same holds
 //! for as long as brokers have different defaults.
 
-use broker_core::config::{BrokerConfig, BrokerConfigs, ConfiguredTopic, Properties, TopicConfig};
+use broker_core::config::{BrokerConfig, CleanupPolicy, Properties, TopicConfig};
 use broker_core::sorted::SortedMap;
 use broker_core::trace::{BrokerConfigured, TopicConfigured, TopicCreated};
-use broker_core::types::{TopicId, TopicName};
+use broker_core::types::{NodeId, TopicId, TopicName};
 
 use super::{Change, Model, Promise, ReplicaSet, Scene};
+use crate::kafka::topic_key;
 
 /// The configs in the committed metadata.
 #[derive(Default)]
 pub(crate) struct Configs {
-    brokers: BrokerConfigs,
+    /// The dynamic configs of each broker, and under `None` the cluster default.
+    brokers: SortedMap<Option<NodeId>, Properties>,
     topics: SortedMap<TopicId, Configured>,
     /// The new promises of topics whose configs some broker has yet to apply.
     changing: SortedMap<TopicId, Promise>,
@@ -26,26 +28,40 @@ struct Configured {
     min_isr_override: Option<Box<str>>,
 }
 
+impl Configured {
+    /// Whether the topic has its own value for `key`. Scenarios and coordinators create topics without a list of
+    /// overrides, so a value that differs from the brokers' file counts as one.
+    fn overrides(&self, key: &str, file: &BrokerConfig) -> bool {
+        let is_transaction_log = &*self.name.0 == TopicName::TRANSACTION_STATE;
+        let is_set_by_coordinator = match key {
+            "cleanup.policy" | "compression.type" | "segment.bytes" => {
+                is_transaction_log || &*self.name.0 == TopicName::CONSUMER_OFFSETS
+            }
+            "min.insync.replicas" | "unclean.leader.election.enable" => is_transaction_log,
+            _ => false,
+        };
+        let mut inherited = self.config.clone();
+        inherited.copy_setting(key, &file.topic_defaults());
+        is_set_by_coordinator || inherited != self.config || self.overrides.iter().any(|(set, _)| set == key)
+    }
+}
+
 impl Configs {
     /// The configs of a topic for the controller, followed by those of the brokers that have others.
     fn in_effect(&self, id: TopicId, file: &BrokerConfig) -> Vec<TopicConfig> {
-        let Configured {
-            name,
-            config,
-            overrides,
-            ..
-        } = &self.topics[&id];
-        let (topic, defaults) = (
-            ConfiguredTopic {
-                name,
-                config,
-                overrides,
-            },
-            file.topic_defaults(),
-        );
+        let topic = &self.topics[&id];
         let mut configs = Vec::new();
-        for broker in [None].into_iter().chain(self.brokers.brokers().map(Some)) {
-            let config = self.brokers.topic_config(broker, topic, &defaults).into_owned();
+        for broker in [&None].into_iter().chain(self.brokers.keys()) {
+            let mut config = topic.config.clone();
+            // A broker's own value replaces the cluster default (KIP-226).
+            let layers = [&None, broker].into_iter().filter_map(|owner| self.brokers.get(owner));
+            for (key, value) in layers.flatten() {
+                let key = topic_key(key);
+                if !topic.overrides(key, file) {
+                    let is_unlimited = key.starts_with("retention.") && value.starts_with('-');
+                    config.parse_setting(key, if is_unlimited { "-1" } else { value });
+                }
+            }
             if !configs.contains(&config) {
                 configs.push(config);
             }
@@ -64,7 +80,7 @@ impl Model {
             min_isr_override: None,
         };
         self.configs.topics.insert(fact.topic, topic);
-        if self.configs.brokers != BrokerConfigs::default() {
+        if self.configs.brokers.values().any(|configs| !configs.is_empty()) {
             self.change_promise(fact.topic);
         }
     }
@@ -95,7 +111,7 @@ impl Model {
     pub(super) fn configure_broker(&mut self, fact: &BrokerConfigured) -> Change<'static> {
         let ids = self.configs.topics.keys();
         let before: Vec<_> = ids.map(|id| (*id, self.configs.in_effect(*id, &self.config))).collect();
-        self.configs.brokers.set(fact.broker, fact.configs.clone());
+        self.configs.brokers.insert(fact.broker, fact.configs.clone());
         if fact.clears_elr {
             self.clear_elr(|_| true);
         }
@@ -130,7 +146,7 @@ impl Model {
             if !partition.unclean_pending && !self.contract.is_from_wire {
                 partition.promise.may_elect_unclean = new.may_elect_unclean;
             }
-            if new.cleanup_policy.compacts() {
+            if new.cleanup_policy != CleanupPolicy::Delete {
                 partition.ledger.keys.get_or_insert_default();
             }
         }

@@ -44,6 +44,7 @@ pub(crate) mod sent_keys;
 pub(crate) mod sizes;
 mod transaction_index;
 pub(crate) mod transactions;
+pub(crate) mod versions;
 pub(crate) mod wire;
 pub(crate) mod witness;
 

@@ -70,7 +70,7 @@ impl Promise {
 
     pub fn of(topic: &TopicConfig, broker: &BrokerConfig) -> Promise {
         let mut config = topic.clone();
-        if !config.cleanup_policy.deletes() {
+        if config.cleanup_policy == CleanupPolicy::Compact {
             (config.retention_ms, config.retention_bytes) = (Limit::NONE, Limit::NONE);
         }
         Promise {

@@ -2,17 +2,19 @@
 
 use core::time::Duration;
 
+use broker_core::config::millis;
 use broker_core::protocol::{Request, Response};
 use broker_core::sorted::{SortedMap, SortedSet};
-use broker_core::trace::{Event, FetchRedirected};
+use broker_core::trace::{BrokerChanged, Event, FetchRedirected, FetchServed};
 use broker_core::types::{BrokerEpoch, NodeId, Offset, PartitionEpoch, RackId, TopicName, TopicPartition};
 
 use crate::contract::Contract;
-use crate::deadline::Deadline;
+use crate::deadline::{Deadline, Excuses, Who, slack};
 use crate::history::{At, Link, SimTime};
 use crate::model::wire::{Asked, Connection, Exchange};
-use crate::model::{FollowerFetch, Model, ReplicaRef, Scene};
+use crate::model::{FollowerFetch, Model, Registration, ReplicaRef, Scene};
 use crate::rule::{Rule, Tier, violation};
+use crate::settings;
 use crate::verdict::Check;
 
 /// R8: the replicas of a new partition are in as many racks as possible, and not on a broker in controlled shutdown,
@@ -95,6 +97,7 @@ impl Rule for RackPlacement {
 }
 
 /// Only a leader sends a consumer to another replica, only to a member of its ISR in the consumer's rack, and at once.
+/// It does so whenever it can, and the consumer comes back after `metadata.max.age.ms`.
 #[derive(Default)]
 pub(crate) struct Redirects {
     has_selector: bool,
@@ -103,6 +106,8 @@ pub(crate) struct Redirects {
     first_fetches: SortedMap<(TopicPartition, NodeId), SimTime>,
     /// The offset of each redirect since the last tick, by consumer, partition and time.
     offsets: SortedMap<(NodeId, TopicPartition, SimTime), Offset>,
+    /// When each consumer was last redirected in each partition.
+    redirected: SortedMap<(NodeId, TopicPartition), SimTime>,
     /// They are checked at the next tick, since the checks may see a response before the facts that preceded it.
     timed_out: Vec<TimedOut>,
 }
@@ -140,9 +145,24 @@ impl Rule for Redirects {
             Event::FetchRedirected(fact) => {
                 self.offsets
                     .insert((fact.reader, fact.partition, scene.at.time), fact.fetch_offset);
+                self.redirected.insert((fact.reader, fact.partition), scene.at.time);
                 self.check_choice(scene, model, fact);
             }
             _ => {}
+        }
+    }
+
+    fn broker_changed(&mut self, scene: &mut Scene<'_>, model: &Model, fact: &BrokerChanged, _: Option<Registration>) {
+        if let Some(rack) = model.contract.racks.get(&fact.broker).filter(|_| !fact.fenced) {
+            let registered = self.racks.get(&fact.broker).map_or("", |rack| rack.as_str());
+            scene.observe(settings::BROKER_RACK, registered, rack, fact.broker);
+        }
+    }
+
+    #[inline]
+    fn fetch_served(&mut self, scene: &mut Scene<'_>, model: &Model, fact: &FetchServed) {
+        if self.has_selector && fact.from < fact.to {
+            self.check_server(scene, model, fact);
         }
     }
 
@@ -174,6 +194,53 @@ impl Rule for Redirects {
 }
 
 impl Redirects {
+    /// Checks that a consumer with a rack got its records from the right replica.
+    fn check_server(&self, scene: &mut Scene<'_>, model: &Model, fact: &FetchServed) -> Option<()> {
+        let config = &model.wire.clients.consumer(fact.reader)?.config;
+        let rack = config.client_rack.as_deref()?;
+        let partition = model
+            .find(fact.partition)
+            .filter(|partition| partition.deleted.is_none())?;
+        let replica = partition.replica(partition.slot_of(scene.node)?);
+        let consumer = scene.nodes.named(fact.reader);
+        let deadline = |since, budget| Deadline::new(Who::ServersAnd(fact.reader), Excuses::AnyFault, since, budget);
+        if *partition.leaders.get(&fact.leader_epoch)? != replica.slot {
+            let since = *self.redirected.get(&(fact.reader, partition.id))?;
+            let budget = millis(config.metadata_max_age_ms) + millis(config.fetch_max_wait_ms) + slack::PROGRESS;
+            if scene.is_overdue(deadline(since, budget)) {
+                violation!(scene, replica, Check::SettingNotKept => "metadata.max.age.ms",
+                    "still serves {consumer}, which has not asked the leader for a read replica since {since}");
+            }
+            return Some(());
+        }
+        let is_near = |broker| self.racks.get(&broker).is_some_and(|own| own.as_str() == rack);
+        // A follower's log may start later than its leader's.
+        if is_near(scene.node) || fact.from < partition.deleted_below {
+            return None;
+        }
+        let leading = replica.leading.as_ref()?;
+        let has_offset = |slot: &usize| {
+            leading
+                .fetched_by(*slot)
+                .is_some_and(|fetched| fetched.end >= fact.from)
+        };
+        let mut followers = leading
+            .isr
+            .iter()
+            .filter(has_offset)
+            .map(|slot| partition.replicas[slot].node);
+        let follower = followers.find(|follower| is_near(*follower) && !model.is_fenced(*follower))?;
+        let since = leading
+            .isr_since
+            .max(*self.first_fetches.get(&(partition.id, follower))?);
+        if scene.is_overdue(deadline(since, slack::PROGRESS)) && model.wire.applied.is_current(scene, scene.node) {
+            let follower = scene.nodes.named(follower);
+            violation!(scene, replica, Check::WrongAnswer => "a leader did not send a consumer to the replica in its rack",
+                "served {consumer} itself, although {follower} is in sync and in rack {rack}");
+        }
+        Some(())
+    }
+
     fn check_choice(&self, scene: &mut Scene<'_>, model: &Model, fact: &FetchRedirected) -> Option<()> {
         // The leader of a deleted topic continues until it hears of the deletion.
         let partition = model

@@ -32,6 +32,8 @@ impl Rule for Reassignments {
             "a replica was dropped without a new leader epoch"
         } else if state.is_reassigning() && is_in_sync && !has_new_member {
             "a reassignment goes on although its target is in sync"
+        } else if !before.is_reassigning() && state.adding != state.replicas.without(before.replicas) {
+            "a reassignment does not list the replicas that it adds"
         } else {
             return;
         };

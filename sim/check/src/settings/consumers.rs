@@ -1,6 +1,5 @@
 //! The settings of consumers.
 
-use broker_core::config::wire_millis;
 use broker_core::protocol::Request;
 use broker_core::types::GroupEpoch;
 
@@ -30,12 +29,10 @@ impl Rule for ConsumerLimits {
         let instance = match request {
             Request::Fetch(fetch) => {
                 let largest = fetch.partitions.iter().map(|partition| partition.max_bytes).max();
-                scene.observe(
-                    ASKED_WAIT,
-                    fetch.max_wait_ms,
-                    wire_millis(config.fetch_max_wait_ms),
-                    link,
-                );
+                let max_wait = u32::try_from(config.fetch_max_wait_ms).unwrap_or(u32::MAX);
+                scene.observe(ASKED_WAIT, fetch.max_wait_ms, max_wait, link);
+                let rack = fetch.rack.as_ref().map_or("", |rack| rack.as_str());
+                scene.observe(CLIENT_RACK, rack, config.client_rack.as_deref().unwrap_or(""), link);
                 scene.observe(ASKED_MIN_BYTES, fetch.min_bytes, config.fetch_min_bytes, link);
                 scene.observe(ASKED_BYTES, fetch.max_bytes, config.fetch_max_bytes, link);
                 scene.observe(

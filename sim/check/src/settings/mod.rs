@@ -62,6 +62,7 @@ settings! {
     ASKED_MIN_BYTES = "fetch.min.bytes", Exactly, "the minimum size in a Fetch request";
     ASKED_BYTES = "fetch.max.bytes", AtMost, "the maximum size in a Fetch request";
     ASKED_PARTITION_BYTES = "max.partition.fetch.bytes", AtMost, "the maximum size for a partition in a Fetch request";
+    CLIENT_RACK = "client.rack", Exactly, "the rack in a Fetch request";
     SESSION_TIMEOUT = "session.timeout.ms", Exactly, "the session timeout in a JoinGroup request";
     REBALANCE_TIMEOUT = "max.poll.interval.ms", Exactly, "the rebalance timeout in a request";
     INSTANCE = "group.instance.id", Exactly, "the instance id in a request";
@@ -91,6 +92,7 @@ settings! {
     REPLICA_WAIT = "replica.fetch.wait.max.ms", AtMost, "the time that a broker held a fetch without data";
 
     // Brokers and controllers
+    BROKER_RACK = "broker.rack", Exactly, "the rack in a broker's registration";
     BROKER_HEARTBEAT = "broker.heartbeat.interval.ms", AtMost, "the time without a heartbeat to the known controller";
     BROKER_REQUEST_WAIT = "request.timeout.ms", AtMost, "the time that a broker waited for another broker's response";
     CONTROLLER_REQUEST_WAIT = "controller.socket.timeout.ms", AtMost, "the time that a broker waited for an AlterPartition response";

@@ -7,6 +7,7 @@ use broker_core::types::{NodeId, ProducerId};
 
 use crate::deadline::{Deadline, Excuses, Who};
 use crate::history::{Entry, SendPromise, What};
+use crate::kafka::is_retriable;
 use crate::model::wire::Connection;
 use crate::model::{Harm, Model, Scene};
 use crate::rule::{Rule, Tier};
@@ -74,7 +75,7 @@ impl Rule for ProducerRetries {
 
     fn batch_completed(&mut self, scene: &mut Scene<'_>, model: &Model, batch: &BatchCompleted) {
         let (node, clients) = (scene.node, &model.wire.clients);
-        if batch.error.is_retriable()
+        if is_retriable(batch.error)
             && let Some(partition) = model.find(batch.partition)
             && partition.deleted.is_none()
             && let Some(config) = clients.producer(node).filter(|config| batch.attempts <= config.retries)

@@ -121,6 +121,15 @@ pub(super) const BROKEN: &[(Altered, Check, &str)] = &[
         "Produce response",
     ),
     (
+        Altered::Returned(|response| {
+            if let Response::JoinGroup(body) = response {
+                body.leader = None;
+            }
+        }),
+        Check::WrongAnswer,
+        "list of members",
+    ),
+    (
         Altered::Scenario("murmur2", "crc32"),
         Check::WrongPartition,
         "the partition of its hash",

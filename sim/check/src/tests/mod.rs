@@ -11,6 +11,7 @@ mod eligible;
 mod good;
 mod groups;
 mod idle;
+mod independence;
 mod late_expansion;
 mod liveness;
 mod lookalikes;

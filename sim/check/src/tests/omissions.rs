@@ -1,6 +1,6 @@
 //! The rules for what a broker fails to do: timers, a coordinator's responses, and changed topic settings.
 
-use broker_core::config::{CleanupPolicy, ConfigChange};
+use broker_core::config::{ByteRates, CleanupPolicy, ConfigChange};
 use broker_core::protocol::{ErrorCode, Request, Response};
 use broker_core::trace::Event;
 use broker_core::types::TransactionResult;
@@ -168,4 +168,24 @@ fn sends_may_expire_while_no_replica_is_eligible() {
         }
     });
     assert_found(scenario, &[(other_topic, "gave up on a batch")]);
+}
+
+#[test]
+fn confirmed_quotas_and_throttles_are_in_the_metadata() {
+    let scenario = r#"duration = "4s"
+topics = [{ name = "orders" }]
+faults = [
+    { at = "2s", for = "1s", quota = { client_id = "job", producer_byte_rate = "1MB/s" } },
+    { at = "2s", for = "1s", throttle_replication = { topic = "orders", rate = "1MB/s" } },
+]"#;
+    let dropped = Altered::Facts(|event| match event {
+        Event::QuotaChanged(fact) => fact.rates = ByteRates::default(),
+        Event::BrokerConfigured(fact) => fact.configs.clear(),
+        Event::TopicConfigured(fact) => fact.overrides.clear(),
+        _ => {}
+    });
+    assert_found(
+        scenario,
+        &["a quota was", "a broker setting was", "a topic setting was"].map(|words| (dropped, words)),
+    );
 }

@@ -109,3 +109,34 @@ faults = [{ at = "3s", stop = "broker 4" }, { at = "4s", create_partitions = { t
         ],
     );
 }
+
+#[test]
+fn brokers_and_consumers_are_held_to_their_racks() {
+    let rows = [
+        (Altered::Scenario(r#""b", "c""#, r#""c", "b""#), "broker.rack"),
+        (
+            Altered::Consumer(|config| config.client_rack = Some("b".to_owned())),
+            "client.rack",
+        ),
+        (
+            Altered::Consumer(|config| config.metadata_max_age_ms = 100),
+            "has not asked the leader",
+        ),
+    ];
+    for (altered, words) in rows {
+        let found = findings(SCENARIO, altered);
+        assert!(
+            found.kept().iter().any(|finding| finding.evidence.contains(words)),
+            "{words}"
+        );
+    }
+}
+
+#[test]
+fn a_leader_with_a_selector_redirects() {
+    let without_selector = SCENARIO.replacen("config =", "# config =", 1);
+    assert_found(
+        &without_selector,
+        &[(Altered::Scenario("# config", "config"), "did not send a consumer")],
+    );
+}

@@ -63,6 +63,11 @@ pub const BROKEN: &[Story<'_>] = &[
         "R16",
     ),
     story(
+        "a move does not say what it adds",
+        "isr 1,2,3 replicas 1,2,4,3 removing 3\nunsettled\ncut off",
+        "R16",
+    ),
+    story(
         "a cancellation keeps the leader epoch",
         moving!("isr 1,2,3 replicas 1,2,3"),
         "R16",
@@ -128,7 +133,7 @@ fn the_replicas_that_are_left_answer_for_committed_records() {
 }
 
 #[test]
-fn an_accepted_move_assigns_its_whole_target() {
+fn the_responses_about_a_move_agree_with_the_metadata() {
     let scenario = r#"duration = "6s"
 cluster = { brokers = 4 }
 topics = [{ name = "orders", replication_factor = 2 }]
@@ -138,12 +143,63 @@ faults = [{ at = "3s", reassign = { partitions = [{ topic = "orders", partition 
             body.partitions[0].1 = Some([1, 2, 3, 9].map(NodeId).into());
         }
     });
-    assert_found(scenario, &[(wider, "reported as started")]);
+    let narrower = Altered::Requests(|request| {
+        if let Request::AlterPartitionReassignments(body) = request {
+            body.partitions[0].1 = Some([1, 2].map(NodeId).into());
+        }
+    });
+    let rejected = Altered::Responses(|response| {
+        if let Response::AlterPartitionReassignments(body) = response {
+            body.partitions[0].1 = ErrorCode::InvalidReplicaAssignment;
+        }
+    });
+    assert_found(
+        scenario,
+        &[
+            (wider, "reported as started"),
+            (narrower, "reported as started"),
+            (rejected, "was rejected"),
+        ],
+    );
+}
+
+#[test]
+fn a_move_is_listed_until_it_is_cancelled() {
+    // The moves cannot complete without broker 2.
+    let scenario = r#"duration = "8s"
+cluster = { brokers = 1, spare_brokers = 1, dedicated_controllers = 1 }
+topics = [{ name = "orders", replication_factor = 1 }]
+faults = [
+  { at = "100ms", add_brokers = 1 },
+  { at = "2s", hold = { from = "broker 2", to = "broker 1", api = "Fetch" } },
+  { at = "3s", reassign = { partitions = [{ topic = "orders", partition = 0, replicas = [2] }] } },
+  { at = "6s", reassign = { partitions = [{ topic = "orders", partition = 0, replicas = [1, 2] }] } },
+]"#;
+    let unlisted = Altered::Responses(|response| {
+        if let Response::ListPartitionReassignments(body) = response {
+            body.partitions.clear();
+        }
+    });
+    let cancelled = Altered::Requests(|request| {
+        if let Request::AlterPartitionReassignments(body) = request {
+            body.partitions[0].1 = None;
+        }
+    });
+    assert_found(
+        scenario,
+        &[
+            (unlisted, "list of reassignments"),
+            (cancelled, "after its cancellation"),
+        ],
+    );
 }
 
 #[test]
 fn an_append_is_held_to_the_replicas_that_its_leader_knew() {
-    let (append, grow) = ("1 appends a", "isr 1,2,3 replicas 1,2,3,4 adding 4\n1 adopts 1,2,3");
+    let (append, grow) = (
+        "1 appends a",
+        "isr 1,2,3 replicas 1,2,3,4 adding 4 removing -\n1 adopts 1,2,3",
+    );
     for (name, first, second, finds) in [
         ("before the move", append, grow, ""),
         ("during it", grow, append, "R13"),

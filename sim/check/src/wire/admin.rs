@@ -2,7 +2,7 @@
 
 use broker_core::config::{CleanupPolicy, millis};
 use broker_core::protocol::{CreatePartitionsRequest, ErrorCode, NewTopic, Request, Response, TopicReference};
-use broker_core::types::{NodeId, Offset, TopicId, TopicPartition};
+use broker_core::types::{Offset, TopicId, TopicPartition};
 
 use crate::deadline::{Deadline, Excuses, Who};
 use crate::history::SimTime;
@@ -57,12 +57,6 @@ impl Rule for AdminResults {
                     (partition, _) => of_deletion(partition, *before, *result),
                 })
             }
-            (Request::AlterPartitionReassignments(asked), Response::AlterPartitionReassignments(answer)) => {
-                let pairs = asked.partitions.iter().zip(&answer.partitions);
-                pairs
-                    .filter(|(_, (_, error))| error.is_ok())
-                    .find_map(|((id, target), _)| of_reassignment(model.find(*id)?, target.as_ref()?, sent))
-            }
             _ => None,
         };
         if let Some(shape) = flaw {
@@ -92,15 +86,6 @@ fn of_growth(model: &Model, asked: &CreatePartitionsRequest, sent: SimTime, erro
         ErrorCode::InvalidPartitions if created.is_none() => Some("CreatePartitions was rejected without a reason"),
         _ => None,
     }
-}
-
-/// Another request may have dropped a broker of the target again since this one was sent.
-fn of_reassignment(partition: &Partition, target: &[NodeId], sent: SimTime) -> Option<&'static str> {
-    let was_assigned = |broker: &NodeId| {
-        let replica = partition.slot_of(*broker).map(|slot| &partition.replicas[slot]);
-        replica.is_some_and(|replica| replica.unassigned.is_none_or(|since| since >= sent))
-    };
-    (!target.iter().all(was_assigned)).then_some("a reassignment was reported as started but lacks replicas")
 }
 
 fn of_deletion(

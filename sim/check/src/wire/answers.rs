@@ -6,6 +6,7 @@ use broker_core::protocol::{ConfigResource, ErrorCode, IsolationLevel, OffsetSpe
 use broker_core::types::{EpochEndOffset, LeaderEpoch, Timestamp, TopicPartition};
 
 use crate::deadline::{Deadline, Excuses, Who, slack};
+use crate::kafka::codec_id;
 use crate::model::transactions::ids::Id;
 use crate::model::wire::{Asked, Exchange, is_routine};
 use crate::model::{Harm, Leading, Model, Partition, Replica, Scene};
@@ -240,7 +241,7 @@ impl Answer<'_> {
             E::NotEnoughReplicas | E::NotEnoughReplicasAfterAppend if has_enough => {
                 "records were rejected although the ISR is large enough"
             }
-            E::MessageTooLarge if fits && promise.compression_type.codec().is_none() => {
+            E::MessageTooLarge if fits && codec_id(promise.compression_type).is_none() => {
                 "a batch within max.message.bytes was rejected as too large"
             }
             _ => return,

@@ -130,9 +130,10 @@ impl Rule for FetchFairness {
             return;
         }
         let session = self.sessions.entry(connection.link.number).or_default();
-        session.retain(|id, _| match fetch.metadata.is_full() {
-            true => fetch.partitions.iter().any(|of| of.partition == *id),
-            false => !fetch.forgotten.contains(id),
+        session.retain(|id, _| match fetch.metadata.epoch {
+            // These epochs mark a full fetch.
+            -1 | 0 => fetch.partitions.iter().any(|wanted| wanted.partition == *id),
+            _ => !fetch.forgotten.contains(id),
         });
         for of in &fetch.partitions {
             session.entry(of.partition).or_default().from = of.fetch_offset;

@@ -6,6 +6,7 @@ pub(crate) mod commits;
 pub(crate) mod controller;
 pub(crate) mod delays;
 pub(crate) mod fetches;
+pub(crate) mod moves;
 pub(crate) mod parked;
 pub(crate) mod positions;
 pub(crate) mod spinning;

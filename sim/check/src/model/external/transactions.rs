@@ -11,6 +11,7 @@ use broker_core::types::{ProducerEpoch, ProducerId, TransactionResult, Transacti
 
 use super::Output;
 use crate::history::{At, Decision, TransactionNumber, TransactionStep, Transactional, What};
+use crate::kafka::is_retriable;
 use crate::model::Scene;
 
 type Producer = (ProducerId, ProducerEpoch);
@@ -98,7 +99,7 @@ impl Transactions {
                 }
             }
             // Clients retry the other errors without telling the application.
-            (Request::EndTxn(end), Response::EndTxn(body)) if !body.error.is_retriable() => {
+            (Request::EndTxn(end), Response::EndTxn(body)) if !is_retriable(body.error) => {
                 let (producer, decision) = ((end.producer_id, end.producer_epoch), decision(end.result));
                 let is_meant = |open: &&Open| open.ending.is_some_and(|(asked, at)| asked == decision && at <= sent);
                 let Some(open) = self.open.get(&producer).filter(is_meant) else {

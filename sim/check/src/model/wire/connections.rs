@@ -174,7 +174,7 @@ impl Connection {
                     partition_bytes: self.partition_bytes,
                 })
             }
-            _ if !request.is_answered() => return,
+            Request::Produce(produce) if produce.acks == Acks::None => return,
             Request::Produce(produce) => Asked::Produce {
                 size: sizes::produce_request(produce),
                 largest_batch: produce
