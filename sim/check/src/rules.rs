@@ -16,10 +16,15 @@ pub struct RuleInfo {
     pub evidence: Tier,
 }
 
+/// `name | merged: Rule`, where `merged` is the name of a former rule that is now a part of this one.
 macro_rules! rules {
-    ($($name:ident: $rule:ty,)*) => {
-        /// Every rule, in the order in which they see an event.
-        pub const RULES: &[RuleInfo] = &[$(RuleInfo { name: stringify!($name), evidence: <$rule>::EVIDENCE },)*];
+    ($($name:ident $(| $merged:ident)*: $rule:ty,)*) => {
+        /// Every rule, in the order in which they see an event. A rule that has absorbed another is listed under both
+        /// names, and runs if either is selected.
+        pub const RULES: &[RuleInfo] = &[$(
+            RuleInfo { name: stringify!($name), evidence: <$rule>::EVIDENCE },
+            $(RuleInfo { name: stringify!($merged), evidence: <$rule>::EVIDENCE },)*
+        )*];
 
         /// The state of every rule; `None` for one that is switched off.
         pub(crate) struct Rules {
@@ -34,9 +39,12 @@ macro_rules! rules {
 
             /// Switches off the rules for which `keep` returns false.
             pub fn retain(&mut self, keep: impl Fn(RuleInfo) -> bool) {
-                $(if !keep(RuleInfo { name: stringify!($name), evidence: <$rule>::EVIDENCE }) {
-                    self.$name = None;
-                })*
+                $(
+                    let names = [stringify!($name), $(stringify!($merged),)*];
+                    if !names.into_iter().any(|name| keep(RuleInfo { name, evidence: <$rule>::EVIDENCE })) {
+                        self.$name = None;
+                    }
+                )*
             }
         }
 
@@ -113,7 +121,7 @@ rules! {
     leader_reads: client::reads::LeaderReads,
     producer_acks: client::responses::ProducerAcks,
     responses: client::responses::Responses,
-    retries: client::retries::Retries,
+    retries | sends_expire: client::retries::Retries,
 
     send_outcomes: durability::acks::SendOutcomes,
     observed_offsets: durability::acks::ObservedOffsets,
@@ -197,13 +205,13 @@ rules! {
     quorum_timers: settings::quorum::QuorumTimers,
 
     reassignments: replication::reassignments::Reassignments,
+    move_responses: wire::moves::MoveResponses,
     removed_replicas: replication::reassignments::RemovedReplicas,
     throttled_clients: throttling::clients::ThrottledClients,
     throttle_times: throttling::clients::ThrottleTimes,
     replication_throttles: throttling::replicas::ReplicationThrottles,
 
     outages: liveness::outages::Outages,
-    sends_expire: liveness::stalls::clients::SendsExpire,
     client_stalls: liveness::stalls::clients::ClientStalls,
     group_stalls: liveness::stalls::groups::GroupStalls,
     replica_stalls: liveness::stalls::replicas::ReplicaStalls,

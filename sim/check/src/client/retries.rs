@@ -9,9 +9,10 @@ use broker_core::trace::{BatchCompleted, BatchSent};
 use broker_core::types::{NodeId, Sequence, TopicPartition};
 
 use crate::deadline::{Deadline, Excuses, Who, slack};
-use crate::history::SimTime;
+use crate::history::{At, SimTime};
+use crate::kafka::is_retriable;
 use crate::model::names::error_text;
-use crate::model::{Harm, Model, Notes, Partition, Scene};
+use crate::model::{Evidence, Harm, Model, Notes, Partition, Scene};
 use crate::rule::{Rule, Tier};
 use crate::units::show_seconds;
 use crate::verdict::{Check, Ruling, Weakness};
@@ -30,7 +31,7 @@ pub(crate) struct Retries {
 struct Retried {
     sequence: Sequence,
     attempts: u32,
-    first_retry: SimTime,
+    first_retry: At,
     /// When it was last sent, and to whom.
     last: (SimTime, NodeId),
     /// How often in a row it was sent too soon.
@@ -50,13 +51,27 @@ impl Rule for Retries {
     fn batch_completed(&mut self, scene: &mut Scene<'_>, model: &Model, fact: &BatchCompleted) {
         self.completed(scene, model, fact);
     }
+
+    /// A send that is never retried expires too, once it has waited for metadata and for its delivery.
+    fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _awaited: &[NodeId], _hindered: &[NodeId]) {
+        for (node, oldest) in model.sends.oldest_of_each() {
+            let Some(config) = model.wire.clients.producer(node) else {
+                continue;
+            };
+            let send = &model.sends.sends[oldest];
+            let timeout = millis(config.max_block_ms) + millis(config.delivery_timeout_ms);
+            check_expiry(scene, model, node, send.invoked, timeout, || {
+                model.sends.record(send).to_string()
+            });
+        }
+    }
 }
 
 impl Retries {
     fn retried(&mut self, scene: &mut Scene<'_>, model: &Model, fact: &BatchSent) {
         let (now, node, attempt) = (scene.at.time, scene.name(), fact.attempt);
         let batches = self.retried.entry((scene.node, fact.partition)).or_default();
-        batches.retain(|batch| batch.first_retry >= scene.nodes.started_at(scene.node).time);
+        batches.retain(|batch| batch.first_retry.time >= scene.nodes.started_at(scene.node).time);
         // A sequence number may be assigned again.
         let Some(batch) = batches
             .iter_mut()
@@ -65,7 +80,7 @@ impl Retries {
             return batches.push(Retried {
                 sequence: fact.base_sequence,
                 attempts: attempt,
-                first_retry: now,
+                first_retry: scene.at,
                 last: (now, fact.to),
                 hasty: 0,
             });
@@ -75,7 +90,7 @@ impl Retries {
         let Some(promise) = model.sends.promise_of(scene.node) else {
             return;
         };
-        let [pause, age] = [last, batch.first_retry].map(|since| scene.nodes.clocks.elapsed(scene.node, since, now));
+        let pause = scene.nodes.clocks.elapsed(scene.node, last, now);
         let is_hasty = to == fact.to && pause < promise.least_pause(attempt - 1);
         batch.hasty = if is_hasty { batch.hasty + 1 } else { 0 };
         if batch.hasty == HASTY {
@@ -91,13 +106,9 @@ impl Retries {
                 },
             );
         }
-        let expiry = Deadline::timer(scene.node, batch.first_retry, promise.within + slack::PROGRESS);
-        if scene.is_overdue(expiry) && !model.wire.clients.may_be_held(scene.node, now) {
-            scene.finds(Check::L5, "a producer does not expire a batch in time", || {
-                let (age, timeout) = (show_seconds(age), promise.within.as_millis());
-                format!("{node} sent attempt {attempt} of a batch after {age}, but delivery.timeout.ms is {timeout}")
-            });
-        }
+        check_expiry(scene, model, scene.node, batch.first_retry, promise.within, || {
+            "a retried batch".to_owned()
+        });
     }
 
     fn completed(&mut self, scene: &mut Scene<'_>, model: &Model, fact: &BatchCompleted) {
@@ -109,7 +120,7 @@ impl Retries {
                 .since(self.last_sent.get(&scene.node).copied().unwrap_or_default())
                 > slack::RECOVERY
         };
-        if fact.error.is_retriable()
+        if is_retriable(fact.error)
             && (fact.attempts >= 2 || is_idle())
             && let Some(promise) = model.sends.promise_of(scene.node)
         {
@@ -123,6 +134,32 @@ impl Retries {
             // After a failure, later batches may get its sequence numbers.
             batches.retain(|batch| fact.error.is_ok() && batch.attempts != fact.attempts);
         }
+    }
+}
+
+/// Checks that a producer does not hold on to a record or a batch for longer than `timeout` after it was `sent`.
+fn check_expiry(
+    scene: &mut Scene<'_>,
+    model: &Model,
+    node: NodeId,
+    sent: At,
+    timeout: Duration,
+    name: impl Fn() -> String,
+) {
+    let now = scene.at;
+    let deadline = Deadline::timer(node, sent.time, timeout + slack::PROGRESS);
+    if scene.is_overdue(deadline) && !model.wire.clients.may_be_held(node, now.time) {
+        let producer = scene.nodes.named(node);
+        let shape = "a producer does not expire a batch in time";
+        scene.violation(Check::L5, shape, &Notes::default(), || {
+            let waits = format!(
+                "{producer} was still waiting for {} to be acknowledged or to expire",
+                name()
+            );
+            Evidence::from(format!("{waits}, after delivery.timeout.ms"))
+                .because(sent, format!("{producer} sent {}", name()))
+                .because(now, waits)
+        });
     }
 }
 

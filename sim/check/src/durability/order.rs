@@ -13,7 +13,7 @@ use crate::model::placement::PlacedBatch;
 use crate::model::sends::{Outcome, Send};
 use crate::model::wire::Exchange;
 use crate::model::witness::{Evidence, Line};
-use crate::model::{Harm, Model, Partition, Scene};
+use crate::model::{Harm, Model, Nodes, Partition, Scene};
 use crate::rule::{Rule, Tier};
 use crate::verdict::{Check, Clause, Ruling};
 
@@ -150,18 +150,14 @@ impl SendOrder {
     fn duplicate(&self, scene: &mut Scene<'_>, site: Site<'_>, send: &Send, first: Offset, commit: &Commit) {
         let (partition, sends, nodes) = (site.partition, &site.model.sends, scene.nodes);
         let (may_be_retry, retry) = self.retry(scene, site, send, commit.at);
-        let append = || partition.append_of_record(send.uid, site.offset, Some(commit.at));
         let is_idempotent = partition.ledger.producer_at(site.offset).is_some();
         let ruling = if !may_be_retry {
             Ruling::Violation
         } else if !is_idempotent && sends.promise(send).is_some_and(|promise| promise.may_double) {
             Clause::RetryWithoutIdempotence.into()
-        } else if append().is_some_and(|append| partition.began_behind(append.slot as usize, first, append.at)) {
-            Clause::ProducerStateDeleted.into()
-        } else if append().is_some_and(|append| had_expired(nodes, partition, site.offset, append.at)) {
-            Clause::ProducerStateExpired.into()
         } else {
-            self.ruling(site, send, Some(first), commit)
+            forgotten_producer(nodes, partition, send, first, site.offset, commit.at)
+                .or_else(|| self.ruling(site, send, Some(first), commit))
         };
         site.report(
             scene,
@@ -219,6 +215,25 @@ impl SendOrder {
                 .and(later.into_iter().flat_map(|later| later.history(nodes)))
                 .and(retry)
         });
+    }
+}
+
+/// The ruling on a record that is at offset `first`, and was `committed` again at `second` by a leader that may have
+/// forgotten its producer.
+pub(crate) fn forgotten_producer(
+    nodes: &Nodes,
+    partition: &Partition,
+    send: &Send,
+    first: Offset,
+    second: Offset,
+    committed: At,
+) -> Ruling {
+    match partition.append_of_record(send.uid, second, Some(committed)) {
+        Some(append) if partition.began_behind(append.slot as usize, first, append.at) => {
+            Clause::ProducerStateDeleted.into()
+        }
+        Some(append) if had_expired(nodes, partition, second, append.at) => Clause::ProducerStateExpired.into(),
+        _ => Ruling::Violation,
     }
 }
 

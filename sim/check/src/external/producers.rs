@@ -6,8 +6,9 @@ use std::collections::BTreeMap;
 use broker_core::protocol::{ApiKey, ErrorCode, Request, Response};
 use broker_core::types::{NodeId, Offset, ProducerEpoch, ProducerId, TopicPartition};
 
+use crate::durability::order::forgotten_producer;
 use crate::history::{At, SimTime, Uid};
-use crate::log::producers::had_expired;
+use crate::kafka::is_retriable;
 use crate::model::placement::PlacedBatch;
 use crate::model::{Evidence, Harm, Model, Notes, Scene};
 use crate::rule::{Rule, Tier};
@@ -57,18 +58,9 @@ impl Rule for Retried {
             if let Some((_, first)) = record.earlier.filter(|(of, _)| *of == placed.partition) {
                 // The same batch of an idempotent producer.
                 let until = partition.ledger.commits[placed.batch].at;
-                let append = partition.append_of_record(send.uid, offset, Some(until));
-                let ruling = match append {
-                    Some(of) if partition.began_behind(of.slot as usize, first, of.at) => {
-                        Clause::ProducerStateDeleted.into()
-                    }
-                    Some(of) if had_expired(nodes, partition, offset, of.at) => Clause::ProducerStateExpired.into(),
-                    _ => partition.excuse(
-                        Harm::LostBatches
-                            .during(send.invoked.time, until.time)
-                            .producer(partition.ledger.producer_at(offset)),
-                    ),
-                };
+                let lost = Harm::LostBatches.during(send.invoked.time, until.time);
+                let ruling = forgotten_producer(nodes, partition, send, first, offset, until)
+                    .or_else(|| partition.excuse(lost.producer(partition.ledger.producer_at(offset))));
                 let how = || format!("is already committed at offset {first}");
                 report(Check::Duplicate, ruling, "one record is at two offsets", &how);
                 continue;
@@ -200,7 +192,7 @@ impl Rule for HastyRetries {
     const EVIDENCE: Tier = Tier::Requests;
 
     fn client_answered(&mut self, scene: &mut Scene<'_>, _: &Model, _: Option<(At, &Request)>, response: &Response) {
-        if !response.errors().iter().any(|error| error.is_retriable()) {
+        if !response.errors().iter().any(|error| is_retriable(*error)) {
             return;
         }
         let (api, now, name) = (response.api_key(), scene.at.time, scene.name());

@@ -8,52 +8,16 @@ use broker_core::trace::FetchServed;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 
 use super::{Kind, Stall, Stalled, Survey, survey};
-use crate::deadline::{Deadline, Obligations, Who, slack};
+use crate::deadline::{Obligations, Who, slack};
 use crate::history::SimTime;
 use crate::model::groups::Group;
 use crate::model::reads::Stream;
 use crate::model::transactions::calls::Transaction;
 use crate::model::{Harm, Model, Partition, Scene};
 
-use crate::model::witness::{Evidence, Notes};
 use crate::rule::{Rule, Tier};
 use crate::settings;
 use crate::verdict::Check;
-
-/// Whatever is wrong, a send completes once it has waited for metadata and for its delivery (KIP-91).
-#[derive(Default)]
-pub(crate) struct SendsExpire;
-
-impl Rule for SendsExpire {
-    const EVIDENCE: Tier = Tier::Clients;
-
-    fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, _awaited: &[NodeId], _hindered: &[NodeId]) {
-        for (node, oldest) in model.sends.oldest_of_each() {
-            let (Some(config), send) = (model.wire.clients.producer(node), &model.sends.sends[oldest]) else {
-                continue;
-            };
-            let budget = millis(config.max_block_ms) + millis(config.delivery_timeout_ms) + slack::PROGRESS;
-            if scene.is_overdue(Deadline::timer(node, send.invoked.time, budget))
-                && !model.wire.clients.may_be_held(node, scene.at.time)
-            {
-                let (at, nodes) = (scene.at, scene.nodes);
-                scene.violation(
-                    Check::L5,
-                    "a producer does not expire a batch in time",
-                    &Notes::default(),
-                    || {
-                        let (record, producer) = (model.sends.record(send), nodes.named(node));
-                        let waits =
-                            format!("{producer} was still waiting for {record} to be acknowledged or to expire");
-                        Evidence::from(format!("{waits}, after max.block.ms and delivery.timeout.ms"))
-                            .because(send.invoked, format!("{producer} sent {record}"))
-                            .because(at, waits)
-                    },
-                );
-            }
-        }
-    }
-}
 
 #[derive(Default)]
 pub(crate) struct ClientStalls {
@@ -308,7 +272,7 @@ impl Survey<'_, '_, Owed> {
         if wants_more && !awaits_lookup && config.auto_offset_reset != AutoOffsetReset::None && self.works(partition) {
             // A follower learns the high watermark with the response to its next fetch.
             let lag = match (&config.client_rack, model.config.replica_selector_class) {
-                (Some(_), Some(_)) => millis(model.config.replica_fetch_wait_max_ms),
+                (Some(rack), Some(_)) if !rack.is_empty() => millis(model.config.replica_fetch_wait_max_ms),
                 _ => Duration::ZERO,
             };
             self.owe(
