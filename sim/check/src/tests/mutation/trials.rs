@@ -181,7 +181,7 @@ fn swarm(name: &str) -> Scenario {
 fn every_change_of_one_event_is_caught_somewhere_or_as_good() {
     match is_full() {
         true => hunt(&SWARMS, 450, |kind| {
-            !is_of_transactions(kind) && !is_of_operations(kind)
+            !is_of_transactions(kind) && !is_of_operations(kind) && !is_of_settings(kind)
         }),
         false => hunt(&["replication"], 8, |kind| kind == "Polled"),
     }
@@ -211,6 +211,12 @@ fn is_of_operations(kind: &str) -> bool {
         "FetchRedirected",
     ]
     .contains(&kind)
+}
+
+/// These events matter in too few trials of a swarm, so `throttling` and `omissions` alter them instead. Only real admin
+/// clients configure groups.
+fn is_of_settings(kind: &str) -> bool {
+    kind.ends_with("Configured") || kind.ends_with("Throttled") || kind == "QuotaChanged"
 }
 
 /// Trying every kind of event takes minutes, so only CI does.
@@ -254,20 +260,7 @@ fn hunt(swarms: &[&str], trials: u64, is_meant: fn(&str) -> bool) {
         .filter_map(|line| line.trim().strip_suffix("),")?.split_once('('));
     let absent: Vec<&str> = variants
         .map(|(kind, _)| kind)
-        // These swarms have no quotas or throttles: see `throttling`.
-        .filter(|kind| {
-            ![
-                "BrokerConfigured",
-                "QuotaChanged",
-                "ClientThrottled",
-                "ReplicaThrottled",
-            ]
-            .contains(kind)
-        })
-        // Only real admin clients configure groups.
-        .filter(|kind| *kind != "GroupConfigured")
-        // These swarms change no topic's settings: see `omissions`.
-        .filter(|kind| is_meant(kind) && !kinds.contains(*kind) && *kind != "TopicConfigured")
+        .filter(|kind| is_meant(kind) && !kinds.contains(*kind))
         .collect();
     assert!(
         missed.is_empty() && absent.is_empty(),
