@@ -1,10 +1,11 @@
 //! Swarm files reach the situations that they are written for, within the few trials that a short hunt gives each.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use sim::scenario::files;
+use sim::scenario::{Scenario, files};
 use sim::trial::{Wanted, run};
+use sim::verdict::Clause;
 
 /// Each of `situations` is a coverage mark, or `FIRST, then SECOND` for two in a row on one node.
 fn assert_reaches(name: &str, situations: &[&str]) {
@@ -93,4 +94,90 @@ fn partitions_move_and_brokers_leave() {
             "AlterPartition was answered NewLeaderElected",
         ],
     );
+}
+
+/// The scenarios in a folder of `scenarios`.
+fn scenarios_in(folder: &str) -> Vec<Scenario> {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios").join(folder);
+    let paths: BTreeSet<_> = folder.read_dir().unwrap().map(|entry| entry.unwrap().path()).collect();
+    let files = paths
+        .iter()
+        .filter(|path| path.extension().is_some_and(|ending| ending == "toml"));
+    files.map(|path| files::load_one(path).unwrap().scenario).collect()
+}
+
+#[test]
+#[ignore = "long"]
+fn swarms_draw_their_features_independently() {
+    // These replace the scripted faults of the files that they include.
+    let without_faults = ["calm", "load"];
+    for swarm in scenarios_in("swarm") {
+        if without_faults.iter().any(|ending| swarm.name.ends_with(ending)) {
+            continue;
+        }
+        let mut missing = BTreeSet::from_iter((0..4).flat_map(|one| (0..one).map(move |other| (one, other))));
+        for seed in 0..2000 {
+            let case = swarm.case(seed);
+            let plan = sim::nemesis::plan(&case, seed);
+            let has = |kind| plan.iter().any(|planned| planned.fault.entry().key.name == kind);
+            let features = [
+                !case.cluster.zones.is_empty(),
+                has("quota"),
+                has("throttle_replication"),
+                has("reassign"),
+            ];
+            missing.retain(|&(one, other)| !(features[one] && features[other]));
+            if missing.is_empty() {
+                break;
+            }
+        }
+        assert!(missing.is_empty(), "{} never combines {missing:?}", swarm.name);
+    }
+}
+
+/// Prints in how many trials each clause has excused each check. `TRIAL_CLAUSE_SEEDS` is the number of seeds for each
+/// swarm, and adds the first seed of the other scenarios.
+#[test]
+#[ignore = "long"]
+fn clauses_excuse_only_the_checks_that_they_list() {
+    let mut folders = vec![("swarm", 1)];
+    if let Ok(seeds) = std::env::var("TRIAL_CLAUSE_SEEDS") {
+        folders[0].1 = seeds.parse().unwrap();
+        folders.extend(
+            [
+                "durability",
+                "groups",
+                "ordering",
+                "regressions",
+                "retention",
+                "retries",
+                "storage",
+                "transactions",
+            ]
+            .map(|folder| (folder, 1)),
+        );
+    }
+    let mut counts = BTreeMap::new();
+    for clause in Clause::ALL {
+        counts.extend(clause.excuses().iter().map(|check| ((*clause, *check), 0)));
+    }
+    for (folder, seeds) in folders {
+        for scenario in scenarios_in(folder) {
+            for seed in (scenario.seeds.start..).take(seeds) {
+                let findings = run(&scenario, seed, Wanted::default()).findings;
+                let pairs = findings
+                    .kept()
+                    .iter()
+                    .filter_map(|finding| Some((finding.clause?, finding.check)));
+                for pair in BTreeSet::from_iter(pairs) {
+                    *counts
+                        .get_mut(&pair)
+                        .unwrap_or_else(|| panic!("{pair:?} is not listed")) += 1;
+                }
+            }
+        }
+    }
+    for ((clause, check), trials) in counts {
+        println!("{trials:>6} {} {}", clause.name(), check.name());
+    }
 }

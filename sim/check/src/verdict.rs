@@ -86,6 +86,10 @@ impl Ruling {
         count: Count,
         describe: impl FnOnce(&Worded) -> Description<'a>,
     ) {
+        // Damage has one cause for all checks, but its clause excuses only those that it lists.
+        if matches!(self, Ruling::Allowed(clause, _) if !clause.excuses().contains(&check)) {
+            return Ruling::Violation.report(findings, allowed, check, at, count, describe);
+        }
         let worded = self.worded(check, allowed);
         if let Ruling::Weakness(weakness) = self {
             findings.attribute(check, &worded, *weakness);

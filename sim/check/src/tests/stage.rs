@@ -702,7 +702,7 @@ impl Stage {
 
     pub(super) fn polled(&mut self, item: &str) -> PolledRecord {
         let (name, at) = item.split_once('@').expect("`a@0`");
-        let (of, at) = at.strip_prefix('r').map_or(("0", at), |at| ("r", at));
+        let (of, at) = super::stage_groups::place(at);
         let (at, parts) = (offset(at), self.parts(name));
         let fingerprint = parts.fingerprint();
         let stored = self.logs.values().flatten().find(|batch| {

@@ -19,13 +19,25 @@ pub(super) const OFFSETS: TopicPartition = TopicPartition {
 };
 const BROKERS: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 
-/// Partition `index` of `orders`, `r` the one of `retry`, `d` that of `dead`.
+/// Partition `index` of `orders`, `r` the one of `retry`, `d` that of `dead`. `p` is `orders/1` in front of an offset,
+/// and `n` and `m` are the partitions of a recreated `orders`.
 pub(super) fn partition(index: &str) -> TopicPartition {
     match index {
         "r" => TopicPartition::new(TopicId(101), 0),
         "n" => TopicPartition::new(TopicId(103), 0),
+        "m" => TopicPartition::new(TopicId(103), 1),
+        "p" => TopicPartition::new(ORDERS.topic, 1),
         "d" => TopicPartition::new(TopicId(102), 0),
         index => TopicPartition::new(ORDERS.topic, number(index) as i32),
+    }
+}
+
+/// Splits `r3` into a partition and an offset. A bare offset is in `orders/0`.
+pub(super) fn place(word: &str) -> (&str, &str) {
+    if word.starts_with(char::is_alphabetic) {
+        word.split_at(1)
+    } else {
+        ("0", word)
     }
 }
 
@@ -453,7 +465,7 @@ impl Stage {
 
     fn copies(&mut self, producer: NodeId, words: &[&str]) {
         let (read, at) = words[1].split_once('@').expect("`a@0`");
-        let (from, at) = at.strip_prefix('r').map_or(("0", at), |at| ("r", at));
+        let (from, at) = place(at);
         let dead_letter = words.contains(&"dead");
         let (_, value) = content(words[0]);
         let hop = Hop {
@@ -610,11 +622,7 @@ impl Stage {
 /// `a@0`, or `a@r0` of `retry`, and the number of the attempt.
 fn processing(worker: &str, words: &[&str]) -> Processing {
     let (name, at) = words[0].split_once('@').expect("`a@0`");
-    let (of, at) = if at.starts_with(['r', 'n']) {
-        at.split_at(1)
-    } else {
-        ("0", at)
-    };
+    let (of, at) = place(at);
     Processing {
         group: Some(group_of(worker)),
         partition: partition(of),

@@ -40,7 +40,7 @@ macro_rules! clauses {
 }
 
 clauses! {
-    AcksZero = "acks-zero", [LostWrite, FalseAckOffset, InconsistentOffset]:
+    AcksZero = "acks-zero", [LostWrite]:
         "acks=0: the producer does not wait for the broker";
     AcksOneLeaderChange = "acks-one-leader-change", [LostWrite, FalseAckOffset, InconsistentOffset]:
         "acks=1: the leader changed before the record was committed";
@@ -70,9 +70,9 @@ clauses! {
     AfterLoss = "after-allowed-loss", [
         LostWrite, FalseAckOffset, InconsistentOffset, Duplicate, NonmonotonicSend, StaleOwnerCommit, OverlappingOwners,
         Reprocessed, UnexplainedReprocess, TerminalOutcome, RetryKeyOrder, G2, G5, TornTransaction, OutcomeLie,
-        ZombieEffect, AbortedRead, IntermediateRead, PrecommittedRead, EarlyRead, WriteReadCycle, ExactlyOnceCount,
-        UnstableOffset, ExactlyOnceOrder, TransactionOrder, DuplicateHop, FailedSends, R14, S4, X4, X5, X6, X8, L6,
-        MissingOutput, DuplicateOutput, WrongAggregate
+        ZombieEffect, AbortedRead, IntermediateRead, PrecommittedRead, EarlyRead, ExactlyOnceCount, UnstableOffset,
+        ExactlyOnceOrder, TransactionOrder, DuplicateHop, FailedSends, R14, S4, X4, X5, X6, X8, L6, MissingOutput,
+        DuplicateOutput, WrongAggregate
     ]:
         "after an allowed loss: a log lost records, and with them producer state, group state, committed offsets or markers";
 
@@ -127,15 +127,12 @@ clauses! {
     CommitFailed = "commit-failed", [Reprocessed]:
         "at least once: the offset commit failed";
     PositionReset = "position-reset", [
-        Reprocessed, RetryKeyOrder, ExactlyOnceCount, ExactlyOnceOrder, DuplicateHop, MissingOutput, DuplicateOutput,
-        WrongAggregate
+        Reprocessed, RetryKeyOrder, ExactlyOnceCount, ExactlyOnceOrder, DuplicateHop, DuplicateOutput, WrongAggregate
     ]:
         "at least once: the consumer's position was reset to an earlier offset";
     Seek = "seek", [Reprocessed]:
         "seek: the application moved its position back";
-    OffsetExpired = "offset-expired", [
-        Reprocessed, ExactlyOnceCount, ExactlyOnceOrder, DuplicateHop, MissingOutput, DuplicateOutput, WrongAggregate
-    ]:
+    OffsetExpired = "offset-expired", [Reprocessed, ExactlyOnceCount, DuplicateHop, DuplicateOutput, WrongAggregate]:
         "offset expired: a committed offset is kept for offsets.retention.minutes after the group becomes empty";
     RetryTopic = "retry-topic", [RetryKeyOrder]:
         "retry topic: later records of a key overtake one that waits for its retry";
@@ -185,17 +182,17 @@ clauses! {
     AbortedTransaction = "aborted-transaction", [Reprocessed, TerminalOutcome]:
         "aborted transaction: its inputs are processed again, and only its records and offsets are undone";
     UnfencedZombie = "unfenced-zombie", [
-        ExactlyOnceCount, ExactlyOnceOrder, DuplicateHop, MissingOutput, DuplicateOutput, WrongAggregate
+        ExactlyOnceCount, ExactlyOnceOrder, DuplicateHop, DuplicateOutput, WrongAggregate
     ]:
         "unfenced zombie: the producers have different transactional ids, and send offsets without a member id (before KIP-447)";
     DelayedEndTxn = "delayed-end-txn", [
-        TornTransaction, OutcomeLie, AbortedRead, IntermediateRead, PrecommittedRead, WriteReadCycle, ExactlyOnceCount,
-        ExactlyOnceOrder, TransactionOrder, DuplicateHop, FailedSends, MissingOutput, DuplicateOutput, WrongAggregate
+        TornTransaction, OutcomeLie, AbortedRead, IntermediateRead, PrecommittedRead, ExactlyOnceCount,
+        ExactlyOnceOrder, DuplicateHop, FailedSends, MissingOutput, DuplicateOutput, WrongAggregate, ZombieEffect
     ]:
         "delayed EndTxn: transaction version 1 keeps the epoch, so the request of an earlier transaction ended this one (KIP-890)";
     DelayedProduce = "delayed-produce", [
-        TornTransaction, OutcomeLie, AbortedRead, IntermediateRead, PrecommittedRead, WriteReadCycle, ExactlyOnceCount,
-        ExactlyOnceOrder, TransactionOrder, DuplicateHop, MissingOutput, DuplicateOutput, WrongAggregate
+        TornTransaction, OutcomeLie, AbortedRead, ExactlyOnceCount, ExactlyOnceOrder, TransactionOrder, DuplicateHop,
+        MissingOutput, DuplicateOutput, WrongAggregate
     ]:
         "delayed write: transaction version 1 keeps the epoch, so a Produce or TxnOffsetCommit request that arrived after its \
         transaction had ended became part of the next one (KIP-890)";
@@ -203,23 +200,20 @@ clauses! {
         "transaction.partition.verification.enable=false: under transaction version 1, a batch that arrives after its marker \
         opens a transaction that no coordinator knows (KIP-890)";
     LateMarker = "late-marker", [
-        TornTransaction, OutcomeLie, AbortedRead, IntermediateRead, PrecommittedRead, WriteReadCycle, ExactlyOnceCount,
-        ExactlyOnceOrder, TransactionOrder, DuplicateHop, FailedSends, X4, MissingOutput, DuplicateOutput,
-        WrongAggregate
+        TornTransaction, OutcomeLie, AbortedRead, IntermediateRead, PrecommittedRead, ExactlyOnceCount,
+        ExactlyOnceOrder, DuplicateHop, FailedSends, X4, MissingOutput, DuplicateOutput, WrongAggregate, ZombieEffect
     ]:
         "late marker: a WriteTxnMarkers request that had been sent again arrived during the next transaction, whose epoch is \
         the same (KAFKA-19446)";
     UnreplicatedState = "unreplicated-state", [
-        TornTransaction, OutcomeLie, AbortedRead, IntermediateRead, PrecommittedRead, WriteReadCycle, ExactlyOnceCount,
-        ExactlyOnceOrder, TransactionOrder, DuplicateHop, MissingOutput, DuplicateOutput,
-        WrongAggregate, FailedSends, L6
+        TornTransaction, OutcomeLie, AbortedRead, IntermediateRead, PrecommittedRead, ExactlyOnceCount,
+        ExactlyOnceOrder, DuplicateHop, MissingOutput, DuplicateOutput, WrongAggregate, FailedSends, L6, ZombieEffect,
+        X5
     ]:
         "unreplicated state: a new transaction coordinator acts at once on what it has loaded, and its successor lacked that record or had a later one";
     DeposedCoordinator = "deposed-coordinator", [FailedSends]:
         "deposed coordinator: it refuses requests by its stale state until it learns that it was replaced";
-    MissedMarker = "missed-marker", [
-        AbortedRead, IntermediateRead, PrecommittedRead, EarlyRead, FailedSends, R14, X5, X6, X8, L6
-    ]:
+    MissedMarker = "missed-marker", [AbortedRead, FailedSends, R14, X5, X6, X8, L6]:
         "missed marker: compaction removed a marker before a follower had copied it";
     LastEpoch = "last-epoch", [L6]:
         "last epoch: nothing can end a transaction in epoch 32767, which its producer began there (KAFKA-20090) or a failed \
@@ -229,10 +223,7 @@ clauses! {
     ]:
         "carried offset: Java's producer keeps the offsets of a TxnOffsetCommit request that it gave up, and commits them with \
         its next transaction unless that has its own for the partition";
-    ReusedSequence = "reused-sequence", [
-        LostWrite, FalseAckOffset, InconsistentOffset, ExactlyOnceCount, FailedSends, MissingOutput, DuplicateOutput,
-        WrongAggregate
-    ]:
+    ReusedSequence = "reused-sequence", [LostWrite, FalseAckOffset, InconsistentOffset, FailedSends]:
         "reused sequence: a batch failed with an unknown outcome, and a later one got its sequence numbers in the same epoch. \
         Only under transaction version 1 can that one be committed";
     TransactionTimeout = "transaction-timeout", [TimedOutTransaction]:

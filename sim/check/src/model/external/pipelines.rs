@@ -189,7 +189,7 @@ impl Pipelined {
             .is_some_and(|topic| model.topics[topic].name == self.spec.input)
     }
 
-    pub(super) fn output_sent(&mut self, registry: &Registry, topic: &str, uid: Uid, record: &Record) {
+    pub fn output_sent(&mut self, registry: &Registry, topic: &str, uid: Uid, record: &Record) {
         self.note_value(registry, topic, uid, record);
         if let Some(id) = self.id_in(registry, topic, record) {
             self.by_id.entry(id).or_default().sent.push(uid);
@@ -197,7 +197,7 @@ impl Pipelined {
     }
 
     /// `producer` is that of the record's transaction.
-    pub(super) fn appended(
+    pub fn appended(
         &mut self,
         registry: &Registry,
         at: At,

@@ -104,11 +104,8 @@ impl Model {
                 Some((partition, span))
             })
         };
-        let mut sends = transaction.sends.iter().map(|send| &self.sends.sends[*send]);
         if self.delayed_end(transaction).is_some() {
             Clause::DelayedEndTxn.into()
-        } else if let Some(ruling) = sends.find_map(|send| self.ruling_of_false_duplicate(send)) {
-            ruling
         } else if self.has_delayed_write(transaction, &parts) {
             Clause::DelayedProduce.into()
         } else if spans().any(|(partition, span)| self.is_ended_by_late_marker(partition, span)) {

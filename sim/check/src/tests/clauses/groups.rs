@@ -3,8 +3,8 @@
 use super::logs::script;
 use super::{History, Kind, Pair};
 use crate::scenario::CommitMode;
-use crate::tests::groups::{AFTER, BEFORE, BLOCKING, FORGOTTEN, LATE, ONE, OVERLOAD, POOL, RETRY};
-use crate::tests::script::{Contract, WORK, Work};
+use crate::tests::groups::{AFTER, BEFORE, BLOCKING, COPY_LOST, FORGOTTEN, LATE, ONE, OVERLOAD, POOL, RETRY};
+use crate::tests::script::{Contract, Program, WORK, Work};
 use crate::verdict::{Check, Clause};
 
 const AUTO: Contract = committing(CommitMode::Auto);
@@ -20,6 +20,18 @@ const DEPOSED_REMOVAL: &str = "2 coordinates; remove w1 SessionTimeout by 1; 3 c
 const fn committing(commit: CommitMode) -> Contract {
     Contract {
         work: Some(Work { commit, ..WORK }),
+        ..AFTER
+    }
+}
+
+/// Workers that retry a record in place, and then dead-letter it.
+const fn blocking(commit: CommitMode) -> Contract {
+    Contract {
+        work: Some(Work {
+            commit,
+            program: Program::Blocking,
+            ..WORK
+        }),
         ..AFTER
     }
 }
@@ -47,9 +59,6 @@ pub(super) fn processing() -> Vec<Pair> {
         group(POOL, "w1 works a@0; w1 does b@1; w1 commits 0 2 1; kill 301")
             .allows(Clause::WorkerPool, Check::SkippedProcessing)
             .unless_under(Kind::Script(AFTER)),
-        group(LATE, "w1 works a@0; w1 commits 0 1 1; kill 301")
-            .allows(Clause::CommitBeforeForwarding, Check::TerminalOutcome)
-            .unless_under(Kind::Script(RETRY)),
         group(
             AUTO,
             "w1 asks 0 0; w1 answered 0 0 NotCoordinator; instantly; w1 commits 0 2 1; kill 301",
@@ -104,6 +113,78 @@ pub(super) fn processing() -> Vec<Pair> {
     ]
 }
 
+pub(super) fn forwarding() -> Vec<Pair> {
+    /// Record a is forwarded after its commit, and b never.
+    const EARLY: &str = "w1 works a@0; w1 asks 0 0; w1 answered 0 0 NotCoordinator; instantly; w1 commits 0 2 1
+        w1 copies x a@0 1; w1 copied x@0; w1 retried a@0 x; kill 301";
+    const BURIED: &str = "w1 works a@0 3; w1 copies z a@0 3 dead; w1 copied z@0 dead; w1 buried a@0 z";
+    const ONE_KEY: &str = "send e=k f=k; commit e f";
+    let early =
+        |contract, clause| group(contract, EARLY).allows_all(clause, &[Check::TerminalOutcome, Check::HopBeforeCommit]);
+    // Nothing made the group take the record again.
+    let twice = |contract, clause| {
+        group(
+            contract,
+            &format!("{BURIED}; w1 seeks 0 0; w1 does a@0; w1 commits 0 1 1"),
+        )
+        .allows(clause, Check::TerminalOutcome)
+        .unless("w1 seeks 0 0; w1 does", "w1 done")
+    };
+    vec![
+        early(LATE, Clause::CommitBeforeForwarding).unless_under(Kind::Script(RETRY)),
+        early(blocking(CommitMode::Before), Clause::CommitBeforeProcessing).unless_under(Kind::Script(BLOCKING)),
+        early(blocking(CommitMode::AsyncPool { tasks: 4 }), Clause::WorkerPool).unless_under(Kind::Script(BLOCKING)),
+        early(blocking(CommitMode::Auto), Clause::AutoCommitRetry).unless("instantly", "instantly; w1 commits 0 0 1"),
+        twice(BLOCKING, Clause::Rebalance),
+        twice(blocking(CommitMode::Transaction), Clause::AbortedTransaction),
+        group(
+            RETRY,
+            "w1 works a@0; w1 copies x a@0 1; w1 copied x@0; w2 copies y a@0 1; w2 copied y@1",
+        )
+        .allows(Clause::Rebalance, Check::DuplicateHop)
+        .unless("w2", "w1"),
+        group(POOL, &format!("{ONE_KEY}; w1 does f@5 e@4"))
+            .allows(Clause::WorkerPool, Check::RetryKeyOrder)
+            .unless_under(Kind::Script(AFTER)),
+        group(AFTER, &format!("{ONE_KEY}; w1 does f@5; w2 does e@4"))
+            .allows(Clause::Rebalance, Check::RetryKeyOrder)
+            .unless("w2", "w1"),
+        group(AFTER, &format!("{ONE_KEY}; w1 does f@5; w1 thrown 0 6 4; w1 does e@4"))
+            .allows(Clause::PositionReset, Check::RetryKeyOrder)
+            .unless("0 6 4", "0 6 5"),
+        group(AFTER, "send e=d f=d; commit e; keep 1 f; w1 does f@p0 e@4")
+            .allows(Clause::PartitionsAdded, Check::RetryKeyOrder)
+            .unless("keep 1 f; w1 does f@p0", "commit f; w1 does f@5"),
+    ]
+}
+
+pub(super) fn losses() -> Vec<Pair> {
+    /// The partition loses records e and f.
+    const CUT: &str = "send e=k f=k g=k; commit e f; w1 does e@4 f@5; power 1 2 3; start 1 2 3
+        1 recovers 4; 2 recovers 4; 3 recovers 4; elect 1 isr 1,2,3; 1 leads; 2 follows; 3 follows";
+    // Without a power loss, the loss itself is a violation.
+    let after_loss = |contract, text: &str, checks: &[Check]| {
+        group(contract, text)
+            .allows_all(Clause::AfterLoss, checks)
+            .unless("power", "kill")
+    };
+    vec![
+        after_loss(AFTER, FORGOTTEN, &[Check::OverlappingOwners, Check::G2]),
+        after_loss(
+            AFTER,
+            &format!("{FORGOTTEN}; member w1 1 -; w1 gives 0; w1 commits 0 2 1; expire 0"),
+            &[Check::StaleOwnerCommit, Check::G5],
+        ),
+        after_loss(RETRY, COPY_LOST, &[Check::TerminalOutcome]),
+        after_loss(AFTER, &format!("{CUT}; commit g; w1 does g@4"), &[Check::RetryKeyOrder]),
+        after_loss(
+            AFTER,
+            &format!("{CUT}; commit e; w1 does e@4"),
+            &[Check::UnexplainedReprocess],
+        ),
+    ]
+}
+
 pub(super) fn membership() -> Vec<Pair> {
     let joins = "request 301 heartbeat 0;".repeat(200);
     let refusal = |number| format!("read {number}; reply {number} FencedMemberEpoch;");
@@ -122,9 +203,13 @@ pub(super) fn membership() -> Vec<Pair> {
             .unless("member w2", "w1 beats 1; member w2"),
         group(
             AFTER,
-            "request 301 join as w1; read 0; reply 0 None generation 1; member w2 2 0; w2 owns 0",
+            "request 301 join as w1; read 0; reply 0 None generation 1; member w2 2 0; w2 owns 0
+            w1 gives 0; w1 commits 0 0 1",
         )
-        .allows(Clause::StaticMemberMissedRebalance, Check::OverlappingOwners)
+        .allows_all(
+            Clause::StaticMemberMissedRebalance,
+            &[Check::OverlappingOwners, Check::StaleOwnerCommit],
+        )
         .unless("generation 1", "generation 2"),
         group(
             AFTER,
@@ -135,9 +220,13 @@ pub(super) fn membership() -> Vec<Pair> {
         .unless("heartbeat 1 1", "heartbeat 1 0"),
         group(
             AFTER,
-            "group PreparingRebalance 1 2; group Assigning 2 2; member w1 1 -; member w2 2 0; w2 owns 0",
+            "group PreparingRebalance 1 2; group Assigning 2 2; member w1 1 -; member w2 2 0; w2 owns 0
+            w1 gives 0; w1 commits 0 0 1",
         )
-        .allows(Clause::UpgradedWhileRevoking, Check::OverlappingOwners)
+        .allows_all(
+            Clause::UpgradedWhileRevoking,
+            &[Check::OverlappingOwners, Check::StaleOwnerCommit],
+        )
         .unless("w1 1 -", "w1 1 - releasing 0"),
         // The member was assigned the new partition after it had given up the old one.
         group(AFTER, "delete; recreate; w1 owns n; member w2 2 n; w2 owns n")
@@ -169,6 +258,20 @@ pub(super) fn membership() -> Vec<Pair> {
         )
         .allows(Clause::RecreatedTopic, Check::SkippedProcessing)
         .unless(" is uncommitted", ""),
+        // The consumer also skips a record after the inherited offset.
+        group(
+            AFTER,
+            &format!(
+                "{DONE}; 1 unloads; delete; 2 coordinates; recreate; send e f g h
+            keep n e; keep n f; keep n g; keep n h; w1 taken n 2 -1; w1 joins n 2; w1 polls g@n2"
+            ),
+        )
+        .allows(Clause::RecreatedTopic, Check::PollSkip)
+        .unless("g@n2", "h@n3"),
+        // Of two partitions, key `d` belongs to the second and key `k` to the first.
+        group(AFTER, "delete; recreate; send e=d f=d; keep n e; keep m f")
+            .allows(Clause::RecreatedTopic, Check::KeyMoved)
+            .unless("=d", "=k"),
         // The coordinator was loaded when the topic was deleted.
         group(
             AFTER,

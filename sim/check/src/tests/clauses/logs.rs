@@ -22,6 +22,19 @@ const COMMITTED: &str = "send a b; commit a; commit b; ok a@0 b@1";
 const BLACKOUT: &str = "power 1 2 3; start 1 2 3; 1 recovers 1; 2 recovers 1; 3 recovers 1
     elect 1 isr 1,2,3; 1 leads; 2 follows; 3 follows";
 
+/// The checks that find the loss of a record which was never committed, and of one that was.
+const UNCOMMITTED_LOSS: &[Check] = &[Check::LostWrite, Check::FalseAckOffset, Check::InconsistentOffset];
+const COMMITTED_LOSS: &[Check] = &[Check::LostWrite, Check::InconsistentOffset, Check::R3];
+
+/// A history after which `leader` commits another record at the offset of a lost one.
+fn overwritten(contract: Contract, text: &str, leader: u32, offset: u32) -> History {
+    let end = offset + 1;
+    script(
+        contract,
+        &format!("{text}; send z; {leader} appends z; {leader} hw {end}; ok z@{offset}"),
+    )
+}
+
 pub(super) fn script(contract: Contract, text: &str) -> History {
     History::new(Kind::Script(contract), text)
 }
@@ -31,8 +44,8 @@ pub(super) fn losses() -> Vec<Pair> {
         script(PLAIN, "send a; ok acks=0 a@?")
             .allows(Clause::AcksZero, Check::LostWrite)
             .unless("acks=0", "acks=1"),
-        script(PLAIN, LEADER_CHANGE)
-            .allows(Clause::AcksOneLeaderChange, Check::LostWrite)
+        overwritten(PLAIN, LEADER_CHANGE, 2, 1)
+            .allows_all(Clause::AcksOneLeaderChange, UNCOMMITTED_LOSS)
             .unless("acks=1", "acks=all"),
         script(
             PLAIN,
@@ -40,47 +53,62 @@ pub(super) fn losses() -> Vec<Pair> {
         )
         .allows(Clause::AcksOneLeaderChange, Check::LostWrite)
         .unless("; elect 2 isr 2,3", ""),
-        script(
+        overwritten(
             ONE,
             &format!("{ACKED_BY_LEADER}; power 1; start 1; 1 recovers 0; 1 leads"),
+            1,
+            0,
         )
-        .allows(Clause::AcksOnePowerLoss, Check::LostWrite)
+        .allows_all(Clause::AcksOnePowerLoss, UNCOMMITTED_LOSS)
         .unless("power", "kill"),
-        script(PLAIN, &format!("{ACKED_BY_LEADER}; delete"))
-            .allows(Clause::AcksOneTopicDeleted, Check::LostWrite)
+        overwritten(PLAIN, &format!("{LEADER_CHANGE}; delete"), 2, 1)
+            .allows_all(Clause::AcksOneTopicDeleted, UNCOMMITTED_LOSS)
             .unless("acks=1", "acks=all"),
-        script(UNCLEAN, OUTSIDE)
-            .allows(Clause::UncleanElection, Check::LostWrite)
+        overwritten(UNCLEAN, OUTSIDE, 2, 1)
+            .allows_all(Clause::UncleanElection, COMMITTED_LOSS)
             .unless_under(Kind::Script(ONE)),
         script(PLAIN, CORRELATED)
-            .allows(Clause::IsrPowerLoss, Check::LostWrite)
+            .allows_all(Clause::IsrPowerLoss, COMMITTED_LOSS)
             .unless("power 1 2 3", "1 flushes; power 1 2 3"),
-        script(
+        overwritten(
             PLAIN,
             &format!("{COMMITTED}; wipe 1 2 3; start 1 2 3; elect 1 isr 1; 1 leads"),
+            1,
+            0,
         )
-        .allows(Clause::IsrDiskLoss, Check::LostWrite)
+        .allows_all(Clause::IsrDiskLoss, COMMITTED_LOSS)
         .unless("wipe 1 2 3", "wipe 1 2; kill 3"),
-        script(
+        overwritten(
             ELR,
             &format!("{COMMITTED}; damage 1 1; kill 1; start 1; 1 recovers 1; elect 1 isr 1; 1 leads"),
+            1,
+            1,
         )
-        .allows(Clause::LastReplicaCorrupt, Check::LostWrite)
+        .allows_all(Clause::LastReplicaCorrupt, COMMITTED_LOSS)
         .unless("isr 1", "isr 1,2"),
-        script(
+        overwritten(
             PLAIN,
             &format!("{COMMITTED}; isr 1; power 1; start 1; 1 recovers 1; elect 1 isr 1; 1 leads"),
+            1,
+            1,
         )
-        .allows(Clause::LastReplicaPowerLoss, Check::LostWrite)
+        .allows_all(Clause::LastReplicaPowerLoss, COMMITTED_LOSS)
         .unless_under(Kind::Script(ELR)),
-        script(ELR, &format!("{LAST_REPLICA}; isr - elr 2; elect 1 isr 1; 1 leads"))
-            .allows(Clause::LastKnownLeader, Check::LostWrite)
-            .unless("isr - elr 2", "isr - elr 1"),
-        script(
-            PLAIN,
-            &format!("{COMMITTED}; power 1 2; start 1 2; 1 recovers 1; elect 1 isr 1,2,3; 1 leads"),
+        overwritten(
+            ELR,
+            &format!("{LAST_REPLICA}; isr - elr 2; elect 1 isr 1; 1 leads"),
+            1,
+            1,
         )
-        .allows(Clause::TooManyPowerLosses, Check::LostWrite)
+        .allows_all(Clause::LastKnownLeader, COMMITTED_LOSS)
+        .unless("isr - elr 2", "isr - elr 1"),
+        overwritten(
+            PLAIN,
+            &format!("{COMMITTED}; power 1 2; start 1 2; 1 recovers 1; elect 1 isr 1,2,3; 1 leads; isr 1"),
+            1,
+            1,
+        )
+        .allows_all(Clause::TooManyPowerLosses, COMMITTED_LOSS)
         .unless("power 1 2", "power 1; kill 2"),
         script(PLAIN, late_expansion::ALLOWED[0].script)
             .allows(Clause::LateIsrExpansion, Check::LostWrite)
@@ -93,6 +121,9 @@ pub(super) fn losses() -> Vec<Pair> {
             .allows(Clause::AfterLoss, Check::NonmonotonicSend)
             .unless("send c d", "")
             .unless("commit d", "send c d; commit d"),
+        script(PLAIN, &format!("now; {COMMITTED}; {BLACKOUT}; commit a"))
+            .allows(Clause::AfterLoss, Check::Duplicate)
+            .unless("commit b", "producer 8 0; commit b; producer 7 0"),
         script(PLAIN, &format!("{COMMITTED}; 1 deletes 1 by request; gone 0 1"))
             .allows(Clause::DeletionIgnoresConsumers, Check::DeletedUnread)
             .unless("gone 0 1", "gone 1 2")
@@ -150,6 +181,12 @@ pub(super) fn producers() -> Vec<Pair> {
             .allows(Clause::LateRequest, Check::NonmonotonicSend)
             .unless("unknown a", "")
             .unless("ok b@0", "ok b@0 a@1"),
+        script(
+            PLAIN,
+            "now; send a b; commit b; gives up 1; producer 7 1; number 0; commit a",
+        )
+        .allows(Clause::RenumberedBatch, Check::NonmonotonicSend)
+        .unless("gives up 1", ""),
         // Of two partitions, key `d` belongs to the second and key `k` to the first.
         script(PLAIN, "send a=d b=d; commit a; keep 1 b")
             .allows(Clause::PartitionsAdded, Check::KeyMoved)

@@ -11,13 +11,49 @@ use crate::tests::altered::{finish, run};
 use crate::verdict::{Check, Clause, Findings};
 use crate::{Checks, Derived};
 
-/// Only the poison records have an output.
-const LOSSY: &str = r#"duration = "8s"
-    cluster = { brokers = 3, config = { "offsets.topic.num.partitions" = 1 } }
-    topics = [{ name = "orders" }, { name = "dead" }]
-    producers = [{ name = "shop", topic = "orders", rate = 5, keys = { distribution = "uniform", count = 100000 } }]
-    workers = [{ name = "billing", topics = ["orders"], program = "blocking-retry", attempts = 1, dead_letter_topic = "dead", poison = 0.5 }]
-    pipelines = [{ input = "orders", outputs = ["dead"], match = "key", group = "billing", guarantee = "at-most-once" }]"#;
+/// A service starts late, and gives each poison record an output.
+const LATE: &str = r#"duration = "5s"
+    cluster = { brokers = 1, config = { "offsets.topic.num.partitions" = 1, "offsets.topic.replication.factor" = 1, "group.initial.rebalance.delay.ms" = 0 } }
+    topics = [{ name = "orders", replication_factor = 1 }, { name = "dead", replication_factor = 1 }]
+    producers = [
+        { name = "old", topic = "orders", rate = 5, stop = "2s", keys = { distribution = "uniform", count = 100000 } },
+        { name = "new", topic = "orders", rate = 20, start = "4s", keys = { distribution = "uniform", count = 100000 } },
+    ]
+    workers = [{ name = "billing", start = "3s", topics = ["orders"], program = "blocking-retry", attempts = 1, dead_letter_topic = "dead", poison = 1.0, consumer = { "auto.offset.reset" = "latest" } }]
+    pipelines = [
+        { input = "orders", outputs = ["dead"], match = "key", group = "billing" },
+        { input = "orders", outputs = ["dead"], match = "key", group = "billing", aggregate = { function = "last", of = "key", result = "key" } },
+    ]
+    faults = []"#;
+
+/// For a second the leader refuses every batch, and the producer retries at once.
+const REFUSED: &str = r#"duration = "5s"
+    evidence = "wire"
+    cluster = { brokers = 2, dedicated_controllers = 1, network = { latency_mean = "1ms" } }
+    topics = [{ name = "orders", replication_factor = 2, config = { "min.insync.replicas" = 2 } }]
+    producers = [{ name = "shop", topic = "orders", start = "3s", rate = 100, config = { "enable.idempotence" = false, "retry.backoff.ms" = 0, "max.in.flight.requests.per.connection" = 5 } }]
+    faults = [
+        { at = "2s", stop = "a follower of orders/0" },
+        { at = "4s", alter_config = { topic = "orders", config = { "min.insync.replicas" = 1 } } },
+    ]"#;
+
+/// A consumer that has fallen behind seeks to the end.
+const SEEKING: &str = r#"duration = "4s"
+    evidence = "wire"
+    cluster = { brokers = 1 }
+    topics = [{ name = "orders", replication_factor = 1 }]
+    producers = [{ name = "shop", topic = "orders", rate = 10 }]
+    consumers = [{ name = "audit", topic = "orders", schedule = [{ at = "2s", pause = "all" }, { at = "3s", seek = "end" }, { at = "3100ms", resume = "all" }] }]"#;
+
+/// A member resets its position after an error that it should retry.
+const RESET: &str = r#"duration = "7s"
+    evidence = "wire"
+    quirks = ["reset-on-transient-error"]
+    cluster = { brokers = 2, dedicated_controllers = 1, config = { "offsets.topic.num.partitions" = 1, "offsets.topic.replication.factor" = 2, "broker.session.timeout.ms" = 3000, "group.initial.rebalance.delay.ms" = 0 } }
+    topics = [{ name = "orders", replication_factor = 1 }]
+    producers = [{ name = "shop", topic = "orders", rate = 5 }]
+    workers = [{ name = "billing", topics = ["orders"], consumer = { "auto.offset.reset" = "earliest" } }]
+    faults = [{ at = "4s", for = "1s", stop = "leader of orders/0" }]"#;
 
 /// A batch is sent again and stored twice.
 const RETRIED: &str = r#"duration = "7s"
@@ -29,10 +65,28 @@ const RETRIED: &str = r#"duration = "7s"
     faults = [{ at = "4s", for = "2s", drop = { from = "all", to = "client shop/1", api = "Produce", response = true } }]"#;
 
 pub(super) fn pairs() -> Vec<Pair> {
+    let outputs = [Check::MissingOutput, Check::WrongAggregate];
+    let deleted = LATE
+        .replace("latest", "earliest")
+        .replace("[]", r#"[{ at = "2500ms", delete_records = { topic = "orders" } }]"#);
+    let suspected = |text: &str, check| {
+        History::new(Kind::Wire, text)
+            .allows(Clause::Suspected, check)
+            .finding_nothing()
+    };
     vec![
-        History::new(Kind::Wire, LOSSY)
-            .allows(Clause::AtMostOncePipeline, Check::MissingOutput)
-            .unless("at-most-once", "at-least-once"),
+        // Records after the reset lack their outputs too.
+        History::new(Kind::Wire, LATE)
+            .allows_all(Clause::ResetToLatest, &outputs)
+            .unless("poison = 1.0", "poison = 0.5"),
+        History::new(Kind::Wire, &deleted)
+            .allows_all(Clause::DeletionIgnoresConsumers, &outputs)
+            .unless("poison = 1.0", "poison = 0.5"),
+        suspected(REFUSED, Check::L11).unless("ms\" = 0", "ms\" = 50"),
+        suspected(&REFUSED.replace("1ms", "20ms"), Check::NonmonotonicSend)
+            .unless("connection\" = 5", "connection\" = 1"),
+        suspected(SEEKING, Check::PollSkip).unless("end", "beginning"),
+        suspected(RESET, Check::UnexplainedReset).unless("quirks", "# quirks"),
         // Sequence numbers prove that it is the same batch.
         History::new(Kind::Wire, RETRIED)
             .allows(Clause::Suspected, Check::Duplicate)

@@ -200,7 +200,7 @@ pub(in crate::tests) const FORGOTTEN: &str = "
     w2 does a@0";
 
 /// The only replica of `retry` loses a copy.
-const COPY_LOST: &str = "
+pub(in crate::tests) const COPY_LOST: &str = "
     w1 works a@0
     w1 copies x a@0 1
     w1 copied x@0

@@ -10,7 +10,7 @@ use broker_core::config::{AutoOffsetReset, GroupProtocol};
 use super::script::{Contract, PLAIN, Program, WORK, Work, steps, watch};
 use super::{BEGIN, Story, check_stories};
 use crate::scenario::CommitMode;
-pub(super) use allowed::{FORGOTTEN, OVERLOAD};
+pub(super) use allowed::{COPY_LOST, FORGOTTEN, OVERLOAD};
 pub(super) use broken::BROKEN;
 
 /// Workers that process at least once.

@@ -26,9 +26,12 @@
 //! power t 3               the broker loses power, and what log `t` (`__transaction_state`) has from offset 3 on
 //! marker 0 abort 2 from 0 the marker is one of coordinator epoch 0
 //! unknown a / acked b 0 3 the outcome of a send is unknown / it is acknowledged at offset 3 of log 0, without a write
+//! refused a               the send fails, because its sequence number is out of order
 //! owns / reset 2 1        the consumer of the producer's program takes `orders/0` / is reset from offset 2 to 1
 //! expired g               the offset of this group expires
 //! recreate                `orders` is deleted and created again; its first log, which the group reads, is now `n`
+//! on 2 / copy 0 1         the next facts are those of broker 2 / it copies log 0, in which offset 1 has been cleaned away
+//! identity 1              the producer is given its id with epoch 1
 //! instantly               the next step happens at the same instant as the previous one
 //! wait 60                 seconds pass
 //! ```
@@ -46,7 +49,7 @@ use broker_core::types::*;
 
 use crate::history::*;
 use crate::tests::script::{Step, feed_steps, names};
-use crate::tests::stage::{number, offset, option, uid};
+use crate::tests::stage::{node, number, offset, option, uid};
 use crate::{Checks, Contract, Finish, Judged, TopicContract};
 
 const BROKER: NodeId = NodeId(1);
@@ -108,6 +111,8 @@ struct Script {
     /// Which of the two transactional ids acts.
     is_other: bool,
     is_recreated: bool,
+    /// The broker that acts, if it is not the leader.
+    follower: Option<NodeId>,
     states: SortedMap<bool, TransactionEntry>,
     sequences: SortedMap<(ProducerId, ProducerEpoch, TopicPartition), i32>,
     transactions: u32,
@@ -117,7 +122,7 @@ struct Script {
 
 impl Script {
     fn fact(&mut self, event: Event) {
-        self.steps.push(Step::Fact(BROKER, event));
+        self.steps.push(Step::Fact(self.follower.unwrap_or(BROKER), event));
     }
 
     fn entry(&mut self, what: What) {
@@ -441,6 +446,7 @@ impl Script {
             )),
             "fails" => self.call(TransactionStep::Failed(match words[0] {
                 "ProducerFenced" => ErrorCode::ProducerFenced,
+                "InvalidTxnState" => ErrorCode::InvalidTxnState,
                 _ => ErrorCode::InvalidTransactionTimeout,
             })),
             "transform" => {
@@ -459,7 +465,7 @@ impl Script {
                     PolledRecord {
                         partition,
                         offset,
-                        leader_epoch: LeaderEpoch(0),
+                        leader_epoch: self.logs[&partition][offset.0 as usize].leader_epoch(),
                         uid: Some(uid(name)),
                         fingerprint: fingerprint(Some(&key), Some(&value), &[]),
                         is_probe: false,
@@ -477,6 +483,11 @@ impl Script {
                 uid: uid(words[0]),
                 partition: None,
                 error: ErrorCode::RequestTimedOut,
+            })),
+            "refused" => self.entry(What::SendFailed(SendFailed {
+                uid: uid(words[0]),
+                partition: None,
+                error: ErrorCode::OutOfOrderSequenceNumber,
             })),
             "acked" => self.entry(What::SendsOk(SendsOk {
                 uids: vec![uid(words[0])],
@@ -506,6 +517,15 @@ impl Script {
                 self.fact(Event::TopicDeleted(trace::TopicDeleted { offset, topic }));
                 self.is_recreated = true;
                 self.create(self.input().topic, TOPICS[0]);
+            }
+            "on" => self.follower = Some(node(words[0])),
+            "identity" => {
+                let producer_epoch = producer_epoch(words[0]);
+                let event = Event::ProducerIdAssigned(trace::ProducerIdAssigned {
+                    producer_id: producer,
+                    producer_epoch,
+                });
+                self.steps.push(Step::Fact(NodeId(311), event));
             }
             "run" => self.run(words),
             "other" => self.is_other = !self.is_other,
@@ -612,6 +632,23 @@ impl Script {
                     aborted: words[4..].iter().map(|first| (producer, offset(first))).collect(),
                 })),
             })),
+            "copy" => {
+                self.fact(Event::BecameFollower(trace::BecameFollower {
+                    partition,
+                    leader: Some(BROKER),
+                    leader_epoch: self.epoch(partition),
+                    log_end_offset: Offset::ZERO,
+                    high_watermark: Offset::ZERO,
+                    log: Box::new(crate::log::producers::replay(&[], None)),
+                }));
+                for batch in self.logs[&partition].clone() {
+                    let batch = batch
+                        .retained(None, |record| record.offset != offset(words[1]))
+                        .expect("it is well formed");
+                    let role = ReplicaRole::Follower;
+                    self.fact(Event::Appended(trace::Appended { partition, role, batch }));
+                }
+            }
             "clean" => {
                 let (role, end) = (ReplicaRole::Leader, offset(words[1]));
                 let kept: Vec<Offset> = words[2..].iter().flat_map(|list| list.split(',')).map(offset).collect();
@@ -652,7 +689,13 @@ pub fn judge(steps: &[Step], cluster: Cluster) -> Judged {
 
 /// The same with checks that `prepare` has shown something first.
 pub fn judge_after(prepare: impl FnOnce(&mut Checks), steps: &[Step], cluster: Cluster) -> Judged {
-    let contract = Contract {
+    let mut checks = Checks::of(&contract(cluster));
+    prepare(&mut checks);
+    finish(feed_steps(checks, steps))
+}
+
+pub fn contract(cluster: Cluster) -> Contract {
+    Contract {
         config: BrokerConfig {
             transaction_version: cluster.version,
             transaction_partition_verification_enable: cluster.verifies,
@@ -669,10 +712,11 @@ pub fn judge_after(prepare: impl FnOnce(&mut Checks), steps: &[Step], cluster: C
         }],
         names: names(),
         ..Contract::default()
-    };
-    let mut checks = Checks::of(&contract);
-    prepare(&mut checks);
-    feed_steps(checks, steps).finish(Finish {
+    }
+}
+
+pub fn finish(checks: Checks) -> Judged {
+    checks.finish(Finish {
         settled: true,
         cut_off: None,
         logs: &SortedSet::new(),

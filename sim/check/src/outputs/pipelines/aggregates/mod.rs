@@ -357,7 +357,11 @@ impl<'a> Aggregator<'a> {
             return evidence.because(at, "the sink was read");
         }
         let write = |update: &Traced| {
-            let writer = service.model.external.sends.batch_of(update.uid).link.client;
+            let sends = &service.model.sends;
+            let writer = sends
+                .find(update.uid)
+                .map(|send| sends.nodes[send.program as usize])
+                .unwrap_or_default();
             format!(
                 "{} wrote {} at {}",
                 Wording(service.model).node(writer),
