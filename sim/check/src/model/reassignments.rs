@@ -18,11 +18,22 @@ pub(crate) struct Moves {
     earlier_counts: Option<(u32, u32)>,
     /// Each partition epoch that brought other replicas, and how many there were before it.
     counts_before: Vec<(PartitionEpoch, u32)>,
+    /// The replicas that were added in this leader epoch.
+    added: (LeaderEpoch, ReplicaSet),
     /// Its replicas have changed since it was created.
     pub has_moved: bool,
 }
 
 impl Moves {
+    /// The replicas that were added in the current leader `epoch`.
+    pub fn added_in(&self, epoch: LeaderEpoch) -> ReplicaSet {
+        if self.added.0 == epoch {
+            self.added.1
+        } else {
+            ReplicaSet::default()
+        }
+    }
+
     /// The adding and removing replicas of the state at a metadata offset.
     pub(super) fn at(&self, offset: Offset) -> (ReplicaSet, ReplicaSet) {
         let announced = self.announced.filter(|(at, ..)| *at == offset);
@@ -62,6 +73,8 @@ impl Partition {
         self.moves.earlier_counts = Some((fewest.min(count), most.max(count)));
         self.moves.counts_before.push((state.partition_epoch, count));
         self.moves.has_moved = true;
+        let added = state.replicas.without(before.replicas);
+        self.moves.added = (state.leader_epoch, added.with(self.moves.added_in(state.leader_epoch)));
         let replicas = self.names(state.replicas);
         scene.note(&mut self.notes, Noted::Reassigned { replicas });
         let dropped = before.replicas.without(state.replicas);

@@ -1,6 +1,7 @@
 //! Partitions that move: when replicas may be dropped, and who answers for committed records afterwards.
 
 use broker_core::protocol::{ErrorCode, Request, Response};
+use broker_core::trace::Event;
 use broker_core::types::{NodeId, Offset};
 
 use super::altered::Altered;
@@ -271,4 +272,22 @@ fn a_deposed_leader_may_refuse_writes_that_its_successor_must_accept() {
         }
     });
     assert_found(DEPOSED, &[(successor_refuses, "the ISR is large enough")]);
+}
+
+#[test]
+fn a_replica_that_is_added_to_an_offline_partition_need_not_be_elected() {
+    let scenario = r#"duration = "14s"
+cluster = { brokers = 1, spare_brokers = 1, dedicated_controllers = 1 }
+topics = [{ name = "orders", replication_factor = 1, config = { "unclean.leader.election.enable" = true } }]
+faults = [
+  { at = "100ms", add_brokers = 1 },
+  { at = "2s", stop = "broker 1" },
+  { at = "6s", reassign = { partitions = [{ topic = "orders", partition = 0, replicas = [1, 2] }] } },
+]"#;
+    let always_assigned = Altered::Facts(|event| {
+        if let Event::PartitionChanged(fact) = event {
+            fact.replicas = vec![NodeId(1), NodeId(2)];
+        }
+    });
+    assert_found(scenario, &[(always_assigned, "although one could lead")]);
 }

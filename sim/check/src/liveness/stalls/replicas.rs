@@ -122,7 +122,9 @@ impl Survey<'_, '_, Owed> {
         let is_missing = match state.leader {
             // A topic that has only come to allow unclean elections waits for the controller's periodic check.
             None if partition.promise.unclean_leader_election_enable && partition.promise.since <= state.since.time => {
-                state.replicas.iter().any(could_lead)
+                // So does a replica that was added since, because the start of a move holds no unclean election.
+                let added = partition.moves.added_in(state.leader_epoch);
+                state.replicas.without(added).iter().any(could_lead)
             }
             None => state.electable().iter().any(could_lead),
             Some(slot) => {
