@@ -14,6 +14,8 @@ pub(crate) struct FetchSession {
     next: FetchMetadata,
     partitions: SortedMap<TopicPartition, Wanted>,
     turns: u64,
+    /// The turns of the partitions that are left out for a while.
+    suspended: SortedMap<TopicPartition, u64>,
     changed: SortedSet<TopicPartition>,
     forgotten: SortedSet<TopicPartition>,
 }
@@ -39,6 +41,7 @@ impl Default for FetchSession {
             next: FetchMetadata::INITIAL,
             partitions: SortedMap::new(),
             turns: 0,
+            suspended: SortedMap::new(),
             changed: SortedSet::new(),
             forgotten: SortedSet::new(),
         }
@@ -53,7 +56,7 @@ impl FetchSession {
             Some(wanted) if wanted.fetch == fetch => return,
             Some(wanted) => wanted.fetch = fetch,
             None => {
-                let turn = self.turns;
+                let turn = self.suspended.remove(&id).unwrap_or(self.turns);
                 self.partitions.insert(id, Wanted { fetch, turn });
                 self.forgotten.remove(&id);
             }
@@ -67,6 +70,14 @@ impl FetchSession {
             self.changed.remove(&id);
             self.forgotten.insert(id);
         }
+    }
+
+    /// Forgets a partition but keeps its turn, as Kafka's `PartitionStates` does for one that is throttled.
+    pub fn suspend(&mut self, id: TopicPartition) {
+        if let Some(wanted) = self.partitions.get(&id) {
+            self.suspended.insert(id, wanted.turn);
+        }
+        self.forget(id);
     }
 
     /// From the next fetch on, nothing is wanted of other partitions than these.

@@ -154,6 +154,7 @@ impl Replicas {
                         is_flushed &= partition.log().is_ackable();
                         fetcher.session.set(wanted(*id, partition, &self.config, self.quirks));
                     }
+                    None if throttled.binary_search(id).is_ok() => fetcher.session.suspend(*id),
                     None => fetcher.session.forget(*id),
                 }
             }
