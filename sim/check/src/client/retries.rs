@@ -200,6 +200,14 @@ fn gave_up(scene: &mut Scene<'_>, model: &Model, fact: &BatchCompleted, timeout:
     if !scene.is_excused(who, Excuses::AnyFault, now, now) {
         let budget = recovery.max(timeout / 2);
         let since = model.quorum.led_since().max(partition.promise.since.min(now));
+        // A throttle may have kept the ISR below its minimum.
+        let held = partition
+            .replicas
+            .iter()
+            .filter_map(|replica| model.limits.last_held(partition.id, replica.node));
+        let since = held
+            .filter(|time| partition.had_small_isr_since(*time))
+            .fold(since, SimTime::max);
         if scene.is_overdue(Deadline::new(who, Excuses::AnyFault, since, budget).without_slack()) {
             // A transaction cannot go on while one of its partitions has no leader.
             let last = model

@@ -447,8 +447,8 @@ impl Partition {
     }
 
     /// Whether its ISR has been too small for writes with `acks=all` at some time since then.
-    pub fn had_small_isr_since(&self, since: At) -> bool {
+    pub fn had_small_isr_since(&self, since: SimTime) -> bool {
         let is_small = |state: &ControllerState| state.isr.len() < self.effective_min_isr();
-        self.left_small_isr >= Some(since) || self.state.as_ref().is_some_and(is_small)
+        self.left_small_isr.is_some_and(|left| left.time >= since) || self.state.as_ref().is_some_and(is_small)
     }
 }

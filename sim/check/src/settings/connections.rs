@@ -156,11 +156,13 @@ impl Rule for IdleConnections {
 
     fn hanging_up(&mut self, scene: &mut Scene<'_>, model: &Model, connection: &Connection) {
         let (link, max_idle) = (connection.link, millis(model.config.connections_max_idle_ms));
-        // A server also closes a connection for what it has just read.
+        // A server also closes a connection for what it has just read, which may have waited for the end of a throttle.
+        let unmuted = Deadline::timer(link.server, connection.muted_until.min(scene.at.time), Duration::ZERO);
         if !self.rejecting.remove(&link.server)
             && let Some(used) = connection.served
             && scene.nodes.started_at(link.server).time < used
             && used < scene.at.time
+            && (connection.muted_until < used || scene.is_overdue(unmuted))
         {
             scene.observe_timer(IDLE_CLOSED, (link.server, used), max_idle, link);
         }

@@ -5,6 +5,7 @@ mod altered;
 mod broken;
 mod clauses;
 mod cluster;
+mod combinations;
 mod compaction;
 mod delays;
 mod eligible;

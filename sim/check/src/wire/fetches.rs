@@ -159,8 +159,12 @@ impl Rule for FetchFairness {
                 IsolationLevel::ReadUncommitted => got.high_watermark,
                 IsolationLevel::ReadCommitted => got.last_stable_offset,
             });
-            let is_served =
-                got.is_some_and(|got| !got.records.is_empty() || !got.error.is_ok() || got.diverging_epoch.is_some());
+            let is_served = got.is_some_and(|got| {
+                !got.records.is_empty()
+                    || !got.error.is_ok()
+                    || got.diverging_epoch.is_some()
+                    || got.preferred_read_replica.is_some()
+            });
             // `unjustified-throttle` judges what a leader withholds. Its response may come before that fact, or late.
             let may_be_withheld = || {
                 !fetch.is_of_consumer

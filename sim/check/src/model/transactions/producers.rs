@@ -35,12 +35,16 @@ impl Model {
         let log = &self.partitions[id.log];
         let write = id.acted_on(log).filter(|_| self.config.transaction_version < 2);
         write.is_some_and(|write| match write.entry().map(|entry| entry.phase) {
-            Some(TransactionPhase::Ongoing) => log.had_small_isr_since(write.at),
+            Some(TransactionPhase::Ongoing) => log.had_small_isr_since(write.at.time),
             // The coordinator takes the transaction for ongoing if it has given up on the decision.
             Some(TransactionPhase::PrepareAbort) if !matches!(write.cause(), Some(TransactionCause::EndTxn(_))) => {
                 write.may_have_failed(log, nodes)
             }
-            _ => write.decision().is_some() && write.may_have_failed(log, nodes) && log.had_small_isr_since(write.at),
+            _ => {
+                write.decision().is_some()
+                    && write.may_have_failed(log, nodes)
+                    && log.had_small_isr_since(write.at.time)
+            }
         })
     }
 

@@ -25,7 +25,7 @@ impl Model {
         // An append that is refused for lack of replicas leaves no trace in the log.
         let is_certain = log.is_live(coordinator.slot, nodes)
             && !coordinator.may_have_compacted(None, write.at.time)
-            && !log.had_small_isr_since(write.at)
+            && !log.had_small_isr_since(write.at.time)
             && !write.may_have_failed(log, nodes);
         is_certain.then_some(Settled {
             coordinator,

@@ -39,7 +39,7 @@ pub(crate) struct Connection {
     /// The session id and epoch of the last two fetches, oldest first.
     pub fetch_epochs: [(i32, i32); 2],
     /// Until when the server does not read it, because it throttles the client.
-    muted_until: SimTime,
+    pub muted_until: SimTime,
     /// The server has closed it, and drops what still arrives.
     is_hung_up: bool,
     /// The largest partition limit of any fetch so far. Incremental fetches do not repeat it.

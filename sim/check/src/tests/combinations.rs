@@ -1,0 +1,63 @@
+//! Zones, quotas and throttles meet rules that are about something else.
+
+use broker_core::machine::ConnectionId;
+use broker_core::protocol::Response;
+use broker_core::trace::Event;
+use broker_core::types::NodeId;
+
+use super::altered::Altered;
+use super::omissions::assert_found;
+
+#[test]
+fn a_redirect_counts_as_the_turn_of_a_partition() {
+    let scenario = r#"duration = "5s"
+cluster = { brokers = 3, network = { latency_mean = "10ms" }, zones = ["a", "b", "c"], config = { "replica.selector.class" = "org.apache.kafka.common.replica.RackAwareReplicaSelector" } }
+topics = [{ name = "orders" }]
+producers = [{ name = "shop", topic = "orders", rate = 60, stop = "3s" }]
+consumers = [
+  { name = "a", topic = "orders", start = "3s", config = { "client.rack" = "a", "fetch.max.bytes" = 300, "metadata.max.age.ms" = 200 } },
+  { name = "b", topic = "orders", start = "3s", config = { "client.rack" = "b", "fetch.max.bytes" = 300, "metadata.max.age.ms" = 200 } },
+]"#;
+    let empty = Altered::Returned(|response| {
+        if let Response::Fetch(body) = response {
+            for partition in &mut body.partitions {
+                partition.preferred_read_replica = None;
+            }
+        }
+    });
+    assert_found(scenario, &[(empty, "does not get its turn")]);
+}
+
+#[test]
+fn a_broker_may_close_a_connection_when_its_throttle_ends() {
+    let scenario = r#"duration = "7s"
+cluster = { brokers = 1, config = { "quota.window.num" = 2, "connections.max.idle.ms" = 60001 } }
+topics = [{ name = "orders", replication_factor = 1 }]
+quotas = [{ client_id = "shop", producer_byte_rate = "500B/s" }]
+producers = [{ name = "shop", topic = "orders", rate = 10, record_size = 500, stop = "3s", config = { acks = "0", "client.id" = "shop" } }]
+faults = [{ at = "4s", delete_topic = "orders" }]"#;
+    let other_connection = Altered::Facts(|event| {
+        if let Event::ClientThrottled(fact) = event {
+            fact.connection = ConnectionId::Inbound(9999);
+        }
+    });
+    assert_found(scenario, &[(other_connection, "connections.max.idle.ms")]);
+}
+
+#[test]
+fn sends_may_expire_while_a_throttle_keeps_the_isr_too_small() {
+    let scenario = r#"duration = "22s"
+cluster = { brokers = 2, dedicated_controllers = 1, config = { "broker.session.timeout.ms" = 3000, "broker.heartbeat.interval.ms" = 1000, "replica.lag.time.max.ms" = 2000, "replica.fetch.max.bytes" = 500 } }
+topics = [{ name = "orders", replication_factor = 2, config = { "min.insync.replicas" = 2 } }]
+producers = [{ name = "shop", topic = "orders", rate = 5, record_size = 500, config = { "request.timeout.ms" = 1000, "delivery.timeout.ms" = 2000, "retry.backoff.ms" = 500 } }]
+faults = [
+  { at = "2s", throttle_replication = { topic = "orders", rate = "50B/s" } },
+  { at = "4s", for = "1s", wipe = "a follower of orders/0" },
+]"#;
+    let other_broker = Altered::Facts(|event| {
+        if let Event::ReplicaThrottled(fact) = event {
+            fact.follower = NodeId(9);
+        }
+    });
+    assert_found(scenario, &[(other_broker, "gave up on a batch")]);
+}
