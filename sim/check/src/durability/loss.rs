@@ -143,7 +143,9 @@ impl<'a> Loss<'a> {
     /// What removed the record from each log.
     fn removals(&self) -> impl Iterator<Item = &'a Note> {
         let notes = self.notes.iter().copied();
-        notes.filter(|note| note.what.takes(self.site.offset))
+        // A follower of the record's own leader truncates only other records from that offset.
+        let is_of_others = |note: &Note| matches!((&note.what, self.append), (Noted::Truncated { epoch, .. }, Some(append)) if *epoch <= append.epoch);
+        notes.filter(move |note| note.what.takes(self.site.offset) && !is_of_others(note))
     }
 
     fn at(&self) -> Option<At> {

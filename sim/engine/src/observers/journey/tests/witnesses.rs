@@ -14,6 +14,7 @@ const TRIALS: &[(&str, Option<&str>, u64)] = &[
     ("swarm/short-power", Some("ack-before-isr"), 6),
     ("swarm/short-retries", None, 12),
     ("swarm/short-groups", None, 6),
+    ("tour/04-consumer-dies", None, 1),
 ];
 
 /// The phrases by which a line says what happened to a record.
