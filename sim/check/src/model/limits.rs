@@ -179,7 +179,11 @@ impl Model {
         };
         let mut leaderships = partition.replicas.iter().filter_map(|replica| replica.leading.as_ref());
         leaderships.any(|leading| {
-            let caught_up = leading.fetched_by(slot).and_then(|fetched| fetched.caught_up);
+            // It also counts as caught up at its previous fetch once it has all that the leader had then.
+            let caught_up = leading.fetched_by(slot).and_then(|fetched| {
+                let overtaken = fetched.reached_end.and_then(|end| leading.append_at(end));
+                fetched.caught_up.max(overtaken)
+            });
             leading.maximal_isr.contains(slot) || caught_up.is_some_and(|at| now.since(at) <= partition.lag_time_max)
         })
     }

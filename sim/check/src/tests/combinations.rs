@@ -8,6 +8,13 @@ use broker_core::types::NodeId;
 use super::altered::Altered;
 use super::omissions::assert_found;
 
+/// A throttle holds back some other broker than the follower.
+const OTHER_BROKER: Altered = Altered::Facts(|event| {
+    if let Event::ReplicaThrottled(fact) = event {
+        fact.follower = NodeId(9);
+    }
+});
+
 #[test]
 fn a_redirect_counts_as_the_turn_of_a_partition() {
     let scenario = r#"duration = "5s"
@@ -54,10 +61,18 @@ faults = [
   { at = "2s", throttle_replication = { topic = "orders", rate = "50B/s" } },
   { at = "4s", for = "1s", wipe = "a follower of orders/0" },
 ]"#;
-    let other_broker = Altered::Facts(|event| {
-        if let Event::ReplicaThrottled(fact) = event {
-            fact.follower = NodeId(9);
-        }
-    });
-    assert_found(scenario, &[(other_broker, "gave up on a batch")]);
+    assert_found(scenario, &[(OTHER_BROKER, "gave up on a batch")]);
+}
+
+#[test]
+fn commits_may_wait_for_a_throttled_follower_that_retention_has_moved_ahead() {
+    let scenario = r#"duration = "36s"
+cluster = { brokers = 2, dedicated_controllers = 1, config = { "broker.session.timeout.ms" = 3000, "broker.heartbeat.interval.ms" = 1000, "replica.lag.time.max.ms" = 6000, "replica.fetch.max.bytes" = 500, "log.initial.task.delay.ms" = 0, "log.retention.check.interval.ms" = 500 } }
+topics = [{ name = "orders", replication_factor = 2, config = { "min.insync.replicas" = 1, "segment.bytes" = 2000, "retention.bytes" = 2000 } }]
+producers = [{ name = "shop", topic = "orders", rate = 5, record_size = 500, config = { acks = "1" } }]
+faults = [
+  { at = "2s", throttle_replication = { topic = "orders", rate = "150B/s", side = "follower" } },
+  { at = "3s", for = "3s", stop = "a follower of orders/0" },
+]"#;
+    assert_found(scenario, &[(OTHER_BROKER, "a commit was delayed")]);
 }
