@@ -123,11 +123,21 @@ fn judge(scenario: &Scenario, seed: u64, place: usize, others: &[Step]) -> (bool
     (finish(seen.checks, &report).is_clean(), seen.steps)
 }
 
+/// Whether a later pass of the cleaner over the same replica would hide a change to this one.
+fn is_superseded(step: &Step, later: &[Step]) -> bool {
+    let cleaned = |step: &Step| match step {
+        Step::Fact(node, Event::LogCleaned(pass)) => Some((*node, pass.partition)),
+        _ => None,
+    };
+    cleaned(step).is_some_and(|replica| later.iter().any(|step| cleaned(step) == Some(replica)))
+}
+
 /// The place of a step of each kind, by the kind's name.
 fn one_of_each(steps: &[Step]) -> impl Iterator<Item = (String, usize)> {
     let mut places: BTreeMap<String, Vec<usize>> = BTreeMap::new();
     for (place, step) in steps.iter().enumerate() {
         let text = match step {
+            _ if is_superseded(step, &steps[place + 1..]) => continue,
             Step::Fact(_, event) => format!("{event:?}"),
             Step::Line(_, what) => format!("{what:?}"),
             _ => continue,
