@@ -1,7 +1,7 @@
 //! The rules for what a broker fails to do: timers, a coordinator's responses, and changed topic settings.
 
 use broker_core::config::{ByteRates, CleanupPolicy, ConfigChange};
-use broker_core::protocol::{ErrorCode, Request, Response};
+use broker_core::protocol::{ApiVersionsRequest, ErrorCode, Request, Response};
 use broker_core::trace::Event;
 use broker_core::types::TransactionResult;
 
@@ -188,4 +188,30 @@ faults = [
         scenario,
         &["a quota was", "a broker setting was", "a topic setting was"].map(|words| (dropped, words)),
     );
+}
+
+/// The leader's disk works just long enough for it to find each new controller, but not to apply the new ISR.
+#[test]
+fn an_outdated_isr_proposal_is_not_sent_to_the_next_controller() {
+    let scenario = r#"duration = "22s"
+cluster = { brokers = 2, dedicated_controllers = 1, config = { "broker.session.timeout.ms" = 3000, "broker.heartbeat.interval.ms" = 500, "replica.lag.time.max.ms" = 2000, "controller.socket.timeout.ms" = 2000 } }
+topics = [{ name = "orders", replication_factor = 2, config = { "min.insync.replicas" = 1 } }]
+producers = [{ name = "shop", topic = "orders", rate = 5, config = { acks = "1" } }]
+faults = [
+  { at = "2s", for = "10s", stuck_disk = "leader of orders/0" },
+  { at = "3s", stop = "a follower of orders/0" },
+  { at = "8s", for = "1s", kill = "controller 1" },
+  { at = "12002ms", for = "6s", stuck_disk = "leader of orders/0" },
+  { at = "15s", for = "1s", kill = "controller 1" },
+  { at = "18002500us", for = "3s", stuck_disk = "leader of orders/0" },
+]"#;
+    let never_sent = Altered::Requests(|request| {
+        if matches!(request, Request::AlterPartition(_)) {
+            *request = Request::from(ApiVersionsRequest {
+                client_software_name: "".into(),
+                client_software_version: "".into(),
+            });
+        }
+    });
+    assert_found(scenario, &[(never_sent, "an ISR proposal is not sent")]);
 }

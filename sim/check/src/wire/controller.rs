@@ -105,8 +105,11 @@ impl Rule for BrokerSessions {
                     Some(None) => continue,
                     known => since.max(known.flatten().unwrap_or_default()),
                 };
-                // Only one AlterPartition request is in flight at a time.
-                let was_free = |last: &SimTime| clocks.elapsed(node, *last, since) > timeout + slack::TIMER;
+                // Only one AlterPartition request is in flight at a time. After one that was rejected as outdated, the
+                // proposal stays until the broker has new metadata.
+                let was_free = |last: &SimTime| {
+                    *last < proposal.at.time && clocks.elapsed(node, *last, since) > timeout + slack::TIMER
+                };
                 if let Some(&(.., heartbeat)) = self.accepted.get(&node).filter(|(.., sent)| *sent > since)
                     && self.proposed.get(&node).is_none_or(was_free)
                     && scene.is_overdue(Deadline::timer(node, since, clocks.elapsed(node, since, heartbeat)))
