@@ -76,3 +76,23 @@ faults = [
 ]"#;
     assert_found(scenario, &[(OTHER_BROKER, "a commit was delayed")]);
 }
+
+#[test]
+fn a_quota_counts_a_batch_that_only_a_deposed_leader_has() {
+    let scenario = r#"duration = "16s"
+cluster = { brokers = 2, dedicated_controllers = 1, config = { "broker.session.timeout.ms" = 2000, "broker.heartbeat.interval.ms" = 500, "quota.window.num" = 3 } }
+topics = [{ name = "orders", replication_factor = 2, config = { "min.insync.replicas" = 1, "unclean.leader.election.enable" = true } }]
+producers = [{ name = "shop", topic = "orders", rate = 20, record_size = 100, config = { "linger.ms" = 10000, "batch.size" = 100000, acks = "1" } }]
+consumers = [{ name = "billing", topic = "orders" }]
+faults = [
+  { at = "1s", for = "14s", quota = { client_id = "<default>", consumer_byte_rate = "1kB/s" } },
+  { at = "2s", for = "4s", stop = "a follower of orders/0" },
+  { at = "5s", for = "9s", partition = [["leader of orders/0"]] },
+]"#;
+    let doubled = Altered::Responses(|response| {
+        if let Response::Fetch(fetch) = response {
+            fetch.throttle_time_ms *= 2;
+        }
+    });
+    assert_found(scenario, &[(doubled, "throttled for longer than its quota needs")]);
+}

@@ -12,7 +12,7 @@ use super::{Counted, ROUNDING, Usage, Windows, time_for};
 use crate::deadline::{Deadline, Excuses, Who};
 use crate::history::Link;
 use crate::model::wire::{Asked, Connection, Exchange};
-use crate::model::{Model, Scene, sizes};
+use crate::model::{Append, Model, ReplicaRef, Scene, sizes};
 use crate::rule::{Rule, Tier, violation};
 use crate::units::show_seconds;
 use crate::verdict::Check;
@@ -56,6 +56,7 @@ pub(crate) struct ThrottleTimes {
     producing: SortedMap<usize, Link>,
     /// The bytes of those requests whose connections have closed, while a measurement may have them.
     abandoned: SortedMap<(NodeId, QuotaKind, String), u64>,
+    /// A throttled fetch may have read any batch, even one that only a deposed leader has.
     largest_batch: u64,
 }
 
@@ -99,6 +100,11 @@ impl Client {
 
 impl Rule for ThrottleTimes {
     const EVIDENCE: Tier = Tier::Clients;
+
+    #[inline]
+    fn appended(&mut self, _: &mut Scene<'_>, _: ReplicaRef<'_>, append: &Append<'_>) {
+        self.largest_batch = self.largest_batch.max(append.batch.size());
+    }
 
     fn connecting(&mut self, scene: &mut Scene<'_>, model: &Model, _: &Connection) {
         if let Some(client) = Client::of(model, scene.node) {
@@ -277,16 +283,8 @@ impl ThrottleTimes {
             // A fetch is limited to what the quota allows in the shortest span, but for its first batch.
             let capacity = quota.rate.saturating_mul(windows.shortest().as_secs());
             let overhead = PARTITION_OVERHEAD * model.partitions.len() as u64;
-            let batches = model
-                .partitions
-                .iter()
-                .flat_map(|partition| partition.ledger.batches.iter().map(|batch| batch.size));
-            let largest = match delay.is_zero() {
-                true => 0,
-                false => batches.map(u64::from).fold(self.largest_batch, u64::max),
-            };
             for limit in &sample.fetch_limits {
-                most += capacity.min(*limit).max(largest) + overhead;
+                most += capacity.min(*limit).max(self.largest_batch) + overhead;
             }
         }
         let (server, client) = (scene.nodes.named(broker), scene.nodes.named(sample.client));
