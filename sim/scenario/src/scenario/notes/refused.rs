@@ -110,6 +110,23 @@ impl Refused<'_> {
 
     fn broker(&mut self, config: &BrokerConfig) {
         self.values(Kind::Broker, CLUSTER, config);
+        // A broker starts with any value, but the controller validates it as the topic's `segment.bytes`.
+        for (key, bytes) in [
+            ("offsets.topic.segment.bytes", config.offsets_topic_segment_bytes),
+            (
+                "transaction.state.log.segment.bytes",
+                config.transaction_state_log_segment_bytes,
+            ),
+        ] {
+            if bytes < 1 << 20 {
+                let message = format!("Kafka cannot create its internal topic with `{key}` = {bytes}");
+                self.add_if_given(
+                    &format!("{CLUSTER}.{key}"),
+                    message,
+                    "a real cluster needs at least 1,048,576",
+                );
+            }
+        }
         if config.group_consumer_heartbeat_interval_ms >= config.group_consumer_session_timeout_ms {
             self.add(
                 "cluster.config.group.consumer.heartbeat.interval.ms",

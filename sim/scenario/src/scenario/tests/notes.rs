@@ -143,3 +143,12 @@ fn a_claim_that_rests_on_a_difference_from_kafka_is_pointed_out() {
         notes_contain(Level::Important, &text, expected);
     }
 }
+
+#[test]
+fn small_segments_of_internal_topics_are_not_deployable() {
+    for key in ["offsets.topic.segment.bytes", "transaction.state.log.segment.bytes"] {
+        let text = |bytes| format!("{TOPICS}cluster.config = {{ '{key}' = {bytes} }}");
+        notes_contain(Level::Refused, &text(1_048_575), &["cannot create its internal topic"]);
+        notes_contain(Level::Refused, &text(1_048_576), &[]);
+    }
+}
