@@ -35,6 +35,7 @@ pub(super) fn topology(scenario: &Scenario, resolves_any_name: bool) -> Topology
     Topology {
         hosts,
         forwarded: aliases.map(|(name, port)| (name.to_owned(), port)).collect(),
+        redirected: Vec::new(),
         resolves_any_name,
     }
 }

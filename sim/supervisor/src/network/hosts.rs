@@ -43,6 +43,8 @@ pub struct Topology {
     pub hosts: Vec<Host>,
     /// The host names and ports that lead to [`Host::forwards_to`], unless a program has listened there.
     pub forwarded: Vec<(String, u16)>,
+    /// Ports of `localhost`, each of which leads to the port at the same index of [`Host::forwards_to`].
+    pub redirected: Vec<u16>,
     /// Whether names that no host has resolve too, so that a refusal can tell the port.
     pub resolves_any_name: bool,
 }
@@ -58,6 +60,7 @@ impl Default for Topology {
         Topology {
             hosts: vec![host],
             forwarded: Vec::new(),
+            redirected: Vec::new(),
             resolves_any_name: false,
         }
     }

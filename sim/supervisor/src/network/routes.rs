@@ -8,7 +8,7 @@ use rustix::net;
 
 use super::hosts::LOCALHOST;
 use super::relay::Server;
-use super::{HostId, Network, State, dns};
+use super::{HostId, Network, Socket, State, dns, unix_socket};
 
 /// Further refusals are not reported.
 const MAX_REFUSALS: usize = 100;
@@ -50,7 +50,13 @@ impl Network {
             );
         }
         let name = self.hosts.name_of(*to.ip());
-        let port = to.port();
+        let redirected = self
+            .hosts
+            .topology()
+            .redirected
+            .iter()
+            .position(|port| *port == to.port());
+        let port = redirected.map_or(to.port(), |index| self.hosts.get(from).forwards_to[index]);
         if self.ports.claimed.contains(&port) && (name == LOCALHOST || to.ip().is_loopback()) {
             return self.connect_to_caller(socket, inode, &[port]);
         }
@@ -76,6 +82,23 @@ impl Network {
             .filter(|_| name != LOCALHOST);
         self.note_refusal(from, program, name, port);
         self.open(socket, inode, from, named.map_or(Server::Missing, Server::Host))
+    }
+
+    /// Connects a new socket of the supervisor's caller to a program that listens.
+    pub fn dial(&mut self, host: HostId, port: u16) -> Result<OwnedFd> {
+        let listener = *self.listeners(host, port).first().ok_or(Errno::CONNREFUSED)?;
+        let socket = unix_socket()?;
+        net::connect(&socket, &self.bound_address(listener)?)?;
+        let peer = SocketAddrV4::new(Ipv4Addr::LOCALHOST, self.ports.next_ephemeral());
+        let listener = self.socket(listener);
+        listener.backlog.push_back(Socket {
+            local: listener.local,
+            peer: Some(peer),
+            state: State::Connected,
+            options: listener.options.clone(),
+            ..Socket::default()
+        });
+        Ok(socket)
     }
 
     /// The caller's sockets accept or refuse at once.

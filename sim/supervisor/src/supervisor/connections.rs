@@ -25,6 +25,14 @@ impl Supervisor {
         &self.network.hosts.get(self.network.hosts.home(host)).name
     }
 
+    /// Connects the caller to a port of a host. The socket does not block, and has no delay.
+    ///
+    /// # Errors
+    /// When nothing listens there.
+    pub fn dial(&mut self, host: HostId, port: u16) -> std::io::Result<std::os::fd::OwnedFd> {
+        Ok(self.network.dial(host, port)?)
+    }
+
     /// Whether a host accepts connections on a port.
     pub fn is_listening(&mut self, host: HostId, port: u16) -> bool {
         !self.network.listeners(host, port).is_empty()
