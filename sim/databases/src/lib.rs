@@ -13,6 +13,8 @@ mod servers;
 mod setup;
 mod template;
 
+pub use template::cache_folder;
+
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::io;

@@ -14,7 +14,7 @@ use crate::setup::{Recipe, Setup, argv};
 
 /// The path of the recipe's template, which is built if it is missing.
 pub(crate) fn get(recipe: &Recipe<'_>, server: &Server) -> Result<PathBuf, Error> {
-    let folder = folder().map_err(Error::Cache)?;
+    let folder = cache_folder("databases").map_err(Error::Cache)?;
     let path = folder.join(format!("{}-{:016x}.tar", recipe.database.kind.word(), key(recipe)?));
     if path.exists() {
         return Ok(path);
@@ -30,14 +30,19 @@ pub(crate) fn get(recipe: &Recipe<'_>, server: &Server) -> Result<PathBuf, Error
     }
 }
 
-fn folder() -> io::Result<PathBuf> {
+/// Creates a folder in Trial's cache.
+///
+/// # Errors
+/// When there is no cache, or it cannot be written.
+pub fn cache_folder(name: &str) -> io::Result<PathBuf> {
     let chosen = env::var_os("XDG_CACHE_HOME")
         .map(PathBuf::from)
         .filter(|path| path.is_absolute());
     let cache = chosen.or_else(|| Some(env::home_dir()?.join(".cache")));
     let folder = cache
         .ok_or_else(|| io::Error::other("there is no home folder"))?
-        .join("trial/databases");
+        .join("trial")
+        .join(name);
     DirBuilder::new().recursive(true).mode(0o700).create(&folder)?;
     Ok(folder)
 }
