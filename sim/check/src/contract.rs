@@ -40,6 +40,8 @@ pub struct Contract {
     pub has_user_programs: bool,
     /// Clients are judged by their requests and responses alone. There are no `producers`, `consumers` or `workers` then.
     pub is_from_wire: bool,
+    /// The brokers are real Kafka nodes, whose facts are derived from their files and responses.
+    pub has_real_brokers: bool,
     /// The nodes of real processes: the programs, and the command or the clients of `serve`.
     pub real_clients: Vec<NodeId>,
     /// Those of them that are started again when they fail.
@@ -122,6 +124,7 @@ impl Contract {
                 scenario.workers.clone()
             },
             is_from_wire,
+            has_real_brokers: false,
             pipelines: scenario.pipelines.clone(),
             forbidden: scenario
                 .forbid

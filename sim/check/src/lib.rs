@@ -36,6 +36,7 @@ mod log;
 mod model;
 mod outputs;
 mod quorum;
+mod real_brokers;
 mod replication;
 mod route;
 mod rule;
@@ -76,6 +77,8 @@ pub use external::causes::error_line;
 pub use model::external::Derived;
 #[doc(hidden)]
 pub use model::external::ids::id_of;
+#[doc(hidden)]
+pub use real_brokers::is_checked_on_kafka;
 pub use rule::Tier;
 pub use rules::{RULES, RuleInfo};
 #[doc(hidden)]
@@ -149,6 +152,9 @@ impl Checks {
         nodes.wall_clock = contract.wall_clock;
         if contract.is_from_wire {
             rules.retain(|rule| rule.evidence <= Tier::Brokers);
+        }
+        if contract.has_real_brokers {
+            rules.retain(|rule| real_brokers::RULES.iter().any(|(name, _)| *name == rule.name));
         }
         Checks {
             model: Model::new(contract),

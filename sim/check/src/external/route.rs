@@ -43,6 +43,8 @@ impl Checks {
                 model.external.handling.calls.closed(at, link, ending);
                 model.wire_closed(scene, link);
             }
+            // A real node may still serve what it has received, until it hangs up too.
+            Traffic::Abandoned if model.contract.has_real_brokers => {}
             Traffic::HungUp | Traffic::Abandoned => model.wire_abandoned(link),
         }
     }

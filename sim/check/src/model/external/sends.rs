@@ -192,7 +192,11 @@ impl Model {
             let pipelines = self.external.pipelines.iter_mut();
             return pipelines.for_each(|pipeline| pipeline.ended(span, marker.committed));
         }
-        let Some(first) = self.external.sends.appended(scene.node, fact) else {
+        let Some(first) = self
+            .external
+            .sends
+            .appended(scene.node, fact, self.contract.has_real_brokers)
+        else {
             return;
         };
         let index = self.place(fact.partition);
@@ -345,8 +349,9 @@ impl Sends {
         }
     }
 
-    /// The first uid of a batch that `leader` has appended. A broker serves one request of a connection at a time.
-    fn appended(&mut self, leader: NodeId, fact: &Appended) -> Option<Uid> {
+    /// The first uid of a batch that `leader` has appended. A broker serves one request of a connection at a time,
+    /// but a real node's append may be seen before its response to the previous request.
+    fn appended(&mut self, leader: NodeId, fact: &Appended, is_real: bool) -> Option<Uid> {
         let mut rewritten = None;
         for (_, attempts) in self.unserved.values_mut().filter(|(server, _)| *server == leader) {
             for attempt in attempts.iter_mut().take_while(|attempt| attempt.is_received) {
@@ -367,7 +372,7 @@ impl Sends {
                     attempts.retain(|attempt| attempt.acks != Acks::None || !attempt.batches.is_empty());
                     return Some(self.batches[index].first);
                 }
-                if attempt.acks != Acks::None {
+                if attempt.acks != Acks::None && !is_real {
                     break;
                 }
             }

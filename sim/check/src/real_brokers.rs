@@ -1,0 +1,52 @@
+//! What is checked when the brokers are real Kafka nodes.
+
+use crate::verdict::Check::{self, *};
+
+/// The rules that need only the clients' traffic, the metadata and the logs, each with the checks that it then reports.
+pub(crate) const RULES: &[(&str, &[Check])] = &[
+    ("leader_completeness", &[R3]),
+    ("send_outcomes", &[LostWrite, FalseAckOffset, FailedWriteVisible]),
+    ("observed_offsets", &[InconsistentOffset]),
+    ("content", &[Phantom, Corruption]),
+    ("retried", &[Duplicate, NonmonotonicSend]),
+    (
+        "outputs",
+        &[
+            MissingOutput,
+            DuplicateOutput,
+            InventedOutput,
+            OutputOrder,
+            WrongAggregate,
+            AbortedRead,
+        ],
+    ),
+    ("commits", &[UndeliveredCommit, StaleOwnerCommit]),
+    ("owners", &[OverlappingOwners, G4]),
+    ("skips", &[PollSkip]),
+    ("resets", &[UnexplainedReset]),
+    ("programs", &[StalledConsumer, SlowPoll, CrashLoop, CommandFailed]),
+    ("invariants", &[Own]),
+    ("rebalance_storms", &[RebalanceStorm]),
+];
+
+/// A cluster that does not settle is reported under these, without a rule.
+const SETTLING: [Check; 3] = [L1, L2, L8];
+
+/// Whether a trial on real Kafka can have a finding of this check.
+#[must_use]
+pub fn is_checked_on_kafka(check: Check) -> bool {
+    SETTLING.contains(&check) || RULES.iter().any(|(_, checks)| checks.contains(&check))
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::Tier;
+
+    #[test]
+    fn each_rule_exists_and_runs_with_real_clients() {
+        for (name, _) in super::RULES {
+            let rule = crate::RULES.iter().find(|rule| rule.name == *name);
+            assert!(rule.is_some_and(|rule| rule.evidence <= Tier::Brokers), "{name}");
+        }
+    }
+}
