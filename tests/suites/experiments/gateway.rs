@@ -220,6 +220,7 @@ impl<F: Future> Gateway for Executor<'_, F> {
             Emission::Reply(reply) => shared.replies.push(reply),
             Emission::LoginStep { .. } | Emission::Revoked { .. } => unreachable!("nobody logs in"),
             Emission::Ready
+            | Emission::Broker(_)
             | Emission::Process { .. }
             | Emission::Clocks { .. }
             | Emission::Fork(_)

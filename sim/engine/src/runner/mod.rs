@@ -186,7 +186,8 @@ pub fn run_real(scenario: &Scenario, seed: u64, site: &Site, gateway: &mut dyn G
     let (mut plan, names) = (nemesis::plan(scenario, seed), external::names(scenario));
     let clients = external::real_clients(scenario);
     let (command, instances) = clients.split_first().expect("the command has a node");
-    let contract = Contract::of(scenario, &names).with_real_clients(scenario, *command, instances);
+    let mut contract = Contract::of(scenario, &names).with_real_clients(scenario, *command, instances);
+    contract.has_real_brokers = gateway.has_real_brokers();
     let mut observers = FromWire::new(FanOut {
         checks: Checks::of(&contract),
         ..observers(scenario, Own::NONE, names.clone(), wanted)

@@ -117,6 +117,7 @@ impl Server {
             | Emission::Process { .. }
             | Emission::Clocks { .. }
             | Emission::Fork(_)
+            | Emission::Broker(_)
             | Emission::Input { .. }
             | Emission::Stream { .. } => {}
         }

@@ -1,6 +1,9 @@
 //! Filters that messages pass before they are sent, and the messages that faults hold.
 
-use super::network::{Body, Connection, Direction, Message};
+use broker_core::protocol::{ErrorCode, HeartbeatResponse, Response};
+
+use super::network::{Body, Connection, Direction, Message, Route};
+use super::segment::Segment;
 use crate::faults::{Fate, Filter, Passing, PassingBytes};
 
 /// The filters of all faults.
@@ -45,6 +48,8 @@ impl Filters {
         let Message { route, size, body, .. } = message;
         let mut found: Option<Verdict> = None;
         for (fault, filter) in &mut self.filters {
+            // Filters tell a response from a request by its body, and the world does not have a real node's.
+            let mut opaque = Response::from(HeartbeatResponse { error: ErrorCode::None });
             let passing = |api, response| Passing {
                 from: route.from,
                 to: route.to,
@@ -56,15 +61,13 @@ impl Filters {
                 Body::Request(request) => filter.pass(&mut passing(request.api_key(), None)),
                 Body::Response(response) => filter.pass(&mut passing(response.api_key(), Some(response))),
                 Body::Segment(_) if is_held => Fate::Sent,
-                Body::Segment(segment) => {
-                    let mut bytes = PassingBytes::default();
-                    bytes.from = route.from;
-                    bytes.to = route.to;
-                    bytes.is_response = route.direction == Direction::ToClient;
-                    bytes.is_first = segment.is_first;
-                    bytes.label = segment.label.as_deref();
-                    filter.pass_bytes(&bytes)
-                }
+                Body::Segment(segment) => match segment.api {
+                    Some(api) => filter.pass(&mut passing(
+                        api,
+                        (route.direction == Direction::ToClient).then_some(&mut opaque),
+                    )),
+                    None => filter.pass_bytes(&passing_bytes(route, segment)),
+                },
             };
             // It may have been changed.
             *size = body.size();
@@ -119,6 +122,16 @@ impl Filters {
         self.streams = others;
         ended
     }
+}
+
+fn passing_bytes<'a>(route: &Route, segment: &'a Segment) -> PassingBytes<'a> {
+    let mut bytes = PassingBytes::default();
+    bytes.from = route.from;
+    bytes.to = route.to;
+    bytes.is_response = route.direction == Direction::ToClient;
+    bytes.is_first = segment.is_first;
+    bytes.label = segment.label.as_deref();
+    bytes
 }
 
 /// Of two fates of one message the one with the higher number comes true.

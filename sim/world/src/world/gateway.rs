@@ -12,6 +12,7 @@ use wire::{Catalog, Session};
 use super::FiredFault;
 use super::cluster::PartitionState;
 use super::network;
+use super::real_brokers::{BrokerEvent, BrokerOrder, RealBrokers};
 use super::segment::{Stream, StreamEvent, StreamOrder};
 use crate::clocks::NodeClocks;
 use crate::faults::FaultPlan;
@@ -29,6 +30,11 @@ pub trait Gateway {
     /// Takes the lines that the programs have printed, when the trial is over.
     fn take_output(&mut self) -> Vec<Printed> {
         Vec::new()
+    }
+
+    /// Whether the gateway runs real Kafka nodes in the place of the model's.
+    fn has_real_brokers(&self) -> bool {
+        false
     }
 }
 
@@ -83,6 +89,9 @@ pub enum Arrival {
     SchemaRegistered(Box<Registration>),
     /// An `event` on the connection between two programs with this `id`.
     Stream { id: u64, event: StreamEvent },
+    /// Only with real Kafka nodes. Such a trial is not recorded.
+    #[serde(skip)]
+    Broker(BrokerEvent),
 }
 
 /// What the gateway reports of a client's authentication. It is recorded, so it has no secret.
@@ -136,6 +145,8 @@ pub enum Emission {
     Input { client: usize, bytes: Vec<u8> },
     /// An `order` for the connection between two programs with this `id`.
     Stream { id: u64, order: StreamOrder },
+    /// Only with real Kafka nodes.
+    Broker(BrokerOrder),
 }
 
 /// What to do to a process.
@@ -206,6 +217,7 @@ pub(super) struct External<'a> {
     pub stream_ids: BTreeMap<u64, network::Connection>,
     /// By user.
     pub revocations: BTreeMap<String, Revocation>,
+    pub brokers: Option<RealBrokers>,
 }
 
 /// What faults do to a user's credentials.

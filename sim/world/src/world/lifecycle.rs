@@ -10,6 +10,7 @@ use super::engine::World;
 use super::event::WorldEvent;
 use super::gateway::Order;
 use super::node::{Kind, State};
+use super::real_brokers::BrokerOrder;
 use super::turn::OVERLOAD;
 use crate::history::{Environment, SimTime};
 use crate::panics::Panic;
@@ -225,6 +226,7 @@ impl World<'_> {
         node.directories.logs.0 += 1;
         self.cluster.disk_replaced(node.id);
         let lost_bytes = std::mem::take(&mut node.disk).size();
+        self.order_broker(BrokerOrder::Wipe(self.nodes[index].id));
         self.note(index, Environment::DiskReplaced { lost_bytes });
         self.state_size(index);
     }

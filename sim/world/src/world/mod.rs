@@ -36,6 +36,7 @@ mod operations;
 mod pingpong;
 mod plan;
 mod queue;
+mod real_brokers;
 mod record;
 mod rope;
 mod segment;
@@ -231,7 +232,8 @@ fn voters(cluster: &Cluster) -> Vec<NodeId> {
 }
 
 /// All servers of a cluster, brokers first, and the parts they play.
-fn servers(cluster: &Cluster) -> Vec<(NodeId, Roles)> {
+#[doc(hidden)]
+pub fn servers(cluster: &Cluster) -> Vec<(NodeId, Roles)> {
     let combined = match cluster.dedicated_controllers {
         0 => cluster.combined_controllers,
         _ => 0,

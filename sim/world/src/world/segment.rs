@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use broker_core::machine::CloseReason;
+use broker_core::protocol::ApiKey;
 use serde::{Deserialize, Serialize};
 
 /// A direction of a connection.
@@ -31,6 +32,9 @@ pub enum StreamEvent {
     },
     /// Anything else is sent.
     Sent(Direction, Payload),
+    /// The first `size` bytes of a request between two real Kafka nodes are sent, with its `api` if the core has it.
+    #[serde(skip)]
+    KafkaRequest { api: Option<ApiKey>, size: u32 },
 }
 
 /// What one end of a connection sends.
@@ -64,6 +68,8 @@ pub(super) struct Segment {
     pub payload: Payload,
     /// Whether a request or a reply begins with it.
     pub is_first: bool,
+    /// The API of the Kafka request or response that begins with it.
+    pub api: Option<ApiKey>,
     /// The label of its exchange's request.
     pub label: Option<Arc<str>>,
     pub status: Option<Arc<str>>,
@@ -75,6 +81,8 @@ pub(super) struct Stream {
     pub id: u64,
     pub port: u16,
     pub is_established: bool,
+    /// The API of the latest request, between real Kafka nodes.
+    pub api: Option<ApiKey>,
     /// The label of the latest request.
     pub label: Option<Arc<str>>,
     /// Whether the sender of each direction has closed it.

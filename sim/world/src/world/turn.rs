@@ -367,8 +367,8 @@ impl World<'_> {
             node.alarms.rate_changed();
             if let Kind::Client(place) = node.kind {
                 self.station.clients[place].clocks = node.clocks;
-                self.show_clocks(index);
             }
+            self.show_clocks(index);
             if self.nodes[index].is_alive() {
                 self.drain(index);
             }
@@ -421,7 +421,7 @@ impl World<'_> {
 
     /// A machine stops itself.
     #[cold]
-    fn halt(&mut self, index: usize, reason: &HaltReason) {
+    pub(super) fn halt(&mut self, index: usize, reason: &HaltReason) {
         self.say_halt(self.nodes[index].id, reason);
         let end = match reason {
             HaltReason::Stopped => Environment::Ended,

@@ -1,12 +1,12 @@
 //! The connections of real clients: each is a simulated connection from the client's node, behind a [`Session`].
 
-use broker_core::machine::{ConnectionId, Input};
+use broker_core::machine::{ConnectionId, Input, RequestId};
 use broker_core::protocol::Request;
 use broker_core::types::{Listener, NodeId};
 use bytes::Bytes;
 use wire::{Action, Context, Session};
 
-use super::{Connection, Emission, World};
+use super::{BrokerOrder, Connection, Emission, World};
 use crate::address;
 use crate::history::SimTime;
 use crate::program::client::ClientMachine;
@@ -70,6 +70,9 @@ impl World<'_> {
                 continue;
             };
             match input {
+                Input::Response { id, .. } | Input::Sent { id, .. } if external.brokers.is_some() => {
+                    self.order_broker(BrokerOrder::Finish { connection, id });
+                }
                 Input::Response { body, .. } => self.drive(connection, |of, cx| of.session.on_response(cx, body)),
                 Input::Sent { .. } => self.drive(connection, |of, cx| of.session.on_sent(cx)),
                 _ => self.forget(connection, None),
@@ -125,24 +128,32 @@ impl World<'_> {
                     let wall = self.nodes[broker].clocks.at(now).wall;
                     self.emit(Emission::LoginStep { connection, wall });
                 }
-                Action::Request(id, request) => {
-                    if let Request::Produce(body) = &request {
-                        let records: u64 = body.partitions.iter().map(|(_, batch)| batch.count() as u64).sum();
-                        self.station.records += records;
-                        self.memory += records * RECORD_SIZE;
-                    }
-                    self.program_requested(client, request.api_key());
-                    self.send_request(node, link, id, request);
-                }
+                Action::Request(id, request) => self.send_real_request(client, (node, number), id, request),
                 Action::Finished(response) => self.emit(Emission::Finished { connection, response }),
                 Action::Close(why) => (closes, reason) = (true, Some(why.to_string())),
             }
         }
-        self.records_sent = self.station.records;
         if closes {
             self.close_connection(node, link);
             self.forget(connection, reason);
         }
+    }
+
+    pub(super) fn send_real_request(
+        &mut self,
+        client: usize,
+        (node, number): (usize, u64),
+        id: RequestId,
+        request: Request,
+    ) {
+        if let Request::Produce(body) = &request {
+            let records: u64 = body.partitions.iter().map(|(_, batch)| batch.count() as u64).sum();
+            self.station.records += records;
+            self.records_sent = self.station.records;
+            self.memory += records * RECORD_SIZE;
+        }
+        self.program_requested(client, request.api_key());
+        self.send_request(node, ConnectionId::Outbound(number), id, request);
     }
 
     fn forget(&mut self, connection: u64, reason: Option<String>) {

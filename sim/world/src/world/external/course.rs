@@ -63,7 +63,7 @@ impl World<'_> {
 
     /// Passes on the clocks of a node to its real process, if it has one.
     pub(in crate::world) fn show_clocks(&mut self, index: usize) {
-        if let Some(client) = self.real_client(index) {
+        if let Some(client) = self.process_on(index) {
             let clocks = self.nodes[index].clocks;
             self.emit(Emission::Clocks { client, clocks });
         }
@@ -71,7 +71,14 @@ impl World<'_> {
 
     /// Passes on what happens to a node to its real process, if it has one. Client 0 is not the world's to control.
     pub(in crate::world) fn order_process(&mut self, index: usize, order: Order) {
-        if let Some(client @ 1..) = self.real_client(index) {
+        if order == Order::Start
+            && let Some(brokers) = self.external.as_mut().and_then(|external| external.brokers.as_mut())
+        {
+            brokers.started.insert(index, SimTime(self.now));
+            // A real node starts before the cluster is ready, which is when other processes get their clocks.
+            self.show_clocks(index);
+        }
+        if let Some(client @ 1..) = self.process_on(index) {
             let run = self.nodes[index].incarnation;
             self.emit(Emission::Process { client, run, order });
         }
@@ -102,7 +109,7 @@ impl World<'_> {
         }
         let is_needed = !self.live_clients().is_empty() || !self.faults.healed || !self.awaited_restarts().is_empty();
         if let Some(external) = &mut self.external {
-            external.is_paced = is_needed || !external.queries.is_empty();
+            external.is_paced = is_needed || !external.queries.is_empty() || external.brokers.is_some();
         }
     }
 

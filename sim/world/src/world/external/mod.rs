@@ -7,7 +7,9 @@
 //! `connections` translates frames, `course` starts and ends the trial and injected faults, `programs` waits for the
 //! programs and restarts them, and `queries` runs the commands that ask about them. `logins` keeps their sessions.
 //! `dependencies` decides the order in which programs start and stop, and `streams` carries bytes between them.
+//! `brokers` puts real Kafka nodes in the place of the model.
 
+mod brokers;
 mod connections;
 mod course;
 mod dependencies;
@@ -21,14 +23,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::sorted::SortedMap;
 use broker_core::trace::Event;
-use broker_core::types::NodeId;
+use broker_core::types::{Endpoint, Listener, NodeId};
 use wire::Catalog;
 
 use super::engine::{self, World};
 use super::event::{Kind, NOWHERE, fold};
 use super::gateway::{Connection, External, QueryRun, Stage};
 use super::pingpong::NobodyLooks;
-use super::{Report, Setup, brokers};
+use super::real_brokers::RealBrokers;
+use super::{Report, Setup};
+use crate::address;
 use crate::faults::FaultPlan;
 use crate::history::{Environment, Observer, SimTime};
 use crate::nemesis;
@@ -37,6 +41,7 @@ use crate::scenario::Scenario;
 
 pub use super::cluster::PartitionState;
 pub use super::gateway::{Arrival, Control, Emission, Gateway, Login, Order, Site, State};
+pub use super::real_brokers::{BrokerEvent, BrokerOrder};
 pub use super::segment::{Direction, Payload, StreamEvent, StreamOrder};
 
 /// About what an empty replica costs a broker and the checks, in bytes. Real clients can create any number of them.
@@ -56,6 +61,9 @@ pub fn run<O: Observer>(
     let cast = cast(scenario, &[]).with_real_clients(scenario);
     let first = cast.members.iter().position(|member| matches!(member.role, Role::Real));
     let mut injected = FaultPlan::new();
+    let processes = 1 + scenario.instances().count() + scenario.queries().count();
+    let (brokers, stand_ins) = gateway.has_real_brokers().then(|| RealBrokers::new(processes)).unzip();
+    let machines = stand_ins.unwrap_or_else(|| super::brokers(scenario));
     let external = External {
         gateway,
         site,
@@ -63,7 +71,8 @@ pub fn run<O: Observer>(
         planned: plan.len(),
         injected: &mut injected,
         is_ready: false,
-        is_paced: false,
+        is_paced: brokers.is_some(),
+        brokers,
         stage: Stage::Working,
         unready: BTreeSet::new(),
         unstarted: BTreeSet::new(),
@@ -83,13 +92,18 @@ pub fn run<O: Observer>(
         stream_ids: BTreeMap::new(),
         revocations: BTreeMap::new(),
     };
-    let report = engine::run(setup, cast, brokers(scenario), Some(Box::new(external)), &mut observer);
+    let report = engine::run(setup, cast, machines, Some(Box::new(external)), &mut observer);
     (report, injected, observer)
 }
 
 /// How much simulated time passes before a trial with real clients is ready for them.
 #[must_use]
 pub fn boot_time(scenario: &Scenario, seed: u64, site: &Site) -> Duration {
+    boot(scenario, seed, site, NobodyLooks).0.sim_time.since(SimTime(0))
+}
+
+/// Runs the model until it is ready for real clients.
+pub fn boot<O: Observer>(scenario: &Scenario, seed: u64, site: &Site, observer: O) -> (Report, O) {
     struct Abort;
     impl Gateway for Abort {
         fn next(&mut self, _: SimTime) -> Option<(SimTime, Arrival)> {
@@ -105,7 +119,14 @@ pub fn boot_time(scenario: &Scenario, seed: u64, site: &Site) -> Duration {
         trace: false,
         gauge: None,
     };
-    run(setup, site, &mut Abort, NobodyLooks).0.sim_time.since(SimTime(0))
+    let (report, _, observer) = run(setup, site, &mut Abort, observer);
+    (report, observer)
+}
+
+/// Where simulated clients reach a broker.
+#[must_use]
+pub fn broker_endpoint(broker: NodeId) -> Endpoint {
+    address::endpoint(broker, Listener::Broker)
 }
 
 /// The names of the nodes of a trial with real clients.
@@ -127,6 +148,7 @@ pub fn real_clients(scenario: &Scenario) -> Vec<NodeId> {
 impl World<'_> {
     /// Waits for the time of the next event. Returns true if something arrived before it, and has been handled.
     pub(super) fn take_arrival(&mut self) -> bool {
+        self.forward_inputs();
         self.note_readiness();
         let (Some(external), Some(until)) = (&mut self.external, self.queue.next_time()) else {
             return false;
@@ -149,10 +171,12 @@ impl World<'_> {
             Arrival::Frame { connection, frame } => self.receive_frame(connection, frame),
             Arrival::Login { connection, login } => self.log_in(connection, login),
             Arrival::Disconnected { connection } => self.disconnect(connection),
-            Arrival::Exited { client, run, failure } => match self.query_of(client) {
-                Some(query) => self.query_ended(query, run, failure),
-                None => self.process_exited(client, run, failure),
+            Arrival::Exited { client, run, failure } => match (self.query_of(client), self.server_of(client)) {
+                (Some(query), _) => self.query_ended(query, run, failure),
+                (_, Some(node)) => self.server_exited(node, run, failure),
+                (None, None) => self.process_exited(client, run, failure),
             },
+            Arrival::Broker(event) => self.on_broker_event(event),
             Arrival::Announced { client } => self.program_is_ready(client),
             Arrival::Printed { client, run, output } => self.query_printed(client, run, output),
             Arrival::SchemaRegistered(schema) => self.note_everywhere(Environment::SchemaRegistered(schema)),

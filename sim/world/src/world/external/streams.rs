@@ -28,6 +28,12 @@ impl World<'_> {
             (StreamEvent::Began { direction, size, label }, Some(connection)) => {
                 self.begin_message(connection, direction, size, label.map(Arc::from));
             }
+            (StreamEvent::KafkaRequest { api, size }, Some(connection)) => {
+                if let Some(stream) = self.stream(connection) {
+                    stream.api = api;
+                }
+                self.begin_message(connection, Direction::ToServer, size, None);
+            }
             (StreamEvent::Sent(direction, payload), Some(connection)) => {
                 self.send_payload(connection, direction, payload)
             }
@@ -35,8 +41,9 @@ impl World<'_> {
     }
 
     fn open_stream(&mut self, id: u64, client: usize, server: usize, port: u16) {
-        let from = self.node_of(client).filter(|node| self.nodes[*node].is_alive());
-        let (Some(from), Some(to), Some(external)) = (from, self.node_of(server), &mut self.external) else {
+        let [from, to] = [client, server].map(|process| self.node_of(process).or_else(|| self.server_of(process)));
+        let from = from.filter(|node| self.nodes[*node].is_alive());
+        let (Some(from), Some(to), Some(external)) = (from, to, &mut self.external) else {
             let order = StreamOrder::Break(CloseReason::Refused);
             return self.emit(Emission::Stream { id, order });
         };
@@ -47,6 +54,7 @@ impl World<'_> {
             id,
             port,
             is_established: false,
+            api: None,
             label: None,
             is_closed: [false; 2],
             fins: 0,
@@ -80,6 +88,7 @@ impl World<'_> {
             direction,
             payload: Payload::Bytes(size),
             is_first: true,
+            api: stream.api,
             label: stream.label.clone(),
             status,
         };
@@ -101,6 +110,7 @@ impl World<'_> {
             direction,
             payload,
             is_first: false,
+            api: None,
             label: None,
             status: None,
         };
@@ -198,6 +208,16 @@ impl World<'_> {
             return;
         };
         let state = &self.network.connections[connection as usize];
+        // The history has only the calls between programs.
+        if state.client.min(state.server) < self.roles.len() {
+            if let Some(api) = segment
+                .and_then(|segment| segment.api)
+                .filter(|_| step == ExchangeStep::Requested)
+            {
+                self.watch_message(state.client, api, direction);
+            }
+            return;
+        }
         let client = &self.nodes[state.client];
         let server = &self.nodes[state.server];
         let (node, run) = match direction {

@@ -1,0 +1,142 @@
+//! Real Kafka nodes as the world's servers.
+//!
+//! A client's request crosses the simulated network as usual, and the gateway then hands it to the node. The nodes reach
+//! each other as any two programs do.
+
+use core::time::Duration;
+
+use broker_core::machine::{ConnectionId, HaltReason, Input, ReplyTo, RequestId};
+use broker_core::protocol::Request;
+
+use super::{BrokerEvent, BrokerOrder, Emission, Order, World};
+use crate::history::SimTime;
+use crate::world::End;
+use crate::world::real_brokers::RealBrokers;
+
+/// A node that fails this soon after its start would fail at every start, as with a setting that it refuses.
+const START_UP: Duration = Duration::from_secs(5);
+
+impl World<'_> {
+    pub(super) fn real_brokers(&self) -> Option<&RealBrokers> {
+        self.external.as_ref()?.brokers.as_ref()
+    }
+
+    /// The gateway's number for the process on a node: a real client or a real server.
+    pub(super) fn process_on(&self, node: usize) -> Option<usize> {
+        let brokers = self.real_brokers().filter(|_| node < self.roles.len());
+        brokers
+            .map(|brokers| brokers.first_process + node)
+            .or_else(|| self.real_client(node))
+    }
+
+    /// The node of a process, if that is a real server.
+    pub(super) fn server_of(&self, process: usize) -> Option<usize> {
+        process.checked_sub(self.real_brokers()?.first_process)
+    }
+
+    pub(in crate::world) fn order_broker(&mut self, order: BrokerOrder) {
+        if self.real_brokers().is_some() {
+            self.emit(Emission::Broker(order));
+        }
+    }
+
+    /// Hands the gateway what has reached the nodes.
+    pub(super) fn forward_inputs(&mut self) {
+        while let Some((broker, input)) = self.real_brokers().and_then(|brokers| brokers.inputs.try_recv().ok()) {
+            let node = self.place(broker);
+            let link = |connection| u64::from(self.connection_of(node, connection));
+            let order = match input {
+                Input::Opened {
+                    connection, client_id, ..
+                } => {
+                    let link = link(connection);
+                    let is_real = self
+                        .real_client(self.network.connections[link as usize].client)
+                        .is_some();
+                    BrokerOrder::Connect {
+                        link,
+                        broker,
+                        is_real,
+                        client_id,
+                    }
+                }
+                Input::Request { reply_to, body } => BrokerOrder::Forward {
+                    link: link(reply_to.connection),
+                    id: reply_to.id,
+                    request: body,
+                },
+                Input::Closed { connection, .. } => BrokerOrder::Close { link: link(connection) },
+                Input::Stop => {
+                    self.order_process(node, Order::Stop);
+                    continue;
+                }
+                _ => continue,
+            };
+            self.order_broker(order);
+        }
+    }
+
+    pub(super) fn on_broker_event(&mut self, event: BrokerEvent) {
+        match event {
+            BrokerEvent::Requested {
+                connection,
+                id,
+                request,
+            } => self.relay_request(connection, id, request),
+            BrokerEvent::Responded { link, id, response } => {
+                let node = self.nodes[self.network.connections[link as usize].client].id;
+                if let Some(server) = self.live_server(link) {
+                    let connection = ConnectionId::Inbound(link);
+                    self.send_response(server, ReplyTo { node, connection, id }, response);
+                }
+            }
+            BrokerEvent::Closed { link } => {
+                if let Some(server) = self.live_server(link) {
+                    self.close_connection(server, ConnectionId::Inbound(link));
+                }
+            }
+            BrokerEvent::Listening(broker) => {
+                let node = self.place(broker);
+                self.nodes[node].is_closed = false;
+                self.show_listener(node, true);
+            }
+            BrokerEvent::Fact(node, event) => self.state_fact(self.place(node), event),
+        }
+    }
+
+    /// The node that accepted a connection, unless that process has ended.
+    fn live_server(&self, link: u64) -> Option<usize> {
+        let state = &self.network.connections[link as usize];
+        self.nodes[state.server]
+            .is_in_run(state.server_incarnation)
+            .then_some(state.server)
+    }
+
+    fn relay_request(&mut self, connection: u64, id: RequestId, request: Request) {
+        if let Some(open) = self
+            .external
+            .as_ref()
+            .and_then(|external| external.connections.get(&connection))
+        {
+            self.send_real_request(open.client, open.link, id, request);
+        }
+    }
+
+    pub(super) fn server_exited(&mut self, node: usize, run: u32, failure: Option<String>) {
+        if !self.nodes[node].is_in_run(run) {
+            return;
+        }
+        let started = self.real_brokers().map_or(SimTime(0), |brokers| brokers.started[&node]);
+        match failure {
+            None => self.halt(node, &HaltReason::Stopped),
+            Some(how) if SimTime(self.now) < started + START_UP => {
+                self.end = Some(End::Limit(format!(
+                    "{} failed to start: it {how}",
+                    self.nodes[node].name
+                )));
+            }
+            // Without disk faults, a node exits by itself only when it cannot reach a controller.
+            Some(_) => self.halt(node, &HaltReason::RegistrationTimeout),
+        }
+    }
+}
