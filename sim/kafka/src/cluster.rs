@@ -1,0 +1,252 @@
+//! The settings, the files and the command of each node.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use std::{fs, io};
+
+use broker_core::broker::Roles;
+use broker_core::config::{BrokerConfig, TopicConfig};
+use broker_core::types::{NodeId, TopicName};
+use sim_scenario::scenario::Scenario;
+use sim_world::world;
+
+use crate::installation::{CLUSTER_ID, Error, Installation};
+use crate::settings;
+
+/// Where a node listens for the gateway. The ports are unusual, so that no program reaches a node directly.
+pub const CLIENT_PORT: u16 = 19_990;
+const INTER_BROKER_PORT: u16 = 19_991;
+const CONTROLLER_PORT: u16 = 19_992;
+pub(crate) const METADATA_FOLDER: &str = "__cluster_metadata-0";
+
+/// A scenario gives these as settings, but Kafka takes them when its storage is formatted.
+const FEATURES: [&str; 2] = ["eligible.leader.replicas.version", "transaction.version"];
+/// Defaults that save CPU time and memory. Work takes no virtual time, so more threads would only poll more often.
+const SMALL_NODE: [(&str, &str); 4] = [
+    ("num.network.threads", "1"),
+    ("num.io.threads", "2"),
+    ("background.threads", "2"),
+    ("log.cleaner.dedupe.buffer.size", "8388608"),
+];
+/// For a distribution, which logs with Log4j. The jars that Maven fetches log with `slf4j-simple`.
+const LOG4J: &str = "rootLogger=INFO,out\nappender.out.type=Console\nappender.out.name=out\n\
+    appender.out.layout.type=PatternLayout\nappender.out.layout.pattern=%d{HH:mm:ss.SSS} %p %c{1} - %m%n\n";
+const SIMPLE_LOGGER: [&str; 4] = [
+    "showDateTime=true",
+    "dateTimeFormat=HH:mm:ss.SSS",
+    "showThreadName=false",
+    "showShortLogName=true",
+];
+
+/// The port of 127.0.0.1 that a broker advertises. It leads each client to its own port of the gateway.
+#[must_use]
+pub fn advertised_port(broker: NodeId) -> u16 {
+    19_800 + broker.0 as u16
+}
+
+pub(crate) type Placement = BTreeMap<TopicName, Vec<Vec<NodeId>>>;
+
+/// The choices that the model made at its start, which the nodes repeat.
+#[derive(Default)]
+#[non_exhaustive]
+pub struct Layout {
+    /// The replicas of each partition, by topic.
+    pub placement: Placement,
+    /// The first active controller.
+    pub controller: Option<NodeId>,
+    /// When the first broker was unfenced. No client is let in earlier, so that faults meet them at the same stage.
+    pub opens_at: Option<Duration>,
+}
+
+/// The nodes of one trial.
+pub struct Cluster {
+    /// In the order of the world's servers.
+    pub nodes: Vec<Node>,
+    pub(crate) topic_defaults: TopicConfig,
+    /// How the model started.
+    pub layout: Layout,
+    jvm: Vec<OsString>,
+    formatted: PathBuf,
+}
+
+/// A broker or a controller.
+pub struct Node {
+    /// Its `node.id`.
+    pub id: NodeId,
+    /// What a scenario calls it, such as `broker 1`.
+    pub name: String,
+    /// Its `process.roles`.
+    pub roles: Roles,
+    settings: BTreeMap<String, String>,
+}
+
+impl Cluster {
+    /// The cluster that a scenario describes.
+    ///
+    /// # Errors
+    /// When the storage cannot be formatted.
+    pub fn new(kafka: &Installation, scenario: &Scenario, layout: Layout) -> Result<Cluster, Error> {
+        let config = &scenario.cluster.config;
+        let mut common = BTreeMap::from(SMALL_NODE.map(|(key, value)| (key.to_owned(), value.to_owned())));
+        common.extend(settings::changed(config, &BrokerConfig::default()));
+        let features = FEATURES
+            .iter()
+            .filter_map(|name| Some(format!("{name}={}", common.remove(*name)?)));
+        let formatted = kafka.formatted(&Vec::from_iter(features))?;
+
+        let servers = world::servers(&scenario.cluster);
+        let voters = servers.iter().filter(|(_, roles)| *roles != Roles::Broker);
+        let voters = Vec::from_iter(voters.map(|(id, _)| format!("{id}@{}:{CONTROLLER_PORT}", host_name(*id))));
+        common.insert("controller.quorum.voters".to_owned(), voters.join(","));
+        let names = world::names(scenario);
+        let nodes = servers.iter().map(|&(id, roles)| {
+            let mut settings = common.clone();
+            settings.extend(
+                identity(id, roles)
+                    .into_iter()
+                    .map(|(key, value)| (key.to_owned(), value)),
+            );
+            if let Some(rack) = scenario.cluster.rack_of(id.0) {
+                settings.insert("broker.rack".to_owned(), rack.to_owned());
+            }
+            Node {
+                id,
+                name: names[&id].clone(),
+                roles,
+                settings,
+            }
+        });
+        Ok(Cluster {
+            nodes: nodes.collect(),
+            topic_defaults: config.topic_defaults(),
+            layout,
+            jvm: kafka.jvm(),
+            formatted,
+        })
+    }
+
+    /// Writes a node's settings to `folder`, and returns its command. The node sees that folder as `seen_as`.
+    ///
+    /// # Errors
+    /// When a file cannot be written.
+    pub fn configure(&self, node: &Node, folder: &Path, seen_as: &Path) -> io::Result<Vec<OsString>> {
+        let mut settings = node.settings.clone();
+        settings.insert(
+            "log.dirs".to_owned(),
+            node.log_directory(seen_as).to_string_lossy().into_owned(),
+        );
+        let file = format!("{}.properties", node.host_name());
+        fs::write(folder.join(&file), settings::properties(&settings))?;
+        fs::write(folder.join("log4j2.properties"), LOG4J)?;
+        let mut argv = self.jvm.clone();
+        argv.extend(SIMPLE_LOGGER.map(|option| format!("-Dorg.slf4j.simpleLogger.{option}").into()));
+        argv.push(
+            format!(
+                "-Dlog4j2.configurationFile={}",
+                seen_as.join("log4j2.properties").display()
+            )
+            .into(),
+        );
+        argv.extend([
+            "-Duser.timezone=UTC".into(),
+            "kafka.Kafka".into(),
+            seen_as.join(file).into(),
+        ]);
+        Ok(argv)
+    }
+
+    /// Makes a newly formatted voter start as a candidate. Voters fetch from each other without a pause until their
+    /// first election, which would double the CPU time of the cluster's start.
+    ///
+    /// # Errors
+    /// When a file cannot be written.
+    pub fn nominate_controller(&self, folder: &Path) -> io::Result<()> {
+        let Some(node) = self.nodes.iter().find(|node| Some(node.id) == self.layout.controller) else {
+            return Ok(());
+        };
+        let log = node.log_directory(folder).join(METADATA_FOLDER);
+        fs::create_dir_all(&log)?;
+        let vote = format!(r#""leaderId":-1,"leaderEpoch":1,"votedId":{}"#, node.id);
+        let state = format!(r#"{{"clusterId":"",{vote},"appliedOffset":0,"currentVoters":[],"data_version":0}}"#);
+        fs::write(log.join("quorum-state"), state)
+    }
+
+    /// Gives a node a newly formatted log directory in `folder`, and returns it.
+    ///
+    /// # Errors
+    /// When a file cannot be written.
+    pub fn format(&self, node: &Node, folder: &Path) -> io::Result<PathBuf> {
+        let directory = node.log_directory(folder);
+        if directory.exists() {
+            fs::remove_dir_all(&directory)?;
+        }
+        copy_folder(&self.formatted, &directory)?;
+        // The node draws its own `directory.id`.
+        let identity = format!("version=1\ncluster.id={CLUSTER_ID}\nnode.id={}\n", node.id);
+        fs::write(directory.join("meta.properties"), identity)?;
+        Ok(directory)
+    }
+}
+
+impl Node {
+    /// The name under which the other nodes reach it.
+    #[must_use]
+    pub fn host_name(&self) -> String {
+        host_name(self.id)
+    }
+
+    fn log_directory(&self, folder: &Path) -> PathBuf {
+        folder.join(self.host_name())
+    }
+}
+
+fn host_name(node: NodeId) -> String {
+    format!("trial-node-{node}")
+}
+
+/// The settings that say who a node is and where it listens.
+fn identity(id: NodeId, roles: Roles) -> Vec<(&'static str, String)> {
+    let host = host_name(id);
+    let listeners = |client_port: u16| {
+        let broker = format!("CLIENT://127.0.0.1:{client_port},INTERNAL://{host}:{INTER_BROKER_PORT}");
+        let controller = format!("CONTROLLER://{host}:{CONTROLLER_PORT}");
+        match roles {
+            Roles::Broker => broker,
+            Roles::Controller => controller,
+            Roles::Combined => format!("{broker},{controller}"),
+        }
+    };
+    let process_roles = match roles {
+        Roles::Broker => "broker",
+        Roles::Controller => "controller",
+        Roles::Combined => "broker,controller",
+    };
+    vec![
+        ("node.id", id.to_string()),
+        ("process.roles", process_roles.to_owned()),
+        ("listeners", listeners(CLIENT_PORT)),
+        ("advertised.listeners", listeners(advertised_port(id))),
+        ("controller.listener.names", "CONTROLLER".to_owned()),
+        ("inter.broker.listener.name", "INTERNAL".to_owned()),
+        (
+            "listener.security.protocol.map",
+            "CLIENT:PLAINTEXT,INTERNAL:PLAINTEXT,CONTROLLER:PLAINTEXT".to_owned(),
+        ),
+    ]
+}
+
+fn copy_folder(from: &Path, to: &Path) -> io::Result<()> {
+    fs::create_dir_all(to)?;
+    for entry in fs::read_dir(from)? {
+        let entry = entry?;
+        let target = to.join(entry.file_name());
+        if entry.file_type()?.is_dir() {
+            copy_folder(&entry.path(), &target)?;
+        } else {
+            fs::copy(entry.path(), target)?;
+        }
+    }
+    Ok(())
+}

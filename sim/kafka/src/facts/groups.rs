@@ -1,0 +1,241 @@
+//! The members and commits of consumer groups, from the coordinators' responses and `__consumer_offsets`.
+
+use std::collections::BTreeMap;
+
+use broker_core::protocol::{ErrorCode, OffsetAndMetadata, Request, Response};
+use broker_core::trace::{self, Appended, Event, GroupState, RemovalCause};
+use broker_core::types::{GroupEpoch, GroupId, MemberId, NodeId, Offset, ProducerId, TopicPartition};
+use codecs::CODECS;
+
+use super::Derived;
+use super::fields::Fields;
+
+/// The types of keys in `__consumer_offsets`.
+const OFFSET_COMMIT: i16 = 1;
+const CLASSIC_GROUP: i16 = 2;
+const CONSUMER_GROUP_MEMBER: i16 = 5;
+
+#[derive(Default)]
+pub(super) struct Groups(BTreeMap<GroupId, Group>);
+
+#[derive(Default)]
+struct Group {
+    /// Each with whether it has asked to leave.
+    members: BTreeMap<MemberId, bool>,
+    state: Option<GroupState>,
+    epoch: GroupEpoch,
+    /// Where its latest offset was written.
+    last_write: Option<(TopicPartition, Offset)>,
+    /// The offsets in each producer's open transaction.
+    pending: BTreeMap<ProducerId, Vec<(TopicPartition, Offset)>>,
+}
+
+/// A group at the node that coordinates it.
+struct Coordinated<'a> {
+    id: &'a GroupId,
+    group: &'a mut Group,
+    node: NodeId,
+    out: &'a mut Derived,
+}
+
+impl Groups {
+    fn at<'a>(&'a mut self, node: NodeId, id: &'a GroupId, out: &'a mut Derived) -> Coordinated<'a> {
+        let group = self.0.entry(id.clone()).or_default();
+        Coordinated { id, group, node, out }
+    }
+
+    pub fn request(&mut self, node: NodeId, request: &Request, out: &mut Derived) {
+        match request {
+            Request::JoinGroup(join) if join.member.is_some() || join.instance.is_some() => {
+                self.at(node, &join.group, out)
+                    .set_state(GroupState::PreparingRebalance, GroupEpoch::ZERO);
+            }
+            Request::LeaveGroup(leave) => self.at(node, &leave.group, out).mark_leaving(leave.member.as_ref()),
+            Request::ConsumerGroupHeartbeat(heartbeat) if heartbeat.member_epoch < GroupEpoch::ZERO => {
+                self.at(node, &heartbeat.group, out)
+                    .mark_leaving(Some(&heartbeat.member));
+            }
+            _ => {}
+        }
+    }
+
+    pub fn response(&mut self, node: NodeId, request: &Request, response: &Response, out: &mut Derived) {
+        match (request, response) {
+            (Request::JoinGroup(join), Response::JoinGroup(joined)) if joined.error.is_ok() => {
+                let mut group = self.at(node, &join.group, out);
+                // Only the leader is told who the members are.
+                let is_gone = |id: &&MemberId| {
+                    !joined.members.is_empty() && joined.members.iter().all(|listed| listed.member != **id)
+                };
+                for member in Vec::from_iter(group.group.members.keys().filter(is_gone).cloned()) {
+                    group.remove(&member);
+                }
+                joined
+                    .member
+                    .iter()
+                    .for_each(|member| group.add(member, joined.generation));
+            }
+            (Request::SyncGroup(sync), Response::SyncGroup(synced)) if synced.error.is_ok() => {
+                self.at(node, &sync.group, out)
+                    .set_state(GroupState::Stable, sync.generation);
+            }
+            (Request::Heartbeat(heartbeat), Response::Heartbeat(body)) if body.error == ErrorCode::UnknownMemberId => {
+                self.at(node, &heartbeat.group, out).remove(&heartbeat.member);
+            }
+            (Request::ConsumerGroupHeartbeat(heartbeat), Response::ConsumerGroupHeartbeat(body))
+                if body.member_epoch > GroupEpoch::ZERO =>
+            {
+                let mut group = self.at(node, &heartbeat.group, out);
+                group.add(&heartbeat.member, body.member_epoch);
+                if body.member_epoch > group.group.epoch {
+                    group.set_state(GroupState::Reconciling, body.member_epoch);
+                    group.set_state(GroupState::Stable, body.member_epoch);
+                }
+            }
+            (Request::OffsetCommit(commit), Response::OffsetCommit(body)) => {
+                let Some(at) = self.0.get(&commit.group).and_then(|group| group.last_write) else {
+                    return;
+                };
+                for (partition, offset) in accepted(&commit.partitions, &body.partitions) {
+                    let fact = trace::OffsetCommitted {
+                        group: commit.group.clone(),
+                        member: commit.member.clone(),
+                        epoch: commit.generation_id_or_member_epoch,
+                        partition,
+                        offset,
+                        at,
+                    };
+                    out.push((node, Event::OffsetCommitted(fact)));
+                }
+            }
+            (Request::TxnOffsetCommit(commit), Response::TxnOffsetCommit(body)) => {
+                let group = self.0.entry(commit.group.clone()).or_default();
+                let pending = group.pending.entry(commit.producer_id).or_default();
+                pending.extend(accepted(&commit.partitions, &body.partitions));
+            }
+            _ => {}
+        }
+    }
+
+    /// A coordinator has appended to `__consumer_offsets`.
+    pub fn appended(&mut self, node: NodeId, append: &Appended, out: &mut Derived) {
+        if let Some(marker) = append.batch.end_txn_marker() {
+            return self.end_transaction(node, append, marker.committed, out);
+        }
+        let Ok(batch) = append.batch.decompressed(CODECS) else {
+            return;
+        };
+        let mut removed: Vec<(GroupId, MemberId)> = Vec::new();
+        for record in batch.views().map_while(Result::ok) {
+            let mut key = Fields(record.key.unwrap_or_default());
+            let Some((key_type, id)) = key.i16().zip(key.string().map(GroupId::from)) else {
+                continue;
+            };
+            match (key_type, record.value) {
+                (OFFSET_COMMIT, _) => {
+                    self.0.entry(id).or_default().last_write = Some((append.partition, record.offset))
+                }
+                (CONSUMER_GROUP_MEMBER, None) => removed.extend(key.string().map(|member| (id, member.into()))),
+                // A downgrade deletes every member, and stores those that stay in the classic format.
+                (CLASSIC_GROUP, Some(value)) => {
+                    let stays = |member: &[u8]| value.windows(member.len().max(1)).any(|window| window == member);
+                    removed.retain(|(group, member)| *group != id || !stays(member.0.as_bytes()));
+                }
+                _ => {}
+            }
+        }
+        for (id, member) in removed {
+            self.at(node, &id, out).remove(&member);
+        }
+    }
+
+    fn end_transaction(&mut self, node: NodeId, marker: &Appended, is_commit: bool, out: &mut Derived) {
+        let producer_id = marker.batch.producer_id();
+        for (id, group) in &mut self.0 {
+            let Some(at) = group.last_write.filter(|(partition, _)| *partition == marker.partition) else {
+                continue;
+            };
+            for (partition, offset) in group
+                .pending
+                .remove(&producer_id)
+                .filter(|_| is_commit)
+                .unwrap_or_default()
+            {
+                let fact = trace::TxnOffsetApplied {
+                    group: id.clone(),
+                    partition,
+                    offset,
+                    producer_id,
+                    at,
+                };
+                out.push((node, Event::TxnOffsetApplied(fact)));
+            }
+        }
+    }
+}
+
+fn accepted(
+    offsets: &[(TopicPartition, OffsetAndMetadata)],
+    results: &[(TopicPartition, ErrorCode)],
+) -> impl Iterator<Item = (TopicPartition, Offset)> {
+    let accepted = offsets
+        .iter()
+        .filter(|(partition, _)| results.contains(&(*partition, ErrorCode::None)));
+    accepted.map(|(partition, position)| (*partition, position.offset))
+}
+
+impl Coordinated<'_> {
+    fn set_state(&mut self, state: GroupState, epoch: GroupEpoch) {
+        self.group.epoch = self.group.epoch.max(epoch);
+        if self.group.state.replace(state) != Some(state) {
+            let members = self.group.members.len() as u32;
+            let fact = trace::GroupChanged {
+                group: self.id.clone(),
+                state,
+                epoch: self.group.epoch,
+                members,
+            };
+            self.out.push((self.node, Event::GroupChanged(fact)));
+        }
+    }
+
+    fn add(&mut self, member: &MemberId, epoch: GroupEpoch) {
+        if self.group.members.contains_key(member) {
+            return;
+        }
+        self.group.members.insert(member.clone(), false);
+        let fact = trace::MemberChanged {
+            group: self.id.clone(),
+            member: member.clone(),
+            instance: None,
+            epoch,
+            assigned: Vec::new(),
+            revoking: Vec::new(),
+        };
+        self.out.push((self.node, Event::MemberChanged(fact)));
+    }
+
+    fn mark_leaving(&mut self, member: Option<&MemberId>) {
+        if let Some(is_leaving) = member.and_then(|member| self.group.members.get_mut(member)) {
+            *is_leaving = true;
+        }
+    }
+
+    fn remove(&mut self, member: &MemberId) {
+        let Some(has_left) = self.group.members.remove(member) else {
+            return;
+        };
+        // Kafka does not store which timeout has expired.
+        let cause = if has_left {
+            RemovalCause::Left
+        } else {
+            RemovalCause::SessionTimeout
+        };
+        let fact = trace::MemberRemoved {
+            group: self.id.clone(),
+            member: member.clone(),
+            cause,
+        };
+        self.out.push((self.node, Event::MemberRemoved(fact)));
+    }
+}

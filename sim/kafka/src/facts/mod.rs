@@ -1,0 +1,203 @@
+//! Derives the facts of a real cluster: who leads, what each replica has, and what is committed.
+//!
+//! `watcher` says which logs have changed, and `segments` reads them. `metadata` replays the metadata log, `partition`
+//! follows the replicas of one partition, and `groups` the members and commits of consumer groups.
+
+mod fields;
+mod groups;
+mod metadata;
+mod partition;
+mod segments;
+#[cfg(test)]
+mod tests;
+mod watcher;
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::Path;
+
+use broker_core::broker::Roles;
+use broker_core::config::TopicConfig;
+use broker_core::protocol::{Request, Response};
+use broker_core::trace::{Event, ReplicaRole};
+use broker_core::types::{NodeId, TopicName, TopicPartition};
+
+use crate::cluster::{Cluster, METADATA_FOLDER};
+use groups::Groups;
+use metadata::Metadata;
+use partition::Partition;
+use watcher::{Folder, Watcher};
+
+/// Facts in causal order, each with its node.
+type Derived = Vec<(NodeId, Event)>;
+
+/// The observer of a real cluster.
+///
+/// Call [`Facts::read_logs`] while the nodes stand still, and always before [`Facts::response`]: a response may
+/// acknowledge what its node has just written.
+pub struct Facts {
+    watcher: Watcher,
+    metadata: Metadata,
+    partitions: BTreeMap<TopicPartition, Partition>,
+    /// The partition in each folder. Its name may belong to another topic by now.
+    folders: BTreeMap<Folder, TopicPartition>,
+    groups: Groups,
+    derived: Derived,
+}
+
+impl Facts {
+    /// Watches no node until [`Facts::disk_formatted`] names its log directory.
+    ///
+    /// # Errors
+    /// When the host cannot watch files.
+    pub fn new(cluster: &Cluster) -> io::Result<Facts> {
+        let voters = cluster.nodes.iter().filter(|node| node.roles != Roles::Broker);
+        Facts::with(voters.map(|node| node.id), cluster.topic_defaults.clone())
+    }
+
+    fn with(voters: impl Iterator<Item = NodeId>, topic_defaults: TopicConfig) -> io::Result<Facts> {
+        Ok(Facts {
+            watcher: Watcher::new()?,
+            metadata: Metadata::new(voters, topic_defaults),
+            partitions: BTreeMap::new(),
+            folders: BTreeMap::new(),
+            groups: Groups::default(),
+            derived: Vec::new(),
+        })
+    }
+
+    /// A node has a new log directory, and none of its former logs.
+    ///
+    /// # Errors
+    /// When the host cannot watch the directory.
+    pub fn disk_formatted(&mut self, node: NodeId, directory: &Path) -> io::Result<()> {
+        self.metadata.forget_log(node);
+        self.folders.retain(|folder, _| folder.node != node);
+        self.partitions
+            .values_mut()
+            .for_each(|partition| partition.forget_replica(node));
+        self.watcher.watch_node(node, directory)
+    }
+
+    /// A node's process has been started.
+    pub fn started(&mut self, node: NodeId) {
+        for partition in self.partitions.values_mut() {
+            partition.recover(node, &mut self.derived);
+        }
+    }
+
+    /// Reads what the nodes have written since the last call.
+    ///
+    /// # Errors
+    /// When a file cannot be read, or has a format that this version does not know.
+    pub fn read_logs(&mut self) -> io::Result<()> {
+        let changes = self.watcher.changes()?;
+        for (folder, path) in changes
+            .written
+            .iter()
+            .filter(|(folder, _)| folder.name == METADATA_FOLDER)
+        {
+            for (node, event) in self.metadata.read(folder.node, path)? {
+                self.apply_metadata(node, event);
+            }
+        }
+        for folder in changes.removed {
+            if let Some(partition) = self.folders.remove(&folder).and_then(|id| self.partitions.get_mut(&id)) {
+                partition.remove_replica(folder.node, &mut self.derived);
+            }
+        }
+        for (folder, path) in changes.written {
+            self.read_replica(folder, &path)?;
+        }
+        Ok(())
+    }
+
+    fn apply_metadata(&mut self, node: NodeId, event: Event) {
+        self.derived.push((node, event.clone()));
+        match event {
+            Event::PartitionChanged(state) => {
+                let partition = self
+                    .partitions
+                    .entry(state.partition)
+                    .or_insert_with(|| Partition::new(state.clone()));
+                partition.set_state(state, &mut self.derived);
+            }
+            Event::TopicDeleted(deleted) => self.partitions.retain(|id, _| id.topic != deleted.topic),
+            _ => {}
+        }
+    }
+
+    fn read_replica(&mut self, folder: Folder, path: &Path) -> io::Result<()> {
+        let Some(id) = self
+            .folders
+            .get(&folder)
+            .copied()
+            .or_else(|| self.partition_named(&folder.name))
+        else {
+            return Ok(());
+        };
+        let node = folder.node;
+        self.folders.insert(folder, id);
+        let Some(partition) = self.partitions.get_mut(&id) else {
+            return Ok(());
+        };
+        let is_offsets_topic = self.metadata.topic(TopicName::CONSUMER_OFFSETS) == Some(id.topic);
+        for (node, event) in partition.read(node, path)? {
+            self.derived.push((node, event.clone()));
+            if let Event::Appended(append) = event
+                && append.role == ReplicaRole::Leader
+                && is_offsets_topic
+            {
+                self.groups.appended(node, &append, &mut self.derived);
+            }
+        }
+        Ok(())
+    }
+
+    /// The partition of a folder such as `orders-0`. One that waits for its deletion has a suffix, and so has none.
+    fn partition_named(&self, folder: &str) -> Option<TopicPartition> {
+        let (topic, index) = folder.rsplit_once('-')?;
+        Some(TopicPartition::new(self.metadata.topic(topic)?, index.parse().ok()?))
+    }
+
+    /// A client's request has reached a node.
+    pub fn request(&mut self, node: NodeId, request: &Request) {
+        self.groups.request(node, request, &mut self.derived);
+    }
+
+    /// A node has responded to a client.
+    pub fn response(&mut self, node: NodeId, request: &Request, response: &Response) {
+        let out = &mut self.derived;
+        match (request, response) {
+            (Request::Produce(request), Response::Produce(response)) => {
+                for (id, batch) in &request.partitions {
+                    let result = response.partitions.iter().find(|result| result.partition == *id);
+                    if let Some((partition, result)) = self.partitions.get_mut(id).zip(result) {
+                        partition.produced(node, request.acks, batch, result, out);
+                    }
+                }
+            }
+            (_, Response::Fetch(response)) => {
+                for result in response.partitions.iter().filter(|result| result.error.is_ok()) {
+                    if let Some(partition) = self.partitions.get_mut(&result.partition) {
+                        partition.commit(node, result.high_watermark, out);
+                        partition.raise_start(node, result.log_start_offset, out);
+                    }
+                }
+            }
+            (_, Response::DeleteRecords(response)) => {
+                for (id, result) in &response.partitions {
+                    if let Some((partition, start)) = self.partitions.get_mut(id).zip(result.ok()) {
+                        partition.raise_start(node, start, out);
+                    }
+                }
+            }
+            _ => self.groups.response(node, request, response, out),
+        }
+    }
+
+    /// The facts since the last call in causal order, each with its node.
+    pub fn take(&mut self) -> Vec<(NodeId, Event)> {
+        std::mem::take(&mut self.derived)
+    }
+}

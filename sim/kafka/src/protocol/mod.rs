@@ -1,0 +1,209 @@
+//! The client's side of Kafka's protocol: from the core's requests to frames, and from frames to the core's responses.
+//!
+//! A simulated client's request is encoded in the version that the Java client of Kafka 4.1 would choose. A real client
+//! has its own bytes forwarded, and the core's messages only describe them to faults and checks.
+
+mod admin;
+mod convert;
+mod groups;
+mod records;
+#[cfg(test)]
+mod tests;
+mod transactions;
+
+use broker_core::config::{BrokerConfig, TopicConfig};
+use broker_core::protocol::{self as core, ApiKey, ErrorCode, Request, Response};
+use broker_core::trace::Event;
+use broker_core::types::{ClientId, NodeId};
+use bytes::{Buf, BufMut, Bytes, BytesMut};
+use kafka_protocol::messages::{self as kafka, RequestHeader, ResponseHeader};
+use kafka_protocol::protocol::{self, Decodable, Encodable, HeaderVersion};
+use wire::{Action, Catalog, Context, Session};
+
+use crate::cluster::{Cluster, Placement};
+use convert::{Topics, Translate, text};
+pub(crate) use records::whole_batches;
+
+/// The length of the size that precedes a frame.
+const SIZE: usize = 4;
+
+/// Translates the messages of one trial. All frames include their size, except those that a real client sends.
+pub struct Codec {
+    topics: Topics,
+}
+
+/// A request that waits for its response.
+pub struct Pending {
+    /// The request in the core's terms.
+    pub request: Request,
+    key: i16,
+    version: i16,
+}
+
+impl Pending {
+    /// `frame` is what was sent for `request`.
+    #[must_use]
+    pub fn new(request: Request, frame: &[u8]) -> Pending {
+        let mut header = frame.get(SIZE..).unwrap_or_default();
+        let key = header.try_get_i16().unwrap_or(-1);
+        let version = header.try_get_i16().unwrap_or(-1);
+        Pending { request, key, version }
+    }
+}
+
+/// The API of the request that starts with these bytes, if the core has it.
+#[must_use]
+pub fn api_of(frame: &[u8]) -> Option<ApiKey> {
+    let key = frame.get(SIZE..)?.try_get_i16().ok()?;
+    ApiKey::ALL.iter().copied().find(|api| api.version().api_key == key)
+}
+
+/// Evaluates `$translated` with the body of a request that implements [`Translate`], and `$other` for any other.
+macro_rules! with_body {
+    ($request:expr, $body:ident => $translated:expr, $other:expr) => {
+        with_body!($request, $body => $translated, $other;
+            Produce Fetch ListOffsets OffsetForLeaderEpoch Metadata ApiVersions
+            FindCoordinator SyncGroup Heartbeat LeaveGroup OffsetCommit OffsetFetch
+            InitProducerId AddPartitionsToTxn AddOffsetsToTxn EndTxn
+            CreateTopics CreatePartitions DeleteTopics DeleteRecords IncrementalAlterConfigs AlterClientQuotas
+            AlterPartitionReassignments ListPartitionReassignments ElectLeaders UnregisterBroker;
+            JoinGroup ConsumerGroupHeartbeat TxnOffsetCommit)
+    };
+    ($request:expr, $body:ident => $translated:expr, $other:expr; $($api:ident)*; $($boxed:ident)*) => {
+        match $request {
+            $(Request::$api($body) => $translated,)*
+            $(Request::$boxed($body) => {
+                let $body = &**$body;
+                $translated
+            })*
+            _ => $other,
+        }
+    };
+}
+
+impl Codec {
+    /// The codec of a cluster that has no topics yet.
+    #[must_use]
+    pub fn new(cluster: &Cluster) -> Codec {
+        Codec::with(cluster.topic_defaults.clone(), cluster.layout.placement.clone())
+    }
+
+    fn with(defaults: TopicConfig, placement: Placement) -> Codec {
+        Codec {
+            topics: Topics {
+                catalog: Catalog::default(),
+                defaults,
+                placement,
+            },
+        }
+    }
+
+    /// Takes a fact, for the names and ids of topics.
+    pub fn observe(&mut self, event: &Event) {
+        self.topics.catalog.observe(event);
+    }
+
+    /// The frame for a request of a simulated client.
+    ///
+    /// # Errors
+    /// When no simulated client should send this request.
+    pub fn encode(&self, request: &Request, client_id: Option<&ClientId>) -> Result<Bytes, String> {
+        let frame =
+            with_body!(request, body => encode(body, &self.topics, client_id), Err("no translation".to_owned()));
+        frame.map_err(|why| format!("failed to encode {:?} for Kafka: {why}", request.api_key()))
+    }
+
+    /// What a real client's frame asks of a broker. A request with several groups or members is described by the first,
+    /// and one that the core does not have by ApiVersions.
+    #[must_use]
+    pub fn describe(&self, broker: NodeId, frame: Bytes) -> Request {
+        let config = BrokerConfig::default();
+        let mut session = Session::new(broker, 0);
+        session.on_frame(
+            Context {
+                catalog: &self.topics.catalog,
+                config: &config,
+                host: "",
+                ports: &[],
+            },
+            frame,
+        );
+        match session.poll() {
+            Some(Action::Request(_, request)) => request,
+            _ => Request::from(core::ApiVersionsRequest {
+                client_software_name: "".into(),
+                client_software_version: "".into(),
+            }),
+        }
+    }
+
+    /// Returns a response in the core's terms, and the frame for a real client. That is Kafka's own, except that
+    /// ApiVersions offers no version that Trial cannot read.
+    ///
+    /// # Errors
+    /// When the frame is no response to that request.
+    pub fn decode(&self, pending: &Pending, mut frame: Bytes) -> Result<(Response, Bytes), String> {
+        let api = pending.request.api_key();
+        let failure = |why: String| format!("failed to decode Kafka's response to {api:?}: {why}");
+        let opaque = || pending.request.error_response(ErrorCode::None);
+        let mut version = pending.version;
+        if pending.key != api.version().api_key {
+            return Ok((opaque(), frame));
+        }
+        if api == ApiKey::ApiVersions {
+            // Later versions differ only in their requests.
+            version = version.min(api.version().max_version);
+            // A refusal has version 0, whatever was asked for. Its code follows the correlation id.
+            if frame.get(SIZE + 4..SIZE + 6) != Some(&[0, 0]) {
+                return Ok((pending.request.error_response(ErrorCode::UnsupportedVersion), frame));
+            }
+            frame = cap_versions(&frame, version).map_err(failure)?;
+        }
+        let response = with_body!(&pending.request, body => decode(body, &self.topics, &frame, version), Ok(opaque()));
+        Ok((response.map_err(failure)?, frame))
+    }
+}
+
+fn encode<T: Translate>(request: &T, topics: &Topics, client_id: Option<&ClientId>) -> Result<Bytes, String> {
+    let (version, body) = request.request(topics);
+    let header = RequestHeader::default()
+        .with_request_api_key(<T::Kafka as protocol::Request>::KEY)
+        .with_request_api_version(version)
+        .with_client_id(Some(client_id.map(text).unwrap_or_default()));
+    write_frame(&header, &body, version)
+}
+
+fn decode<T: Translate>(request: &T, topics: &Topics, frame: &Bytes, version: i16) -> Result<Response, String> {
+    Ok(request.response(topics, read_response(frame, version)?.1))
+}
+
+fn cap_versions(frame: &Bytes, version: i16) -> Result<Bytes, String> {
+    let (header, mut offer) = read_response::<kafka::ApiVersionsResponse>(frame, version)?;
+    for api in &mut offer.api_keys {
+        if let Some((_, _, newest)) = wire::APIS.iter().find(|(key, ..)| *key == api.api_key) {
+            api.max_version = api.max_version.min(*newest);
+        }
+    }
+    write_frame(&header, &offer, version)
+}
+
+fn read_response<R: Decodable + HeaderVersion>(frame: &Bytes, version: i16) -> Result<(ResponseHeader, R), String> {
+    let mut rest = frame.slice(SIZE..);
+    let header = ResponseHeader::decode(&mut rest, R::header_version(version)).map_err(|error| error.to_string())?;
+    Ok((
+        header,
+        R::decode(&mut rest, version).map_err(|error| error.to_string())?,
+    ))
+}
+
+fn write_frame<B: Encodable + HeaderVersion>(header: &impl Encodable, body: &B, version: i16) -> Result<Bytes, String> {
+    let mut frame = BytesMut::new();
+    frame.put_u32(0);
+    let written = header
+        .encode(&mut frame, B::header_version(version))
+        .and_then(|()| body.encode(&mut frame, version));
+    written.map_err(|error| error.to_string())?;
+    let size = (frame.len() - SIZE) as u32;
+    frame[..SIZE].copy_from_slice(&size.to_be_bytes());
+    Ok(frame.freeze())
+}
