@@ -88,6 +88,9 @@ pub enum Watch {
     Listing,
     /// The message with which an invariant reports a violation, which is empty if there is none.
     Violation,
+    /// As for `Failure`, of a real Kafka node. It starts before the cluster is ready, may take as long to stop as its
+    /// controlled shutdown does, and has its lines only in its log.
+    KafkaNode,
 }
 
 /// Whether a command's output is shown as well as kept.
@@ -218,7 +221,7 @@ impl Command {
         };
         let first = match self.watch {
             Watch::Listing => Tail::keeping(MAX_LISTING + 1),
-            Watch::Failure | Watch::Text(_) | Watch::Port(_) | Watch::Violation => Tail::default(),
+            Watch::Failure | Watch::Text(_) | Watch::Port(_) | Watch::Violation | Watch::KafkaNode => Tail::default(),
         };
         let streams = [(log.try_clone()?, stdout, first), (log, stderr, Tail::default())];
         Ok(streams.map(|(log, echo, tail)| Sink {

@@ -14,6 +14,8 @@ use crate::tail::Tail;
 
 /// How long a program may take to stop before it is killed.
 const GRACE: Duration = Duration::from_secs(15);
+/// Kafka gives a controlled shutdown up after five minutes.
+const NODE_GRACE: Duration = Duration::from_secs(330);
 /// An exit is reported once the program's connections and output have been read to their ends, or after this long.
 const LINGER: Duration = Duration::from_secs(1);
 
@@ -100,7 +102,10 @@ impl Lifecycle {
     }
 
     pub fn order(&mut self, client: usize, number: u32, order: Order, now: SimTime, backend: &mut impl Backend) {
-        if let Some(early) = &mut self.early {
+        let is_node = self.commands[client]
+            .as_ref()
+            .is_some_and(|command| command.watch == Watch::KafkaNode);
+        if let Some(early) = self.early.as_mut().filter(|_| !is_node) {
             return early.push((client, number, order));
         }
         let running = self.clients[client].running.as_mut().filter(|run| run.number == number);
@@ -109,7 +114,8 @@ impl Lifecycle {
             // An exit that has not been noticed yet is no answer to this order, and may be a failure.
             (Order::Stop, Some(_)) if backend.exit_status(client).is_some() => {}
             (Order::Stop, Some(run)) => {
-                run.stop_by.get_or_insert(now + GRACE);
+                run.stop_by
+                    .get_or_insert(now + if is_node { NODE_GRACE } else { GRACE });
                 backend.terminate(client);
             }
             (Order::Pause | Order::Resume, Some(_)) => backend.set_paused(client, order == Order::Pause),
@@ -171,7 +177,7 @@ impl Lifecycle {
                 && match &command.watch {
                     Watch::Text(text) => run.tails.iter().any(|tail| tail.contains(text)),
                     Watch::Port(port) => backend.is_listening(client, *port),
-                    Watch::Failure | Watch::Listing | Watch::Violation => false,
+                    Watch::Failure | Watch::Listing | Watch::Violation | Watch::KafkaNode => false,
                 };
             if becomes_ready {
                 *has_announced = true;

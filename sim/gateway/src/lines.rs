@@ -34,7 +34,8 @@ pub(crate) struct Splitter {
 impl Lines {
     /// For the standard output and the standard error of a run.
     pub fn splitters(&self, command: &Command) -> [Splitter; 2] {
-        [command.watch != Watch::Listing, true].map(|is_kept| Splitter {
+        let is_program = command.watch != Watch::KafkaNode;
+        [is_program && command.watch != Watch::Listing, is_program].map(|is_kept| Splitter {
             lines: is_kept.then(|| self.clone()),
             program: command.name.clone(),
             line: Vec::new(),

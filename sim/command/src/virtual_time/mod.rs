@@ -13,7 +13,7 @@ mod trial;
 
 #[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
 mod trial {
-    use super::{Finished, Scenario, VirtualTime, Wanted, io};
+    use super::{Cluster, Finished, Scenario, VirtualTime, Wanted, io};
 
     pub(super) fn probe() -> io::Result<()> {
         Err(io::Error::other(
@@ -23,6 +23,16 @@ mod trial {
 
     pub fn survey() -> Vec<(&'static str, bool, io::Result<()>)> {
         vec![("Linux on x86-64", true, probe())]
+    }
+
+    pub(super) fn execute_on_kafka(
+        _: Cluster,
+        _: &VirtualTime,
+        _: &Scenario,
+        _: u64,
+        _: Wanted<'_>,
+    ) -> io::Result<Finished> {
+        unreachable!("the probe has failed")
     }
 
     pub(super) fn execute(_: &VirtualTime, _: &Scenario, _: u64, _: Wanted<'_>) -> io::Result<Finished> {
@@ -38,6 +48,7 @@ use std::sync::{Arc, Mutex};
 use sim_engine::runner::Wanted;
 use sim_engine::sweep::executor::{Executor, Finished};
 use sim_gateway::Echo;
+use sim_kafka::Cluster;
 use sim_scenario::scenario::Scenario;
 
 use super::plan::PlanError;
@@ -96,6 +107,11 @@ impl VirtualTime {
             is_warm: true,
             ..self.clone()
         }
+    }
+
+    /// Runs a trial with real nodes in the place of the model's.
+    pub fn on_kafka(&self, kafka: Cluster, scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> io::Result<Finished> {
+        trial::execute_on_kafka(kafka, self, scenario, seed, wanted)
     }
 
     pub fn rerunning(&self, rerun: Rerun) -> VirtualTime {

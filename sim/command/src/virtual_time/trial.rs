@@ -15,9 +15,10 @@ use sim_gateway::virtual_time::{Account, HOST, Options, Supervised, on_isolated_
 use sim_gateway::{Echo, Entropy, Header, Realm, Recorder};
 use sim_history::history::SimTime;
 use sim_history::verdict::Word;
+use sim_kafka::Cluster;
 use sim_scenario::scenario::Scenario;
 use sim_world::panics;
-use sim_world::world::external::Site;
+use sim_world::world::external::{Gateway, Site};
 
 use super::{Rerun, VirtualTime, escapes, fingerprint, hosts, images};
 use crate::recording::RECORDING;
@@ -60,6 +61,7 @@ pub(super) fn probe() -> io::Result<()> {
         busy_limit: BUSY_LIMIT,
         realm: None,
         images: None,
+        kafka: None,
         interrupted: Arc::default(),
     };
     on_supervisor_thread(|| Supervised::start(options).map(drop))
@@ -198,6 +200,32 @@ fn difference(scenario: &Scenario, first: &Run, second: &Run) -> Vec<String> {
 }
 
 fn run(executor: &VirtualTime, scenario: &Scenario, seed: u64, wanted: Wanted<'_>, echo: Echo) -> io::Result<Run> {
+    run_on(None, executor, scenario, seed, wanted, echo)
+}
+
+pub(super) fn execute_on_kafka(
+    kafka: Cluster,
+    executor: &VirtualTime,
+    scenario: &Scenario,
+    seed: u64,
+    wanted: Wanted<'_>,
+) -> io::Result<Finished> {
+    let run = run_on(Some(kafka), executor, scenario, seed, wanted, Echo::No)?;
+    for warning in &run.account.warnings {
+        warn_once(executor, warning);
+    }
+    Ok(run.finished)
+}
+
+/// Runs a trial on real nodes, or else on the model.
+fn run_on(
+    kafka: Option<Cluster>,
+    executor: &VirtualTime,
+    scenario: &Scenario,
+    seed: u64,
+    wanted: Wanted<'_>,
+    echo: Echo,
+) -> io::Result<Run> {
     let stopwatch = Stopwatch::start();
     let mut scratch = Scratch {
         folder: tempfile::Builder::new().prefix("trial-files-").tempdir()?.keep(),
@@ -219,12 +247,13 @@ fn run(executor: &VirtualTime, scenario: &Scenario, seed: u64, wanted: Wanted<'_
         busy_limit: scenario.limits.busy.unwrap_or(BUSY_LIMIT),
         realm: Realm::of(scenario, HOST, entropy, |name| std::env::var_os(name))?,
         images: executor.is_warm.then(images::shared),
+        kafka: kafka.map(|cluster| (cluster, folder.clone())),
         interrupted: Arc::clone(&executor.interrupted),
     };
     let version = identity::build().to_owned();
     // The supervisor takes the thread over, so every file is opened on it.
     let (outcome, is_aborted, account) = on_supervisor_thread(|| -> io::Result<_> {
-        let supervised = Supervised::start(options)?;
+        let mut supervised = Supervised::start(options)?;
         let site = Site {
             host: supervised.addresses().host.clone(),
             ports: supervised.addresses().ports.clone(),
@@ -236,9 +265,16 @@ fn run(executor: &VirtualTime, scenario: &Scenario, seed: u64, wanted: Wanted<'_
             seed,
             site,
         };
-        let mut gateway = Recorder::create(&folder.join(RECORDING), &header, supervised)?;
-        let ran = panics::catch(|| runner::run_real(scenario, seed, &header.site, &mut gateway, wanted));
-        let supervised = gateway.finish()?;
+        let run = |gateway: &mut dyn Gateway| {
+            panics::catch(|| runner::run_real(scenario, seed, &header.site, gateway, wanted))
+        };
+        // A recording is replayed against the model, so it could not repeat what real nodes did.
+        let (ran, supervised) = if supervised.has_real_brokers() {
+            (run(&mut supervised), supervised)
+        } else {
+            let mut recorder = Recorder::create(&folder.join(RECORDING), &header, supervised)?;
+            (run(&mut recorder), recorder.finish()?)
+        };
         let outcome = ran.unwrap_or_else(|panic| Outcome::of_internal_error(seed, &panic));
         Ok((outcome, supervised.is_aborted(), supervised.finish(&folder.join(STATE))))
     })?;

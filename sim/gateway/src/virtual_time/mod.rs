@@ -3,6 +3,7 @@
 //! The world asks for the next arrival before each of its events, and that is when programs run: up to the time of the
 //! event, or until they have sent something. Everything happens on the world's thread, so a seed repeats the trial.
 
+mod brokers;
 mod labels;
 mod output;
 mod programs;
@@ -12,7 +13,7 @@ use std::collections::VecDeque;
 use std::ffi::OsStr;
 use std::os::fd::AsFd;
 use std::os::unix::ffi::OsStrExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -31,6 +32,7 @@ use crate::command::{Addresses, Command, Secrets};
 use crate::lifecycle::Lifecycle;
 use crate::listener::Listener;
 use crate::server::{Schemas, Server, raise_file_limit};
+use brokers::Brokers;
 use programs::Programs;
 use streams::Streams;
 
@@ -68,6 +70,8 @@ pub struct Options {
     pub realm: Option<Realm>,
     /// Without them, every program starts cold.
     pub images: Option<Arc<Images>>,
+    /// The real nodes that replace the model, and the folder for their output.
+    pub kafka: Option<(sim_kafka::Cluster, PathBuf)>,
     /// Set when the trial has to end at once.
     pub interrupted: Arc<AtomicBool>,
 }
@@ -78,6 +82,7 @@ pub struct Supervised {
     server: Server,
     programs: Programs,
     streams: Streams,
+    brokers: Option<Brokers>,
     addresses: Addresses,
     /// Time 0, for the server's deadlines. Only differences from it matter.
     origin: Instant,
@@ -103,6 +108,16 @@ impl Supervised {
             Some(images) => Supervisor::start_warm(&supervision, Arc::clone(images))?,
             None => Supervisor::start(&supervision)?,
         };
+        let brokers = options.kafka.map(|(cluster, logs)| {
+            Brokers::set_up(
+                cluster,
+                &logs,
+                &supervisor,
+                &mut options.commands,
+                &mut options.topology,
+            )
+        });
+        let brokers = brokers.transpose()?;
         let first_ports = (0..options.commands.len() as u16).map(|client| CONTROL_PORT + 1 + client * PORTS_PER_CLIENT);
         let addresses = Addresses {
             host: HOST.to_owned(),
@@ -148,6 +163,7 @@ impl Supervised {
         ));
         Ok(Supervised {
             streams,
+            brokers,
             lifecycle,
             programs: Programs::new(supervisor, server.registry().try_clone()?, options.seed, options.images)?,
             server,
@@ -194,9 +210,13 @@ impl Supervised {
         if let Err(error) = self.server.wait(Duration::ZERO) {
             self.abort(format!("failed to poll the sockets: {error}"));
         }
-        for client in self.server.own_events() {
-            self.programs.read_output(client);
+        for token in self.server.own_events() {
+            self.programs.read_output(token);
+            if let Some(brokers) = &mut self.brokers {
+                brokers.touch(token);
+            }
         }
+        self.serve_brokers();
         self.serve(arrivals);
     }
 
@@ -212,7 +232,30 @@ impl Supervised {
                     .supervisor
                     .note(&"a request to a broker", digest_of(frame));
             }
+            let arrival = match &mut self.brokers {
+                Some(brokers) => brokers.describe(arrival),
+                None => arrival,
+            };
             self.arrivals.push_back((self.now(), arrival));
+        }
+    }
+
+    fn serve_brokers(&mut self) {
+        let now = self.now().since(SimTime(0));
+        self.with_brokers(|brokers, supervisor, _| {
+            brokers.watch_ports(supervisor, now);
+            brokers.serve()
+        });
+    }
+
+    /// Does `work` if the trial has real nodes, and queues what arrives from it.
+    fn with_brokers(&mut self, work: impl FnOnce(&mut Brokers, &mut Supervisor, &mut Server) -> io::Result<()>) {
+        let now = self.now();
+        let Some(brokers) = &mut self.brokers else { return };
+        let result = work(brokers, &mut self.programs.supervisor, &mut self.server);
+        self.arrivals.extend(brokers.arrivals().map(|arrival| (now, arrival)));
+        if let Err(error) = result {
+            self.abort(error.to_string());
         }
     }
 
@@ -271,6 +314,10 @@ impl Supervised {
 impl Gateway for Supervised {
     fn next(&mut self, until: SimTime) -> Option<(SimTime, Arrival)> {
         while self.arrivals.is_empty() && self.step(until) {}
+        if self.arrivals.is_empty() {
+            // The world's next event may kill a node, so it must know what the node has written by then.
+            self.serve_brokers();
+        }
         self.arrivals.front().filter(|(time, _)| *time <= until)?;
         self.arrivals.pop_front()
     }
@@ -282,7 +329,14 @@ impl Gateway for Supervised {
         match emission {
             Emission::Ready => self.lifecycle.begin(now, &mut self.programs),
             Emission::Process { client, run, order } => {
-                self.lifecycle.order(client, run, order, now, &mut self.programs)
+                self.lifecycle.order(client, run, order, now, &mut self.programs);
+                self.with_brokers(|brokers, _, _| {
+                    brokers.process_ordered(client, order);
+                    Ok(())
+                });
+            }
+            Emission::Broker(order) => {
+                self.with_brokers(|brokers, supervisor, server| brokers.carry_out(order, supervisor, server));
             }
             Emission::Input { client, bytes } => self.lifecycle.set_input(client, bytes),
             Emission::Clocks { client, clocks } => self.programs.set_clocks(client, &clocks),
@@ -298,6 +352,10 @@ impl Gateway for Supervised {
             }
         }
         self.programs.supervisor.touch();
+    }
+
+    fn has_real_brokers(&self) -> bool {
+        self.brokers.is_some()
     }
 
     fn take_output(&mut self) -> Vec<Printed> {

@@ -15,7 +15,7 @@ use sim_history::history::{Printed, SimTime};
 use sim_supervisor::{Clock, Clocks, HostId, Images, Launch, ProgramId, Supervisor, TEMPORARY};
 
 use super::output::Stream;
-use crate::command::{Command, Invocation, SEED_VARIABLE};
+use crate::command::{Command, Invocation, SEED_VARIABLE, Watch};
 use crate::lifecycle::Backend;
 use crate::lines::Lines;
 use crate::tail::Tail;
@@ -183,7 +183,12 @@ impl Programs {
 
 impl Backend for Programs {
     fn start(&mut self, client: usize, run: u32, command: &Command, invocation: Invocation) -> io::Result<[Tail; 2]> {
-        let mut environment = self.environment.clone();
+        // A node inherits no variables, so that its seed repeats from any shell.
+        let mut environment = if matches!(command.watch, Watch::KafkaNode) {
+            BTreeMap::from([("LC_ALL".into(), "C.UTF-8".into())])
+        } else {
+            self.environment.clone()
+        };
         environment.insert("HOSTNAME".into(), self.supervisor.host_name(HostId(client)).into());
         environment.extend(invocation.variables);
         add_java_options(&mut environment, &invocation.argv, self.supervisor.inner_folder());

@@ -11,12 +11,14 @@ use sim_supervisor::{ConnectionId, Delivery, HostId, Side, Supervisor, Traffic};
 use sim_world::world::external::{Arrival, Direction, Payload, StreamEvent, StreamOrder};
 
 use super::labels::Labeller;
-use crate::command::{Command, MAX_LOG};
+use crate::command::{Command, MAX_LOG, Watch};
 
 pub(super) struct Streams {
     streams: BTreeMap<ConnectionId, Stream>,
     /// The name of each client.
     names: Vec<String>,
+    /// The hosts of real Kafka nodes.
+    nodes: Vec<HostId>,
     /// The files of the programs that have `capture`.
     captures: BTreeMap<HostId, File>,
 }
@@ -27,6 +29,7 @@ struct Stream {
     /// The side that has sent the latest bytes. A server's greeting is thus no reply.
     speaker: Side,
     labeller: Labeller,
+    is_between_nodes: bool,
     fins: u8,
 }
 
@@ -39,9 +42,15 @@ impl Streams {
             }
         }
         let name = |command: &Option<Command>| command.as_ref().map_or(String::new(), |command| command.name.clone());
+        let is_node = |index: &usize| {
+            commands[*index]
+                .as_ref()
+                .is_some_and(|command| command.watch == Watch::KafkaNode)
+        };
         Ok(Streams {
             streams: BTreeMap::new(),
             names: commands.iter().map(name).collect(),
+            nodes: (0..commands.len()).filter(is_node).map(HostId).collect(),
             captures,
         })
     }
@@ -62,6 +71,7 @@ impl Streams {
                     hosts: [client, server],
                     speaker: Side::Server,
                     labeller: Labeller::default(),
+                    is_between_nodes: self.nodes.contains(&server),
                     fins: 0,
                 };
                 self.streams.insert(id, stream);
@@ -81,6 +91,11 @@ impl Streams {
                 let size = bytes.len() as u32;
                 if std::mem::replace(&mut stream.speaker, from) == from {
                     return Some(StreamEvent::Sent(direction(from), Payload::Bytes(size)));
+                }
+                // A node has at most one request in flight to another, so each begins an exchange.
+                if stream.is_between_nodes && from == Side::Client {
+                    let api = sim_kafka::api_of(&bytes);
+                    return Some(StreamEvent::KafkaRequest { api, size });
                 }
                 let label = match from {
                     Side::Client => stream.labeller.request(&bytes),
