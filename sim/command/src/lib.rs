@@ -9,6 +9,7 @@ mod backend;
 mod capacity;
 mod catalogue;
 mod columns;
+mod confirm;
 mod databases;
 mod diagnose;
 mod doctor;
@@ -116,6 +117,7 @@ pub fn main_with(runner: Runner) -> ExitCode {
         Verb::Replay(args) => replay::replay(args, &host),
         Verb::Shrink(args) => diagnose::shrink(args, &host),
         Verb::Why(args) => diagnose::why(args, &host),
+        Verb::Confirm(args) => confirm::confirm(args, &host),
         Verb::Hunt(args) => hunt::hunt(args, &host),
         Verb::Serve(args) => live::serve(args, &host),
         Verb::Exec(args) => live::exec(args, &host),

@@ -181,7 +181,8 @@ impl PlanError {
             PlanError::NothingToExec => "add `-- COMMAND`, or [[programs]] to the scenario".to_owned(),
             PlanError::NoSeed => "give `--seed N`, or set TRIAL_SEED".to_owned(),
             PlanError::NeedsExec(_) => {
-                "use `trial exec FILE`, or give `hunt`, `shrink`, `why` or `replay` the flag `--exec`".to_owned()
+                "use `trial exec FILE`, or give `hunt`, `shrink`, `why`, `confirm` or `replay` the flag `--exec`"
+                    .to_owned()
             }
             PlanError::RealTime(_) => "remove `time = \"real\"`, or use `trial exec`".to_owned(),
             PlanError::RecordedInRealTime => {

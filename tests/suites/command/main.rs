@@ -14,6 +14,7 @@ macro_rules! tests {
 mod capacity;
 mod catalogue;
 mod ci;
+mod confirm;
 mod diagnosis;
 mod earlier;
 mod endings;
@@ -65,6 +66,7 @@ fn main() -> ExitCode {
         capacity::TESTS,
         selection::TESTS,
         ci::TESTS,
+        confirm::TESTS,
         hunts::TESTS,
         earlier::TESTS,
         judging::TESTS,

@@ -23,7 +23,7 @@ pub use sim_engine::sweep::seed::{Seed, SeedError, SeedRange};
 use sim_history::units;
 use sim_scenario::toml_file::kafka_keys::librdkafka::Client;
 
-use diagnose::{ShrinkArgs, WhyArgs};
+use diagnose::{ConfirmArgs, ShrinkArgs, WhyArgs};
 use hunt::HuntArgs;
 use live::{ExecArgs, FaultArgs, ServeArgs};
 
@@ -117,6 +117,8 @@ pub enum Verb {
     Shrink(ShrinkArgs),
     /// Find which faults and settings cause a failure, by rerunning the trial with each one changed
     Why(WhyArgs),
+    /// Run a scenario or a finding on real Apache Kafka nodes, to see whether its failure shows there
+    Confirm(ConfirmArgs),
     /// Search for failures for a given time or number of trials, and shrink each one that is found
     Hunt(HuntArgs),
     /// Run a cluster in real time that any Kafka client can connect to, until Ctrl-C

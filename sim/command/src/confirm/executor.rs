@@ -1,0 +1,134 @@
+//! Runs a scenario on real Kafka nodes.
+
+use std::collections::BTreeMap;
+use std::io;
+
+use broker_core::trace::{Event, QuorumRole};
+use broker_core::types::{NodeId, TopicId, TopicName};
+use sim_engine::load::files;
+use sim_engine::runner::{Wanted, on_fresh_thread};
+use sim_engine::sweep::executor::{Executor, Finished};
+use sim_history::history::{At, Entry, Observer, SimTime};
+use sim_kafka::{Cluster, Installation, Layout};
+use sim_scenario::nemesis;
+use sim_scenario::scenario::{Evidence, Scenario};
+use sim_world::world::external::{self, Site};
+
+use crate::virtual_time::VirtualTime;
+
+pub(super) struct OnKafka {
+    pub kafka: Installation,
+    pub time: VirtualTime,
+}
+
+impl OnKafka {
+    /// Runs one node to fill the installation's class archive, unless it has one. `begins` is called before that.
+    pub fn warm_up(&self, begins: impl FnOnce()) -> io::Result<()> {
+        self.kafka.archive_classes(|kafka| {
+            begins();
+            let loaded = files::text_for_real_clients("warm-up", include_str!("warm-up.toml"));
+            let scenario = loaded.expect("the built-in scenario is valid").scenario;
+            let executor = OnKafka {
+                kafka,
+                time: self.time.clone(),
+            };
+            match executor
+                .execute(&scenario, 0, Wanted::default())?
+                .outcome
+                .judgement
+                .signature
+            {
+                Some(failure) => Err(io::Error::other(format!(
+                    "a first trial with one node failed: {failure}"
+                ))),
+                None => Ok(()),
+            }
+        })
+    }
+}
+
+impl Executor for OnKafka {
+    fn is_deterministic(&self) -> bool {
+        true
+    }
+
+    fn runs_programs(&self) -> bool {
+        true
+    }
+
+    fn cancel(&self) {
+        self.time.cancel();
+    }
+
+    fn execute(&self, scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> io::Result<Finished> {
+        let case = case_on_kafka(scenario, seed);
+        let layout = layout(&case, drawing_seed(scenario, seed));
+        let cluster = Cluster::new(&self.kafka, &case, layout).map_err(io::Error::other)?;
+        self.time.on_kafka(cluster, &case, seed, wanted)
+    }
+}
+
+/// The seed that draws settings, faults and replicas. A finding keeps its own, so that other seeds only vary the timing.
+pub(super) fn drawing_seed(scenario: &Scenario, seed: u64) -> u64 {
+    scenario.failure.as_ref().map_or(seed, |failure| failure.seed)
+}
+
+/// The scenario as a seed runs it on Kafka, with nothing left to draw.
+pub(super) fn case_on_kafka(scenario: &Scenario, seed: u64) -> Scenario {
+    let seed = drawing_seed(scenario, seed);
+    let mut case = scenario.case(seed).into_owned();
+    case.faults = nemesis::plan(&case, seed);
+    case.nemesis = None;
+    case.evidence = Evidence::Wire;
+    // These are figures of the model's hardware. A real node's work takes no virtual time.
+    case.measures.clear();
+    case.at_least.clear();
+    case
+}
+
+/// Where the model puts the replicas of the scenario's topics, and which controller it elects.
+fn layout(scenario: &Scenario, seed: u64) -> Layout {
+    let site = Site {
+        host: String::new(),
+        ports: Vec::new(),
+        ends_with_duration: true,
+    };
+    let (_, observer) = on_fresh_thread(|| external::boot(scenario, seed, &site, LayoutObserver::default()));
+    observer.layout
+}
+
+#[derive(Default)]
+struct LayoutObserver {
+    names: BTreeMap<TopicId, TopicName>,
+    layout: Layout,
+}
+
+impl Observer for LayoutObserver {
+    fn fact(&mut self, at: At, node: NodeId, event: &Event) {
+        match event {
+            Event::TopicCreated(created) => _ = self.names.insert(created.topic, created.name.clone()),
+            Event::PartitionChanged(state) => {
+                let Some(name) = self.names.get(&state.partition.topic) else {
+                    return;
+                };
+                let partitions = self.layout.placement.entry(name.clone()).or_default();
+                if partitions.len() == state.partition.partition.0 as usize {
+                    partitions.push(state.replicas.clone());
+                }
+            }
+            Event::BrokerChanged(change) if !change.fenced => {
+                self.layout.opens_at.get_or_insert(at.time.since(SimTime(0)));
+            }
+            Event::QuorumRoleChanged(change) if change.role == QuorumRole::Leader => {
+                self.layout.controller = Some(node)
+            }
+            _ => {}
+        }
+    }
+
+    fn entry(&mut self, _: &Entry) {}
+
+    fn settled(&self, _: At) -> Result<(), Vec<String>> {
+        Ok(())
+    }
+}

@@ -1,0 +1,81 @@
+//! What a scenario can have that does not carry over to real Kafka.
+
+use std::collections::BTreeSet;
+
+use sim_scenario::faults::trigger::Counted;
+use sim_scenario::scenario::Scenario;
+use sim_scenario::scenario::notes::{Level, notes};
+use sim_scenario::toml_file::reader::Marks;
+
+const NEEDS_DISK: &str = "needs the simulated disk, and real nodes use the host's";
+const NEEDS_LOGINS: &str = "needs Trial's own logins, and real nodes run without TLS and SASL";
+
+/// Each obstacle of a scenario that has nothing left to draw, by name and with its reason.
+pub(super) fn obstacles(case: &Scenario, marks: &Marks) -> BTreeSet<String> {
+    let quirks = case.quirks.iter();
+    let mut found: BTreeSet<String> = quirks
+        .map(|name| format!("the quirk `{name}` is a bug planted in the model"))
+        .collect();
+    for planned in &case.faults {
+        let name = planned.fault.entry().key.name;
+        found.extend(fault_obstacle(name).map(|why| format!("the fault `{name}` {why}")));
+        let trigger = planned
+            .occasions
+            .when
+            .as_ref()
+            .and_then(|trigger| unseen_trigger(&trigger.counted));
+        found.extend(trigger.map(|name| format!("the trigger `{name}` counts what only the model reports")));
+    }
+    let config = &case.cluster.config;
+    let settings = [
+        (case.security.is_some(), "[security]", NEEDS_LOGINS),
+        (case.cluster.hardware.disk_size.is_some(), "disk_size", NEEDS_DISK),
+        (
+            config.kraft_version > 0,
+            "kraft.version",
+            "must be 0, because the nodes get a static quorum",
+        ),
+        (
+            config.trial_verify_reads,
+            "trial.verify.reads",
+            "exists only in the model",
+        ),
+        (
+            config.trial_transaction_initial_epoch > 0,
+            "trial.transaction.initial.epoch",
+            "exists only in the model",
+        ),
+    ];
+    found.extend(
+        settings
+            .iter()
+            .filter(|(is_set, ..)| *is_set)
+            .map(|(_, key, why)| format!("`{key}` {why}")),
+    );
+    let mut deployed = case.clone();
+    deployed.deployable = true;
+    let refused = notes(&deployed, marks)
+        .into_iter()
+        .filter(|note| note.level == Level::Refused);
+    found.extend(refused.map(|note| note.problem.message));
+    found
+}
+
+fn fault_obstacle(name: &str) -> Option<&'static str> {
+    match name {
+        "power_loss" | "slow_disk" | "stuck_disk" | "disk_full" | "disk_error" | "bit_rot" => Some(NEEDS_DISK),
+        "omit_topic" => Some("changes a broker's responses"),
+        "revoke" => Some(NEEDS_LOGINS),
+        _ => None,
+    }
+}
+
+fn unseen_trigger(counted: &Counted) -> Option<&'static str> {
+    match counted {
+        Counted::Segments(..) => Some("segments"),
+        Counted::Cleanings(..) => Some("cleanings"),
+        Counted::Votes => Some("votes"),
+        Counted::Transactions(_) => Some("transactions"),
+        _ => None,
+    }
+}

@@ -1,0 +1,67 @@
+//! Which failure is to be confirmed, and whether a trial shows it.
+
+use sim_check::is_checked_on_kafka;
+use sim_engine::runner::Outcome;
+use sim_engine::runner::outcome::Signature;
+use sim_history::verdict::{Check, Word};
+use sim_scenario::scenario::{Expectation, Scenario};
+
+/// The check of a finding's `[failure]`, or else those that the scenario expects. Without any, every failure counts.
+pub(super) struct Sought {
+    /// Each with whether a finding counts although Kafka's contract allows it.
+    checks: Vec<(Check, bool)>,
+    /// The checks that need the model's inside view.
+    pub unchecked: Vec<Check>,
+}
+
+impl Sought {
+    pub fn of(scenario: &Scenario) -> Sought {
+        let checks = |names: &[String]| Vec::from_iter(names.iter().filter_map(|name| Check::from_name(name)));
+        let expected = match &scenario.expect {
+            Expectation::Finds(names) => checks(names),
+            Expectation::Pass => Vec::new(),
+        };
+        let named = [expected.clone(), checks(&scenario.forbid)].concat();
+        let failure = scenario
+            .failure
+            .as_ref()
+            .and_then(|failure| Signature::from(failure.signature.clone()).check());
+        let sought = failure.map_or(expected, |check| vec![check]);
+        let (checked, unchecked): (Vec<_>, _) = sought.into_iter().partition(|check| is_checked_on_kafka(*check));
+        Sought {
+            checks: checked
+                .into_iter()
+                .map(|check| (check, named.contains(&check)))
+                .collect(),
+            unchecked,
+        }
+    }
+
+    pub fn title(&self) -> String {
+        if self.checks.is_empty() {
+            return "any failure".to_owned();
+        }
+        Vec::from_iter(self.checks.iter().map(|(check, _)| check.name())).join(" or ")
+    }
+
+    /// What a trial shows of it, if anything.
+    pub fn shown_by(&self, outcome: &Outcome) -> Option<String> {
+        if self.checks.is_empty() {
+            let has_failed = matches!(outcome.judgement.word, Word::Violation | Word::Missed);
+            return outcome
+                .judgement
+                .failure()
+                .filter(|_| has_failed)
+                .map(Signature::readable);
+        }
+        let shown = self.checks.iter().filter_map(|&(check, may_be_allowed)| {
+            let count = if may_be_allowed {
+                outcome.findings.found(check)
+            } else {
+                outcome.findings.violations(check)
+            };
+            (count > 0).then(|| format!("{} ({})", check.name(), check.unit().show(count)))
+        });
+        Some(Vec::from_iter(shown).join(", ")).filter(|text| !text.is_empty())
+    }
+}

@@ -1,0 +1,68 @@
+//! What `trial confirm` refuses before it starts a node. `tests/interop/test_confirm.py` runs real nodes.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+
+use crate::Test;
+use crate::place::{Place, Said};
+
+pub const TESTS: &[(&str, Test)] = tests![
+    what_cannot_carry_over_is_named,
+    confirm_runs_programs_only_with_exec,
+    what_is_missing_for_kafka_is_named,
+];
+
+/// Only the tools in the place's `bin` exist.
+fn refused(place: &Place, flags: &str) -> Said {
+    let mut command = place.command(&format!("confirm scenarios/shop.toml {flags}"));
+    command.env_remove("KAFKA_HOME").env_remove("JAVA_HOME");
+    command
+        .env("PATH", place.0.join("bin"))
+        .env("XDG_CACHE_HOME", place.0.join("cache"));
+    let said = Said::by(&mut command).ended(64);
+    assert!(!place.0.join("trial-runs").exists());
+    said
+}
+
+fn install(place: &Place, tool: &str, script: &str) {
+    let path = format!("bin/{tool}");
+    place.write(&path, &format!("#!/bin/sh\n{script}\n"));
+    fs::set_permissions(place.0.join(path), PermissionsExt::from_mode(0o755)).expect("the script exists");
+}
+
+fn what_cannot_carry_over_is_named(place: &Place) {
+    let faults = r#"faults = [{ at = "5s", for = "1s", power_loss = "broker 1" }]
+        nemesis.weights = { slow_disk = 1 }"#;
+    place.scenario("shop", "passes", faults);
+    refused(place, "--kafka 4.4.0 --quirk truncate-to-high-watermark")
+        .prints("the fault `power_loss`")
+        .prints("the fault `slow_disk`")
+        .prints("the quirk `truncate-to-high-watermark`");
+}
+
+fn confirm_runs_programs_only_with_exec(place: &Place) {
+    place.scenario(
+        "shop",
+        "passes",
+        r#"programs = [{ name = "billing", command = ["/bin/true"] }]"#,
+    );
+    place
+        .trial("confirm scenarios/shop.toml --kafka scenarios")
+        .ended(4)
+        .prints("`--exec`");
+}
+
+fn what_is_missing_for_kafka_is_named(place: &Place) {
+    place.scenario("shop", "passes", "");
+    refused(place, "").prints("KAFKA_HOME");
+    refused(place, "--kafka scenarios").prints("`scenarios` has no libs/kafka_*.jar");
+    refused(place, "--kafka 3.9.1").prints("Kafka 3.9.1 is too old");
+    refused(place, "--kafka 4.4.0").prints("Java 17 or later, and `java` cannot be run");
+    install(place, "java", "echo openjdk 11.0.2");
+    refused(place, "--kafka 4.4.0").prints("`java` is older");
+    install(place, "java", "echo openjdk 21.0.2");
+    refused(place, "--kafka 4.4.0").prints("needs Maven");
+    install(place, "mvn", "echo no such artifact; exit 1");
+    refused(place, "--kafka 4.4.0").prints("failed to fetch Kafka 4.4.0 with Maven: no such artifact");
+    assert!(!place.0.join("cache/trial/kafka/4.4.0").exists());
+}
