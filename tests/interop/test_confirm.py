@@ -1,0 +1,87 @@
+"""`trial confirm` with real Kafka nodes."""
+
+import json
+import os
+import shlex
+import signal
+import subprocess
+from pathlib import Path
+
+from harness import HERE, INSTALLED, PATIENCE, ROOT, TRIAL, eventually
+
+KAFKA = INSTALLED / "kafka-4.4.0"
+CUT_OFF = HERE / "confirm/cut-off-leader.toml"
+ENVIRONMENT = {**os.environ, "XDG_CACHE_HOME": str(INSTALLED / "cache"), "KAFKA_HOME": str(KAFKA)}
+
+
+def trial(out, code, *arguments, **variables):
+    command = [TRIAL, *arguments, "--json", "--no-plots", "--out", out]
+    done = subprocess.run(command, cwd=ROOT, env=ENVIRONMENT | variables, capture_output=True, text=True)
+    assert done.returncode == code, done.stderr
+    return json.loads(done.stdout.splitlines()[-1]), done.stderr
+
+
+def descendants(pid):
+    try:
+        lists = [path.read_text() for path in Path(f"/proc/{pid}/task").glob("*/children")]
+    except (FileNotFoundError, ProcessLookupError):
+        return []
+    return [found for child in " ".join(lists).split() for found in (child, *descendants(child))]
+
+
+def is_node(pid):
+    try:
+        return b"kafka.Kafka" in Path(f"/proc/{pid}/cmdline").read_bytes()
+    except (FileNotFoundError, ProcessLookupError):
+        return False
+
+
+def test_a_loss_at_acks_1_is_confirmed_and_repeats(tmp_path):
+    first, text = trial(tmp_path / "first", 1, "confirm", CUT_OFF, "--seed=0")
+    assert first["confirmed"]
+    assert first["signature"].startswith("lost-write")
+    assert "confirmed on Kafka 4.4.0 in 1 of 1 seed" in text
+    logs = sorted(tmp_path.glob("first/**/kafka.*.log"))
+    assert len(logs) == 3
+    assert all("Kafka version: 4.4.0" in log.read_text() for log in logs)
+    report = logs[0].with_name("report.html").read_text()
+    assert all(log.name in report for log in logs)
+
+    repeat = shlex.split(text.rpartition("repeat: trial ")[2])
+    second, _ = trial(tmp_path / "second", 1, *repeat, ANOTHER_SHELL="yes")
+    assert second["digest"] == first["digest"]
+
+
+def test_acks_all_loses_nothing(tmp_path):
+    safe = tmp_path / "safe.toml"
+    safe.write_text(CUT_OFF.read_text().replace('acks = "1"', 'acks = "all"'))
+    cured, text = trial(tmp_path / "safe", 0, "confirm", safe, "--seed=0")
+    assert cured["faults_fired"] == 2
+    assert cured["records_consumed"] == cured["records_acked"] > 50
+    assert "not seen in 1 seed" in text
+
+
+def test_a_finding_in_a_service_is_confirmed(tmp_path):
+    bug = ROOT / "scenarios/programs/bugs/ledger-plain-insert.toml"
+    trial(tmp_path / "hunt", 1, "hunt", bug, "--exec", "--trials=30", "--seed=0", "--fail-fast", "--no-shrink")
+    (finding,) = tmp_path.glob("hunt/findings/**/*.toml")
+    result, _ = trial(tmp_path / "kafka", 1, "confirm", finding, "--exec", "--fail-fast", "--jobs=1")
+    assert result["confirmed"]
+    assert result["signature"].startswith("duplicate-output")
+
+
+def test_an_interrupt_gives_no_verdict_and_leaves_no_node(tmp_path):
+    scenario = tmp_path / "long.toml"
+    scenario.write_text(CUT_OFF.read_text().replace('duration = "8s"', 'duration = "1h"').replace('at = "', 'at = "99'))
+    command = [TRIAL, "confirm", scenario, "--jobs=1", "--no-plots"]
+    with subprocess.Popen(command, cwd=tmp_path, env=ENVIRONMENT, stdout=subprocess.PIPE, text=True) as process:
+        try:
+            assert any("looking for" in line for line in process.stdout)
+            nodes = eventually(lambda: len(found := list(filter(is_node, descendants(process.pid)))) >= 3 and found)
+            process.send_signal(signal.SIGINT)
+            output, _ = process.communicate(timeout=PATIENCE)
+        finally:
+            process.kill()
+    assert "no verdict" in output
+    assert process.returncode == 2
+    assert not any(map(is_node, nodes))
