@@ -24,7 +24,7 @@ SETTINGS = {
 }
 BUGS = [
     "ledger-plain-insert",
-    "transactions-commit-outside",
+    "transactions-no-rewind",
     "sales-separate-marker",
     "pool-mark-each",
     "intake-ok-before-ack",
