@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::time::Duration;
 
 use broker_core::trace::{Event, QuorumRole};
 use broker_core::types::{NodeId, TopicId, TopicName};
@@ -15,6 +16,9 @@ use sim_scenario::scenario::{Evidence, Scenario};
 use sim_world::world::external::{self, Site};
 
 use crate::virtual_time::VirtualTime;
+
+/// The least time that a finding's triggers get. Shrinking ends a trial just after they fired on the model.
+const TRIGGER_WINDOW: Duration = Duration::from_secs(5);
 
 pub(super) struct OnKafka {
     pub kafka: Installation,
@@ -79,6 +83,12 @@ pub(super) fn case_on_kafka(scenario: &Scenario, seed: u64) -> Scenario {
     let mut case = scenario.case(seed).into_owned();
     case.faults = nemesis::plan(&case, seed);
     case.nemesis = None;
+    if case.failure.is_some() {
+        let triggered = case.faults.iter().filter(|planned| planned.occasions.when.is_some());
+        case.duration = triggered
+            .map(|planned| planned.at + TRIGGER_WINDOW)
+            .fold(case.duration, Duration::max);
+    }
     case.evidence = Evidence::Wire;
     // These are figures of the model's hardware. A real node's work takes no virtual time.
     case.measures.clear();
