@@ -14,7 +14,7 @@ use crate::deadline::{Deadline, Excuses, Who, slack};
 use crate::history::{At, SimTime};
 use crate::model::{
     Append, FollowerFetch, Leading, Model, Noted, PerReplica, Proposal, ReplicaRef, ReplicaSet, RoleChange, Scene,
-    Watermark,
+    Watermark, bytes, count_below,
 };
 use crate::rule::{Contract, Rule, Tier, violation};
 use crate::units::show_seconds;
@@ -256,12 +256,14 @@ impl Rule for IsrShrinking {
 /// learn the high watermark.
 #[derive(Default)]
 pub(crate) struct ReplicationLatency {
-    /// When the high watermark last rose, while a leader works off the backlog that it had when its ISR last changed.
+    /// When the high watermark last rose, while a leader works off a backlog.
     draining: PerReplica<Option<SimTime>>,
     /// The slot of the last leader that each replica has known in this run, and whether it was also the one before.
     leaders: PerReplica<(Option<usize>, bool)>,
     /// How long a leader may hold records back, because they are fewer than `replica.fetch.min.bytes`.
     batching: Duration,
+    /// The most bytes of a partition that a follower gets in one response.
+    fetch_bytes: u64,
 }
 
 impl Rule for ReplicationLatency {
@@ -273,6 +275,8 @@ impl Rule for ReplicationLatency {
                 0 | 1 => Duration::ZERO,
                 _ => millis(contract.config.replica_fetch_wait_max_ms),
             },
+            fetch_bytes: u64::from(contract.config.replica_fetch_max_bytes)
+                .min(contract.config.replica_fetch_response_max_bytes.into()),
             ..ReplicationLatency::default()
         }
     }
@@ -302,7 +306,12 @@ impl Rule for ReplicationLatency {
         // A follower joins the ISR at the high watermark, which may be far below the log end. Later records queue behind
         // that backlog, so their delay counts from the previous commit.
         let delay = now.since(draining.map_or(appended, |rose| rose.max(appended)));
-        *draining = draining.and((now.since(appended) > fetch_wait / 2).then_some(now));
+        // A burst that takes several fetches is a backlog too.
+        let is_burst = now.since(appended) > fetch_wait / 4 && {
+            let batches = leader.mirror.batches();
+            bytes(&batches[count_below(batches, change.before)..]) > self.fetch_bytes
+        };
+        *draining = (draining.is_some() && now.since(appended) > fetch_wait / 2 || is_burst).then_some(now);
         let needed = match delay.saturating_sub(self.batching) {
             excess if excess > slack::RECOVERY => slack::RECOVERY,
             excess if excess > fetch_wait / 2 => slack::RECOVERY + delay,

@@ -215,3 +215,28 @@ faults = [
     });
     assert_found(scenario, &[(never_sent, "an ISR proposal is not sent")]);
 }
+
+#[test]
+fn a_commit_may_wait_for_a_batch_that_a_pause_has_delayed() {
+    let scenario = r#"duration = "16s"
+cluster = { brokers = 2, dedicated_controllers = 1, config = { "offsets.topic.num.partitions" = 1, "offsets.topic.replication.factor" = 2, "group.initial.rebalance.delay.ms" = 0, "group.coordinator.append.linger.ms" = 200 } }
+topics = [{ name = "orders", replication_factor = 2 }]
+producers = [{ name = "shop", topic = "orders", rate = 20 }]
+workers = [{ name = "billing", topics = ["orders"] }]
+faults = [
+  { at = "5s", when = "requests(OffsetCommit, billing/1) >= 1", delay = "50ms", for = "1s", pause = "the coordinator of billing" },
+  { at = "5s", when = "requests(OffsetCommit, billing/1) >= 1", delay = "50ms", for = "4s", pause = "a follower of __consumer_offsets/0" },
+]"#;
+    let late = Altered::Late(1, |response| matches!(response, Response::OffsetCommit(_)));
+    assert_found(scenario, &[(late, "held longer than its settings justify")]);
+}
+
+#[test]
+fn a_burst_may_take_several_fetches_to_commit() {
+    let scenario = r#"duration = "16s"
+cluster = { brokers = 2, dedicated_controllers = 1, network = { latency_min = "2ms", latency_mean = "3ms" }, config = { "replica.fetch.max.bytes" = 500 } }
+topics = [{ name = "orders", replication_factor = 2 }]
+producers = [{ name = "shop", topic = "orders", rate = 2, record_size = 500, schedule = [{ at = "10s", for = "1s", rate = 300 }], config = { acks = "1", "batch.size" = 100 } }]"#;
+    let one_fetch = Altered::Scenario("bytes\" = 500", "bytes\" = 5000000");
+    assert_found(scenario, &[(one_fetch, "a commit was delayed")]);
+}

@@ -379,7 +379,13 @@ fn committed_since(
 ) -> Option<SimTime> {
     let log = model.groups.named(&group.0)?.log(model)?;
     log.led_by(server, decided, scene.nodes)?;
-    let appended = decided + millis(model.config.group_coordinator_append_linger_ms) + slack::TIMER;
+    let mut appended = decided + millis(model.config.group_coordinator_append_linger_ms) + slack::TIMER;
+    // A coordinator that is paused while its batch lingers appends that batch when it resumes.
+    if scene.is_excused(Who::Node(server), Excuses::Downtime, decided, appended)
+        && let Some(next) = log.leader_appends.iter().find(|append| append.at.time > decided)
+    {
+        appended = appended.max(next.at.time);
+    }
     match log.leader_appends.iter().rfind(|append| append.at.time <= appended) {
         Some(last) => Some(decided.max(log.committed_by(server, last.base, scene.nodes)?)),
         None => Some(decided),
