@@ -16,11 +16,14 @@ impl Checks {
     pub(crate) fn route_fact(&mut self, at: At, node: NodeId, event: &Event) {
         let scene = &mut scene!(self, at, node);
         match event {
-            Event::Appended(_)
-            | Event::Flushed(_)
-            | Event::HighWatermarkChanged(_)
-            | Event::FollowerFetched(_)
-            | Event::ProduceAnswered(_) => self.apply_fact(at, node, event),
+            Event::Appended(_) | Event::Flushed(_) | Event::HighWatermarkChanged(_) | Event::ProduceAnswered(_) => {
+                self.apply_fact(at, node, event)
+            }
+            Event::FollowerFetched(fact) => {
+                self.apply_fact(at, node, event);
+                self.model
+                    .note_throttled_fetch(&mut self.nodes.disturbances, at.time, fact);
+            }
             Event::FetchServed(fact) => self.rules.fetch_served(scene, &self.model, fact),
             Event::BatchSent(fact) => self.rules.batch_sent(scene, &self.model, fact),
             Event::BatchCompleted(fact) => self.rules.batch_completed(scene, &self.model, fact),

@@ -3,7 +3,7 @@
 use broker_core::config::{QuotaKind, ThrottleSide, millis};
 use broker_core::machine::ConnectionId;
 use broker_core::sorted::SortedMap;
-use broker_core::trace::{Event, ReplicaThrottled};
+use broker_core::trace::{Event, FollowerFetched, ReplicaThrottled};
 use broker_core::types::{NodeId, TopicId, TopicPartition};
 
 use super::disturbances::Disturbances;
@@ -166,6 +166,18 @@ impl Model {
                 }
             }
             _ => {}
+        }
+    }
+
+    /// A throttled follower may catch up with one response. Its next fetch then waits at the leader, which reports
+    /// nothing if the throttle ends meanwhile.
+    #[inline]
+    pub fn note_throttled_fetch(&self, disturbances: &mut Disturbances, now: SimTime, fetch: &FollowerFetched) {
+        if let Some(&held) = self.limits.held.get(&(fetch.partition, fetch.follower))
+            && now < held + self.throttle_gap()
+            && self.is_awaited(fetch.partition, fetch.follower, now)
+        {
+            disturbances.throttled(fetch.follower, now, held + self.throttle_gap());
         }
     }
 

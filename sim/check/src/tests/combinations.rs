@@ -15,6 +15,13 @@ const OTHER_BROKER: Altered = Altered::Facts(|event| {
     }
 });
 
+/// Consumers are throttled for twice as long.
+const LONGER_THROTTLE: Altered = Altered::Responses(|response| {
+    if let Response::Fetch(fetch) = response {
+        fetch.throttle_time_ms *= 2;
+    }
+});
+
 #[test]
 fn a_redirect_counts_as_the_turn_of_a_partition() {
     let scenario = r#"duration = "5s"
@@ -89,10 +96,50 @@ faults = [
   { at = "2s", for = "4s", stop = "a follower of orders/0" },
   { at = "5s", for = "9s", partition = [["leader of orders/0"]] },
 ]"#;
-    let doubled = Altered::Responses(|response| {
-        if let Response::Fetch(fetch) = response {
-            fetch.throttle_time_ms *= 2;
-        }
-    });
-    assert_found(scenario, &[(doubled, "throttled for longer than its quota needs")]);
+    assert_found(
+        scenario,
+        &[(LONGER_THROTTLE, "throttled for longer than its quota needs")],
+    );
+}
+
+#[test]
+fn commits_may_wait_for_a_fetch_whose_throttle_ends_meanwhile() {
+    let scenario = r#"duration = "28s"
+cluster = { brokers = 2, dedicated_controllers = 1, config = { "broker.session.timeout.ms" = 3000, "broker.heartbeat.interval.ms" = 1000, "replica.lag.time.max.ms" = 3000 }, network = { latency_min = "5ms", latency_mean = "6ms" } }
+topics = [{ name = "orders", replication_factor = 2, config = { "min.insync.replicas" = 1 } }]
+producers = [{ name = "shop", topic = "orders", rate = 200, record_size = 20, config = { acks = "1" } }]
+faults = [
+  { at = "1s", for = "23950ms", throttle_replication = { topic = "orders", rate = "200B/s", side = "leader" } },
+  { at = "2s", for = "2s", stop = "a follower of orders/0" },
+]"#;
+    assert_found(scenario, &[(OTHER_BROKER, "a commit was delayed")]);
+}
+
+#[test]
+fn a_quota_counts_a_fetch_whose_connection_closed_during_the_disk_read() {
+    let scenario = r#"duration = "10s"
+cluster = { brokers = 1, config = { "quota.window.num" = 3, "log.tail.cache.bytes" = 500 }, hardware = { disk = "2MB/s" } }
+quotas = [{ client_id = "<default>", consumer_byte_rate = "10kB/s" }]
+topics = [{ name = "orders", replication_factor = 1 }]
+producers = [{ name = "shop", topic = "orders", stop = "2s", rate = 40, record_size = 500, config = { "batch.size" = 100 } }]
+consumers = [{ name = "billing", topic = "orders", start = "6s", config = { "max.partition.fetch.bytes" = 15000, "fetch.max.bytes" = 15000 } }]
+faults = [{ at = "5s", for = "100ms", when = "requests(Fetch, billing/1) >= 1", delay = "3ms", kill = "client billing/1" }]"#;
+    assert_found(
+        scenario,
+        &[(LONGER_THROTTLE, "throttled for longer than its quota needs")],
+    );
+}
+
+#[test]
+fn a_consumer_may_wait_for_its_throttled_read_replica() {
+    let scenario = r#"duration = "30s"
+cluster = { brokers = 2, dedicated_controllers = 1, zones = ["a", "b"], config = { "replica.selector.class" = "org.apache.kafka.common.replica.RackAwareReplicaSelector", "replica.lag.time.max.ms" = 2000, "replica.fetch.max.bytes" = 500 } }
+topics = [{ name = "orders", partitions = 2, replication_factor = 2, config = { "min.insync.replicas" = 1 } }]
+producers = [{ name = "shop", topic = "orders", rate = 10, record_size = 500, keys = { distribution = "uniform", count = 100 }, config = { acks = "1" } }]
+consumers = [{ name = "billing", topic = "orders", config = { "client.rack" = "a" } }]
+faults = [
+  { at = "2s", throttle_replication = { topic = "orders", rate = "10B/s", side = "leader" } },
+  { at = "3s", for = "5s", one_way = { from = "broker 1", to = "broker 2" } },
+]"#;
+    assert_found(scenario, &[(OTHER_BROKER, "a consumer makes no progress")]);
 }

@@ -52,10 +52,10 @@ pub(crate) struct ThrottleTimes {
     latest: SortedMap<(NodeId, QuotaKind, String), Sample>,
     /// The brokers that got requests with acks=0. Nothing shows when they read those.
     has_unanswered: SortedSet<NodeId>,
-    /// By number, the connections whose broker has read a Produce request and not responded yet.
-    producing: SortedMap<usize, Link>,
-    /// The bytes of those requests whose connections have closed, while a measurement may have them.
-    abandoned: SortedMap<(NodeId, QuotaKind, String), u64>,
+    /// By number, the connections whose broker has read a request under a quota and not responded yet.
+    serving: SortedMap<usize, Link>,
+    /// The sizes or byte limits of those requests whose connections have closed, while a measurement may have them.
+    abandoned: SortedMap<(NodeId, QuotaKind, String), Vec<u64>>,
     /// A throttled fetch may have read any batch, even one that only a deposed leader has.
     largest_batch: u64,
 }
@@ -98,6 +98,15 @@ impl Client {
     }
 }
 
+/// The quota that a request counts against, with the size of a Produce request or the byte limit of a fetch.
+fn charge(asked: &Asked) -> Option<(QuotaKind, u64)> {
+    match asked {
+        Asked::Produce { size, .. } => Some((QuotaKind::Produce, *size)),
+        Asked::Fetch(fetch) if fetch.is_of_consumer => Some((QuotaKind::Fetch, fetch.max_bytes.into())),
+        _ => None,
+    }
+}
+
 impl Rule for ThrottleTimes {
     const EVIDENCE: Tier = Tier::Clients;
 
@@ -121,8 +130,8 @@ impl Rule for ThrottleTimes {
 
     #[inline]
     fn request_read(&mut self, _: &mut Scene<'_>, _: &Model, exchange: &Exchange) {
-        if matches!(exchange.asked, Asked::Produce { .. }) {
-            self.producing.insert(exchange.link.number, exchange.link);
+        if charge(&exchange.asked).is_some() {
+            self.serving.insert(exchange.link.number, exchange.link);
         }
     }
 
@@ -146,11 +155,11 @@ impl Rule for ThrottleTimes {
 }
 
 impl ThrottleTimes {
-    /// A Produce request whose connection has closed counts when it is committed or times out, which no response shows.
+    /// A request whose connection has closed counts when it completes or times out, which no response shows.
     fn count_abandoned(&mut self, scene: &Scene<'_>, model: &Model) {
         let windows = Windows::new(model.config.quota_window_num, model.config.quota_window_size_seconds);
         self.abandoned.clear();
-        self.producing.retain(|_, link| {
+        self.serving.retain(|_, link| {
             let connection = &model.wire.connections[*link];
             let Some((exchange, client)) = connection.pending().zip(self.clients.get(&link.client)) else {
                 return false;
@@ -158,17 +167,20 @@ impl ThrottleTimes {
             if connection.served.is_some() {
                 return true;
             }
-            let Asked::Produce {
-                size, is_transactional, ..
-            } = exchange.asked
-            else {
+            let Some((kind, bytes)) = charge(&exchange.asked) else {
                 return false;
             };
-            let client_id = client.id.clone();
-            *self
-                .abandoned
-                .entry((link.server, QuotaKind::Produce, client_id))
-                .or_default() += size;
+            self.abandoned
+                .entry((link.server, kind, client.id.clone()))
+                .or_default()
+                .push(bytes);
+            let is_transactional = matches!(
+                exchange.asked,
+                Asked::Produce {
+                    is_transactional: true,
+                    ..
+                }
+            );
             let verification = if is_transactional {
                 model.config.request_timeout_ms
             } else {
@@ -270,22 +282,20 @@ impl ThrottleTimes {
                 most += usage.at_most(scene, broker, windows, counted.until);
             }
         }
-        for ((.., other), bytes) in self
+        let abandoned = self
             .abandoned
             .iter()
-            .filter(|(key, _)| (key.0, key.1) == (broker, kind))
-        {
-            if may_share(other) {
-                most += bytes;
-            }
-        }
+            .filter(|(key, _)| (key.0, key.1) == (broker, kind) && may_share(&key.2))
+            .flat_map(|(_, sizes)| sizes);
         if kind == QuotaKind::Fetch {
             // A fetch is limited to what the quota allows in the shortest span, but for its first batch.
             let capacity = quota.rate.saturating_mul(windows.shortest().as_secs());
             let overhead = PARTITION_OVERHEAD * model.partitions.len() as u64;
-            for limit in &sample.fetch_limits {
+            for limit in sample.fetch_limits.iter().chain(abandoned) {
                 most += capacity.min(*limit).max(self.largest_batch) + overhead;
             }
+        } else {
+            most += abandoned.sum::<u64>();
         }
         let (server, client) = (scene.nodes.named(broker), scene.nodes.named(sample.client));
         let (setting, rate, time) = (kind.key(), quota.rate, counted.until);

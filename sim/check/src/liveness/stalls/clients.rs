@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use broker_core::config::{AutoOffsetReset, millis};
 use broker_core::sorted::SortedMap;
-use broker_core::trace::FetchServed;
+use broker_core::trace::{Event, FetchServed};
 use broker_core::types::{NodeId, Offset, TopicPartition};
 
 use super::{Kind, Stall, Stalled, Survey, survey};
@@ -24,6 +24,8 @@ pub(crate) struct ClientStalls {
     owed: Obligations<Owed>,
     /// How far each `read_committed` consumer has been served aborted records, which it gets through without a poll.
     skipped: SortedMap<(NodeId, TopicPartition), Offset>,
+    /// The follower that each consumer was last sent to, and when.
+    redirects: SortedMap<(NodeId, TopicPartition), (NodeId, SimTime)>,
 }
 
 /// The numbers are indexes of sends and of partitions.
@@ -110,6 +112,14 @@ impl Rule for ClientStalls {
         }
     }
 
+    #[inline]
+    fn fact(&mut self, scene: &mut Scene<'_>, _: &Model, event: &Event) {
+        if let Event::FetchRedirected(fact) = event {
+            self.redirects
+                .insert((fact.reader, fact.partition), (fact.to, scene.at.time));
+        }
+    }
+
     fn tick(&mut self, scene: &mut Scene<'_>, model: &Model, awaited: &[NodeId], _hindered: &[NodeId]) {
         survey(&mut self.owed, (scene, model), |survey| {
             // A client may ask any broker for metadata.
@@ -138,7 +148,11 @@ impl Rule for ClientStalls {
                     && survey.is_free(stream.node)
                 {
                     let key = (stream.node, model.partitions[stream.partition].id);
-                    survey.consumer(stream, self.skipped.get(&key).copied());
+                    survey.consumer(
+                        stream,
+                        self.skipped.get(&key).copied(),
+                        self.redirects.get(&key).copied(),
+                    );
                 }
             }
         });
@@ -217,7 +231,7 @@ impl Survey<'_, '_, Owed> {
         }
     }
 
-    fn consumer(&mut self, stream: &Stream, skipped: Option<Offset>) {
+    fn consumer(&mut self, stream: &Stream, skipped: Option<Offset>, redirect: Option<(NodeId, SimTime)>) {
         let (model, nodes, node, index) = (self.model, self.scene.nodes, stream.node, stream.partition);
         let (Some(client), Some(consumer)) = (model.wire.clients.get(node), model.wire.clients.consumer(node)) else {
             return;
@@ -264,6 +278,13 @@ impl Survey<'_, '_, Owed> {
         {
             let budget = millis(config.auto_commit_interval_ms) + client.timing.backoffs;
             self.owe(Owed::AutoCommit(node, index, group.position(partition.id)), who, budget);
+        }
+        // A consumer stays with its read replica until its lease expires, even if a throttle holds that replica back.
+        if let Some((follower, since)) = redirect
+            && self.scene.at.time.since(since) < millis(config.metadata_max_age_ms)
+            && model.limits.last_held(partition.id, follower) > Some(self.scene.ago(model.throttle_gap()))
+        {
+            return;
         }
         let wants_more = !stream.is_paused
             && (stream.is_seeking() || next.is_none_or(|next| !partition.is_drained(next, stream.isolation)));
