@@ -1,6 +1,6 @@
 //! The administrator: creates the topics of a scenario, changes and moves them, and deletes them or their records.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use broker_core::config::{ConfigChange, QuotaEntity, QuotaKind};
@@ -34,6 +34,8 @@ pub(crate) struct Admin {
     missing: Vec<NewTopic>,
     /// The quotas of the scenario that are not set yet. They come before the topics, and so before the load.
     missing_quotas: Vec<AlterClientQuotasRequest>,
+    /// The quotas as the orders so far have left them.
+    quotas: BTreeMap<QuotaEntity, BTreeMap<QuotaKind, Option<u64>>>,
     /// The topics of the scenario, with as many partitions as they got.
     topics: Vec<NewTopic>,
     /// What else is to be done, one after the other.
@@ -89,6 +91,7 @@ impl Admin {
             cluster: Cluster::Empty,
             missing: topics.clone(),
             missing_quotas: Vec::new(),
+            quotas: BTreeMap::new(),
             topics,
             orders: VecDeque::new(),
             cleanup: Cleanup::default(),
@@ -158,6 +161,10 @@ impl Admin {
 
     /// Sets or removes client quotas.
     pub(crate) fn alter_quota(&mut self, now: Now, entity: QuotaEntity, changes: Vec<(QuotaKind, Option<u64>)>) {
+        self.quotas
+            .entry(entity.clone())
+            .or_default()
+            .extend(changes.iter().copied());
         let request = AlterClientQuotasRequest {
             entity: Box::new(entity),
             changes,
@@ -444,6 +451,15 @@ impl Machine for Admin {
                     false => drop(self.missing_quotas.remove(0)),
                 }
                 self.pause(now);
+            }
+            // An attempt that was given up has succeeded after all, and may have overwritten a later order.
+            Input::Response {
+                body: Response::AlterClientQuotas(body),
+                ..
+            } if body.error.is_ok() => {
+                for (entity, rates) in self.quotas.clone() {
+                    self.alter_quota(clocks, entity, rates.into_iter().collect());
+                }
             }
             Input::Closed { connection, .. } => {
                 let lost = self.out.closed(connection);
