@@ -240,8 +240,13 @@ impl Ownership {
             let is_by_name = has_kept(committer)
                 || has_kept(owner.node)
                 || namesakes.any(|other| group.owners.has_owned(nodes, committer, other, since));
+            let is_carried = model.transactions.offset_writes_since(scene.at).iter().any(|write| {
+                (write.partition, write.offset) == (partition, fact.offset)
+                    && matches!(write.stray, Some((Clause::CarriedOffset, _)))
+            });
             let ruling = match self.outlived.get(&(committer, partition)) {
                 _ if is_by_name => Clause::RecreatedTopic.into(),
+                _ if is_carried => Clause::CarriedOffset.into(),
                 Some(&clause) => clause.into(),
                 None => after_state_loss(model, group, owner.since, scene.at),
             };

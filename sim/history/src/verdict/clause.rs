@@ -219,7 +219,8 @@ clauses! {
         "last epoch: nothing can end a transaction in epoch 32767, which its producer began there (KAFKA-20090) or a failed \
         abort left there";
     CarriedOffset = "carried-offset", [
-        ExactlyOnceCount, ExactlyOnceOrder, DuplicateHop, MissingOutput, DuplicateOutput, WrongAggregate
+        ExactlyOnceCount, ExactlyOnceOrder, DuplicateHop, MissingOutput, DuplicateOutput, WrongAggregate,
+        StaleOwnerCommit
     ]:
         "carried offset: Java's producer keeps the offsets of a TxnOffsetCommit request that it gave up, and commits them with \
         its next transaction unless that has its own for the partition";

@@ -226,6 +226,14 @@ pub(super) fn inputs() -> Vec<Pair> {
         )
         .allows(Clause::CarriedOffset, Check::ExactlyOnceCount)
         .unless("run 2 commit", "run 2 abort y:1; transform b y; run 3 commit"),
+        // The former owner has sent the offset again itself.
+        history(
+            V1,
+            "owns; plain a 0; run 0 abort 1:g; revokes; other; owns; other
+            begin 0; state Ongoing 0 g; pending 1 0 member",
+        )
+        .allows(Clause::CarriedOffset, Check::StaleOwnerCommit)
+        .unless("pending", "offsets 1; pending"),
         // The offset of an aborted transaction is committed with the next one, or nobody has sent that offset.
         services(
             V1,

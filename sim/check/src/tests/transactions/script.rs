@@ -28,6 +28,7 @@
 //! unknown a / acked b 0 3 the outcome of a send is unknown / it is acknowledged at offset 3 of log 0, without a write
 //! refused a               the send fails, because its sequence number is out of order
 //! owns / reset 2 1        the consumer of the producer's program takes `orders/0` / is reset from offset 2 to 1
+//! revokes                 it gives that partition up (`pending 5 2 member`: the request names it as the member)
 //! expired g               the offset of this group expires
 //! recreate                `orders` is deleted and created again; its first log, which the group reads, is now `n`
 //! on 2 / copy 0 1         the next facts are those of broker 2 / it copies log 0, in which offset 1 has been cleaned away
@@ -501,6 +502,12 @@ impl Script {
                 epoch: GroupEpoch(1),
                 partitions: vec![self.input()],
             })),
+            "revokes" => self.consumer_fact(Event::PartitionsRevoked(trace::PartitionsRevoked {
+                group: "g".into(),
+                member: (&*self.id().0.0).into(),
+                epoch: GroupEpoch(1),
+                partitions: vec![self.input()],
+            })),
             "reset" => self.consumer_fact(Event::PositionReset(trace::PositionReset {
                 partition: self.input(),
                 from: Some(offset(words[0])),
@@ -566,7 +573,7 @@ impl Script {
                 let batch = self.batch("o", offsets, Some(words[1]));
                 let commit = trace::OffsetCommitted {
                     group: "g".into(),
-                    member: None,
+                    member: words.contains(&"member").then(|| (&*self.id().0.0).into()),
                     epoch: GroupEpoch::NONE,
                     partition: self.input(),
                     offset: offset(words[0]),
