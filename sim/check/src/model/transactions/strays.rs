@@ -34,6 +34,14 @@ impl Model {
             };
             return (!has_member && !is_owner()).then_some((Clause::UnfencedZombie, current.begun));
         }
+        // TxnOffsetCommit names its topic, so a slow request reaches the topic that has the name by then.
+        let is_for_predecessor = |sent: &SentOffset| {
+            (sent.group, sent.offset) == (write.group, write.offset)
+                && self.namesakes(write.partition).skip(1).any(|old| old == sent.partition)
+        };
+        if current.offsets.iter().any(is_for_predecessor) {
+            return Some((Clause::RecreatedTopic, current.begun));
+        }
         let mut own = [current]
             .into_iter()
             .chain(transactions)

@@ -214,6 +214,15 @@ pub(super) fn inputs() -> Vec<Pair> {
         history(V1, OLD_POSITION)
             .allows(Clause::RecreatedTopic, Check::ExactlyOnceCount)
             .unless("transform b x", "transform b x; wait 10; wait 1"),
+        // The offset that rewinds the group was meant for the new topic.
+        history(
+            V1,
+            "plain a 0; begin 0; state Ongoing 0 g; offsets 0; recreate; owns
+            other; state Empty 0; init 0; plain b n; run 0 commit x:1; transform b x; run 0 commit 1:g
+            other; pending 0 0; commit; marker g commit 0; apply 0; run 0 commit y:1 1:g; transform b y",
+        )
+        .allows(Clause::RecreatedTopic, Check::ExactlyOnceCount)
+        .unless("offsets 0; recreate", "recreate; offsets 0"),
         // The late committer had taken the partition over.
         services(V1, &format!("{BOTH}; other; state Empty 0; init 0; {AGAIN}"))
             .allows_all(Clause::UnfencedZombie, REPEATED)
