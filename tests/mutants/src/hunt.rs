@@ -13,6 +13,8 @@ use serde::Deserialize;
 
 /// A hunt that reports no trial for this long is stuck in one. Trials of the swarm take less than a second.
 const STUCK: Duration = Duration::from_secs(30);
+/// The time for the first trial. A hunt first loads every swarm, which a busy machine must not turn into a finding.
+const START: Duration = Duration::from_secs(300);
 /// A mutant may allocate without end.
 const MEMORY_KIB: u64 = 8 << 20;
 
@@ -100,7 +102,8 @@ impl Hunter {
         let (started, mut running) = (std::time::Instant::now(), self.start_hunt(Some(switch)));
         let (mut trials, mut compared, mut changed) = (0, 0, 0);
         loop {
-            let (next, time) = (running.trials.recv_timeout(STUCK), started.elapsed());
+            let next = running.trials.recv_timeout(if trials == 0 { START } else { STUCK });
+            let time = started.elapsed();
             let by = match next {
                 Ok(trial) => {
                     trials += 1;
