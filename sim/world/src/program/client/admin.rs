@@ -633,4 +633,52 @@ mod tests {
         let each_twice = [A::CreatePartitions, A::DeleteRecords, A::DeleteTopics, A::CreateTopics].map(|api| [api; 2]);
         assert_eq!(asked, each_twice.concat());
     }
+
+    /// Runs the administrator until it sends a quota. Returns the rate, and a response that reports success.
+    fn next_quota(admin: &mut Admin, now: &mut Instant) -> Option<(Option<u64>, Input)> {
+        loop {
+            match admin.poll() {
+                None => {
+                    *now = admin.deadline()?;
+                    admin.handle(at(*now), Input::Wake);
+                }
+                Some(Output::Open { connection, .. }) => {
+                    admin.out.connected(connection);
+                }
+                Some(Output::Request { connection, id, body }) => {
+                    let Request::AlterClientQuotas(request) = &body else {
+                        panic!("{body:?}");
+                    };
+                    let rate = request.changes[0].1;
+                    let body = body.error_response(ErrorCode::None);
+                    return Some((rate, Input::Response { connection, id, body }));
+                }
+                other => panic!("{other:?}"),
+            }
+        }
+    }
+
+    #[test]
+    fn a_quota_that_is_set_after_its_removal_is_removed_again() {
+        let brokers = address::bootstrap([NodeId(1), NodeId(2), NodeId(3)]);
+        let mut admin = Admin::new(vec![topic("a")], brokers, Random::new(1, "admin"));
+        admin.missing.clear();
+        let mut now = START;
+        for rate in [Some(100), None] {
+            admin.alter_quota(at(now), QuotaEntity::default(), vec![(QuotaKind::Fetch, rate)]);
+        }
+        let (_, late_response) = next_quota(&mut admin, &mut now).unwrap();
+        for expected in [Some(100), None] {
+            let (rate, response) = next_quota(&mut admin, &mut now).unwrap();
+            assert_eq!(rate, expected);
+            admin.handle(at(now), response);
+        }
+        assert!(!admin.has_work());
+
+        admin.handle(at(now), late_response);
+        let (rate, response) = next_quota(&mut admin, &mut now).unwrap();
+        assert_eq!(rate, None);
+        admin.handle(at(now), response);
+        assert!(!admin.has_work());
+    }
 }
