@@ -108,10 +108,16 @@ impl Rule for RetentionProgress {
         for replica in partitions.flat_map(|partition| partition.live(nodes)) {
             let start = replica.mirror.start;
             let is_stuck = |(at, end): &(SimTime, Offset)| replica.lowered < *at && *at < since && start < *end;
+            // `retention.ms` may have been raised while the deletion waited.
+            let is_still_due = |(at, end): &(SimTime, Offset)| {
+                let kept = replica.mirror.kept();
+                have_expired(scene, replica, &kept[..count_below(kept, *end)], *at)
+            };
             let stuck = self
                 .deferred
                 .of(replica)
                 .filter(is_stuck)
+                .filter(is_still_due)
                 .map(|(_, end)| (TOO_OLD, end));
             if let Some((shape, end)) = stuck.or_else(|| overdue(scene, replica, since)) {
                 let (offsets, budget) = (words::offsets(start, end.plus(-1)), show_seconds(budget));

@@ -93,6 +93,13 @@ const GOOD: &[Row] = &[
     2 copies\n3 copies\n2 fetches\n3 fetches\n1 hw 5\n2 hw 5\n3 hw 5\nok e@4\nwait 700\nsend f\ncommit f\nok f@5\npoll e@4 f@5",
         "",
     ),
+    (
+        "retention is switched off while a deletion waits",
+        MINUTE,
+        "1 deletes 2\n2 deletes 2\n3 deletes 2 by leader\npoll c@2 d@3\n1 defers\nconfigure retention.ms -1\ntick
+    wait 700\nsend e\ncommit e\nok e@4\npoll e@4",
+        "",
+    ),
     ("there is no room for it", TWO, "1 deletes 2 by size\npoll c@2 d@3", ""),
 ];
 
@@ -221,6 +228,13 @@ pub const BROKEN: &[Row] = &[
         "an expired active segment stays because it is still written to",
         MINUTE,
         "1 deletes 2\n2 deletes 2\n3 deletes 2 by leader\npoll c@2 d@3\n1 defers\nwait 700\nsend e\ncommit e\nok e@4\npoll e@4",
+        "L10",
+    ),
+    (
+        "a deletion waits although the new retention.ms demands it too",
+        MINUTE,
+        "1 deletes 2\n2 deletes 2\n3 deletes 2 by leader\npoll c@2 d@3\n1 defers\nconfigure retention.ms 30000\ntick
+    wait 700\nsend e\ncommit e\nok e@4\npoll e@4",
         "L10",
     ),
     ("what is too old stays", MINUTE, "wait 700\npoll c@2 d@3", "L10"),

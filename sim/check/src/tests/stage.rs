@@ -102,6 +102,22 @@ impl Stage {
         stage
     }
 
+    /// Every node applies a new config of `orders`, in which the other keys have their defaults.
+    fn configure(&mut self, key: &str, value: &str) {
+        self.metadata += 1;
+        let mut fact = trace::TopicConfigured {
+            offset: Offset(self.metadata),
+            topic: ORDERS.topic,
+            config: Box::default(),
+            min_isr_override: None,
+            overrides: vec![(key.into(), value.into())],
+        };
+        fact.config.parse_setting(key, value);
+        for node in [9, 1, 2, 3].map(NodeId) {
+            self.fact(node, Event::TopicConfigured(fact.clone()));
+        }
+    }
+
     pub(super) fn fact(&mut self, node: NodeId, event: Event) {
         self.steps.push(Step::Fact(node, event));
     }
@@ -150,6 +166,7 @@ impl Stage {
                 self.fact(NodeId(9), Event::TopicCreated(created));
             }
             "delete" => self.delete(),
+            "configure" => self.configure(rest[0], rest[1]),
             "send" => rest.iter().for_each(|name| self.send(name)),
             "commit" => self.commit(rest),
             "ok" => self.ok(rest),
