@@ -1,4 +1,4 @@
-//! Settings under Kafka's own keys, with the defaults of Kafka 4.1.
+//! Settings under Kafka's own keys, with the defaults of Kafka 4.1. [`BrokerConfig::of`] has those of each version.
 //!
 //! Times are milliseconds and sizes bytes, as in Kafka. A file that names an unknown key is refused.
 
@@ -13,12 +13,14 @@ mod cleanup_policy;
 mod dynamic;
 mod group;
 mod limit;
+mod optional;
 mod quirks;
 mod quotas;
 mod ratio;
 mod setting;
 mod throttles;
 mod topic_settings;
+mod version;
 
 use crate::types::{Compression, TimestampType};
 pub use auto_offset_reset::{AutoOffsetReset, UnknownReset};
@@ -27,6 +29,7 @@ pub use dynamic::{BrokerConfigs, ConfiguredTopic, DynamicKey, Properties, TOPIC_
 pub use group::GroupConfig;
 pub(crate) use group::GroupLimits;
 pub use limit::Limit;
+pub(crate) use optional::OptionalConfigs;
 pub use quirks::{Quirks, UnknownQuirk};
 pub use quotas::{ANONYMOUS, ByteRates, ClientIdentity, ClientQuotas, EntityName, Quota, QuotaEntity, QuotaKind};
 pub use ratio::Ratio;
@@ -34,22 +37,33 @@ use setting::Typed;
 pub use setting::{Setting, SettingType};
 pub use throttles::{ThrottleSide, ThrottledReplicas};
 pub use topic_settings::{ConfigChange, INERT_TOPIC_KEYS, TopicSettings};
+pub use version::{Difference, KafkaVersion, UnknownVersion};
 
 /// Kafka's "for ever" and "never": `Long.MAX_VALUE`.
 pub const NEVER: u64 = i64::MAX as u64;
 
+/// The largest array of a JVM, which is Kafka's "no limit" for the size of a record.
+const MAX_ARRAY_BYTES: u32 = i32::MAX as u32 - 8;
+
 macro_rules! config {
-    ($(#[$doc:meta])* $name:ident { $($(#[doc = $meaning:literal])* $field:ident: $type:ty = $default:expr, $key:literal;)* }) => {
+    (
+        $(#[$doc:meta])* $name:ident $(with $version:ident)? {
+            $($(#[doc = $meaning:literal])* $field:ident: $type:ty = $default:expr, $key:literal $(, with $serde:literal)?;)*
+        }
+    ) => {
         $(#[$doc])*
         #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
         #[serde(default, deny_unknown_fields)]
         pub struct $name {
-            $($(#[doc = $meaning])* #[doc = concat!("\n\nKafka's `", $key, "`.")] #[serde(rename = $key)] pub $field: $type,)*
+            $($(#[doc = $meaning])* #[doc = concat!("\n\nKafka's `", $key, "`.")]
+            #[serde(rename = $key $(, with = $serde)?)] pub $field: $type,)*
+            $(#[doc = "The release of Kafka that it follows. This is not one of Kafka's keys."]
+            #[serde(skip)] pub $version: KafkaVersion,)?
         }
 
         impl Default for $name {
             fn default() -> $name {
-                $name { $($field: $default,)* }
+                $name { $($field: $default,)* $($version: KafkaVersion::default(),)? }
             }
         }
 
@@ -86,7 +100,7 @@ macro_rules! config {
 
 config! {
     /// Settings of a node: broker, controller or both.
-    BrokerConfig {
+    BrokerConfig with version {
         /// The rack or availability zone of the broker. The replicas of a new partition are spread over racks.
         broker_rack: Option<String> = None, "broker.rack";
         /// How a leader chooses the replica that a consumer fetches from (KIP-392). Without one, it chooses itself.
@@ -166,6 +180,8 @@ config! {
         connections_max_idle_ms: u64 = 600_000, "connections.max.idle.ms";
         /// The largest record batch that is accepted: the default of topics.
         message_max_bytes: u32 = 1_048_588, "message.max.bytes";
+        /// The largest record of a compressed batch, after decompression (Kafka 4.4): the default of topics.
+        max_decompressed_message_bytes: u32 = MAX_ARRAY_BYTES, "max.decompressed.message.bytes";
         /// `acks=all` is refused while the ISR is smaller: the default of topics.
         min_insync_replicas: u32 = 1, "min.insync.replicas";
         /// A segment of this size is closed and a new one begun: the default of topics.
@@ -260,7 +276,8 @@ config! {
         offsets_topic_segment_bytes: u64 = 104_857_600, "offsets.topic.segment.bytes";
         /// How long a coordinator waits for replicas to get what it wrote.
         offsets_commit_timeout_ms: u64 = 5_000, "offsets.commit.timeout.ms";
-        /// How long a coordinator collects records before it appends them as one batch.
+        /// How long a coordinator collects records before it appends them as one batch. The default of Kafka 4.4 is -1,
+        /// which waits only for the requests that are already queued; Trial reads it as 0.
         group_coordinator_append_linger_ms: u64 = 5, "group.coordinator.append.linger.ms";
         /// How long the offsets of an empty group are kept.
         offsets_retention_minutes: u64 = 10_080, "offsets.retention.minutes";
@@ -288,6 +305,12 @@ config! {
         group_consumer_min_heartbeat_interval_ms: u64 = 5_000, "group.consumer.min.heartbeat.interval.ms";
         /// The greatest `group.consumer.heartbeat.interval.ms` with which Kafka starts.
         group_consumer_max_heartbeat_interval_ms: u64 = 15_000, "group.consumer.max.heartbeat.interval.ms";
+        /// The least time between two target assignments of a group of the consumer protocol (Kafka 4.4).
+        group_consumer_assignment_interval_ms: u64 = 1_000, "group.consumer.assignment.interval.ms";
+        /// The least assignment interval that such a group may have (Kafka 4.4).
+        group_consumer_min_assignment_interval_ms: u64 = 0, "group.consumer.min.assignment.interval.ms";
+        /// The greatest assignment interval that such a group may have (Kafka 4.4).
+        group_consumer_max_assignment_interval_ms: u64 = 15_000, "group.consumer.max.assignment.interval.ms";
         /// The most members of a group of the consumer protocol.
         group_consumer_max_size: u32 = i32::MAX as u32, "group.consumer.max.size";
         /// How often a coordinator resolves the patterns of a group again although no topic was created.
@@ -329,7 +352,7 @@ config! {
 
 config! {
     /// Settings of a topic.
-    #[derive(Hash, Eq)]
+    #[derive(Eq)]
     TopicConfig {
         /// `acks=all` is refused while the ISR is smaller.
         min_insync_replicas: u32 = 1, "min.insync.replicas";
@@ -375,10 +398,27 @@ config! {
         max_message_bytes: u32 = 1_048_588, "max.message.bytes";
         /// Whether a replica outside the ISR may be elected when nothing else is left.
         unclean_leader_election_enable: bool = false, "unclean.leader.election.enable";
+        /// The largest record of a compressed batch, after decompression (Kafka 4.4).
+        max_decompressed_message_bytes: u32 = MAX_ARRAY_BYTES, "max.decompressed.message.bytes", with "optional";
+        /// Whether share groups may write their dead letters to this topic (Kafka 4.4).
+        errors_deadletterqueue_group_enable: bool = false, "errors.deadletterqueue.group.enable", with "optional";
     }
 }
 
 impl BrokerConfig {
+    /// A node of this version, with its defaults.
+    #[must_use]
+    pub fn of(version: KafkaVersion) -> BrokerConfig {
+        let mut config = BrokerConfig {
+            version,
+            ..BrokerConfig::default()
+        };
+        if version.has(Difference::AdaptiveLinger) {
+            config.group_coordinator_append_linger_ms = 0;
+        }
+        config
+    }
+
     /// The protocol that `transaction.version` selects.
     #[must_use]
     pub fn transaction_protocol(&self) -> crate::types::TransactionVersion {
@@ -419,6 +459,8 @@ impl BrokerConfig {
             compression_type: self.compression_type,
             max_message_bytes: self.message_max_bytes,
             unclean_leader_election_enable: self.unclean_leader_election_enable,
+            max_decompressed_message_bytes: self.max_decompressed_message_bytes,
+            errors_deadletterqueue_group_enable: false,
         }
     }
 }

@@ -158,7 +158,7 @@ impl Running {
             return open.behind.push_back((reply_to, request));
         }
         let (listener, is_answered) = (open.listener, request.is_answered());
-        if !request.api_key().is_served_by(listener) {
+        if !request.api_key().is_offered(listener, self.version) {
             return ctx.out.hang_up(connection);
         }
         self.on_request(ctx, listener, reply_to, request);

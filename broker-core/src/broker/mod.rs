@@ -33,7 +33,7 @@ use crate::broker::lifecycle::Lifecycle;
 use crate::broker::producer_ids::ProducerIds;
 use crate::broker::shutdown::Shutdown;
 use crate::broker::transactions::Participant;
-use crate::config::{BrokerConfig, Quirks, TopicConfig, millis};
+use crate::config::{BrokerConfig, KafkaVersion, Quirks, TopicConfig, millis};
 use crate::controller::Controller;
 use crate::controller::image::ClusterImage;
 use crate::controller::records::MetadataRecord;
@@ -176,6 +176,7 @@ struct Running {
     applied: Offset,
     broker: Option<BrokerRole>,
     inbound: Inbound,
+    version: KafkaVersion,
     transaction_version: TransactionVersion,
     /// Once it is asked to end.
     shutdown: Option<Shutdown>,
@@ -265,6 +266,7 @@ impl Running {
                     && identity.config.log_retention_ms.is_none(),
             }),
             inbound: Inbound::new(millis(identity.config.connections_max_idle_ms)),
+            version: identity.config.version,
             transaction_version: identity.config.transaction_protocol(),
             shutdown: None,
         };
@@ -335,7 +337,7 @@ impl Running {
                 let response = match body.is_valid() {
                     true => ApiVersionsResponse {
                         transaction_version: self.transaction_version,
-                        ..ApiVersionsResponse::of(listener)
+                        ..ApiVersionsResponse::of_version(listener, self.version)
                     }
                     .into(),
                     false => Request::ApiVersions(body).error_response(ErrorCode::InvalidRequest),

@@ -29,6 +29,7 @@ pub const TOPIC_SYNONYMS: &[(&str, &[&str])] = &[
     ("local.retention.bytes", &["log.local.retention.bytes"]),
     ("local.retention.ms", &["log.local.retention.ms"]),
     ("max.compaction.lag.ms", &["log.cleaner.max.compaction.lag.ms"]),
+    ("max.decompressed.message.bytes", &["max.decompressed.message.bytes"]),
     ("max.message.bytes", &["message.max.bytes"]),
     (
         "message.timestamp.after.max.ms",

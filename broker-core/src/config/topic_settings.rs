@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use super::TopicConfig;
+use super::{KafkaVersion, MAX_ARRAY_BYTES, TopicConfig};
 
 /// Topic configs of Kafka 4.1 that are only stored as text, with their defaults. None has an effect here, except the
 /// lists of [throttled replicas](super::ThrottledReplicas).
@@ -36,6 +36,7 @@ const BOUNDS: &[(&str, i64, i64)] = &[
     ("local.retention.bytes", -2, i64::MAX),
     ("local.retention.ms", -2, i64::MAX),
     ("max.compaction.lag.ms", 1, i64::MAX),
+    ("max.decompressed.message.bytes", 1, MAX_ARRAY_BYTES as i64),
     ("max.message.bytes", 0, INT),
     ("min.insync.replicas", 1, INT),
     ("segment.bytes", 1 << 20, INT),
@@ -107,6 +108,18 @@ impl TopicSettings {
             return Err("min.compaction.lag.ms must not exceed max.compaction.lag.ms".into());
         }
         Ok(self)
+    }
+
+    /// Refuses to set a key that only a later version has.
+    ///
+    /// # Errors
+    /// The message for INVALID_CONFIG.
+    pub fn check_version(changes: &[(String, ConfigChange)], version: KafkaVersion) -> Result<(), String> {
+        let mut set = changes.iter().filter(|(_, change)| *change != ConfigChange::Delete);
+        match set.find(|(key, _)| !version.has_setting(key)) {
+            Some((key, _)) => Err(format!("Unknown config name in Kafka {version}: {key}")),
+            None => Ok(()),
+        }
     }
 
     /// Refuses to append to, or subtract from, what is not a list.

@@ -25,7 +25,8 @@ pub(super) fn records(
         true => Vec::new(),
         false => view.image.broker_configs.get(broker).to_vec(),
     };
-    let configs = change_broker_configs(broker, before, &request.changes);
+    let configs = TopicSettings::check_version(&request.changes, view.version)
+        .and_then(|()| change_broker_configs(broker, before, &request.changes));
     let configs = configs.map_err(|message| (ErrorCode::InvalidRequest, Some(message)))?;
     // Eligible leader replicas are only safe if all brokers agree on the minimum (KIP-966).
     let min_isr = request.changes.iter().rfind(|(key, _)| key == TopicSettings::MIN_ISR);

@@ -31,7 +31,7 @@ use self::image::ClusterImage;
 use self::records::MetadataRecord;
 use self::sessions::Sessions;
 use self::view::View;
-use crate::config::{BrokerConfig, GroupLimits, Quirks, TopicConfig, millis};
+use crate::config::{BrokerConfig, GroupLimits, KafkaVersion, Quirks, TopicConfig, millis};
 use crate::machine::{Context, Instant, ReplyTo};
 use crate::protocol::{ErrorCode, Request, Response};
 use crate::quorum::{NotLeader, Quorum, QuorumFact};
@@ -46,6 +46,7 @@ pub struct Controller {
     session_timeout: Duration,
     /// The periodic tasks that are switched on, with their periods.
     periods: Vec<(Task, Duration)>,
+    version: KafkaVersion,
     has_elr: bool,
     topic_defaults: TopicConfig,
     group_limits: GroupLimits,
@@ -111,6 +112,7 @@ impl Controller {
         Controller {
             session_timeout,
             periods,
+            version: config.version,
             has_elr: config.eligible_leader_replicas_version > 0,
             topic_defaults: config.topic_defaults(),
             group_limits: GroupLimits::of(config),
@@ -166,6 +168,7 @@ impl Controller {
         let next_offset = quorum.next_offset();
         let view = View {
             image: &active.image,
+            version: self.version,
             has_elr: self.has_elr,
             topic_defaults: &self.topic_defaults,
             quirks: self.quirks,
@@ -243,6 +246,7 @@ impl Controller {
             active.due[index] = ctx.now + *period;
             let view = View {
                 image: &active.image,
+                version: self.version,
                 has_elr: self.has_elr,
                 topic_defaults: &self.topic_defaults,
                 quirks: self.quirks,

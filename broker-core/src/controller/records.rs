@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::config::{ByteRates, GroupConfig, Properties, QuotaEntity, TopicConfig, TopicSettings};
+use crate::config::{ByteRates, GroupConfig, OptionalConfigs, Properties, QuotaEntity, TopicConfig, TopicSettings};
 use crate::types::{
     BrokerEpoch, DirectoryId, GroupId, LeaderEpoch, Listeners, NodeId, PartitionEpoch, ProducerId, RackId,
     Reassignment, TopicId, TopicName, TopicPartition,
@@ -144,9 +144,18 @@ impl MetadataRecord {
             MetadataRecord::Partition { reassignment, .. } if reassignment.is_in_progress() => {
                 postcard::to_allocvec(&(self, reassignment))
             }
+            MetadataRecord::Topic { config, .. } => self.encode_with(config),
+            MetadataRecord::TopicSettings { settings, .. } => self.encode_with(&settings.config),
             _ => postcard::to_allocvec(self),
         };
         bytes.expect("a record is always serialisable into memory").into()
+    }
+
+    fn encode_with(&self, config: &TopicConfig) -> postcard::Result<Vec<u8>> {
+        match OptionalConfigs::if_set(config) {
+            Some(optional) => postcard::to_allocvec(&(self, optional)),
+            None => postcard::to_allocvec(self),
+        }
     }
 
     /// The record in a value.
@@ -160,6 +169,18 @@ impl MetadataRecord {
             && !rest.is_empty()
         {
             (*reassignment, rest) = postcard::take_from_bytes(rest).map_err(malformed)?;
+        }
+        let config = match &mut record {
+            MetadataRecord::Topic { config, .. } => Some(config),
+            MetadataRecord::TopicSettings { settings, .. } => Some(&mut settings.config),
+            _ => None,
+        };
+        if let Some(config) = config {
+            let mut optional = OptionalConfigs::default();
+            if !rest.is_empty() {
+                (optional, rest) = postcard::take_from_bytes(rest).map_err(malformed)?;
+            }
+            optional.apply(config);
         }
         match rest.len() {
             0 => Ok(record),
@@ -225,6 +246,13 @@ mod tests {
             MetadataRecord::ControlledShutdown { broker: NodeId(1) },
             MetadataRecord::ProducerIds {
                 next_producer_id: ProducerId(1000),
+            },
+            MetadataRecord::TopicSettings {
+                id: TopicId(100),
+                settings: Box::new(TopicSettings::new(TopicConfig {
+                    errors_deadletterqueue_group_enable: true,
+                    ..TopicConfig::default()
+                })),
             },
             MetadataRecord::NoOp,
             MetadataRecord::BrokerRack {

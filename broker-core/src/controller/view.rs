@@ -4,7 +4,7 @@ use alloc::borrow::Cow;
 
 use super::image::{BrokerImage, ClusterImage};
 use super::records::MetadataRecord;
-use crate::config::{Quirks, TopicConfig};
+use crate::config::{KafkaVersion, Quirks, TopicConfig};
 use crate::protocol::{ErrorCode, Response};
 use crate::types::{BrokerEpoch, NodeId, TopicId};
 
@@ -15,6 +15,7 @@ pub(super) struct View<'a> {
     pub has_elr: bool,
     /// The defaults of topics in the controller's file.
     pub topic_defaults: &'a TopicConfig,
+    pub version: KafkaVersion,
     pub quirks: Quirks,
 }
 

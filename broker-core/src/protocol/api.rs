@@ -12,6 +12,7 @@ use super::messages::*;
 use super::quotas::*;
 use super::reassignments::*;
 use super::transactions::*;
+use crate::config::KafkaVersion;
 use crate::protocol::ErrorCode;
 use crate::types::{Listener, TransactionVersion};
 
@@ -230,6 +231,11 @@ impl ApiKey {
         ApiKey::DescribeTransactions,
         ApiKey::ListTransactions,
     ];
+
+    /// Whether a node of this version takes such requests on this listener.
+    pub(crate) fn is_offered(self, listener: Listener, version: KafkaVersion) -> bool {
+        self.is_served_by(listener) && version.has_api(self.version().api_key)
+    }
 }
 
 // The large and rare ones lie in boxes, so that the others are moved in a few instructions: every message of a cluster
@@ -237,10 +243,16 @@ impl ApiKey {
 const _: () = assert!(size_of::<Request>() <= 96 && size_of::<Response>() <= 96);
 
 impl ApiVersionsResponse {
-    /// What a listener serves, with the default `transaction.version`.
+    /// What a listener serves, with the default version and `transaction.version`.
     #[must_use]
     pub fn of(listener: Listener) -> ApiVersionsResponse {
-        let served = ApiKey::ALL.iter().filter(|api| api.is_served_by(listener));
+        ApiVersionsResponse::of_version(listener, KafkaVersion::default())
+    }
+
+    /// What a listener serves in this version of Kafka.
+    #[must_use]
+    pub fn of_version(listener: Listener, version: KafkaVersion) -> ApiVersionsResponse {
+        let served = ApiKey::ALL.iter().filter(|api| api.is_offered(listener, version));
         let mut api_keys: Vec<ApiVersion> = served.map(|api| api.version()).collect();
         api_keys.sort();
         ApiVersionsResponse {

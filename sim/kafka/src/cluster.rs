@@ -90,7 +90,7 @@ impl Cluster {
     pub fn new(kafka: &Installation, scenario: &Scenario, layout: Layout) -> Result<Cluster, Error> {
         let config = &scenario.cluster.config;
         let mut common = BTreeMap::from(SMALL_NODE.map(|(key, value)| (key.to_owned(), value.to_owned())));
-        common.extend(settings::changed(config, &BrokerConfig::default()));
+        common.extend(settings::changed(config, &BrokerConfig::of(config.version)));
         let features = FEATURES
             .iter()
             .filter_map(|name| Some(format!("{name}={}", common.remove(*name)?)));

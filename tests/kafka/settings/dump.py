@@ -3,13 +3,12 @@
 
 Run it with the Python and the jars that `tests/interop/env.sh` installs:
 
-    target/interop/python/bin/python tests/kafka/settings/dump.py 4.1.2
+    target/interop/python/bin/python tests/kafka/settings/dump.py
 """
 
 import ctypes
 import re
 import subprocess
-import sys
 import tempfile
 from collections.abc import Iterator
 from importlib import metadata
@@ -26,10 +25,12 @@ def header(source: str) -> str:
     return f"# The settings of {source}. Written by tests/kafka/settings/dump.py.\n{COLUMNS}"
 
 
-def kafka(version: str) -> str:
+def kafka(version: str) -> dict[tuple[str, ...], str]:
+    """The rows, by owner and name."""
     jars = ROOT / f"target/interop/kafka-{version}/libs/*"
     command = ["java", "-XX:TieredStopAtLevel=1", "-cp", str(jars), str(HERE / "Definitions.java")]
-    return header(f"Apache Kafka {version}") + subprocess.check_output(command, text=True)
+    rows = subprocess.check_output(command, text=True).splitlines(keepends=True)
+    return {tuple(row.split("\t")[:2]): row for row in rows}
 
 
 def librdkafka() -> str:
@@ -66,5 +67,8 @@ def properties(markdown: str) -> Iterator[tuple[str, str]]:
 
 
 if __name__ == "__main__":
-    (DATA / "kafka.tsv").write_text(kafka(sys.argv[1]))
+    older = kafka("4.1.2")
+    added = [row for key, row in kafka("4.4.0").items() if key not in older]
+    (DATA / "kafka.tsv").write_text(header("Apache Kafka 4.1.2") + "".join(older.values()))
+    (DATA / "kafka-4.4.tsv").write_text(header("Apache Kafka 4.4.0 that 4.1.2 lacks") + "".join(added))
     (DATA / "librdkafka.tsv").write_text(librdkafka())

@@ -54,7 +54,7 @@ impl<'a> Sources<'a> {
                     .map(ToString::to_string),
                 ..cx.config.clone()
             }),
-            built_in: values(&BrokerConfig::default()),
+            built_in: values(&BrokerConfig::of(cx.config.version)),
         }
     }
 
@@ -68,7 +68,7 @@ impl<'a> Sources<'a> {
             overrides,
         };
         let in_effect = values(&self.dynamic.topic_config(self.broker, topic, &defaults));
-        let modelled = TopicConfig::SETTINGS.iter();
+        let modelled = self.of_this_version(TopicConfig::SETTINGS);
         let modelled = modelled.map(|setting| entry(setting, &in_effect[setting.key]));
         let inert = INERT_TOPIC_KEYS.iter().map(|(key, default)| {
             let config_type = match *default {
@@ -99,7 +99,7 @@ impl<'a> Sources<'a> {
 
     /// Every config of the broker, or those that are set as the cluster default.
     pub fn of_broker(&self) -> Vec<Entry> {
-        let modelled = BrokerConfig::SETTINGS.iter();
+        let modelled = self.of_this_version(BrokerConfig::SETTINGS);
         let mut entries: Vec<Entry> = modelled
             .map(|setting| entry(setting, &self.file[setting.key]))
             .collect();
@@ -128,6 +128,12 @@ impl<'a> Sources<'a> {
             Some(with_synonyms(entry, synonyms).with_read_only(is_read_only))
         });
         described.chain(self.identity()).collect()
+    }
+
+    fn of_this_version(&self, settings: &'static [Setting]) -> impl Iterator<Item = &'static Setting> {
+        settings
+            .iter()
+            .filter(|setting| self.cx.config.version.has_setting(setting.key))
     }
 
     fn identity(&self) -> Vec<Entry> {

@@ -1,18 +1,23 @@
 //! The features that ApiVersions lists (KIP-584). A producer selects its transaction protocol from them.
 
-use broker_core::config::BrokerConfig;
+use broker_core::config::{BrokerConfig, Difference};
 use kafka_protocol::messages::ApiVersionsResponse;
 use kafka_protocol::messages::api_versions_response::{FinalizedFeatureKey, SupportedFeatureKey};
 
 use super::convert::text;
 
-/// The levels of `metadata.version` that Kafka calls 3.3-IV3 and 4.1-IV1.
-const METADATA_VERSIONS: (i16, i16) = (7, 27);
+/// The level of `metadata.version` that Kafka calls 3.3-IV3.
+const OLDEST_METADATA_VERSION: i16 = 7;
 
 /// Adds the supported range and the finalized level of each feature that Trial has.
 pub(super) fn listed(response: ApiVersionsResponse, config: &BrokerConfig, version: i16) -> ApiVersionsResponse {
-    let features = [
-        ("metadata.version", METADATA_VERSIONS, METADATA_VERSIONS.1),
+    let metadata_version = config.version.metadata_version();
+    let mut features = vec![
+        (
+            "metadata.version",
+            (OLDEST_METADATA_VERSION, metadata_version),
+            metadata_version,
+        ),
         ("kraft.version", (0, 1), config.kraft_version as i16),
         ("transaction.version", (0, 2), config.transaction_version as i16),
         ("group.version", (0, 1), 1),
@@ -22,6 +27,9 @@ pub(super) fn listed(response: ApiVersionsResponse, config: &BrokerConfig, versi
             config.eligible_leader_replicas_version as i16,
         ),
     ];
+    if config.version.has(Difference::ShareGroups) {
+        features.push(("share.version", (0, 2), 2));
+    }
     // Older clients fail on a range that starts at 0 (KAFKA-17011).
     let supported = features.iter().filter(|(_, (min, _), _)| version >= 4 || *min > 0);
     let supported = supported.map(|(name, (min, max), _)| {

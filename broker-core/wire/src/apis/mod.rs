@@ -43,21 +43,24 @@ macro_rules! versions {
 
 macro_rules! apis {
     ($($api:ident $($min:literal..=$max:literal)? => $handler:path,)*) => {
-        /// The key and the first and last version of each API that is served. The versions are those of Kafka 4.1.
+        /// The key and the first and last version of each API that is served in some version of Kafka.
         pub const APIS: &[(i16, i16, i16)] = &[$({
             let (min, max) = versions!($api $($min $max)?);
             (ApiKey::$api as i16, min, max)
         },)*];
 
         fn dispatch(cx: Context<'_>, call: Call, key: ApiKey, header: &RequestHeader, body: Bytes) -> Plan<Bytes> {
-            let is_served = |(min, max): (i16, i16)| (min..=max).contains(&call.version);
+            let is_served = |(min, max): (i16, i16)| {
+                (min..=max).contains(&call.version) && cx.config.version.has_api(key as i16)
+            };
             match (key, call.version) {
                 $((ApiKey::$api, _) if is_served(versions!($api $($min $max)?)) => {
                     handle(cx, call, header.correlation_id, body, $handler)
                 })*
                 (ApiKey::ApiVersions, _) => {
                     let id = header.correlation_id;
-                    Plan::respond(offer(ErrorCode::UnsupportedVersion)).and_then(move |offer| encode(id, 0, &offer))
+                    let offer = offer(cx, ErrorCode::UnsupportedVersion);
+                    Plan::respond(offer).and_then(move |offer| encode(id, 0, &offer))
                 }
                 (_, version) => Plan::Refuse(Refusal::Unsupported { key: key as i16, version }),
             }
@@ -186,15 +189,15 @@ fn api_versions(_: Context<'_>, call: Call, request: kafka::ApiVersionsRequest) 
     };
     Plan::ask(request, move |cx, answer: core::ApiVersionsResponse| {
         match answer.error {
-            ErrorCode::None => features::listed(offer(ErrorCode::None), cx.config, call.version),
-            error => offer(error),
+            ErrorCode::None => features::listed(offer(cx, ErrorCode::None), cx.config, call.version),
+            error => offer(cx, error),
         }
     })
 }
 
-fn offer(error: ErrorCode) -> kafka::ApiVersionsResponse {
+fn offer(cx: Context<'_>, error: ErrorCode) -> kafka::ApiVersionsResponse {
     let offered = APIS.iter().filter(|(key, ..)| match error {
-        ErrorCode::None => true,
+        ErrorCode::None => cx.config.version.has_api(*key),
         ErrorCode::UnsupportedVersion => *key == ApiKey::ApiVersions as i16,
         _ => false,
     });

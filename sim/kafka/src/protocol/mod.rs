@@ -11,7 +11,7 @@ mod records;
 mod tests;
 mod transactions;
 
-use broker_core::config::{BrokerConfig, TopicConfig};
+use broker_core::config::{BrokerConfig, KafkaVersion, TopicConfig};
 use broker_core::protocol::{self as core, ApiKey, ErrorCode, Request, Response};
 use broker_core::trace::Event;
 use broker_core::types::{ClientId, NodeId};
@@ -117,7 +117,7 @@ impl Codec {
     /// and one that the core does not have by ApiVersions.
     #[must_use]
     pub fn describe(&self, broker: NodeId, frame: Bytes) -> Request {
-        let config = BrokerConfig::default();
+        let config = BrokerConfig::of(KafkaVersion::LATEST);
         let mut session = Session::new(broker, 0);
         session.on_frame(
             Context {

@@ -157,7 +157,10 @@ impl FaultKind for AlterConfig {
     fn problems(&self, _: Duration, scenario: &Surroundings) -> Vec<Objection> {
         let mut found = Objection::of("alter_config.topic", scenario.topic_exists(&self.topic));
         let defaults = TopicConfig::default();
-        if let Err(why) = TopicSettings::new(defaults.clone()).changed(&changes(&self.config), &defaults) {
+        let changes = changes(&self.config);
+        let changed = TopicSettings::check_version(&changes, scenario.version)
+            .and_then(|()| TopicSettings::new(defaults.clone()).changed(&changes, &defaults));
+        if let Err(why) = changed {
             found.push(refused("alter_config.config", &why));
         }
         found
@@ -201,6 +204,10 @@ impl AlterBrokerConfig {
                 let message = "with eligible leader replicas, Kafka keeps one `min.insync.replicas` for all brokers";
                 (message.to_owned(), "set it without `broker`, or for a topic")
             }
+            _ if !scenario.version.has_setting(key) => (
+                format!("Kafka {} has no `{key}`", scenario.version),
+                "set a later `version` in `[cluster]`",
+            ),
             Some(DynamicKey::TopicDefault(_)) => return None,
             Some(_) => (
                 format!("Kafka can change `{key}` at run time, Trial cannot"),

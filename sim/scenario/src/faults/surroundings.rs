@@ -2,6 +2,7 @@
 
 use core::time::Duration;
 
+use broker_core::config::KafkaVersion;
 use broker_core::types::TopicName;
 
 use super::Target;
@@ -13,6 +14,8 @@ use crate::nearest::nearest;
 pub struct Surroundings {
     /// How long load and faults last.
     pub duration: Duration,
+    /// The release of Kafka that the cluster follows.
+    pub version: KafkaVersion,
     /// How many brokers there are, with numbers from 1.
     pub brokers: u32,
     /// How many of them, from the last, start only when a fault adds them.

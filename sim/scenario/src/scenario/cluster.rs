@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use broker_core::config::BrokerConfig;
+use broker_core::config::{BrokerConfig, KafkaVersion};
 
 use super::hardware::{HARDWARE, Hardware, NETWORK, Network, PROFILES};
 use super::hosts::{self, DEFAULT_BROKER_ALIASES, HOST_AND_PORT};
@@ -12,7 +12,7 @@ use crate::toml_file::kafka_keys::Kind;
 use crate::toml_file::keys::{Form, Settings};
 use crate::toml_file::reader::{Table, Value};
 use crate::toml_file::section::{Fields as _, section, settings, together, value};
-use crate::toml_file::writer::{duration, list, texts};
+use crate::toml_file::writer::{Written, duration, list, text, texts};
 
 /// The settings of nodes.
 const BROKER_SETTINGS: Settings = Settings {
@@ -41,7 +41,9 @@ section! {
     ),
         key("controllers", Whole(1, 100), Words("3, or 1 with fewer than three brokers"),
             "how many brokers, starting with broker 1, are also voters of the metadata quorum");
-    config: BrokerConfig => settings(BrokerConfig::default()),
+    config: BrokerConfig => together(read_config, write_config),
+        key("version", Word(KafkaVersion::NAMES), Value("\"4.1\""),
+            "the release of Kafka that brokers and simulated clients follow"),
         key("config", Settings(&BROKER_SETTINGS), Value("{}"), "settings of every node");
     hardware: Hardware => together(read_hardware, |hardware, written| written.table(hardware.write())),
         key("hardware", Either(&[Word(PROFILES), Table(&HARDWARE)]), Value("{}"),
@@ -105,6 +107,20 @@ impl Cluster {
             _ => self.network.latency_mean + self.zone_latency,
         }
     }
+}
+
+/// The settings, over the defaults of the version.
+fn read_config(cluster: &Table<'_>) -> Option<BrokerConfig> {
+    let version = cluster.or_default("version", |value| value.word()?.parse().ok());
+    let config = settings(BrokerConfig::of(version)).read(cluster, &["config"]);
+    Some(BrokerConfig { version, ..config })
+}
+
+fn write_config(config: &BrokerConfig, written: &mut Written) {
+    if config.version != KafkaVersion::default() {
+        written.put("version", text(&config.version.to_string()));
+    }
+    settings(BrokerConfig::of(config.version)).write(config, written, &["config"]);
 }
 
 /// A zone's name is one word of a fault's target.

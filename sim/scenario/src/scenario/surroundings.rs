@@ -62,6 +62,7 @@ impl Scenario {
             transactional: transactional.map(|group| programs(group.name, group.count)).collect(),
             transactional_ids: ids.collect(),
             users: users.map(|user| user.name.clone()).collect(),
+            version: self.cluster.config.version,
             has_elr: self.cluster.config.eligible_leader_replicas_version > 0,
         }
     }

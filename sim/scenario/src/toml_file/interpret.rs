@@ -3,7 +3,7 @@
 use broker_core::config::{AutoOffsetReset, Setting, SettingType};
 use toml::{Table, Value};
 
-use super::kafka_keys::definitions::LIBRDKAFKA;
+use super::kafka_keys::definitions::{ADDED, LIBRDKAFKA};
 use super::kafka_keys::groups::Effect;
 use super::kafka_keys::librdkafka::{self, Client, NEVER};
 use super::kafka_keys::{Kind, classify};
@@ -59,6 +59,16 @@ pub fn interpret(kind: Kind, client: Client, name: &str, text: &str) -> Meaning 
     }
 }
 
+/// Whether a cluster of Kafka 4.1 lacks a modelled setting, or this value of it. Clients may be newer than the cluster.
+pub(crate) fn is_newer(kind: Kind, key: &str, text: &str) -> bool {
+    !kind.is_client() && (ADDED.get(kind, key).is_some() || is_adaptive_linger(key, text.trim()))
+}
+
+/// Such a coordinator waits only for the requests in its queue, and Trial's coordinators have none.
+fn is_adaptive_linger(key: &str, text: &str) -> bool {
+    text == "-1" && key.ends_with("coordinator.append.linger.ms")
+}
+
 /// The value as the setting's field deserializes it.
 fn value(setting: &Setting, text: &str) -> Option<Value> {
     let whole = |least: i64, most: u64| {
@@ -68,6 +78,7 @@ fn value(setting: &Setting, text: &str) -> Option<Value> {
     };
     match setting.takes {
         SettingType::Whole(_) if setting.key == "connections.max.idle.ms" && text == "-1" => value(setting, NEVER),
+        SettingType::Whole(_) if is_adaptive_linger(setting.key, text) => Some(0.into()),
         SettingType::Whole(most) => whole(0, most),
         SettingType::Limit => whole(-1, u64::MAX),
         SettingType::Ratio => {

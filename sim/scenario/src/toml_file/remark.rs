@@ -17,6 +17,8 @@ pub enum Remark {
     JavaOnly,
     /// The table is librdkafka's. The name is that of its kind.
     Librdkafka,
+    /// Kafka 4.1 lacks the setting, or this value of it.
+    Newer,
 }
 
 /// A setting with a remark.

@@ -60,6 +60,8 @@ pub const VALUES: &[NamedValue] = &[
         "virtual",
         "programs run on the trial's clock, and the seed repeats a trial",
     ),
+    value("cluster.version", "4.1", "Apache Kafka 4.1.2"),
+    value("cluster.version", "4.4", "Apache Kafka 4.4.0, which has share groups"),
     value("security.protocol", "SASL_SSL", "clients log in with SASL, over TLS"),
     value(
         "security.protocol",

@@ -1,4 +1,4 @@
-//! Settings that Trial accepts and Kafka 4.1 refuses.
+//! Settings that Trial accepts and Kafka refuses.
 
 use broker_core::config::{BrokerConfig, ProducerConfig};
 
@@ -20,6 +20,14 @@ const ORDERED: &[(&str, &str)] = &[
     ("replica.fetch.wait.max.ms", "replica.socket.timeout.ms"),
     ("log.cleaner.min.compaction.lag.ms", "log.cleaner.max.compaction.lag.ms"),
     ("min.compaction.lag.ms", "max.compaction.lag.ms"),
+    (
+        "group.consumer.min.assignment.interval.ms",
+        "group.consumer.assignment.interval.ms",
+    ),
+    (
+        "group.consumer.assignment.interval.ms",
+        "group.consumer.max.assignment.interval.ms",
+    ),
     (
         "group.consumer.min.session.timeout.ms",
         "group.consumer.session.timeout.ms",

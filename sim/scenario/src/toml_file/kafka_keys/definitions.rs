@@ -6,8 +6,12 @@ use std::sync::LazyLock;
 
 use super::Kind;
 
-/// Those of Kafka's broker and its Java clients.
-pub static KAFKA: Definitions = Definitions(LazyLock::new(|| parse(include_str!("kafka.tsv"))));
+/// Those of Kafka's broker and its Java clients, in any version.
+pub static KAFKA: Definitions = Definitions(LazyLock::new(|| {
+    parse(concat!(include_str!("kafka.tsv"), include_str!("kafka-4.4.tsv")))
+}));
+/// Those of them that Kafka 4.1 lacks.
+pub(crate) static ADDED: Definitions = Definitions(LazyLock::new(|| parse(include_str!("kafka-4.4.tsv"))));
 pub(crate) static LIBRDKAFKA: Definitions = Definitions(LazyLock::new(|| parse(include_str!("librdkafka.tsv"))));
 /// Names that real files have although neither library defines them.
 pub(crate) static OTHERS: Definitions = Definitions(LazyLock::new(|| parse(include_str!("others.tsv"))));

@@ -71,7 +71,8 @@ const GROUPS: &[Group] = &[
     group(
         Effect::Major,
         "a trial always has Kafka's default",
-        "delete.topic.enable internal.* topic.blacklist queuing.strategy enable.gapless.guarantee offset.store.method",
+        "delete.topic.enable internal.* topic.blacklist queuing.strategy enable.gapless.guarantee offset.store.method \
+         cordoned.log.dirs controller.quorum.auto.join.enable",
     ),
     group(
         Effect::None,
@@ -85,7 +86,7 @@ const GROUPS: &[Group] = &[
         "a trial assigns roles, ids, addresses and directories itself",
         "*bootstrap.servers metadata.broker.list *listeners inter.broker.listener.name controller.listener.names \
          controller.quorum.voters process.roles node.id broker.id client.dns.lookup broker.address.* *log.dir log.dirs \
-         metadata.recovery.*",
+         metadata.recovery.* metadata.cluster.check.enable bootstrap.resolve.timeout.ms",
     ),
     group(
         Effect::None,
@@ -107,7 +108,7 @@ const GROUPS: &[Group] = &[
     group(
         Effect::None,
         "only tiered storage uses it, and a scenario has none",
-        "remote.* local.retention.* log.local.retention.*",
+        "remote.* local.retention.* log.local.retention.* log.remote.* follower.fetch.last.tiered.offset.enable",
     ),
     group(Effect::None, "only consumers use it", "client.rack"),
     group(
@@ -127,7 +128,8 @@ const GROUPS: &[Group] = &[
         "it tunes threads, memory or sockets in ways that a trial does not simulate",
         "background.threads num.recovery.threads.per.data.dir num.replica.alter.log.dirs.threads \
          group.coordinator.threads *.purge.interval.requests *preallocate *.buffer.size *.buffer.load.factor \
-         socket.listen.backlog.size socket.keepalive.enable socket.nagle.disable message.copy.max.bytes",
+         socket.listen.backlog.size socket.keepalive.enable socket.nagle.disable message.copy.max.bytes \
+         group.coordinator.background.threads *.cached.buffer.max.bytes",
     ),
     group(
         Effect::None,
@@ -160,6 +162,7 @@ const GROUPS: &[Group] = &[
         "compression.*level metadata.* queued.max.* socket.request.max.bytes max.request.partition.size.limit \
          server.max.startup.time.ms unstable.* log.cleaner.threads log.dir.failure.timeout.ms *.checkpoint.interval.ms \
          log.roll.jitter.* offsets.topic.compression.codec group.coordinator.rebalance.protocols \
-         allow.auto.create.topics check.crcs",
+         allow.auto.create.topics check.crcs controller.quorum.fetch.* *.assignor.offload.enable config.providers \
+         buffer.memory.allocation.strategy partitioner.rack.aware errors.deadletterqueue.*",
     ),
 ];

@@ -10,7 +10,7 @@ use toml::de::{DeTable, DeValue};
 use super::Value;
 use crate::nearest::nearest;
 use crate::toml_file::error::Problem;
-use crate::toml_file::interpret::{Given, Meaning, as_librdkafka, interpret};
+use crate::toml_file::interpret::{Given, Meaning, as_librdkafka, interpret, is_newer};
 use crate::toml_file::kafka_keys::groups::Effect;
 use crate::toml_file::kafka_keys::librdkafka::{self, CLIENT_KEY, Client};
 use crate::toml_file::kafka_keys::{Accepted, Kind, unmodelled};
@@ -112,7 +112,8 @@ impl Value<'_> {
             let message = format!("`{name}` and `{}` are the same setting", alias.name);
             return Err(at_name(message).hint("remove one"));
         }
-        match interpret(kind, client, name, entry.text.as_deref().unwrap_or("")) {
+        let text = entry.text.as_deref().unwrap_or("");
+        match interpret(kind, client, name, text) {
             Meaning::Unknown => Err(self.unknown(kind, entry)),
             Meaning::Foreign => {
                 let hint = format!("if the client is librdkafka, add `\"{CLIENT_KEY}\" = \"librdkafka\"`");
@@ -125,6 +126,9 @@ impl Value<'_> {
             Meaning::Invalid(_, takes) => Err(invalid(entry, &format!("expected {takes}"))),
             Meaning::Sets(&Setting { key, .. }, value, refusal) => {
                 refusal.into_iter().for_each(remark);
+                if is_newer(kind, key, text) {
+                    remark(Remark::Newer);
+                }
                 self.mark(format!("{}.{key}", self.path), &entry.span);
                 Ok(Some(Given { name, key, value }))
             }

@@ -1,0 +1,154 @@
+//! The releases of Kafka that a cluster can follow, and the table of what differs between them.
+
+use alloc::string::String;
+use core::fmt;
+use core::str::FromStr;
+
+/// A release of Apache Kafka.
+///
+/// Versions have no order on purpose: code asks for a [`Difference`] by its name.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Default)]
+#[non_exhaustive]
+pub enum KafkaVersion {
+    /// Kafka 4.1.2.
+    #[default]
+    V4_1,
+    /// Kafka 4.4.0.
+    V4_4,
+}
+
+macro_rules! differences {
+    ($($(#[$doc:meta])* $name:ident since $version:ident;)*) => {
+        /// A behaviour that only some versions have.
+        #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+        #[non_exhaustive]
+        pub enum Difference { $($(#[$doc])* $name,)* }
+
+        impl Difference {
+            /// The first version that has it.
+            #[must_use]
+            pub const fn since(self) -> KafkaVersion {
+                match self { $(Difference::$name => KafkaVersion::$version,)* }
+            }
+        }
+    };
+}
+
+differences! {
+    /// Share groups (KIP-932), with dead letters (KIP-1191).
+    ShareGroups since V4_4;
+    /// A group coordinator appends as soon as it has nothing else to do, unless it has a linger time (KIP-1224).
+    AdaptiveLinger since V4_4;
+    /// A group's target assignments are at least an interval apart.
+    AssignmentInterval since V4_4;
+    /// A consumer group starts in epoch 1 with an empty target assignment, so its first member gets epoch 2.
+    InitialGroupEpoch since V4_4;
+    /// A member loses the topics that it has unsubscribed from without waiting for the next target assignment.
+    RevokeUnsubscribed since V4_4;
+    /// A member of a consumer group keeps its epoch until it has nothing left to revoke.
+    EpochKeptWhileRevoking since V4_4;
+    /// A member of a consumer group may always join again with epoch 0.
+    RejoinWithEpochZero since V4_4;
+    /// A commit with an older member epoch is judged by the epoch in which each of its partitions was assigned.
+    AssignmentEpochs since V4_4;
+    /// In transaction version 2, a marker needs a higher epoch than the transaction that it ends (KIP-1228).
+    StrictMarkerEpoch since V4_4;
+    /// A producer can be fenced in the last epoch, and the transaction log has the previous and the next producer id.
+    FencingAtLastEpoch since V4_4;
+    /// A producer halves a batch that is still too large after a split (KAFKA-8350).
+    HalvedSplits since V4_4;
+    /// A reassignment waits only for the added replicas, unless it lowers the replication factor (KAFKA-19975).
+    AddedReplicasCompleteMove since V4_4;
+    /// A topic can limit the size of a compressed record after decompression.
+    DecompressedSizeLimit since V4_4;
+}
+
+impl Difference {
+    /// The one that brings the API with this number. `None` if every version has the API.
+    #[must_use]
+    pub const fn of_api(key: i16) -> Option<Difference> {
+        match key {
+            76..=79 | 83..=87 | 90..=92 => Some(Difference::ShareGroups),
+            _ => None,
+        }
+    }
+
+    /// The one that brings this modelled setting of a broker or a topic. `None` if every version has the setting.
+    #[must_use]
+    pub fn of_setting(key: &str) -> Option<Difference> {
+        const OF_SHARE_GROUPS: [&str; 3] = ["group.share.", "share.", "errors.deadletterqueue."];
+        match key {
+            "max.decompressed.message.bytes" => Some(Difference::DecompressedSizeLimit),
+            _ if key.ends_with(".assignment.interval.ms") => Some(Difference::AssignmentInterval),
+            _ if OF_SHARE_GROUPS.iter().any(|prefix| key.starts_with(prefix)) => Some(Difference::ShareGroups),
+            _ => None,
+        }
+    }
+}
+
+impl KafkaVersion {
+    /// Every version, oldest first.
+    pub const ALL: &[KafkaVersion] = &[KafkaVersion::V4_1, KafkaVersion::V4_4];
+    /// Their names, in the same order.
+    pub const NAMES: &[&str] = &["4.1", "4.4"];
+    /// The newest version.
+    pub const LATEST: KafkaVersion = KafkaVersion::V4_4;
+
+    /// Whether it behaves as `difference` describes.
+    #[must_use]
+    pub const fn has(self, difference: Difference) -> bool {
+        self as u8 >= difference.since() as u8
+    }
+
+    /// Whether it has the API with this number, of those that Trial implements.
+    #[must_use]
+    pub fn has_api(self, key: i16) -> bool {
+        Difference::of_api(key).is_none_or(|difference| self.has(difference))
+    }
+
+    /// Whether it has this setting of a broker or a topic, of those that Trial models.
+    #[must_use]
+    pub fn has_setting(self, key: &str) -> bool {
+        Difference::of_setting(key).is_none_or(|difference| self.has(difference))
+    }
+
+    /// The level of `metadata.version` in a new cluster.
+    #[must_use]
+    pub const fn metadata_version(self) -> i16 {
+        match self {
+            KafkaVersion::V4_1 => 27,
+            KafkaVersion::V4_4 => 33,
+        }
+    }
+
+    /// The release with which Trial is compared, such as `4.1.2`.
+    #[must_use]
+    pub const fn release(self) -> &'static str {
+        match self {
+            KafkaVersion::V4_1 => "4.1.2",
+            KafkaVersion::V4_4 => "4.4.0",
+        }
+    }
+}
+
+impl fmt::Display for KafkaVersion {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(KafkaVersion::NAMES[*self as usize])
+    }
+}
+
+/// Trial has no model of this version.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("Trial has no model of Kafka `{}`; use {}", .0, KafkaVersion::NAMES.join(" or "))]
+pub struct UnknownVersion(String);
+
+impl FromStr for KafkaVersion {
+    type Err = UnknownVersion;
+
+    fn from_str(name: &str) -> Result<KafkaVersion, UnknownVersion> {
+        match KafkaVersion::NAMES.iter().position(|known| *known == name) {
+            Some(index) => Ok(KafkaVersion::ALL[index]),
+            None => Err(UnknownVersion(name.into())),
+        }
+    }
+}
