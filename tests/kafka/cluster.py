@@ -30,11 +30,15 @@ from confluent_kafka.admin import AdminClient
 from harness import INSTALLED, PATIENCE, ROOT, Outcome, Server, eventually
 from proxy import CLIENTS, Proxies, Rule
 
-KAFKA_VERSION = "4.1.2"
+KAFKA_VERSIONS = ("4.1.2", "4.4.0")
+KAFKA_VERSION = os.environ.get("KAFKA_VERSION", KAFKA_VERSIONS[0])
+"""The release that is compared. `compare` sets it."""
+MODEL_VERSION = KAFKA_VERSION.rpartition(".")[0]
+"""Its name as a scenario's `cluster.version`."""
 KAFKA_HOME = (INSTALLED / f"kafka-{KAFKA_VERSION}").resolve()
 CLASS_PATH = f"{KAFKA_HOME}/libs/*"
 CLASS_ARCHIVE = KAFKA_HOME / "broker.jsa"
-OUTPUT = ROOT / "target/kafka"
+OUTPUT = ROOT / "target/kafka" / KAFKA_VERSION
 """Where the parts of the comparison keep their logs."""
 LIGHT_JVM = ("-Xmx300m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData")
 """Options for a JVM that starts quickly and carries little load."""
@@ -367,7 +371,7 @@ class Trial(Cluster):
 
     def _launch(self) -> None:
         scenario = self.folder / "cluster.toml"
-        lines = ["[cluster]", f"brokers = {len(self.brokers)}"]
+        lines = ["[cluster]", f'version = "{MODEL_VERSION}"', f"brokers = {len(self.brokers)}"]
         lines += [f"zones = {json.dumps(self.racks)}"] if self.racks else []
         lines += [f"dedicated_controllers = {len(self.nodes) - len(self.brokers)}", "[cluster.config]"]
         lines += [f'"{key}" = {json.dumps(value)}' for key, value in self.settings.items()]

@@ -10,7 +10,7 @@ from dataclasses import replace
 from fnmatch import fnmatch
 
 import differences
-from cluster import OUTPUT, Cluster, Kafka, Trial
+from cluster import KAFKA_VERSION, OUTPUT, Cluster, Kafka, Trial
 from differences import Difference
 from script import ScriptError
 from suite import Experiment, Result, Suite
@@ -76,10 +76,15 @@ def main() -> int:
 
     found: list[Difference] = []
     count = 0
+    has_match = False
     for whole in Suite.all():
         selected = [
             e for e in whole.experiments if any(fnmatch(f"{whole.name}/{e.name}", p) for p in arguments.patterns)
         ]
+        has_match |= bool(selected)
+        runs_once = arguments.short or arguments.stored or arguments.record
+        if KAFKA_VERSION not in (whole.versions[:1] if runs_once else whole.versions):
+            continue
         selected = [e for e in selected if e.short or not arguments.short]
         suite = replace(whole, experiments=[e.with_seed(arguments.seed) for e in selected])
         if arguments.stored:
@@ -99,7 +104,7 @@ def main() -> int:
                 found += compare(where, experiment, expected, results["Trial"][experiment.name])
             elif isinstance(expected, ScriptError):
                 found.append(Difference(where, expected, "did not run"))
-    if count == 0:
+    if not has_match:
         flags.error("no experiment matches")
     print(f"ran {count} experiments")
     return differences.report(found)

@@ -9,7 +9,7 @@ from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 from typing import Self
 
-from cluster import KAFKA_VERSION, Cluster, Settings
+from cluster import KAFKA_VERSION, KAFKA_VERSIONS, Cluster, Settings
 from script import Observations, Round, ScriptError
 
 HERE = Path(__file__).resolve().parent
@@ -66,6 +66,8 @@ class Suite:
     """The checks of Trial that the scripts violate on purpose."""
     prepare: str = ""
     """A script that runs first, so that no timer includes the first use of a feature."""
+    versions: list[str] = field(default_factory=lambda: list(KAFKA_VERSIONS))
+    """The releases of Kafka on which it runs. The results of the first are stored."""
 
     @classmethod
     def all(cls) -> list[Self]:

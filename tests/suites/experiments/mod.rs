@@ -35,6 +35,9 @@ struct Suite {
     settings: toml::Table,
     #[serde(default)]
     prepare: String,
+    /// The releases of Kafka on which it runs. The results of the first are stored.
+    #[serde(default)]
+    versions: Vec<String>,
     experiments: Vec<Experiment>,
 }
 
@@ -97,9 +100,12 @@ impl Suite {
             [] => String::new(),
             racks => format!("zones = {racks:?}"),
         };
+        let release = self.versions.first().map_or("4.1.2", String::as_str);
+        let (version, _) = release.rsplit_once('.').ok_or("a release has three numbers")?;
         let text = format!(
             "duration = \"1h\"\nwall_clock = {WALL_CLOCK}\n\
-             [cluster]\nbrokers = {brokers}\ndedicated_controllers = {controllers}\n{zones}\n[cluster.config]\n{settings}"
+             [cluster]\nversion = \"{version}\"\n\
+             brokers = {brokers}\ndedicated_controllers = {controllers}\n{zones}\n[cluster.config]\n{settings}"
         );
         let parsed = parse("experiment", "experiment.toml", &text);
         parsed
