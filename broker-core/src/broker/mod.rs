@@ -533,7 +533,10 @@ impl Running {
             }
             if broker.has_transactions {
                 if is_due(broker.transactions.deadline()) {
-                    broker.transactions.on_wake(ctx, &mut broker.replicas, &self.image);
+                    let new_id = &mut || broker.producer_ids.take();
+                    broker
+                        .transactions
+                        .on_wake(ctx, &mut broker.replicas, &self.image, new_id);
                 }
                 broker.participant.verifier.on_wake(ctx);
             }

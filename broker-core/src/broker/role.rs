@@ -71,7 +71,10 @@ impl BrokerRole {
                 self.transactions
                     .on_request(ctx, &mut self.replicas, image, new_id, reply_to, request);
             }
-            Request::WriteTxnMarkers(body) => self.on_write_txn_markers(ctx, image, reply_to, &body),
+            Request::WriteTxnMarkers(body) => self.on_write_txn_markers(ctx, image, reply_to, &body, &[]),
+            Request::VersionedTxnMarkers(body, versions) => {
+                self.on_write_txn_markers(ctx, image, reply_to, &body, &versions);
+            }
             Request::TxnOffsetCommit(body) => self.on_txn_offset_commit(ctx, image, reply_to, body),
             _ if route == Route::GroupCoordinator => {
                 self.groups

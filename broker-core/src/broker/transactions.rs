@@ -15,7 +15,7 @@ use crate::protocol::{
 use crate::replica::{MarkerId, VerificationId};
 use crate::sorted::SortedMap;
 use crate::transaction::Verifier;
-use crate::types::{NodeId, TopicName, TransactionResult, TransactionalId};
+use crate::types::{NodeId, TopicName, TransactionResult, TransactionVersion, TransactionalId};
 
 /// The requests that wait for a coordinator or for replicas.
 pub(super) struct Participant {
@@ -57,6 +57,7 @@ impl BrokerRole {
         image: &ClusterImage,
         reply_to: ReplyTo,
         request: &WriteTxnMarkersRequest,
+        versions: &[TransactionVersion],
     ) {
         self.has_transactions = true;
         let unanswered = |marker: &WritableTxnMarker| {
@@ -74,8 +75,11 @@ impl BrokerRole {
                 coordinator_epoch: marker.coordinator_epoch,
             };
             let batch = control.batch(marker.producer_id, marker.producer_epoch, ctx.wall);
+            let must_bump_epoch = versions.get(marker_index) == Some(&TransactionVersion::V2);
             for (index, partition) in marker.partitions.iter().copied().enumerate() {
-                let write = if Some(partition.topic) == offsets {
+                let write = if must_bump_epoch && self.replicas.has_transaction_in_epoch(partition, &batch) {
+                    Write::Replica(self.replicas.refuse_marker(ErrorCode::InvalidProducerEpoch))
+                } else if Some(partition.topic) == offsets {
                     let (groups, replicas) = (&mut self.groups, &mut self.replicas);
                     Write::GroupCoordinator(groups.complete_transaction(ctx, replicas, image, partition, &batch))
                 } else {

@@ -14,18 +14,21 @@ pub enum CleanupPolicy {
     /// Those stay that are the latest of their keys, until they are deleted by age or size.
     #[serde(rename = "compact,delete", alias = "delete,compact")]
     CompactAndDelete,
+    /// All of them stay.
+    #[serde(rename = "")]
+    Keep,
 }
 
 impl CleanupPolicy {
     /// Whether age and size end the time of a record.
     #[must_use]
     pub fn deletes(self) -> bool {
-        self != CleanupPolicy::Compact
+        matches!(self, CleanupPolicy::Delete | CleanupPolicy::CompactAndDelete)
     }
 
     /// Whether a later record of the same key does.
     #[must_use]
     pub fn compacts(self) -> bool {
-        self != CleanupPolicy::Delete
+        matches!(self, CleanupPolicy::Compact | CleanupPolicy::CompactAndDelete)
     }
 }

@@ -148,9 +148,6 @@ impl TopicSettings {
         if key == "remote.storage.enable" && !text.eq_ignore_ascii_case("false") {
             return invalid("tiered storage is disabled");
         }
-        if key == "cleanup.policy" && text.is_empty() {
-            return invalid("Trial needs at least one policy");
-        }
         let items = || text.split(',').map(str::trim);
         let fits = match INERT_TOPIC_KEYS.iter().find(|(inert, _)| *inert == key) {
             // The default tells the type.
@@ -161,7 +158,7 @@ impl TopicSettings {
                 .is_ok_and(|value| (key, value) != ("compression.gzip.level", 0)),
             None if key == "cleanup.policy" => {
                 let policy = Vec::from_iter(BTreeSet::from_iter(items())).join(",");
-                items().all(|item| ["compact", "delete"].contains(&item))
+                (text.is_empty() || items().all(|item| ["compact", "delete"].contains(&item)))
                     && self.config.parse_setting(key, &policy).is_some()
             }
             // Any negative size means that there is no limit.
@@ -240,6 +237,8 @@ mod tests {
         assert!(both.config.cleanup_policy.compacts() && both.config.cleanup_policy.deletes());
         let compact = apply(both, "cleanup.policy", Subtract("delete".into())).unwrap();
         assert_eq!(compact.config.cleanup_policy, CleanupPolicy::Compact);
+        let neither = apply(compact, "cleanup.policy", Subtract("compact".into())).unwrap();
+        assert!(!neither.config.cleanup_policy.compacts() && !neither.config.cleanup_policy.deletes());
     }
 
     #[test]

@@ -39,7 +39,7 @@ differences! {
     ShareGroups since V4_4;
     /// A group coordinator appends as soon as it has nothing else to do, unless it has a linger time (KIP-1224).
     AdaptiveLinger since V4_4;
-    /// A group's target assignments are at least an interval apart.
+    /// A group's target assignments are at least an interval apart. Its classic members rejoin only once there is one.
     AssignmentInterval since V4_4;
     /// A consumer group starts in epoch 1 with an empty target assignment, so its first member gets epoch 2.
     InitialGroupEpoch since V4_4;
@@ -49,12 +49,20 @@ differences! {
     EpochKeptWhileRevoking since V4_4;
     /// A member of a consumer group may always join again with epoch 0.
     RejoinWithEpochZero since V4_4;
+    /// A change of the assignor that most members ask for starts a new group epoch.
+    RebalanceOnAssignorChange since V4_4;
+    /// A static member can return to a consumer group that is full.
+    StaticReturnToFullGroup since V4_4;
+    /// With migration disabled, a classic member cannot join a consumer group.
+    ClassicJoinNeedsMigration since V4_4;
     /// A commit with an older member epoch is judged by the epoch in which each of its partitions was assigned.
     AssignmentEpochs since V4_4;
     /// In transaction version 2, a marker needs a higher epoch than the transaction that it ends (KIP-1228).
     StrictMarkerEpoch since V4_4;
-    /// A producer can be fenced in the last epoch, and the transaction log has the previous and the next producer id.
+    /// A producer can be fenced in the last epoch, and a fence that exhausts the epochs starts a new producer id.
     FencingAtLastEpoch since V4_4;
+    /// The transaction log has the previous and the next producer id, so their change survives a failover.
+    StoredProducerIds since V4_4;
     /// A producer halves a batch that is still too large after a split (KAFKA-8350).
     HalvedSplits since V4_4;
     /// A reassignment waits only for the added replicas, unless it lowers the replication factor (KAFKA-19975).

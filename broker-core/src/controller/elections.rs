@@ -21,6 +21,7 @@ impl View<'_> {
             target_isr,
             target: None,
             quirks: self.quirks,
+            version: self.version,
             unclean_shutdown: None,
             min_isr: self
                 .has_elr

@@ -4,7 +4,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use super::image::PartitionImage;
-use crate::config::Quirks;
+use crate::config::{Difference, KafkaVersion, Quirks};
 use crate::types::{LeaderEpoch, NodeId, PartitionEpoch, Reassignment};
 
 /// What is to change about a partition, and the rules of its topic.
@@ -19,6 +19,7 @@ pub(super) struct PartitionChange<'a> {
     /// Whether any replica may lead if none is eligible.
     pub allow_unclean: bool,
     pub quirks: Quirks,
+    pub version: KafkaVersion,
 }
 
 impl PartitionChange<'_> {
@@ -81,11 +82,13 @@ impl PartitionChange<'_> {
         })
     }
 
-    /// Whether a reassignment is in progress, and its target is in sync (`maybeCompleteReassignment`).
+    /// Whether a reassignment is in progress, and the replicas that it waits for are in sync (`maybeCompleteReassignment`).
     fn completes(&self, replicas: &[NodeId], reassignment: &Reassignment) -> bool {
         let stays = |replica: &&NodeId| !reassignment.removing.contains(replica);
-        let is_awaited =
-            |replica: &&NodeId| !self.quirks.reassignment_shrinks_isr || reassignment.adding.contains(replica);
+        let is_shrinking = reassignment.adding.len() < reassignment.removing.len();
+        let awaits_all = (is_shrinking || !self.version.has(Difference::AddedReplicasCompleteMove))
+            && !self.quirks.reassignment_shrinks_isr;
+        let is_awaited = |replica: &&NodeId| awaits_all || reassignment.adding.contains(replica);
         let mut awaited = replicas.iter().filter(stays).filter(is_awaited);
         reassignment.is_in_progress()
             && self.target_isr.iter().any(|member| stays(&member))
@@ -177,6 +180,7 @@ mod tests {
                 min_isr: input[0].parse().ok(),
                 target: None,
                 quirks: Quirks::NONE,
+                version: KafkaVersion::default(),
                 target_isr: &nodes(input[1]),
                 unclean_shutdown: nodes(input[3]).pop(),
                 allow_unclean: input[4] == "unclean",

@@ -79,7 +79,7 @@ impl Groups {
                 // The end of a group that is gone already, or has changed its protocol.
                 _ if *record == record.tombstone() => {}
                 _ => {
-                    let mut consumer = ConsumerGroup::default();
+                    let mut consumer = ConsumerGroup::initial(self.config.version);
                     consumer.replay(record);
                     self.groups.insert(record.group().clone(), Group::Consumer(consumer));
                 }
@@ -186,7 +186,7 @@ impl Groups {
             timers,
             ..
         } = self;
-        let (new, mut change_over) = (ConsumerGroup::default(), Vec::new());
+        let (new, mut change_over) = (ConsumerGroup::initial(config.version), Vec::new());
         let (mut facts, mut upgrades) = (Vec::new(), false);
         let converted;
         let group = match groups.get(&request.group) {
@@ -282,7 +282,9 @@ impl Groups {
             None if request.generation_id_or_member_epoch < GroupEpoch::ZERO => Ok(()),
             None => Err(ErrorCode::GroupIdNotFound),
             Some(Group::Classic(group)) => group.validate_commit(request, self.quirks.relaxed_commit_check),
-            Some(Group::Consumer(group)) => group.validate_commit(request, self.quirks.relaxed_commit_check),
+            Some(Group::Consumer(group)) => {
+                group.validate_commit(request, self.config.version, self.quirks.relaxed_commit_check)
+            }
         }
     }
 

@@ -64,6 +64,10 @@ impl Turn<'_, '_> {
         self.timers.ensure(&self.group, timer, self.ctx.now + after);
     }
 
+    pub(super) fn is_running(&self, timer: Timer) -> bool {
+        self.timers.at.contains_key(&(self.group.clone(), timer))
+    }
+
     pub(super) fn stop(&mut self, timer: Timer) {
         self.timers.stop(&self.group, timer);
     }
@@ -90,6 +94,8 @@ pub(super) enum Timer {
     Downgraded,
     /// The patterns of a consumer group to be resolved.
     Patterns,
+    /// The time to pass during which a consumer group gets no further target assignment.
+    AssignmentInterval,
 }
 
 /// When which group is due.

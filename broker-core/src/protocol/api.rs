@@ -26,7 +26,11 @@ macro_rules! api {
     ($($(#[$doc:meta])* $name:ident($request:ident $(in $pointer:ident)?, $response:ident);)*) => {
         /// Every request, by API.
         #[derive(Clone, Debug, Hash)]
-        pub enum Request { $($(#[$doc])* $name(held!($request $(in $pointer)?)),)* }
+        pub enum Request {
+            $($(#[$doc])* $name(held!($request $(in $pointer)?)),)*
+            /// Version 2 of WriteTxnMarkers, which has the transaction version of each marker (KIP-1228).
+            VersionedTxnMarkers(WriteTxnMarkersRequest, Vec<TransactionVersion>),
+        }
 
         /// Every response, by API.
         #[derive(Clone, Debug, Hash)]
@@ -63,18 +67,27 @@ macro_rules! api {
             /// Which API it is.
             #[must_use]
             pub fn api_key(&self) -> ApiKey {
-                match self { $(Request::$name(_) => ApiKey::$name,)* }
+                match self {
+                    $(Request::$name(_) => ApiKey::$name,)*
+                    Request::VersionedTxnMarkers(..) => ApiKey::WriteTxnMarkers,
+                }
             }
 
             /// The response of a node that refuses the whole request with `error`. A producer with `acks=0` reads no
             /// response, not even this one.
             #[must_use]
             pub fn error_response(&self, error: ErrorCode) -> Response {
-                match self { $(Request::$name(body) => Response::$name(body.error_response(error)),)* }
+                match self {
+                    $(Request::$name(body) => Response::$name(body.error_response(error)),)*
+                    Request::VersionedTxnMarkers(body, _) => body.error_response(error).into(),
+                }
             }
 
             pub(crate) fn route(&self) -> Route {
-                match self { $(Request::$name(body) => body.route(),)* }
+                match self {
+                    $(Request::$name(body) => body.route(),)*
+                    Request::VersionedTxnMarkers(body, _) => body.route(),
+                }
             }
         }
 

@@ -54,7 +54,9 @@ impl Request {
             }
             Request::ConsumerGroupHeartbeat(body) => 1 + body.owned.as_ref().map_or(0, Vec::len),
             Request::AddPartitionsToTxn(body) => body.transactions.iter().map(|of| 1 + of.partitions.len()).sum(),
-            Request::WriteTxnMarkers(body) => body.markers.iter().map(|of| 1 + of.partitions.len()).sum(),
+            Request::WriteTxnMarkers(body) | Request::VersionedTxnMarkers(body, _) => {
+                body.markers.iter().map(|of| 1 + of.partitions.len()).sum()
+            }
             Request::TxnOffsetCommit(body) => 1 + body.partitions.len(),
             _ => 1,
         };

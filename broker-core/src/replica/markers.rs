@@ -42,6 +42,24 @@ impl Replicas {
         id
     }
 
+    /// Whether a leader has an open transaction in the marker's own epoch, although a higher epoch exists to end it with.
+    pub(crate) fn has_transaction_in_epoch(&self, partition: TopicPartition, marker: &RecordBatch) -> bool {
+        let epoch = marker.producer_epoch();
+        let led = self.partitions.get(&partition).filter(|partition| partition.leads());
+        let producer = led.and_then(|partition| partition.log().producers().get(marker.producer_id()));
+        epoch.0 < i16::MAX
+            && producer
+                .is_some_and(|entry| entry.producer_epoch() == epoch && entry.current_txn_first_offset().is_some())
+    }
+
+    /// Gives a marker `error` as its result.
+    pub(crate) fn refuse_marker(&mut self, error: ErrorCode) -> MarkerId {
+        self.markers.count += 1;
+        let id = MarkerId(self.markers.count);
+        self.markers.results.push_back((id, error));
+        id
+    }
+
     /// The next marker that is replicated, or has failed.
     pub fn next_marker_result(&mut self) -> Option<(MarkerId, ErrorCode)> {
         self.markers.results.pop_front()

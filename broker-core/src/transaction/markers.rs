@@ -8,12 +8,12 @@ use core::time::Duration;
 
 use super::record::NamedPartition;
 use super::sender::Sender;
-use crate::config::{BrokerConfig, Quirks, millis};
+use crate::config::{BrokerConfig, Difference, KafkaVersion, Quirks, millis};
 use crate::controller::image::ClusterImage;
 use crate::machine::{Channel, Context, Instant, RequestId, earliest};
-use crate::protocol::{ErrorCode, Response, WritableTxnMarker, WriteTxnMarkersRequest};
+use crate::protocol::{ErrorCode, Request, Response, WritableTxnMarker, WriteTxnMarkersRequest};
 use crate::sorted::SortedMap;
-use crate::types::{LeaderEpoch, NodeId, TopicPartition, TransactionalId};
+use crate::types::{LeaderEpoch, NodeId, TopicPartition, TransactionVersion, TransactionalId};
 
 /// The pause before a marker, or the record that completes its transaction, is tried again. Kafka pauses this long before it
 /// reconnects, and not at all after an error response.
@@ -27,12 +27,14 @@ pub(super) type Owner = (TopicPartition, LeaderEpoch);
 pub(super) struct Delivery {
     pub id: TransactionalId,
     pub owner: Owner,
+    pub transaction_version: TransactionVersion,
     /// Its `partitions` are those below, resolved when the leader is chosen.
     pub marker: WritableTxnMarker,
     pub partitions: Vec<NamedPartition>,
 }
 
 pub(super) struct MarkerChannel {
+    version: KafkaVersion,
     quirks: Quirks,
     /// The transactions that are to be completed when their markers are written.
     pending: SortedMap<TransactionalId, Owner>,
@@ -47,6 +49,7 @@ pub(super) struct MarkerChannel {
 impl MarkerChannel {
     pub fn new(config: &BrokerConfig, quirks: Quirks) -> MarkerChannel {
         MarkerChannel {
+            version: config.version,
             quirks,
             pending: SortedMap::new(),
             unrouted: Vec::new(),
@@ -103,7 +106,13 @@ impl MarkerChannel {
         for (broker, deliveries) in ready {
             let markers = deliveries.iter().map(|delivery| delivery.marker.clone()).collect();
             let request = WriteTxnMarkersRequest { markers };
-            self.sender.send(ctx, broker, request.into(), deliveries);
+            let request = if self.version.has(Difference::StrictMarkerEpoch) {
+                let versions = deliveries.iter().map(|delivery| delivery.transaction_version);
+                Request::VersionedTxnMarkers(request, versions.collect())
+            } else {
+                request.into()
+            };
+            self.sender.send(ctx, broker, request, deliveries);
         }
     }
 

@@ -11,7 +11,7 @@
 use core::time::Duration;
 
 use super::record::{NamedPartition, Stored};
-use crate::config::{BrokerConfig, Quirks};
+use crate::config::{BrokerConfig, Difference, Quirks};
 use crate::protocol::{EndTxnRequest, ErrorCode};
 use crate::sorted::SortedSet;
 use crate::types::{
@@ -28,10 +28,6 @@ pub(super) type Producer = (ProducerId, ProducerEpoch);
 #[derive(Clone, PartialEq, Debug)]
 pub(super) struct Metadata {
     pub stored: Stored,
-    /// The producer id before the last transition.
-    pub previous_producer_id: Option<ProducerId>,
-    /// The producer id to continue with, while a transaction that has exhausted the epochs completes.
-    pub next_producer_id: Option<ProducerId>,
     /// The epoch before the last bump that the producer asked for. It identifies a retry.
     pub last_epoch: Option<ProducerEpoch>,
     /// A transition is under way: its record is not committed yet, or its markers are not.
@@ -47,6 +43,17 @@ pub(super) struct Rules<'a> {
     pub quirks: Quirks,
 }
 
+impl Rules<'_> {
+    /// The epoch in which a transaction ends whose producer is to write no more.
+    fn epoch_after(&self, epoch: ProducerEpoch, result: TransactionResult) -> Result<ProducerEpoch, ErrorCode> {
+        if result == TransactionResult::Abort && self.config.version.has(Difference::FencingAtLastEpoch) {
+            Ok(ProducerEpoch(epoch.0.saturating_add(1)))
+        } else {
+            bumped(epoch)
+        }
+    }
+}
+
 /// Allocates a producer id.
 pub(super) type NewId<'a> = &'a mut dyn FnMut() -> Result<ProducerId, ErrorCode>;
 
@@ -57,8 +64,6 @@ impl From<Stored> for Metadata {
     fn from(stored: Stored) -> Metadata {
         Metadata {
             stored,
-            previous_producer_id: None,
-            next_producer_id: None,
             last_epoch: None,
             is_pending: false,
             has_failed_fence: false,
@@ -78,6 +83,8 @@ impl Metadata {
             updated: now,
             started: Timestamp::NONE,
             client_version: TransactionVersion::V1,
+            previous_producer_id: None,
+            next_producer_id: None,
         })
     }
 
@@ -105,7 +112,7 @@ impl Metadata {
     ) -> Result<Metadata, ErrorCode> {
         let (id, epoch) = self.producer();
         let is_known = |(its_id, its_epoch): Producer| {
-            let is_before_rotation = Some(its_id) == self.previous_producer_id && its_epoch >= LAST_EPOCH;
+            let is_before_rotation = Some(its_id) == self.stored.previous_producer_id && its_epoch >= LAST_EPOCH;
             epoch == ProducerEpoch::NONE || its_id == id || is_before_rotation
         };
         if self.is_pending {
@@ -118,7 +125,7 @@ impl Metadata {
             return Err(ErrorCode::ConcurrentTransactions);
         }
         if self.stored.state == State::Ongoing {
-            return self.fence(rules);
+            return self.fence(rules, new_id);
         }
         let expected = current.map(|(_, epoch)| epoch);
         let is_current = expected.is_none_or(|expected| expected == epoch);
@@ -145,9 +152,9 @@ impl Metadata {
     }
 
     /// Aborts the open transaction under a higher epoch, so that its producer can write no more.
-    pub fn fence(&mut self, rules: &Rules<'_>) -> Result<Metadata, ErrorCode> {
+    pub fn fence(&mut self, rules: &Rules<'_>, new_id: NewId<'_>) -> Result<Metadata, ErrorCode> {
         let version = rules.config.transaction_protocol();
-        let higher = bumped(self.stored.producer_epoch)?;
+        let higher = rules.epoch_after(self.stored.producer_epoch, TransactionResult::Abort)?;
         // Under KIP-890 the abort itself bumps the epoch.
         if version == TransactionVersion::V1 || rules.quirks.txn_epoch_overflow {
             if !self.has_failed_fence {
@@ -157,7 +164,12 @@ impl Metadata {
             // It holds until the transaction completes, and only matters if the abort is not written.
             self.has_failed_fence = true;
         }
-        self.prepare(TransactionResult::Abort, version, rules.now)
+        let mut next = self.prepare(TransactionResult::Abort, version, rules)?;
+        let is_exhausted = version == TransactionVersion::V2 && self.stored.producer_epoch >= LAST_EPOCH;
+        if is_exhausted && rules.config.version.has(Difference::FencingAtLastEpoch) {
+            next.stored.next_producer_id = Some(new_id()?);
+        }
+        Ok(next)
     }
 
     /// AddPartitionsToTxn, which opens a transaction if there is none.
@@ -219,7 +231,7 @@ impl Metadata {
     /// EndTxn.
     pub fn end(&self, rules: &Rules<'_>, new_id: NewId<'_>, request: &EndTxnRequest) -> Decision {
         let mut end = |epoch| match request.transaction_version {
-            TransactionVersion::V1 => self.end_v1(rules.now, (request.producer_id, epoch), request.result),
+            TransactionVersion::V1 => self.end_v1(rules, (request.producer_id, epoch), request.result),
             TransactionVersion::V2 => self.end_v2(rules, new_id, (request.producer_id, epoch), request.result),
         };
         match end(request.producer_epoch) {
@@ -229,13 +241,13 @@ impl Metadata {
     }
 
     /// The epoch does not change, so nothing tells a retry from a request to end the next transaction.
-    fn end_v1(&self, now: Timestamp, producer: Producer, result: TransactionResult) -> Decision {
+    fn end_v1(&self, rules: &Rules<'_>, producer: Producer, result: TransactionResult) -> Decision {
         self.identify(producer)?;
         if self.is_pending {
             return Err(ErrorCode::ConcurrentTransactions);
         }
         match self.stored.state {
-            State::Ongoing => self.prepare(result, TransactionVersion::V1, now).map(Some),
+            State::Ongoing => self.prepare(result, TransactionVersion::V1, rules).map(Some),
             _ => self.repeat(result),
         }
     }
@@ -251,7 +263,7 @@ impl Metadata {
         let (state, current) = (self.stored.state, self.stored.producer_epoch);
         let is_before_bump = bumped(epoch) == Ok(current);
         let is_before_rotation =
-            Some(id) == self.previous_producer_id && epoch == LAST_EPOCH && current == ProducerEpoch(0);
+            Some(id) == self.stored.previous_producer_id && epoch == LAST_EPOCH && current == ProducerEpoch(0);
         let is_retry = is_before_bump || is_before_rotation;
         let is_valid_epoch = match state {
             State::PrepareCommit | State::PrepareAbort => is_before_bump,
@@ -275,11 +287,9 @@ impl Metadata {
             return Err(ErrorCode::InvalidTxnState);
         }
         let next_producer_id = (current >= LAST_EPOCH).then(new_id).transpose()?;
-        let next = self.prepare(result, TransactionVersion::V2, rules.now)?;
-        Ok(Some(Metadata {
-            next_producer_id,
-            ..next
-        }))
+        let mut next = self.prepare(result, TransactionVersion::V2, rules)?;
+        next.stored.next_producer_id = next_producer_id;
+        Ok(Some(next))
     }
 
     /// An EndTxn for a transaction that is decided already.
@@ -297,8 +307,9 @@ impl Metadata {
         &self,
         result: TransactionResult,
         version: TransactionVersion,
-        now: Timestamp,
+        rules: &Rules<'_>,
     ) -> Result<Metadata, ErrorCode> {
+        let now = rules.now;
         let state = match result {
             TransactionResult::Commit => State::PrepareCommit,
             TransactionResult::Abort => State::PrepareAbort,
@@ -306,7 +317,7 @@ impl Metadata {
         let mut next = self.next(state, now);
         next.stored.client_version = version;
         if version == TransactionVersion::V2 {
-            next.stored.producer_epoch = bumped(self.stored.producer_epoch)?;
+            next.stored.producer_epoch = rules.epoch_after(self.stored.producer_epoch, result)?;
             next.last_epoch = Some(self.stored.producer_epoch);
         }
         if self.stored.state != State::Ongoing {
@@ -324,7 +335,7 @@ impl Metadata {
         let mut next = self.next(state, now);
         next.stored.partitions.clear();
         next.has_failed_fence = false;
-        if let Some(id) = next.next_producer_id.take() {
+        if let Some(id) = next.stored.next_producer_id.take() {
             (next.stored.producer_id, next.stored.producer_epoch) = (id, ProducerEpoch(0));
         }
         next
@@ -346,7 +357,7 @@ impl Metadata {
     fn next(&self, state: State, now: Timestamp) -> Metadata {
         let mut next = self.clone();
         (next.stored.state, next.stored.updated) = (state, now);
-        next.previous_producer_id = Some(self.stored.producer_id);
+        next.stored.previous_producer_id = Some(self.stored.producer_id);
         next.is_pending = false;
         next
     }

@@ -141,7 +141,7 @@ impl TransactionCoordinator {
     }
 
     /// Acts on what is due.
-    pub fn on_wake(&mut self, ctx: &mut Context<'_>, replicas: &mut Replicas, topics: &dyn Topics) {
+    pub fn on_wake(&mut self, ctx: &mut Context<'_>, replicas: &mut Replicas, topics: &dyn Topics, new_id: NewId<'_>) {
         self.runtime.shared.markers.on_wake(ctx);
         self.runtime.on_wake(ctx, replicas, topics);
         let Some(scans) = &mut self.scans else { return };
@@ -151,7 +151,7 @@ impl TransactionCoordinator {
         let expiry = restart(&mut scans.expiry, next.expiry);
         self.runtime.for_each(replicas, topics, |shard, host| {
             if timeouts && !shard.log.is_loading() {
-                shard.abort_timed_out(ctx, host);
+                shard.abort_timed_out(ctx, host, new_id);
             }
             if expiry && !shard.log.is_loading() {
                 shard.remove_expired(ctx, host);

@@ -6,6 +6,7 @@ use core::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes};
 
+use crate::config::{Difference, KafkaVersion};
 use crate::sorted::SortedSet;
 use crate::types::{
     PartitionIndex, ProducerEpoch, ProducerId, Timestamp, TopicName, TransactionState, TransactionVersion,
@@ -14,8 +15,9 @@ use crate::types::{
 
 /// The type that every key starts with.
 const KEY_TYPE: i16 = 0;
-/// The tagged field `ClientTransactionVersion`. Kafka 4.1 defines tags for the previous and the next producer id too, but
-/// does not write them.
+/// The tagged fields of a value.
+const PREVIOUS_PRODUCER_ID_TAG: u32 = 0;
+const NEXT_PRODUCER_ID_TAG: u32 = 1;
 const CLIENT_VERSION_TAG: u32 = 2;
 
 /// A partition by the name of its topic. A topic that is created again takes the place of the old one in a transaction.
@@ -32,6 +34,10 @@ pub(super) struct Stored {
     pub updated: Timestamp,
     pub started: Timestamp,
     pub client_version: TransactionVersion,
+    /// The producer id before the last transition. Not every version writes this one and the next.
+    pub previous_producer_id: Option<ProducerId>,
+    /// The producer id to continue with, while a transaction that has exhausted the epochs completes.
+    pub next_producer_id: Option<ProducerId>,
 }
 
 /// The longest id that fits into a key, in bytes.
@@ -57,7 +63,7 @@ pub(super) enum Format {
 }
 
 impl Stored {
-    pub fn encode(&self, format: Format) -> Bytes {
+    pub fn encode(&self, format: Format, version: KafkaVersion) -> Bytes {
         let mut out = Vec::with_capacity(64);
         out.put_i16(format as i16);
         out.put_i64(self.producer_id.0);
@@ -77,11 +83,20 @@ impl Stored {
         }
         out.put_i64(self.updated.0);
         out.put_i64(self.started.0);
-        match self.client_version {
-            // Kafka records the older protocol as version 0, the field's default.
-            TransactionVersion::V1 => format.put_tags(&mut out, &[]),
-            TransactionVersion::V2 => format.put_tags(&mut out, &[(CLIENT_VERSION_TAG, &2_i16.to_be_bytes())]),
+        let ids = [
+            (PREVIOUS_PRODUCER_ID_TAG, self.previous_producer_id),
+            (NEXT_PRODUCER_ID_TAG, self.next_producer_id),
+        ];
+        let ids = ids.map(|(tag, id)| Some((tag, id?.0.to_be_bytes())));
+        let mut tags: Vec<(u32, &[u8])> = Vec::new();
+        if version.has(Difference::StoredProducerIds) {
+            tags.extend(ids.iter().flatten().map(|(tag, id)| (*tag, &id[..])));
         }
+        // Kafka records the older protocol as version 0, the field's default.
+        if self.client_version == TransactionVersion::V2 {
+            tags.push((CLIENT_VERSION_TAG, &[0, 2]));
+        }
+        format.put_tags(&mut out, &tags);
         out.into()
     }
 
@@ -106,7 +121,12 @@ impl Stored {
         }
         let updated = Timestamp(bytes.try_get_i64().ok()?);
         let started = Timestamp(bytes.try_get_i64().ok()?);
-        let client_version = match format.tags(bytes)?.contains(&(CLIENT_VERSION_TAG, &[0, 2])) {
+        let tags = format.tags(bytes)?;
+        let tagged_id = |wanted: u32| {
+            let (_, mut value) = *tags.iter().find(|(tag, _)| *tag == wanted)?;
+            value.try_get_i64().ok().map(ProducerId)
+        };
+        let client_version = match tags.contains(&(CLIENT_VERSION_TAG, &[0, 2])) {
             true => TransactionVersion::V2,
             false => TransactionVersion::V1,
         };
@@ -119,6 +139,8 @@ impl Stored {
             updated,
             started,
             client_version,
+            previous_producer_id: tagged_id(PREVIOUS_PRODUCER_ID_TAG),
+            next_producer_id: tagged_id(NEXT_PRODUCER_ID_TAG),
         })
     }
 }

@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::markers::{self, Delivery, MarkerChannel, Owner};
-use super::metadata::{Decision, Metadata, Producer, Rules};
+use super::metadata::{Decision, Metadata, NewId, Producer, Rules};
 use super::record::{self, Format, NamedPartition, Stored};
 use crate::config::millis;
 use crate::coordinator::{self, Election, PartialResponses, ResponseId, StateLog, Topics, client_error};
@@ -124,7 +124,7 @@ impl Shard {
     }
 
     /// Aborts the transactions that have been open for longer than their timeouts.
-    pub fn abort_timed_out(&mut self, ctx: &mut Context<'_>, host: &mut Host<'_>) {
+    pub fn abort_timed_out(&mut self, ctx: &mut Context<'_>, host: &mut Host<'_>, new_id: NewId<'_>) {
         let rules = Rules {
             now: ctx.wall,
             config: host.config,
@@ -132,7 +132,7 @@ impl Shard {
         };
         let late = self.ids.iter_mut();
         let late = late.filter(|(_, metadata)| metadata.has_timed_out(rules.now));
-        let aborts = late.filter_map(|(id, metadata)| Some((id.clone(), metadata.fence(&rules).ok()?)));
+        let aborts = late.filter_map(|(id, metadata)| Some((id.clone(), metadata.fence(&rules, new_id).ok()?)));
         for (id, next) in aborts.collect::<Vec<_>>() {
             self.write(ctx, host, &id, Some((next, TransactionCause::Timeout)), None);
         }
@@ -210,7 +210,7 @@ impl Shard {
             0 => Format::Plain,
             _ => Format::Flexible,
         };
-        let value = stored.map(|stored| stored.encode(format));
+        let value = stored.map(|stored| stored.encode(format, host.config.version));
         let mut batch = BatchBuilder::new();
         batch.push(ctx.wall, Some(&record::encode_key(id)), value.as_deref(), &[]);
         self.log.writer.append(ctx, host.replicas, &batch.build(), None)
@@ -354,6 +354,7 @@ fn send_markers(now: Instant, shared: &mut Shared, owner: Owner, id: &Transactio
     let delivery = Delivery {
         id: id.clone(),
         owner,
+        transaction_version: metadata.stored.client_version,
         marker: WritableTxnMarker {
             producer_id: metadata.stored.producer_id,
             producer_epoch: metadata.stored.producer_epoch,

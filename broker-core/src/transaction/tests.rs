@@ -8,7 +8,7 @@ use core::time::Duration;
 
 use super::metadata::{Decision, Metadata, Rules};
 use super::record::{self, Format, NamedPartition, Stored};
-use crate::config::{BrokerConfig, Quirks};
+use crate::config::{BrokerConfig, KafkaVersion, Quirks};
 use crate::protocol::EndTxnRequest;
 use crate::types::{
     PartitionIndex, ProducerEpoch, ProducerId, Timestamp, TransactionResult, TransactionState, TransactionVersion,
@@ -130,6 +130,13 @@ const ROWS: &str = "
     # A delayed EndTxn ends the next transaction, unless the epoch was bumped
     Ongoing 7 5 ; commit v1 7 5 ; markers ; add 7 5 0 ; commit v1 7 5 => PrepareCommit 7 5
     Ongoing 7 5 ; commit v2 7 5 ; markers ; add 7 6 0 ; commit v2 7 5 => ProducerFenced
+    # Kafka 4.4 at the end of the epochs
+    Ongoing 7 32765 ; init v2 4.4 ; markers => CompleteAbort 7 32766
+    Ongoing 7 32766 ; init v2 4.4 ; markers => CompleteAbort 8 0
+    Ongoing 7 32767 ; init v2 4.4 => PrepareAbort 7 32767
+    Ongoing 7 32767 ; init v1 4.4 ; markers => CompleteAbort 7 32767
+    Ongoing 7 32767 ; abort v2 4.4 7 32767 ; markers => CompleteAbort 8 0
+    Ongoing 7 32767 ; commit v2 4.4 7 32767 => UnknownServerError
     # Quirks
     Ongoing 7 5 ; quirk end-txn-lax-epoch ; commit v1 7 3 => PrepareCommit 7 5
     Ongoing 7 5 ; quirk end-txn-lax-epoch ; commit v2 7 3 => PrepareCommit 7 6
@@ -158,7 +165,7 @@ fn step(metadata: &mut Metadata, quirks: Quirks, words: &[&str]) -> Decision {
     };
     let config = &BrokerConfig {
         transaction_version: version as u16,
-        ..BrokerConfig::default()
+        ..BrokerConfig::of(words.iter().find_map(|word| word.parse().ok()).unwrap_or_default())
     };
     let now = Timestamp(2_000);
     let (rules, new_id) = (&Rules { now, config, quirks }, &mut || Ok(ProducerId(8)));
@@ -297,7 +304,7 @@ fn records_have_kafkas_format() {
             format!("0001 {head} 01 02 07 6f7264657273 03 00000000 00000002 00 {times} 01 02 02 0002"),
         ),
     ] {
-        let value = stored.encode(format);
+        let value = stored.encode(format, KafkaVersion::V4_1);
         assert_eq!(hex(&value), expected.replace(' ', ""));
         assert_eq!(Stored::decode(&value).as_ref(), Some(stored));
         assert!((0..value.len()).all(|len| Stored::decode(&value[..len]).is_none()));
@@ -307,5 +314,12 @@ fn records_have_kafkas_format() {
         partitions: (0..300).map(orders).collect(),
         ..open
     };
-    assert_eq!(Stored::decode(&large.encode(Format::Flexible)), Some(large));
+    let rotating = Stored {
+        previous_producer_id: Some(ProducerId(7)),
+        next_producer_id: Some(ProducerId(8)),
+        ..large.clone()
+    };
+    let reloaded = |version| Stored::decode(&rotating.encode(Format::Flexible, version));
+    assert_eq!(reloaded(KafkaVersion::V4_1), Some(large));
+    assert_eq!(reloaded(KafkaVersion::V4_4).as_ref(), Some(&rotating));
 }

@@ -1,7 +1,42 @@
 //! Tables of Kafka that the core has too. A rule that used the core's tables would share their mistakes.
 
-use broker_core::config::TopicCompression;
+use broker_core::config::{BrokerConfig, CleanupPolicy, KafkaVersion, TopicCompression};
 use broker_core::protocol::ErrorCode;
+
+/// What the rules expect differently of each release.
+#[derive(Clone, Copy)]
+pub(crate) enum Change {
+    /// A member that is still in its group can join with epoch 0.
+    KnownMemberRejoins,
+    /// A member can commit in an older epoch for a partition that it has held since then.
+    OlderEpochCommits,
+    /// A marker of transaction version 2 cannot end a transaction of its own epoch.
+    LateMarkersRefused,
+    /// A transaction can be aborted in epoch 32767, and a fence that reaches it starts a new producer id.
+    LastEpochFenced,
+    /// A move that does not lower the replication factor waits only for the replicas that it adds.
+    MovesAwaitAddedReplicas,
+}
+
+impl Change {
+    pub fn applies(self, config: &BrokerConfig) -> bool {
+        match self {
+            Change::KnownMemberRejoins
+            | Change::OlderEpochCommits
+            | Change::LateMarkersRefused
+            | Change::LastEpochFenced
+            | Change::MovesAwaitAddedReplicas => config.version != KafkaVersion::V4_1,
+        }
+    }
+}
+
+pub(crate) fn compacts(policy: CleanupPolicy) -> bool {
+    matches!(policy, CleanupPolicy::Compact | CleanupPolicy::CompactAndDelete)
+}
+
+pub(crate) fn deletes(policy: CleanupPolicy) -> bool {
+    matches!(policy, CleanupPolicy::Delete | CleanupPolicy::CompactAndDelete)
+}
 
 /// Whether the exception of an error code is a `RetriableException` (`Errors.java`).
 pub(crate) fn is_retriable(error: ErrorCode) -> bool {

@@ -50,6 +50,8 @@ pub(super) struct Batch {
     pub is_renumbered: bool,
     /// Its sends have ended as far as the application knows (`flush-misses-split-batch`).
     pub is_reported: bool,
+    /// It is a part of a batch that was too large.
+    pub is_split: bool,
 }
 
 impl OpenBatch {
@@ -79,6 +81,7 @@ impl OpenBatch {
             is_retried: false,
             is_renumbered: false,
             is_reported: false,
+            is_split: false,
         }
     }
 }
@@ -101,7 +104,7 @@ impl Batch {
     }
 
     /// Its records in batches of at most `batch_size`, for a broker that finds it too large. They count as never sent, but keep
-    /// the sequence numbers. Without compression that is the same batch again (KAFKA-8350).
+    /// the sequence numbers.
     pub fn split(self, compressor: &mut Compressor, batch_size: u64) -> Vec<Batch> {
         compressor.was_too_large();
         let mut parts: Vec<OpenBatch> = Vec::new();
@@ -122,6 +125,7 @@ impl Batch {
             let mut batch = Batch {
                 maybe_appended: self.maybe_appended,
                 is_reported: self.is_reported,
+                is_split: true,
                 ..part.close(self.position + before, compressor)
             };
             if let Some((identity, ordinal)) = self.sequence {

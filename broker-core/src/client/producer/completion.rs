@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use crate::config::millis;
+use crate::config::{Difference, millis};
 use crate::machine::Instant;
 use crate::protocol::ErrorCode;
 use crate::trace::{self, Event};
@@ -90,8 +90,14 @@ impl Producer {
                 if self.quirks.flush_misses_split_batch {
                     self.report_flushed(index, &mut batch);
                 }
+                // Without compression, a split at `batch.size` gives the same batch again (KAFKA-8350).
+                let part_size = if batch.is_split && self.version.has(Difference::HalvedSplits) {
+                    batch.records.size() / 2
+                } else {
+                    self.config.batch_size.into()
+                };
                 let compressor = &mut self.accumulator.partition_mut(index).compressor;
-                for part in batch.split(compressor, self.config.batch_size.into()).into_iter().rev() {
+                for part in batch.split(compressor, part_size).into_iter().rev() {
                     self.accumulator.requeue(index, part);
                 }
             }

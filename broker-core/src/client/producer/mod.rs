@@ -9,7 +9,7 @@ use bytes::Bytes;
 use crate::backoff::Backoff;
 use crate::client::metadata::Metadata;
 use crate::client::network::{Network, Reply};
-use crate::config::{AcksSetting, ProducerConfig, Quirks, millis};
+use crate::config::{AcksSetting, KafkaVersion, ProducerConfig, Quirks, millis};
 use crate::machine::{Input, Instant, Machine, Now, Outbox, Output};
 use crate::protocol::record_batch::HEADER_SIZE;
 use crate::protocol::{Codecs, ErrorCode, Header};
@@ -136,6 +136,7 @@ pub struct SendFailed {
 pub struct Producer {
     config: ProducerConfig,
     quirks: Quirks,
+    version: KafkaVersion,
     rng: Random,
     out: Outbox,
     network: Network<Asked>,
@@ -220,6 +221,7 @@ impl Producer {
             retry_backoff,
             config,
             quirks: Quirks::default(),
+            version: KafkaVersion::default(),
             rng,
             out,
             completions: VecDeque::new(),
@@ -233,6 +235,13 @@ impl Producer {
             flushed: 0,
             freed_early: Vec::new(),
         }
+    }
+
+    /// Follows the Java client of this version.
+    #[must_use]
+    pub fn with_version(mut self, version: KafkaVersion) -> Producer {
+        self.version = version;
+        self
     }
 
     /// Plants defects.

@@ -201,6 +201,7 @@ impl ClassicGroup {
             Timer::Sync => self.sync_time_is_up(turn),
             Timer::Downgraded if self.state == GroupState::Stable => self.prepare_rebalance(turn),
             Timer::Patterns
+            | Timer::AssignmentInterval
             | Timer::Downgraded
             | Timer::Revocation(_)
             | Timer::MemberJoin(_)

@@ -9,7 +9,7 @@
 use bytes::Bytes;
 
 use super::*;
-use crate::config::millis;
+use crate::config::{MigrationPolicy, millis};
 use crate::group::classic::new_id;
 use crate::group::records::StoredClassicProtocol;
 use crate::machine::ReplyTo;
@@ -53,8 +53,13 @@ impl ConsumerGroup {
         if !session_timeouts.contains(&request.session_timeout) {
             return Err(ErrorCode::InvalidSessionTimeout);
         }
+        if turn.config.group_consumer_migration_policy == MigrationPolicy::Disabled
+            && turn.config.version.has(Difference::ClassicJoinNeedsMigration)
+        {
+            return Err(ErrorCode::InconsistentGroupProtocol);
+        }
         let is_known = request.member.as_ref().is_some_and(|id| self.members.contains_key(id));
-        if !is_known && self.members.len() >= turn.config.group_consumer_max_size as usize {
+        if !is_known && self.is_full(turn.config, request.instance.as_ref()) {
             return Err(ErrorCode::GroupMaxSizeReached);
         }
         if !self.supports(request) {
@@ -154,7 +159,9 @@ impl ConsumerGroup {
             return Err(ErrorCode::InconsistentGroupProtocol);
         }
         // Who has to release partitions has joined already, and will again once it has.
-        if member.current.epoch < self.epoch && member.current.state != MemberState::UnrevokedPartitions {
+        if member.current.epoch < self.rejoin_epoch(turn.config)
+            && member.current.state != MemberState::UnrevokedPartitions
+        {
             turn.ensure(Timer::MemberJoin(id.clone()), member.wishes.rebalance_timeout);
             return Err(ErrorCode::RebalanceInProgress);
         }
@@ -168,7 +175,7 @@ impl ConsumerGroup {
         let (member, classic) = self.classic_member(id, instance, request.generation)?;
         turn.start(Timer::Session(id.clone()), classic.session_timeout);
         let current = &member.current;
-        let can_go_on = current.epoch < self.epoch
+        let can_go_on = current.epoch < self.rejoin_epoch(turn.config)
             || current.state == MemberState::UnrevokedPartitions
             || (current.state == MemberState::UnreleasedPartitions && !self.waits_for_others(id, current));
         if can_go_on {
@@ -176,6 +183,15 @@ impl ConsumerGroup {
             return Err(ErrorCode::RebalanceInProgress);
         }
         Ok(())
+    }
+
+    /// A classic member in an earlier epoch than this one is told to join again.
+    fn rejoin_epoch(&self, config: &BrokerConfig) -> GroupEpoch {
+        if config.version.has(Difference::AssignmentInterval) {
+            self.target_epoch
+        } else {
+            self.epoch
+        }
     }
 
     /// Whether something that the member is to own belongs to others still.

@@ -4,6 +4,7 @@ use alloc::borrow::Cow;
 
 use super::reconcile::Reconciliation;
 use super::*;
+use crate::config::millis;
 use crate::group::assignor::{self, Subscriber};
 
 /// Each step of a decision builds on the one before, so every record goes into the draft as well as into the decision.
@@ -13,6 +14,8 @@ pub(super) struct Draft<'a, 't, 'c, 'x> {
     pub(super) turn: &'t mut Turn<'c, 'x>,
     /// The group is a classic one from now on, and states itself as such.
     pub(super) downgraded: bool,
+    /// The member whose request this is has changed its subscription.
+    pub(super) has_new_subscription: bool,
 }
 
 impl<'a, 't, 'c, 'x> Draft<'a, 't, 'c, 'x> {
@@ -22,6 +25,7 @@ impl<'a, 't, 'c, 'x> Draft<'a, 't, 'c, 'x> {
             group: Cow::Borrowed(group),
             turn,
             downgraded: false,
+            has_new_subscription: false,
         }
     }
 
@@ -113,6 +117,11 @@ impl<'a, 't, 'c, 'x> Draft<'a, 't, 'c, 'x> {
         } else {
             self.bump_epoch();
         }
+        // The next member of an empty group does not wait for its assignment.
+        if self.group.is_empty() && self.turn.config.version.has(Difference::AssignmentInterval) {
+            self.turn.stop(Timer::AssignmentInterval);
+            self.set_target_epoch();
+        }
     }
 
     /// A static member comes back under another id, and goes on where its former self stood.
@@ -138,9 +147,9 @@ impl<'a, 't, 'c, 'x> Draft<'a, 't, 'c, 'x> {
         );
     }
 
-    /// Computes the target assignment for the group epoch, if it is not there yet.
+    /// Computes the target assignment for the group epoch, if it is not there yet and the last one is old enough.
     pub(super) fn update_target(&mut self) {
-        if self.group.epoch <= self.group.target_epoch {
+        if self.group.epoch <= self.group.target_epoch || self.turn.is_running(Timer::AssignmentInterval) {
             return;
         }
         let subscriber = |(id, member): (&MemberId, &Member)| {
@@ -162,6 +171,16 @@ impl<'a, 't, 'c, 'x> Draft<'a, 't, 'c, 'x> {
                 self.set_target(&member, target);
             }
         }
+        self.set_target_epoch();
+        if self.turn.config.version.has(Difference::AssignmentInterval) {
+            let interval_ms = self.turn.config.group_consumer_assignment_interval_ms;
+            if interval_ms > 0 {
+                self.turn.start(Timer::AssignmentInterval, millis(interval_ms));
+            }
+        }
+    }
+
+    fn set_target_epoch(&mut self) {
         let (group, value) = (self.turn.group.clone(), Some(self.group.epoch));
         self.record(GroupRecord::TargetAssignmentEpoch { group, value });
     }
@@ -174,13 +193,24 @@ impl<'a, 't, 'c, 'x> Draft<'a, 't, 'c, 'x> {
         let trusting = self.turn.quirks.two_owners_one_epoch;
         let taken =
             |partition: TopicPartition| !trusting && group.owners.get(&partition).is_some_and(|owner| owner != id);
+        let version = self.turn.config.version;
+        let is_subscribed = |partition: TopicPartition| {
+            let name = || self.turn.topics.name(partition.topic);
+            !version.has(Difference::RevokeUnsubscribed)
+                || name().is_some_and(|name| group.is_subscribed(member, &name))
+        };
         let reconciliation = Reconciliation {
+            version,
+            is_subscribed: &is_subscribed,
             target_epoch: group.target_epoch,
             target: group.targets.get(id).map_or(&[], Vec::as_slice),
             owned,
             taken: &taken,
         };
-        let next = reconciliation.next(&member.current);
+        let mut next = reconciliation.next(&member.current);
+        if self.has_new_subscription {
+            next = reconciliation.without_unsubscribed(next);
+        }
         if next == member.current {
             return;
         }

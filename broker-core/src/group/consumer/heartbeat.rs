@@ -40,8 +40,7 @@ impl ConsumerGroup {
         }
         let joins = request.member_epoch == GroupEpoch::ZERO;
         let known = self.members.get(&request.member);
-        let max = turn.config.group_consumer_max_size as usize;
-        if joins && known.is_none() && self.members.len() >= max {
+        if joins && known.is_none() && self.is_full(turn.config, request.instance.as_ref()) {
             return Err(ErrorCode::GroupMaxSizeReached);
         }
         let replaced = match &request.instance {
@@ -52,8 +51,9 @@ impl ConsumerGroup {
             }
             None => None,
         };
-        // A dynamic member that is still in the group cannot start over: it is fenced until its session has ended.
-        if !joins || known.is_some() && request.instance.is_none() {
+        // A member that is still in the group and may not start over is fenced until its session has ended.
+        let may_start_over = request.instance.is_some() || turn.config.version.has(Difference::RejoinWithEpochZero);
+        if !joins || known.is_some() && !may_start_over {
             check_epoch(&known.ok_or(ErrorCode::UnknownMemberId)?.current, request)?;
         }
         let regex = request.subscribed_topic_regex.as_ref();
@@ -181,12 +181,18 @@ impl Draft<'_, '_, '_, '_> {
         let has_other_topics = before.map_or(&[][..], |before| &before.subscribed_topics) != wishes.subscribed_topics;
         let has_other_pattern =
             before.is_some_and(|before| before.subscribed_topic_regex != wishes.subscribed_topic_regex);
+        self.has_new_subscription = has_other_topics || has_other_pattern;
+        let mut has_other_assignor = false;
         if before != Some(&wishes) {
+            let rebalances = self.turn.config.version.has(Difference::RebalanceOnAssignorChange);
+            let assignor = rebalances.then(|| self.group.assignor());
             self.set_wishes(id, wishes);
+            has_other_assignor = assignor.is_some_and(|assignor| assignor != self.group.assignor());
             self.drop_unused_patterns();
         }
         // A member with a new pattern keeps its assignment until the pattern is resolved.
         if has_other_topics
+            || has_other_assignor
             || self.group.epoch == GroupEpoch::ZERO
             || !self.group.has_unresolved_pattern()
                 && (has_other_pattern || self.group.subscribed_topics(self.turn.topics) != self.group.topics)

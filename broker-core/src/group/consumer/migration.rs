@@ -167,6 +167,7 @@ impl Draft<'_, '_, '_, '_> {
         }
         let value = Some(value);
         self.turn.record(GroupRecord::ClassicGroup { group, value });
+        self.turn.stop(Timer::AssignmentInterval);
         self.turn.start(Timer::Downgraded, Duration::ZERO);
         self.downgraded = true;
     }

@@ -17,7 +17,7 @@ use super::records::{
 };
 use super::turn::{Timer, Timers, Turn};
 use super::{GroupRecord, Topics};
-use crate::config::BrokerConfig;
+use crate::config::{BrokerConfig, Difference, KafkaVersion};
 use crate::machine::Instant;
 use crate::protocol::{ErrorCode, OffsetCommitRequest, OffsetFetchRequest};
 use crate::sorted::{SortedMap, SortedSet};
@@ -62,6 +62,8 @@ struct Member {
     wishes: StoredConsumerMember,
 
     current: StoredCurrentAssignment,
+    /// The epoch in which it got each partition that it owns or has still to release.
+    assignment_epochs: SortedMap<TopicPartition, GroupEpoch>,
 }
 
 /// Where a member stands that has just come.
@@ -91,6 +93,11 @@ impl ConsumerGroup {
             target_epoch: epoch,
             ..ConsumerGroup::default()
         }
+    }
+
+    /// A group before its first record.
+    pub(super) fn initial(version: KafkaVersion) -> ConsumerGroup {
+        ConsumerGroup::new(GroupEpoch(version.has(Difference::InitialGroupEpoch).into()))
     }
 
     /// Takes over a record of the group.
@@ -139,7 +146,7 @@ impl ConsumerGroup {
                 self.members
                     .entry(member.clone())
                     .or_insert_with(Member::unknown)
-                    .current = current.clone();
+                    .set_current(current.clone());
                 self.own(member, &[&current.assigned[..], &current.revoking[..]].concat());
             }
             GroupRecord::CurrentAssignment {
@@ -147,7 +154,7 @@ impl ConsumerGroup {
             } => {
                 self.own(member, &[]);
                 if let Some(known) = self.members.get_mut(member) {
-                    known.current = NEWCOMER;
+                    known.set_current(NEWCOMER);
                 }
             }
             GroupRecord::ResolvedPattern { pattern, value, .. } => {
@@ -246,7 +253,7 @@ impl ConsumerGroup {
             }
             Timer::MemberJoin(member) | Timer::MemberSync(member) => (member, RemovalCause::RebalanceTimeout),
             Timer::Patterns => return self.resolve_patterns(turn),
-            Timer::Pending(_) | Timer::Join | Timer::Sync | Timer::Downgraded => return,
+            Timer::Pending(_) | Timer::Join | Timer::Sync | Timer::Downgraded | Timer::AssignmentInterval => return,
         };
         if self.members.contains_key(&member) {
             let mut draft = Draft::new(self, turn);
@@ -304,6 +311,13 @@ impl ConsumerGroup {
         }
     }
 
+    /// Whether there is no room for an unknown member id with this instance id.
+    fn is_full(&self, config: &BrokerConfig, instance: Option<&GroupInstanceId>) -> bool {
+        let returns = || instance.is_some_and(|instance| self.static_member(instance).is_some());
+        self.members.len() >= config.group_consumer_max_size as usize
+            && !(config.version.has(Difference::StaticReturnToFullGroup) && returns())
+    }
+
     fn static_member(&self, instance: &GroupInstanceId) -> Option<&MemberId> {
         let mut members = self.members.iter();
         members
@@ -339,7 +353,12 @@ impl ConsumerGroup {
     }
 
     /// See [`Groups::validate_commit`](super::Groups::validate_commit).
-    pub(super) fn validate_commit(&self, request: &OffsetCommitRequest, relaxed: bool) -> Result<(), ErrorCode> {
+    pub(super) fn validate_commit(
+        &self,
+        request: &OffsetCommitRequest,
+        version: KafkaVersion,
+        relaxed: bool,
+    ) -> Result<(), ErrorCode> {
         let epoch = request.generation_id_or_member_epoch;
         if epoch < GroupEpoch::ZERO && self.members.is_empty() {
             return Ok(());
@@ -350,7 +369,13 @@ impl ConsumerGroup {
             return Err(ErrorCode::UnsupportedVersion);
         }
         let current = member.current.epoch;
-        let earlier = relaxed && epoch < current;
+        let has_held_all = || {
+            request
+                .partitions
+                .iter()
+                .all(|(partition, _)| member.has_held_since(*partition, epoch))
+        };
+        let earlier = epoch < current && (relaxed || version.has(Difference::AssignmentEpochs) && has_held_all());
         if epoch != current && !earlier {
             Err(member.wrong_epoch())
         } else {
@@ -385,7 +410,29 @@ impl Member {
             wishes: NO_WISHES,
 
             current: NEWCOMER,
+            assignment_epochs: SortedMap::new(),
         }
+    }
+
+    fn set_current(&mut self, current: StoredCurrentAssignment) {
+        let assigned_in = |partition: &TopicPartition| match self.assignment_epochs.get(partition) {
+            _ if current.epoch == GroupEpoch::LEAVE_STATIC => GroupEpoch::ZERO,
+            // A partition that it has released and gets back in one step counts as new.
+            Some(_) if self.current.revoking.contains(partition) && current.assigned.contains(partition) => {
+                current.epoch
+            }
+            Some(epoch) => *epoch,
+            None => current.epoch,
+        };
+        let held = current.assigned.iter().chain(&current.revoking);
+        self.assignment_epochs = held.map(|partition| (*partition, assigned_in(partition))).collect();
+        self.current = current;
+    }
+
+    fn has_held_since(&self, partition: TopicPartition, epoch: GroupEpoch) -> bool {
+        self.assignment_epochs
+            .get(&partition)
+            .is_some_and(|assigned_in| *assigned_in <= epoch)
     }
 
     /// The error for a commit or a fetch of offsets from another epoch.

@@ -10,12 +10,16 @@
 
 use alloc::vec::Vec;
 
+use crate::config::{Difference, KafkaVersion};
 use crate::group::records::{MemberState, StoredCurrentAssignment};
 use crate::sorted::SortedSet;
 use crate::types::{GroupEpoch, TopicPartition};
 
 /// Where a member is to go, and what is known about the way.
 pub(super) struct Reconciliation<'a> {
+    pub(super) version: KafkaVersion,
+    /// Whether the member may have this partition by its subscription, which can be newer than the target.
+    pub(super) is_subscribed: &'a dyn Fn(TopicPartition) -> bool,
     /// The epoch of the target assignment.
     pub(super) target_epoch: GroupEpoch,
     /// What the member is to own.
@@ -33,8 +37,42 @@ impl Reconciliation<'_> {
             MemberState::Stable if current.epoch == self.target_epoch => current.clone(),
             MemberState::Stable | MemberState::UnreleasedPartitions => self.advance(current, current.epoch),
             MemberState::UnrevokedPartitions if self.still_owns(&current.revoking) => current.clone(),
+            MemberState::UnrevokedPartitions if self.version.has(Difference::EpochKeptWhileRevoking) => {
+                self.advance(current, current.epoch)
+            }
             // It has released everything, so it has reached the next epoch, whatever the target is by now.
             MemberState::UnrevokedPartitions => self.advance(current, current.epoch.next()),
+        }
+    }
+
+    /// Takes away the partitions of topics that the member no longer subscribes to, within its epoch.
+    pub(super) fn without_unsubscribed(&self, current: StoredCurrentAssignment) -> StoredCurrentAssignment {
+        let (assigned, mut revoking): (Vec<_>, Vec<_>) = current
+            .assigned
+            .iter()
+            .copied()
+            .partition(|partition| (self.is_subscribed)(*partition));
+        if revoking.is_empty() {
+            return current;
+        }
+        revoking.extend(&current.revoking);
+        revoking.sort();
+        if self.still_owns(&revoking) {
+            step(
+                &current,
+                current.epoch,
+                MemberState::UnrevokedPartitions,
+                assigned,
+                revoking,
+            )
+        } else {
+            step(
+                &current,
+                current.epoch,
+                current.state,
+                assigned,
+                current.revoking.clone(),
+            )
         }
     }
 
@@ -44,7 +82,8 @@ impl Reconciliation<'_> {
     }
 
     fn advance(&self, current: &StoredCurrentAssignment, epoch: GroupEpoch) -> StoredCurrentAssignment {
-        let target: SortedSet<TopicPartition> = self.target.iter().copied().collect();
+        let target = self.target.iter().copied();
+        let target: SortedSet<TopicPartition> = target.filter(|partition| (self.is_subscribed)(*partition)).collect();
         let (mut assigned, revoking): (Vec<_>, Vec<_>) = current
             .assigned
             .iter()
@@ -190,6 +229,8 @@ mod tests {
             let taken = partitions(taken.0, taken.1);
             let owned = owned.map(|(first, second): (&[i32], &[i32])| partitions(first, second));
             let reconciliation = Reconciliation {
+                version: KafkaVersion::default(),
+                is_subscribed: &|_| true,
                 target_epoch: GroupEpoch(epoch),
                 target: &partitions(target.0, target.1),
                 owned: owned.as_deref(),

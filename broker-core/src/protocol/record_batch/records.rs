@@ -47,6 +47,18 @@ pub struct Header {
     pub value: Option<Bytes>,
 }
 
+impl RecordBatch {
+    /// Whether a record of this uncompressed batch takes more than `limit` bytes, not counting its length field.
+    pub(crate) fn has_record_above(&self, limit: u32) -> bool {
+        let mut reader = Reader::new(&self.0[HEADER_SIZE..]);
+        let mut bodies = core::iter::from_fn(|| {
+            let length = usize::try_from(reader.varint()?).ok()?;
+            reader.take(length)
+        });
+        self.size() > u64::from(limit) && bodies.any(|body| body.len() > limit as usize)
+    }
+}
+
 /// Walks through the records of a batch. What its header says of all of them is read once.
 pub(super) struct Records<'a> {
     batch: &'a RecordBatch,

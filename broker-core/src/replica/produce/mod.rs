@@ -343,6 +343,9 @@ pub(super) fn append(
     }
     // Records that nobody could read are refused, as by Kafka's `LogValidator`.
     let plain = batch.decompressed(view.codecs).map_err(|_| ErrorCode::InvalidRecord)?;
+    if batch.compression() != 0 && plain.has_record_above(partition.config().max_decompressed_message_bytes) {
+        return Err(ErrorCode::InvalidRecord);
+    }
     let (mut have_keys, mut in_time) = (true, true);
     let mut newest = Timestamp::NONE;
     for record in plain.views() {

@@ -6,6 +6,7 @@ use broker_core::trace::{CommitRefused, Event, GroupState, HeartbeatRefused, Hea
 use broker_core::types::{NodeId, TopicId};
 
 use super::after_state_loss;
+use crate::kafka::Change;
 use crate::model::groups::coordinators::Term;
 use crate::model::groups::sessions::GroupExchange;
 use crate::model::groups::{Group, request_of};
@@ -227,6 +228,13 @@ fn commit_accepted(scene: &mut Scene<'_>, model: &Model, group: &Group, fact: &O
             group.owners.name(nodes, id)
         )
     };
+    let has_held_since = || {
+        Change::OlderEpochCommits.applies(&model.config)
+            && !members.is_classic
+            && members
+                .get(id)
+                .is_some_and(|member| member.has_held_since(fact.partition, epoch))
+    };
     let (received, received_at) = members.received;
     let (ruling, why) = match members
         .traced(id)
@@ -248,7 +256,9 @@ fn commit_accepted(scene: &mut Scene<'_>, model: &Model, group: &Group, fact: &O
             Ruling::Violation,
             format!("which was removed: {}", words::removal(cause)),
         ),
-        Some((None, Some(current))) if current != epoch => (Ruling::Violation, format!("whose epoch is {current}")),
+        Some((None, Some(current))) if current != epoch && !has_held_since() => {
+            (Ruling::Violation, format!("whose epoch is {current}"))
+        }
         _ => return,
     };
     // The partitions of one request are traced in one step.

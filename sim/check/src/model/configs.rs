@@ -3,12 +3,13 @@
 //! Brokers apply a change one by one, so until all have, a partition only promises what both configs do. The same holds
 //! for as long as brokers have different defaults.
 
-use broker_core::config::{BrokerConfig, CleanupPolicy, Properties, TopicConfig};
+use broker_core::config::{BrokerConfig, Properties, TopicConfig};
 use broker_core::sorted::SortedMap;
 use broker_core::trace::{BrokerConfigured, TopicConfigured, TopicCreated};
 use broker_core::types::{NodeId, TopicId, TopicName};
 
 use super::{Change, Model, Promise, ReplicaSet, Scene};
+use crate::kafka;
 use crate::kafka::topic_key;
 
 /// The configs in the committed metadata.
@@ -146,7 +147,7 @@ impl Model {
             if !partition.unclean_pending && !self.contract.is_from_wire {
                 partition.promise.may_elect_unclean = new.may_elect_unclean;
             }
-            if new.cleanup_policy != CleanupPolicy::Delete {
+            if kafka::compacts(new.cleanup_policy) {
                 partition.ledger.keys.get_or_insert_default();
             }
         }

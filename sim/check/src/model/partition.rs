@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use broker_core::config::{CleanupPolicy, millis};
+use broker_core::config::millis;
 use broker_core::protocol::{OffsetSpec, RecordBatch};
 use broker_core::sorted::SortedMap;
 use broker_core::types::{LeaderEpoch, NodeId, Offset, PartitionEpoch, TopicName, TopicPartition};
@@ -14,6 +14,7 @@ use super::{
     Batch, Leading, Ledger, Model, Nodes, Notes, Promise, Replica, ReplicaRef, ReplicaSet, Scene, Topic, uid_at,
 };
 use crate::history::{At, SimTime, Uid};
+use crate::kafka;
 use crate::verdict::Check;
 
 pub(crate) struct Partition {
@@ -233,7 +234,7 @@ impl Partition {
         self.is_transaction_log = topic.name == TopicName::TRANSACTION_STATE;
         self.is_internal = self.is_transaction_log || topic.name == TopicName::CONSUMER_OFFSETS;
         if self.ledger.batches.is_empty() {
-            self.ledger = Ledger::of(topic.promise.cleanup_policy != CleanupPolicy::Delete);
+            self.ledger = Ledger::of(kafka::compacts(topic.promise.cleanup_policy));
         }
     }
 

@@ -6,6 +6,7 @@ use core::time::Duration;
 use broker_core::config::{BrokerConfig, CleanupPolicy, Limit, NEVER, Ratio, TopicCompression, TopicConfig};
 
 use crate::history::SimTime;
+use crate::kafka;
 
 /// A topic's settings, and what follows from them.
 #[derive(Clone, Debug)]
@@ -70,7 +71,7 @@ impl Promise {
 
     pub fn of(topic: &TopicConfig, broker: &BrokerConfig) -> Promise {
         let mut config = topic.clone();
-        if config.cleanup_policy == CleanupPolicy::Compact {
+        if !kafka::deletes(config.cleanup_policy) {
             (config.retention_ms, config.retention_bytes) = (Limit::NONE, Limit::NONE);
         }
         Promise {
@@ -83,7 +84,7 @@ impl Promise {
             flushes_each: topic.flush_messages == 1,
             flushes_within: flushes_within(topic, broker),
             cleans_at_once: broker.log_cleaner_enable
-                && topic.cleanup_policy != CleanupPolicy::Delete
+                && kafka::compacts(topic.cleanup_policy)
                 && topic.min_cleanable_dirty_ratio < Ratio::ONE
                 && topic.min_compaction_lag_ms == 0,
         }

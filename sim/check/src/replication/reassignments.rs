@@ -4,6 +4,7 @@ use broker_core::config::millis;
 
 use crate::Finish;
 use crate::deadline::{Deadline, Excuses, Who, slack};
+use crate::kafka::Change;
 use crate::model::{Model, ReplicaRef, Scene, StateChange};
 use crate::rule::{Rule, Tier, violation};
 use crate::verdict::Check;
@@ -17,12 +18,25 @@ pub(crate) struct Reassignments;
 impl Rule for Reassignments {
     const EVIDENCE: Tier = Tier::Brokers;
 
-    fn partition_changed(&mut self, scene: &mut Scene<'_>, _: &Model, change: &StateChange<'_>) {
+    fn partition_changed(&mut self, scene: &mut Scene<'_>, model: &Model, change: &StateChange<'_>) {
         let (partition, state) = (change.partition, change.state);
         let Some(before) = change.before else { return };
         let has_dropped = before.replicas.without(state.replicas).len() > 0;
         let target = state.replicas.without(state.removing);
-        let is_in_sync = target.len() > 0 && target.without(state.isr).len() == 0;
+        // A move that replaces another one counts what that one added as original replicas, and may end in the same step.
+        let original = if state.is_reassigning() {
+            state.replicas.without(state.adding)
+        } else if target == before.replicas.without(before.removing) {
+            before.replicas.without(before.adding)
+        } else {
+            before.replicas
+        };
+        let awaited = if Change::MovesAwaitAddedReplicas.applies(&model.config) && target.len() >= original.len() {
+            target.without(original)
+        } else {
+            target
+        };
+        let is_in_sync = target.without(state.isr) != target && awaited.without(state.isr).len() == 0;
         let has_ended = has_dropped || before.is_reassigning() && !state.is_reassigning();
         // Kafka looks at the ISR before it elects, so a leader from outside of it does not complete the move.
         let has_new_member = state.leader != before.leader && state.isr.without(before.isr).len() > 0;

@@ -26,7 +26,7 @@ impl Rule for MarkerDecisions {
     const EVIDENCE: Tier = Tier::Brokers;
 
     fn client_asked(&mut self, _: &mut Scene<'_>, _: &Model, request: &Request) {
-        if let Request::WriteTxnMarkers(request) = request {
+        if let Request::WriteTxnMarkers(request) | Request::VersionedTxnMarkers(request, _) = request {
             self.forced
                 .extend(request.markers.iter().map(|marker| marker.producer_id));
         }

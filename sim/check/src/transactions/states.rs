@@ -2,6 +2,7 @@
 
 use broker_core::trace::{Event, TransactionCause as Cause, TransactionEntry, TransactionPhase as Phase};
 
+use crate::kafka::Change;
 use crate::model::transactions::ids::{Id, Write, is_unfinished};
 use crate::model::{CLOCKS, Evidence, Mirror, Model, Notes, Partition, Scene};
 use crate::rule::{Rule, Tier};
@@ -123,7 +124,9 @@ impl Step<'_> {
             return !is_unfinished(new.phase) && old.producer_epoch.0 >= EXHAUSTED && new.producer_epoch.0 == 0;
         }
         let raised = i32::from(new.producer_epoch.0) - i32::from(old.producer_epoch.0);
+        let is_last_abort = old.producer_epoch.0 == i16::MAX && new.phase == Phase::PrepareAbort;
         match cause {
+            _ if is_last_abort && Change::LastEpochFenced.applies(&self.model.config) => raised == 0,
             // A retry of the request gets the same epoch.
             Cause::InitProducerId if new.phase == Phase::Empty => matches!(raised, 0 | 1),
             Cause::InitProducerId | Cause::Timeout => raised == 1,

@@ -8,6 +8,7 @@ use broker_core::trace::{Event, TransactionPhase as Phase};
 use broker_core::types::{LeaderEpoch, NodeId, TopicPartition};
 
 use crate::history::SimTime;
+use crate::kafka::Change;
 use crate::model::transactions::ids::{Id, Write};
 use crate::model::transactions::settled::Settled;
 use crate::model::{CLOCKS, Model, Nodes, Scene};
@@ -49,7 +50,9 @@ fn check(scene: &mut Scene<'_>, model: &Model, id: &Id, state: &Settled<'_>, loa
     let (setting, from, limit, interval) = match state.entry.phase {
         Phase::PrepareCommit | Phase::PrepareAbort => return,
         // No epoch is left to abort it with, which L6 reports.
-        Phase::Ongoing if state.entry.producer_epoch.0 == i16::MAX => return,
+        Phase::Ongoing if state.entry.producer_epoch.0 == i16::MAX && !Change::LastEpochFenced.applies(config) => {
+            return;
+        }
         Phase::Ongoing => (
             settings::TRANSACTION_TIMEOUT,
             start(scene.nodes, id, state),

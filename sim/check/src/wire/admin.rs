@@ -1,11 +1,12 @@
 //! What an admin client is told has been done by then, and each rejection has a reason.
 
-use broker_core::config::{CleanupPolicy, millis};
+use broker_core::config::millis;
 use broker_core::protocol::{CreatePartitionsRequest, ErrorCode, NewTopic, Request, Response, TopicReference};
 use broker_core::types::{Offset, TopicId, TopicPartition};
 
 use crate::deadline::{Deadline, Excuses, Who};
 use crate::history::SimTime;
+use crate::kafka;
 use crate::model::wire::Exchange;
 use crate::model::{Model, Partition, Scene};
 use crate::rule::{Rule, Tier, violation};
@@ -93,7 +94,7 @@ fn of_deletion(
     before: Option<Offset>,
     result: Result<Offset, ErrorCode>,
 ) -> Option<&'static str> {
-    let may_delete = partition.promise.cleanup_policy != CleanupPolicy::Compact;
+    let may_delete = kafka::deletes(partition.promise.cleanup_policy);
     match result {
         Ok(start) if !may_delete || before > Some(start) || start > partition.deleted_below => {
             Some("records were reported as deleted that are not, or must not be")

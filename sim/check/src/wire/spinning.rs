@@ -6,6 +6,7 @@ use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{GroupEpoch, NodeId};
 
 use crate::history::SimTime;
+use crate::kafka::Change;
 use crate::model::wire::{Asked, Connection, Exchange};
 use crate::model::{Model, Notes, Scene};
 use crate::rule::{Rule, Tier, violation};
@@ -32,10 +33,11 @@ impl Rule for Backoffs {
             .or_default() += 1;
     }
 
-    fn response_sent(&mut self, scene: &mut Scene<'_>, _: &Model, exchange: &Exchange, response: &Response) {
+    fn response_sent(&mut self, scene: &mut Scene<'_>, model: &Model, exchange: &Exchange, response: &Response) {
         if let (Some(Request::ConsumerGroupHeartbeat(request)), Response::ConsumerGroupHeartbeat(response)) =
             (exchange.request(), response)
             && (request.member_epoch, response.error) == (GroupEpoch(0), ErrorCode::FencedMemberEpoch)
+            && !Change::KnownMemberRejoins.applies(&model.config)
         {
             self.fenced_joins.insert(exchange.link.client);
         }

@@ -218,10 +218,12 @@ impl Words<'_> {
                 let (id, epoch) = (&body.transactional_id, body.producer_epoch);
                 format!("{} for {id} (producer epoch {epoch})", ending(body.result))
             }
-            Request::WriteTxnMarkers(body) => listed(body.markers.iter().map(|of| {
-                let (id, partitions) = (of.producer_id, self.partitions(&of.partitions));
-                format!("{} for producer id {id} in {partitions}", ending(of.result))
-            })),
+            Request::WriteTxnMarkers(body) | Request::VersionedTxnMarkers(body, _) => {
+                listed(body.markers.iter().map(|of| {
+                    let (id, partitions) = (of.producer_id, self.partitions(&of.partitions));
+                    format!("{} for producer id {id} in {partitions}", ending(of.result))
+                }))
+            }
             Request::TxnOffsetCommit(body) => {
                 let offsets = self.group_offsets(body.partitions.iter().map(|of| (of.0, Some(of.1.offset))));
                 format!("group {}, {offsets} for {}", body.group, body.transactional_id)

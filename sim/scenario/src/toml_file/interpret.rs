@@ -8,7 +8,7 @@ use super::kafka_keys::groups::Effect;
 use super::kafka_keys::librdkafka::{self, Client, NEVER};
 use super::kafka_keys::{Kind, classify};
 use super::remark::Remark;
-use super::settings::type_in_words;
+use super::settings::{takes_list, type_in_words};
 
 /// What a setting does in a trial.
 #[derive(Clone, PartialEq, Debug)]
@@ -87,6 +87,7 @@ fn value(setting: &Setting, text: &str) -> Option<Value> {
         }
         SettingType::Boolean => text.to_ascii_lowercase().parse().ok().map(Value::Boolean),
         SettingType::String => Some(text.into()),
+        SettingType::Word(_) if text.is_empty() && takes_list(setting) => Some(text.into()),
         SettingType::Word(words) => word(words, text).map(Value::from),
         SettingType::WordOr(words, prefix) => word(words, text).map(Value::from).or_else(|| {
             // Java reads the letters of a duration in either case.

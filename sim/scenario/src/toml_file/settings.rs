@@ -520,7 +520,7 @@ mod tests {
                 }
                 let refused = takes(&section, setting.key, "nonsense").expect_err("no word");
                 for known in refused.split('`').skip(3).step_by(2) {
-                    let is_form = known.contains(':');
+                    let is_form = known.contains(':') || known.is_empty() && takes_list(setting);
                     assert!(words.contains(&known) || is_form, "{}: {refused}", setting.key);
                 }
                 seen += 1;

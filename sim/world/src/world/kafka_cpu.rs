@@ -86,7 +86,7 @@ impl Work {
             Request::TxnOffsetCommit(body) => (1, body.partitions.len()),
             // The decision, and later its completion.
             Request::EndTxn(_) => (2, 2),
-            Request::WriteTxnMarkers(body) => {
+            Request::WriteTxnMarkers(body) | Request::VersionedTxnMarkers(body, _) => {
                 let markers = body.markers.iter().map(|marker| marker.partitions.len()).sum();
                 (markers, markers)
             }

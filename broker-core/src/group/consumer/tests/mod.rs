@@ -2,6 +2,7 @@ mod migration;
 mod rows;
 mod stories;
 mod sweep;
+mod versions;
 
 use alloc::string::String;
 

@@ -73,6 +73,17 @@ pub(crate) struct Member {
     /// Since when it has had partitions to revoke, if this coordinator was the first to ask for that.
     pub revoking_since: Option<SimTime>,
     pub removed: Option<RemovalCause>,
+    /// The epoch in which it last gained each partition. Those of its first fact in a term may be of any age.
+    gained: SortedMap<TopicPartition, GroupEpoch>,
+}
+
+impl Member {
+    /// Whether it may have held a partition without a break from an earlier epoch until now.
+    pub fn has_held_since(&self, partition: TopicPartition, epoch: GroupEpoch) -> bool {
+        epoch < self.epoch
+            && (self.assigned.contains(&partition) || self.revoking.contains(&partition))
+            && self.gained.get(&partition).is_none_or(|gained| *gained <= epoch)
+    }
 }
 
 impl Members {
@@ -238,7 +249,17 @@ impl Members {
             Some(before) if before.revoking.is_empty() => Some(now),
             _ => before.and_then(|before| before.revoking_since),
         };
+        let mut gained = SortedMap::new();
+        if let Some(before) = before {
+            let added = fact
+                .assigned
+                .iter()
+                .filter(|partition| !before.assigned.contains(partition));
+            gained.clone_from(&before.gained);
+            gained.extend(added.map(|partition| (*partition, fact.epoch)));
+        }
         let member = Member {
+            gained,
             term: self.term,
             epoch: fact.epoch,
             previous,

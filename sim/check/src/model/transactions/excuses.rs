@@ -9,6 +9,7 @@ use super::calls::{Part, Transaction};
 use super::ids::{Id, Write};
 use super::{OffsetWrite, Span};
 use crate::history::{At, Decision, SimTime};
+use crate::kafka::Change;
 use crate::model::{Extent, Harm, Model, Partition};
 use crate::verdict::{Clause, Ruling};
 
@@ -68,6 +69,9 @@ impl Model {
 
     /// Whether a span was ended by the second copy of an earlier transaction's marker.
     pub fn is_ended_by_late_marker(&self, partition: &Partition, span: &Span) -> bool {
+        if Change::LateMarkersRefused.applies(&self.config) && !self.has_old_protocol((span.producer, span.epoch)) {
+            return false;
+        }
         self.stray_decision(partition, span).is_some_and(|stray| {
             let earlier = partition
                 .ledger

@@ -7,6 +7,7 @@ use broker_core::trace::{TransactionCause, TransactionPhase};
 use super::calls::Transaction;
 use super::ids::{Id, Write};
 use crate::history::SimTime;
+use crate::kafka::Change;
 use crate::model::sends::{Outcome, Send};
 use crate::model::{Harm, Model, Nodes};
 use crate::verdict::{Clause, Ruling};
@@ -50,6 +51,9 @@ impl Model {
 
     /// Whether an id may have an open transaction in the last epoch, which nothing can end (KAFKA-20090).
     pub fn is_exhausted(&self, nodes: &Nodes, id: &Id) -> bool {
+        if Change::LastEpochFenced.applies(&self.config) {
+            return false;
+        }
         let entry = id.current(&self.partitions[id.log]).and_then(Write::entry);
         entry.is_some_and(|entry| {
             (entry.phase, entry.producer_epoch.0) == (TransactionPhase::Ongoing, i16::MAX)

@@ -7,7 +7,7 @@ mod moves;
 
 use broker_core::client::consumer::Consumer;
 use broker_core::client::producer::Producer;
-use broker_core::config::{ConsumerConfig, ProducerConfig, Quirks};
+use broker_core::config::{ConsumerConfig, KafkaVersion, ProducerConfig, Quirks};
 use broker_core::machine::Machine;
 use broker_core::random::Random;
 
@@ -62,12 +62,14 @@ pub(crate) struct NewClient {
     pub(crate) bootstrap: Bootstrap,
     /// The defects that it has.
     pub(crate) quirks: Quirks,
+    pub(crate) version: KafkaVersion,
     pub(crate) random: Random,
 }
 
 impl NewClient {
     pub(crate) fn producer(self, config: &ProducerConfig) -> (ClientMachine, Option<What>) {
         let machine = Producer::new(config.clone(), self.bootstrap, self.random)
+            .with_version(self.version)
             .with_quirks(self.quirks)
             .with_codecs(CODECS);
         (

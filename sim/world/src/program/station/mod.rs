@@ -17,7 +17,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Waker;
 use std::time::Duration;
 
-use broker_core::config::{Limit, Quirks};
+use broker_core::config::{KafkaVersion, Limit, Quirks};
 use broker_core::machine::Now;
 use broker_core::protocol::ErrorCode;
 use broker_core::random::Random;
@@ -94,6 +94,7 @@ pub(crate) struct Station {
     pub(crate) services: Vec<ServiceState>,
     /// Defects that clients are to have.
     pub(crate) quirks: Quirks,
+    version: KafkaVersion,
     /// What records cost loads and plain readers.
     pub(crate) record_costs: RecordCosts,
     /// Whether a producer or a topic of the scenario compresses records.
@@ -233,6 +234,7 @@ impl Station {
         station.end_of_duration = SimTime::after(scenario.duration);
         station.producers_stop_at = station.end_of_duration + scenario.settle / 2;
         station.quirks = scenario.quirk_set;
+        station.version = scenario.cluster.config.version;
         station.compresses = scenario.compresses();
         station.brokers = scenario.cluster.brokers;
         let hardware = &scenario.cluster.hardware;
@@ -255,6 +257,7 @@ impl Station {
             producers_stop_at: SimTime::default(),
             services: Vec::new(),
             quirks: Quirks::default(),
+            version: KafkaVersion::default(),
             record_costs: RecordCosts::default(),
             compresses: false,
             brokers: 0,
@@ -334,6 +337,7 @@ impl Station {
         NewClient {
             bootstrap: self.bootstrap(),
             quirks: self.quirks,
+            version: self.version,
             random,
         }
     }
