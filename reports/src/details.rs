@@ -95,6 +95,9 @@ pub struct Coverage {
     pub without_contract: u64,
     /// Sentences about consumers that received nothing, and of how many trials each is true.
     pub not_consumed: BTreeMap<String, u64>,
+    /// What real clients asked for that the cluster does not have, and in how many trials.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub absent: BTreeMap<String, u64>,
 }
 
 impl Details {
@@ -227,6 +230,9 @@ impl Coverage {
         for (sentence, trials) in other.unenforced {
             *self.unenforced.entry(sentence).or_default() += trials;
         }
+        for (sentence, trials) in other.absent {
+            *self.absent.entry(sentence).or_default() += trials;
+        }
         for (sentence, trials) in other.not_consumed {
             *self.not_consumed.entry(sentence).or_default() += trials;
         }
@@ -247,6 +253,7 @@ impl Coverage {
         let others = self
             .unenforced
             .iter()
+            .chain(&self.absent)
             .chain(&self.not_consumed)
             .map(|(sentence, &count)| match count == trials {
                 true => sentence.clone(),

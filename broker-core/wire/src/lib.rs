@@ -11,16 +11,19 @@
     allow(dead_code, reason = "only the APIs read the catalog and make plans")
 )]
 
+mod absences;
 #[cfg(feature = "apis")]
 mod apis;
 #[cfg(feature = "apis")]
 mod bounded;
 mod catalog;
+mod need;
 mod plan;
 mod session;
 #[cfg(test)]
 mod tests;
 
+pub use absences::{Absence, Absences};
 #[cfg(feature = "apis")]
 pub use apis::APIS;
 #[cfg(feature = "apis")]

@@ -10,6 +10,7 @@ mod group_admin;
 mod inspection;
 mod membership;
 mod metadata;
+mod needs;
 mod offsets;
 mod offsets_topic;
 mod produce;
@@ -29,6 +30,7 @@ use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion};
 
 use crate::bounded;
 use crate::plan::{Call, Context, Plan, Refusal, ping};
+pub(crate) use needs::need;
 
 /// The first and last version of an API: as the core declares them, or as given for one that the core does not have.
 macro_rules! versions {

@@ -263,6 +263,7 @@ fn conclude(
         .collect();
 
     let mut warnings = idle_faults(&plan, &report);
+    warnings.extend(report.absences.iter().cloned().map(Warning::Absent));
     if judged.promised == 0 && judged.totals.consumed == 0 {
         warnings.push(Warning::NoContract);
     }

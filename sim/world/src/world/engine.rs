@@ -565,7 +565,12 @@ impl<'a> World<'a> {
 
     fn finish(mut self, end: End) -> Report {
         self.sample_network(self.now);
+        let absences = self
+            .external
+            .iter()
+            .flat_map(|external| external.absences.list(&external.catalog));
         let report = Report {
+            absences: absences.collect(),
             digest: self.digest.finish(),
             events: self.step,
             sim_time: SimTime(self.now),

@@ -7,7 +7,7 @@ use broker_core::types::{NodeId, Timestamp};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use sim_schemas::Registration;
-use wire::{Catalog, Session};
+use wire::{Absences, Catalog, Session};
 
 use super::FiredFault;
 use super::cluster::PartitionState;
@@ -208,6 +208,7 @@ pub(super) struct External<'a> {
     pub restarts: BTreeMap<usize, Restarts>,
     pub queries: Vec<QueryRun>,
     pub catalog: Catalog,
+    pub absences: Absences,
     pub connections: BTreeMap<u64, Connection>,
     /// The same by their client's node and its number for them.
     pub by_link: BTreeMap<(usize, u64), u64>,

@@ -71,6 +71,7 @@ pub use crate::clocks::EPOCH;
 pub use disk::Disk;
 pub use pingpong::ping_pong;
 pub use usage::Usage;
+pub use wire::Absence;
 
 /// What is run.
 pub struct Setup<'a> {
@@ -107,6 +108,8 @@ pub struct Report {
     pub usage: Vec<(String, Usage)>,
     /// Whose logs lie on which disks at the end.
     pub logs: SortedSet<(NodeId, TopicPartition)>,
+    /// What real clients asked for that the cluster does not have.
+    pub absences: Vec<Absence>,
 }
 
 /// Why a run ended.

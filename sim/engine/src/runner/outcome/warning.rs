@@ -3,6 +3,7 @@
 use core::fmt;
 
 use reports::details::NO_CONTRACT;
+use sim_world::world::Absence;
 
 use super::OVER_BUDGET;
 use super::unenforced::Unenforced;
@@ -23,6 +24,8 @@ pub enum Warning {
     NotChecked(String),
     /// The scenario forbids or bounds a check that cannot find anything.
     Unenforced(Unenforced),
+    /// A real client asked for something that the cluster does not have.
+    Absent(Absence),
 }
 
 /// A fault that never began, or that began and touched nothing.
@@ -55,6 +58,7 @@ impl fmt::Display for Warning {
             Warning::OverBudget(how) => write!(f, "{OVER_BUDGET} {how}"),
             Warning::NotChecked(what) => write!(f, "not checked: {what}"),
             Warning::Unenforced(unenforced) => unenforced.fmt(f),
+            Warning::Absent(absence) => absence.fmt(f),
         }
     }
 }

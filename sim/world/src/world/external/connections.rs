@@ -44,6 +44,11 @@ impl World<'_> {
     pub(super) fn receive_frame(&mut self, connection: u64, frame: Bytes) {
         // It is not kept in memory, but in the recording, which this bounds too.
         self.memory += frame.len() as u64;
+        if let Some(external) = self.external.as_deref_mut()
+            && let Some(open) = external.connections.get(&connection)
+        {
+            external.absences.observe(open.client, &frame);
+        }
         self.drive(connection, |of, cx| of.session.on_frame(cx, frame));
     }
 

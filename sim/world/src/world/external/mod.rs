@@ -24,7 +24,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use broker_core::sorted::SortedMap;
 use broker_core::trace::Event;
 use broker_core::types::{Endpoint, Listener, NodeId};
-use wire::Catalog;
+use wire::{Absences, Catalog};
 
 use super::engine::{self, World};
 use super::event::{Kind, NOWHERE, fold};
@@ -86,6 +86,7 @@ pub fn run<O: Observer>(
             output: None,
         })),
         catalog: Catalog::new(setup.seed),
+        absences: Absences::new(scenario.cluster.config.version),
         connections: BTreeMap::new(),
         by_link: BTreeMap::new(),
         streams: BTreeMap::new(),

@@ -1,0 +1,94 @@
+//! Recognises the requests for what the cluster does not have.
+
+use broker_core::config::{Difference, KafkaVersion};
+use bytes::Bytes;
+use kafka_protocol::messages::{self as kafka, ApiKey, RequestHeader};
+use kafka_protocol::protocol::StrBytes;
+
+use super::APIS;
+use crate::bounded::decode;
+use crate::need::{Absent, Need};
+
+const STREAMS_GROUP_APIS: [i16; 3] = [88, 89, 93];
+const GROUP_KEY_TYPE: i8 = 0;
+/// Names that peers choose are cut to this length.
+const MAX_NAME: usize = 255;
+
+/// The `client.id` of a frame, and what it shows of that client's needs.
+pub(crate) fn need(kafka_version: KafkaVersion, mut frame: Bytes) -> Option<(Vec<u8>, Need)> {
+    let key = i16::from_be_bytes(*frame.first_chunk()?);
+    let version = i16::from_be_bytes(*frame[2..].first_chunk()?);
+    if let Some(absent) = absent_api(kafka_version, key, version) {
+        return Some((Vec::new(), Need::Absent(absent)));
+    }
+    let api = ApiKey::try_from(key).ok()?;
+    let header: RequestHeader = decode(&mut frame, api.request_header_version(version))?;
+    let setting =
+        |key: &str, value: &Option<StrBytes>| absent_setting(kafka_version, key, value.as_deref()?).map(Need::Absent);
+    let need = match api {
+        ApiKey::FindCoordinator => {
+            let request: kafka::FindCoordinatorRequest = decode(&mut frame, version)?;
+            let group = request.coordinator_keys.first().unwrap_or(&request.key);
+            (request.key_type == GROUP_KEY_TYPE).then(|| Need::Coordinator(shortened(group)))
+        }
+        ApiKey::CreateTopics => {
+            let request: kafka::CreateTopicsRequest = decode(&mut frame, version)?;
+            let mut configs = request.topics.iter().flat_map(|topic| &topic.configs);
+            configs.find_map(|config| setting(&config.name, &config.value))
+        }
+        ApiKey::AlterConfigs => {
+            let request: kafka::AlterConfigsRequest = decode(&mut frame, version)?;
+            let mut configs = request.resources.iter().flat_map(|resource| &resource.configs);
+            configs.find_map(|config| setting(&config.name, &config.value))
+        }
+        ApiKey::IncrementalAlterConfigs => {
+            let request: kafka::IncrementalAlterConfigsRequest = decode(&mut frame, version)?;
+            let mut configs = request.resources.iter().flat_map(|resource| &resource.configs);
+            configs.find_map(|config| setting(&config.name, &config.value))
+        }
+        ApiKey::Fetch
+        | ApiKey::ListOffsets
+        | ApiKey::JoinGroup
+        | ApiKey::LeaveGroup
+        | ApiKey::ConsumerGroupHeartbeat
+        | ApiKey::OffsetCommit
+        | ApiKey::OffsetFetch
+        | ApiKey::OffsetDelete
+        | ApiKey::TxnOffsetCommit
+        | ApiKey::DescribeGroups
+        | ApiKey::ConsumerGroupDescribe
+        | ApiKey::DeleteGroups => Some(Need::Met),
+        _ => (Difference::of_api(key) == Some(Difference::ShareGroups)).then_some(Need::Met),
+    }?;
+    Some((
+        header.client_id.unwrap_or_default().bytes().take(MAX_NAME).collect(),
+        need,
+    ))
+}
+
+fn absent_api(kafka_version: KafkaVersion, key: i16, version: i16) -> Option<Absent> {
+    let name = || ApiKey::try_from(key).map_or_else(|()| format!("API {key}"), |api| format!("{api:?}"));
+    match APIS.iter().find(|(served, ..)| *served == key) {
+        // A client starts with the newest version that it knows, and the refusal tells it which to use.
+        _ if key == ApiKey::ApiVersions as i16 => None,
+        _ if !kafka_version.has_api(key) => Some(Absent::ShareGroups),
+        _ if STREAMS_GROUP_APIS.contains(&key) => Some(Absent::StreamsGroups),
+        Some((_, min, max)) if (*min..=*max).contains(&version) => None,
+        Some(_) => Some(Absent::ApiVersion(name(), version)),
+        None => Some(Absent::Api(name())),
+    }
+}
+
+fn absent_setting(version: KafkaVersion, key: &str, value: &str) -> Option<Absent> {
+    if key == "remote.storage.enable" && value.trim().eq_ignore_ascii_case("true") {
+        Some(Absent::TieredStorage)
+    } else if key.starts_with("streams.") {
+        Some(Absent::StreamsGroups)
+    } else {
+        (!version.has_setting(key)).then(|| Absent::Setting(shortened(key)))
+    }
+}
+
+fn shortened(name: &str) -> String {
+    name.chars().take(MAX_NAME).collect()
+}
