@@ -4,6 +4,7 @@ use std::ffi::OsString;
 use std::net::IpAddr;
 use std::path::PathBuf;
 
+use broker_core::config::KafkaVersion;
 use clap::Args;
 use sim_engine::sweep::seed::{Seed, SeedRange};
 
@@ -15,6 +16,9 @@ use crate::overrides::Overrides;
 pub struct ServeArgs {
     /// The scenario: its cluster, topics, faults and simulated clients [default: three brokers without hardware costs]
     pub file: Option<PathBuf>,
+    /// The release of Kafka to follow without a file: 4.1 or 4.4. A file has `version` in `[cluster]` [default: 4.1]
+    #[arg(long, value_name = "VERSION", conflicts_with = "file")]
+    pub kafka_version: Option<KafkaVersion>,
     /// The port of the schema registry, on loopback. 0 picks a free one
     #[arg(long, value_name = "PORT", default_value_t = 0)]
     pub registry_port: u16,

@@ -112,6 +112,17 @@ impl<'a> Confirmation<'a> {
         };
         let fetching = |version: &str| announce(format!("fetching Kafka {version} with Maven"));
         let kafka = Installation::find(args.kafka.as_deref(), &cache, fetching).map_err(refusal)?;
+        let mut versions = seeds
+            .iter()
+            .map(|seed| case_on_kafka(&loaded.scenario, *seed).cluster.config.version);
+        if let Some(version) = versions.find(|version| !kafka.version().starts_with(&format!("{version}."))) {
+            announce(format!(
+                "warning: the scenario follows Kafka {version}, but the jars are those of {}, which can behave differently\n  \
+                 hint: pass `--kafka {}`, or change `version` in `[cluster]`",
+                terminal(kafka.version()),
+                version.release()
+            ));
+        }
         let store = args.out.as_deref().map_or_else(|| Store::by_time(wall::now), Store::at);
         store.prepare()?;
         let mut time = VirtualTime::new()?;

@@ -43,7 +43,10 @@ hardware = { cpu_per_request = "0s", cpu_per_byte = "0s", fsync = "0s", nic = "1
 pub fn serve(args: &ServeArgs, host: &Host) -> Exit {
     let loaded = match &args.file {
         Some(file) => files::load_for_real_clients(file, None),
-        None => files::text_for_real_clients("serve", DEFAULT_SCENARIO),
+        None => {
+            let version = args.kafka_version.unwrap_or_default();
+            files::text_for_real_clients("serve", &format!("{DEFAULT_SCENARIO}version = \"{version}\"\n"))
+        }
     };
     let default_control = if args.port == BROKER_PORT { CONTROL_PORT } else { 0 };
     let control_bind = args
